@@ -9,15 +9,18 @@ use serde_json::json;
 use crate::host::Host;
 use crate::lab::{Lab, LabSpec};
 use crate::location::LabLocation;
+use crate::wait::{DEADLINE, within};
 
 /// Starts a host's daemon with these flags.
 type StartHost = fn(&mut Host, &[&str]) -> Result<()>;
 
-/// `Cluster::managers(3).workers(2).start(program)`.
+/// `Cluster::standard().start(program)`, or `Cluster::managers(1).workers(2).start(program)`.
 #[derive(Debug, Clone)]
 pub struct ClusterBuilder {
     managers: usize,
     workers: usize,
+    /// The host that initialises the swarm, and so is its first leader.
+    first_leader: usize,
     location: Option<LabLocation>,
     report: fn(&str),
     daemon_flags: Vec<String>,
@@ -32,11 +35,21 @@ pub struct Cluster {
 }
 
 impl Cluster {
-    /// A cluster of so many managers.
+    /// The default cluster of tests: three managers and two workers. The third manager starts as the leader, so a
+    /// client of `hosts[0]` or `hosts[1]` talks to a follower.
+    pub fn standard() -> ClusterBuilder {
+        ClusterBuilder {
+            first_leader: 2,
+            ..Self::managers(3).workers(2)
+        }
+    }
+
+    /// A cluster of so many managers, of which the first starts as the leader.
     pub fn managers(managers: usize) -> ClusterBuilder {
         ClusterBuilder {
             managers,
             workers: 0,
+            first_leader: 0,
             location: None,
             report: |_| {},
             daemon_flags: Vec::new(),
@@ -47,6 +60,20 @@ impl Cluster {
     /// How many of the hosts are managers.
     pub fn manager_count(&self) -> usize {
         self.managers
+    }
+
+    /// The index in `hosts` of the current leader. Waits for an election to end.
+    pub fn leader(&self) -> Result<usize> {
+        let managers = &self.hosts[..self.managers];
+        let leads = |host: &Host| {
+            let own = host.api("GET", "/info", None).ok()?.json();
+            let path = format!("/nodes/{}", own["Swarm"]["NodeID"].as_str()?);
+            host.api("GET", &path, None).ok()?.json()["ManagerStatus"]["Leader"].as_bool()
+        };
+        within(DEADLINE, "a manager is the leader", || {
+            let leader = managers.iter().position(|host| leads(host) == Some(true));
+            leader.ok_or_else(|| "none says so".to_owned())
+        })
     }
 }
 
@@ -95,12 +122,14 @@ impl ClusterBuilder {
             (self.start)(host, &flags)?;
         }
         (self.report)("Joining them to a swarm");
-        let first = lab.hosts.first().context("a cluster needs a manager")?;
+        let first = lab.hosts.get(self.first_leader);
+        let first = first.context("a cluster needs a manager")?;
         let leader = format!("{}:2377", first.address);
         let body = json!({"ListenAddr": "0.0.0.0:2377", "AdvertiseAddr": first.address.to_string(), "Spec": {}});
         expect_ok("init", &first.api("POST", "/swarm/init", Some(&body))?)?;
         let swarm = first.api("GET", "/swarm", None)?.json();
-        for (number, host) in lab.hosts.iter().enumerate().skip(1) {
+        let hosts = lab.hosts.iter().enumerate();
+        for (number, host) in hosts.filter(|(number, _)| *number != self.first_leader) {
             let role = if number < self.managers {
                 "Manager"
             } else {
