@@ -48,7 +48,7 @@ pub use endpoint::{Endpoint, EndpointSpec};
 pub use error::NetError;
 pub use firewall::refusing_chain;
 pub use host_subnets::{UsedSubnets, outer_subnets};
-pub use ingress::IngressSpec;
+pub use ingress::{IngressSpec, PROXY_UID};
 pub use macvlan::{IpvlanFlag, IpvlanMode, MacvlanMode, MacvlanSpec, ParentedLink};
 pub use net::Net;
 pub use overlay::{IpsecKey, OverlaySpec, OverlaySubnet, SwarmSpec, source_towards};

@@ -37,7 +37,7 @@ use std::sync::{Arc, OnceLock, Weak};
 
 use parking_lot::{Mutex, MutexGuard};
 
-pub use skep_net::Cidr;
+pub use skep_net::{Cidr, PROXY_UID};
 use skep_net::{Net, NetConfig};
 use skep_objects::ErrorKind;
 use skep_objects::api::network as api;

@@ -33,6 +33,8 @@ pub(crate) struct HostRules {
     on: [bool; 2],
     /// What this daemon changed of each family's forwarding.
     forwarding: [BTreeSet<ForwardingChange>; 2],
+    /// The host's interface to the ingress network, and the node's IPv4 address there.
+    pub ingress: Option<(String, std::net::IpAddr)>,
 }
 
 impl HostRules {
@@ -50,6 +52,7 @@ impl HostRules {
             is_written: false,
             on,
             forwarding: [BTreeSet::new(), BTreeSet::new()],
+            ingress: None,
         };
         for i in [0, 1] {
             let found = nft.chains(&rules.tables[i])?;
@@ -162,6 +165,7 @@ impl HostRules {
                 continue;
             }
             let rules = TableRules::new(&self.tables[i], v4, bridges);
+            let rules = rules.with_ingress(self.ingress.as_ref());
             rules.write(&mut tx, &self.bridge_chains[i]);
             written[i] = rules.bridge_chains();
         }

@@ -1,6 +1,7 @@
 //! The rules of one of the host's tables.
 
 use std::collections::BTreeSet;
+use std::net::IpAddr;
 
 use skep_netlink::Cidr;
 use skep_netlink::nft::{Chain, Element, Field, Hook, Rule, Set, Table, Transaction, Value};
@@ -16,11 +17,24 @@ pub(super) struct TableRules<'a> {
     table: &'a Table,
     v4: bool,
     bridges: &'a [&'a BridgeSpec],
+    /// The host's interface to the ingress network, and the node's IPv4 address there.
+    ingress: Option<&'a (String, IpAddr)>,
 }
 
 impl<'a> TableRules<'a> {
     pub fn new(table: &'a Table, v4: bool, bridges: &'a [&'a BridgeSpec]) -> Self {
-        Self { table, v4, bridges }
+        Self {
+            table,
+            v4,
+            bridges,
+            ingress: None,
+        }
+    }
+
+    /// Containers that use a published port of this node get its ingress address, which the interface does not have.
+    pub fn with_ingress(self, ingress: Option<&'a (String, IpAddr)>) -> Self {
+        let ingress = ingress.filter(|_| self.v4);
+        Self { ingress, ..self }
     }
 
     fn rule(&self) -> Rule {
@@ -125,6 +139,10 @@ impl<'a> TableRules<'a> {
                 rules.push(hairpin.ct_dnat().masquerade());
                 let routed = spec.gateway_mode(self.v4) == GatewayMode::Routed;
                 if spec.masquerade && !spec.internal && !routed {
+                    if let Some((interface, own)) = self.ingress {
+                        let to_mesh = self.rule().saddr(true, net).oifname(true, interface);
+                        rules.push(to_mesh.snat_to(*own));
+                    }
                     let leaves = self.rule().saddr(true, net).oifname(false, bridge);
                     rules.push(match spec.source(self.v4) {
                         Some(ip) => leaves.snat_to(ip),

@@ -5,7 +5,7 @@ use std::os::fd::AsFd;
 use skep_netlink::route::{Link, LinkKind, NewLink, Route};
 use skep_netlink::sysctl;
 
-use super::IngressSpec;
+use super::{IngressSpec, routing};
 use crate::endpoint_table::mac_for;
 use crate::error::NetError;
 use crate::host_namespace::HostNamespace;
@@ -68,21 +68,23 @@ fn configure(name: &str, spec: &IngressSpec, host: &mut HostNamespace) -> Result
             // Nothing is forwarded while the link-local address waits to be found unique.
             sysctl(&format!("ipv6/conf/{name}/accept_dad"), "0")?;
         }
+        // Answers of tasks come from a subnet that the main table does not route here.
+        sysctl(&format!("ipv4/conf/{name}/rp_filter"), "2")?;
+        sysctl(&format!("ipv4/conf/{name}/src_valid_mark"), "1")?;
         // Connections from 127.0.0.1 to a published port; the raw chain guards what this opens.
         sysctl(&format!("ipv4/conf/{name}/route_localnet"), "1")
     })??;
     let route = &mut host.route;
     let failed = || NetError::netlink(format!("set up ingress interface {name}"));
     let index = route.link(name).map_err(failed())?.map_or(0, |l| l.index);
-    let have = route.addresses().map_err(failed())?;
-    for stale in have.iter().filter(|a| a.index == index && a.cidr.is_ipv4()) {
-        if !spec.node_addresses.contains(&stale.cidr) {
-            route.delete_address(index, stale.cidr).map_err(failed())?;
-        }
-    }
     route.set_up(index, true).map_err(failed())?;
     for address in &spec.node_addresses {
-        route.add_address(index, *address).map_err(failed())?;
+        let added = match address.is_ipv4() {
+            true => routing::ensure(route, &host.instance, index, *address),
+            // The subnet is unique to the swarm.
+            false => route.add_address(index, *address),
+        };
+        added.map_err(failed())?;
     }
     if v6 {
         // Connections from ::1.

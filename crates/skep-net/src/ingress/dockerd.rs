@@ -83,8 +83,8 @@ impl DockerdTasks {
     }
 
     /// The source becomes the node's own address, where the interface leads to such a task.
-    pub fn rule(t: &Table, interface: &str) -> Rule {
+    pub fn rule(t: &Table, interface: &str, own: IpAddr) -> Rule {
         let leads_there = t.rule().oifname(true, interface).address_in(false, TASKS);
-        leads_there.masquerade()
+        leads_there.snat_to(own)
     }
 }

@@ -8,7 +8,7 @@ use skep_netlink::nft::Table;
 
 use super::mesh_port::MeshPort;
 use super::rules::MeshTable;
-use super::{IngressSpec, device};
+use super::{IngressSpec, device, routing};
 use crate::endpoint_table::NetworkTable;
 use crate::error::NetError;
 use crate::host_namespace::HostNamespace;
@@ -28,12 +28,11 @@ impl Ingress {
     /// `rules` says whether there are to be rules, for IPv4 and for IPv6.
     pub fn new(instance: &str, rules: [bool; 2], spec: &IngressSpec) -> Ingress {
         let interface = device::name(instance);
-        let has = |v4: &bool| {
-            let mut addresses = spec.node_addresses.iter();
-            rules[usize::from(!v4)] && addresses.any(|a| a.is_ipv4() == *v4)
+        let table = |v4: bool| {
+            let own = spec.node_addresses.iter().find(|a| a.is_ipv4() == v4)?;
+            rules[usize::from(!v4)].then(|| MeshTable::new(instance, &interface, *own))
         };
-        let table = |v4| MeshTable::new(instance, &interface, v4);
-        let tables = [true, false].into_iter().filter(has).map(table);
+        let tables = [true, false].into_iter().filter_map(table);
         Ingress {
             spec: spec.clone(),
             tables: tables.collect(),
@@ -53,6 +52,12 @@ impl Ingress {
 
     /// Takes over another specification, for which the interface is there already.
     pub fn set_spec(&mut self, spec: &IngressSpec) {
+        for table in &mut self.tables {
+            let mut own = spec.node_addresses.iter();
+            if let Some(own) = own.find(|own| own.is_ipv4() == table.is_v4()) {
+                table.set_address(*own);
+            }
+        }
         self.spec = spec.clone();
     }
 
@@ -63,7 +68,8 @@ impl Ingress {
         let removed = tables.map(|table| table.remove(&mut host.nft).map_err(failed()));
         let tables = NetError::collect(removed);
         let interface = host.route.delete_link(&self.interface).map_err(failed());
-        NetError::collect([tables, interface])
+        let rules = routing::remove_policy_rules(&mut host.route, &host.instance);
+        NetError::collect([tables, interface, rules.map_err(failed())])
     }
 
     /// Brings the host's rules to the endpoint table, or to what it now says of these services.
@@ -83,6 +89,10 @@ impl Ingress {
             if let Some(is_stale) = stale {
                 host.delete_connections(mesh.is_v4(), is_stale);
             }
+        }
+        if let (None, Some(own)) = (services, self.spec.own_v4()) {
+            let removed = routing::remove_main_route(&mut host.route, &self.interface, own);
+            removed.map_err(NetError::netlink("remove the route to the ingress network"))?;
         }
         Ok(())
     }

@@ -97,7 +97,7 @@ impl MeshPort {
         (self.protocol.number(), self.published)
     }
 
-    fn key(self) -> Value {
+    pub(super) fn key(self) -> Value {
         Value::proto(self.protocol.number()).and_port(self.published)
     }
 }

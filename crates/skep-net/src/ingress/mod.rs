@@ -12,12 +12,15 @@
 //! client <- node 1 [un-dnat] <- ing <- vxlan <- [dst MAC := 02:42:mark] <- task
 //! ```
 //!
+//! The host itself is not on the ingress network ([`routing`]).
+//!
 //! dockerd nodes do it another way, and both meet in the middle ([`dockerd`]).
 
 mod device;
 mod dockerd;
 mod mesh;
 mod mesh_port;
+mod routing;
 mod rules;
 mod task;
 
@@ -27,6 +30,8 @@ pub(crate) use device::{ensure_interface, name as interface_name};
 pub(crate) use dockerd::ForwardedPorts;
 pub(crate) use mesh::Ingress;
 pub(crate) use mesh_port::ingress_ports;
+pub use routing::PROXY_UID;
+pub(crate) use routing::remove_policy_rules;
 pub(crate) use rules::remove_tables;
 pub(crate) use task::{LAST_RESORT_METRIC, TaskRules, prepare_task};
 
@@ -37,4 +42,11 @@ pub struct IngressSpec {
     pub network_id: String,
     /// This node's own addresses on it (`Node.attachments`), IPv4 first: `10.0.0.2/24`.
     pub node_addresses: Vec<Cidr>,
+}
+
+impl IngressSpec {
+    /// The node's IPv4 address.
+    pub(crate) fn own_v4(&self) -> Option<Cidr> {
+        self.node_addresses.iter().copied().find(Cidr::is_ipv4)
+    }
 }

@@ -10,6 +10,7 @@ use skep_netlink::{Cidr, NetlinkError, Protocol};
 
 use super::dockerd::DockerdTasks;
 use super::mesh_port::{MeshPort, Target, targets};
+use super::routing;
 use crate::endpoint_table::NetworkTable;
 use crate::stale_connections::FlowFilter;
 use crate::vip::{RetirementReason, retired};
@@ -20,6 +21,8 @@ pub(crate) struct MeshTable {
     table: Table,
     v4: bool,
     interface: String,
+    /// The node's address on the ingress network.
+    own: Cidr,
     /// `None` until this run has written the table once.
     applied: Option<BTreeMap<MeshPort, Target>>,
     of_service: BTreeMap<String, BTreeSet<MeshPort>>,
@@ -31,18 +34,22 @@ pub(crate) struct MeshTable {
 pub(crate) fn remove_tables(instance: &str, nft: &mut NftSocket) -> Result<(), NetlinkError> {
     let mut tx = Transaction::new();
     for v4 in [true, false] {
-        tx.remove_table(&MeshTable::new(instance, "", v4).table);
+        tx.remove_table(&table_of(instance, v4));
     }
     nft.commit(tx)
 }
 
+fn table_of(instance: &str, v4: bool) -> Table {
+    let family = if v4 { Family::Ip } else { Family::Ip6 };
+    Table::new(family, format!("skep-{instance}-ingress"))
+}
+
 impl MeshTable {
-    pub fn new(instance: &str, interface: &str, v4: bool) -> MeshTable {
-        let family = if v4 { Family::Ip } else { Family::Ip6 };
-        let table = Table::new(family, format!("skep-{instance}-ingress"));
+    pub fn new(instance: &str, interface: &str, own: Cidr) -> MeshTable {
         MeshTable {
-            table,
-            v4,
+            table: table_of(instance, own.is_ipv4()),
+            v4: own.is_ipv4(),
+            own,
             interface: interface.to_owned(),
             applied: None,
             of_service: BTreeMap::new(),
@@ -53,6 +60,14 @@ impl MeshTable {
 
     pub fn is_v4(&self) -> bool {
         self.v4
+    }
+
+    /// Sets the node's address. A new one takes effect with the next [`MeshTable::apply`].
+    pub fn set_address(&mut self, own: Cidr) {
+        if own != self.own {
+            self.own = own;
+            self.lose();
+        }
     }
 
     /// The table, if it ought to be there.
@@ -109,6 +124,10 @@ impl MeshTable {
             self.dockerd_tasks.write(&mut tx, &self.table);
         }
         let gone = had.keys().filter(|port| !wanted.contains_key(port));
+        if self.v4 {
+            let new = wanted.keys().filter(|port| !had.contains_key(port));
+            routing::change_ports(&mut tx, &self.table, gone.clone(), new);
+        }
         let mut shares: BTreeMap<MeshPort, Option<Share>> =
             gone.map(|port| (*port, None)).collect();
         let share = |(port, target): (&MeshPort, &Target)| (*port, Some(target.share(*port)));
@@ -167,6 +186,7 @@ impl MeshTable {
             let loopback = Cidr::new([127, 0, 0, 0].into(), 8);
             let guard = t.rule().iifname(false, "lo").daddr(true, loopback).drop();
             tx.set_chain(t, &Chain::base("raw", Hook::RAW), [guard]);
+            routing::write_marks(tx, t, ing, self.own);
         }
         for (name, hook) in [("prerouting", Hook::DNAT), ("output", Hook::DNAT_OUTPUT)] {
             tx.set_chain(
@@ -176,11 +196,11 @@ impl MeshTable {
             );
         }
         // The node itself, 127.0.0.1 too; other clients keep their address.
-        let own = t.rule().oifname(true, ing).saddr_is_local().masquerade();
-        let mut sources = vec![own];
+        let own = t.rule().oifname(true, ing).saddr_is_local();
+        let mut sources = vec![own.snat_to(self.own.addr)];
         if self.v4 {
             DockerdTasks::write_frame(tx, t);
-            sources.push(DockerdTasks::rule(t, ing));
+            sources.push(DockerdTasks::rule(t, ing, self.own.addr));
         }
         tx.set_chain(t, &Chain::base("postrouting", Hook::SNAT), sources);
         // Only translated connections and their answers pass, and tasks cannot reach the host over this

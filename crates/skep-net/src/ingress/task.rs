@@ -9,7 +9,7 @@ use std::net::IpAddr;
 use skep_netlink::nft::{
     Chain, Element, Family, Field, Hook, NftSocket, Set, Table, Transaction, Value,
 };
-use skep_netlink::route::{Neighbour, Route, RouteSocket, Rule};
+use skep_netlink::route::{Neighbour, Route, RouteSocket, Rule, Selector};
 use skep_netlink::{Cidr, Mac, NetlinkError, Netns, Protocol, sysctl};
 
 use super::dockerd::ForwardedPorts;
@@ -114,8 +114,10 @@ pub(crate) fn prepare_task(
         }
         let rule = Rule {
             priority: PRIORITY,
-            mark: marks.value,
-            mask: marks.mask,
+            selector: Selector::Mark {
+                value: marks.value,
+                mask: marks.mask,
+            },
             table: ROUTES,
             v4: address.is_ipv4(),
         };

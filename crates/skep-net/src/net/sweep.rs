@@ -6,7 +6,7 @@ use skep_files::FileError;
 use skep_netlink::Netns;
 
 use crate::error::NetError;
-use crate::ingress::remove_tables;
+use crate::ingress::{remove_policy_rules, remove_tables};
 use crate::interface_names::{alias, unmarked_name};
 use crate::state::State;
 
@@ -63,6 +63,8 @@ fn sweep_mesh(state: &mut State) -> Result<(), NetError> {
     if state.swarm.ingress.is_some() {
         return Ok(());
     }
-    let removed = remove_tables(&state.host.instance, &mut state.host.nft);
+    let host = &mut state.host;
+    let removed = remove_tables(&host.instance, &mut host.nft)
+        .and_then(|()| remove_policy_rules(&mut host.route, &host.instance));
     removed.map_err(NetError::netlink("sweep the mesh"))
 }

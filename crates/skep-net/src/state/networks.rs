@@ -95,6 +95,8 @@ impl State {
         let rules = [true, false].map(|v4| self.local.rules.is_on(v4));
         self.swarm.ensure_ingress(&mut self.host, spec, rules)?;
         self.local.ingress_interface = self.swarm.ingress.as_ref().map(|it| it.interface.clone());
+        let own = spec.own_v4().map(|own| own.addr);
+        self.local.rules.ingress = self.local.ingress_interface.clone().zip(own);
         self.local.write_rules(&mut self.host)?;
         self.sync().network(&spec.network_id)
     }
@@ -106,6 +108,7 @@ impl State {
         };
         let network_id = ingress.network_id().to_owned();
         self.local.ingress_interface = None;
+        self.local.rules.ingress = None;
         NetError::collect([
             self.swarm.remove_ingress(&mut self.host),
             self.local.write_rules(&mut self.host),

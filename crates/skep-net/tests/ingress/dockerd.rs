@@ -8,6 +8,11 @@ fn dockerd_s_nodes_and_tasks_take_part_in_the_mesh() {
         let mut m = mesh(dir);
         // What the third node sends goes the way of a dockerd's mesh: to the published port, from its own address.
         let forwarded = "10.0.0.11:8080";
+        for n in [1, 2] {
+            let route = format!("ip route add 10.0.0.0/24 dev ing-h{} table 7", n + 1);
+            let host = &m.swarm.nodes[n].host;
+            host.run(|| shell(&route) + &shell("ip rule add iif lo lookup 7"));
+        }
         let node = &m.swarm.nodes[2].host;
         ask_in_vain(node, forwarded);
         let table = m.swarm.tables.get_mut("ing").unwrap();

@@ -5,6 +5,7 @@
 mod client_ports;
 mod dockerd;
 mod node;
+mod shared_subnet;
 #[path = "../support/mod.rs"]
 mod support;
 #[path = "../support/swarm.rs"]

@@ -90,6 +90,7 @@ fn leaving_the_swarm_leaves_nothing() {
             "{rules}"
         );
         assert_eq!(node.host.run(|| shell("ip -o link")).lines().count(), 2);
+        assert_eq!(node.host.run(|| shell("ip rule")).lines().count(), 3);
         ask_in_vain(&m.client, "192.0.2.1:8080");
         assert_eq!(
             ask(&m.client, "192.0.2.2:8080").split(' ').nth(1),

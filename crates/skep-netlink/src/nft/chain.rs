@@ -68,6 +68,8 @@ impl Hook {
     pub const RAW: Hook = Hook::new("filter", PREROUTING, -300);
     /// `type filter hook prerouting priority mangle`.
     pub const MANGLE: Hook = Hook::new("filter", PREROUTING, -150);
+    /// `type filter hook prerouting priority filter`: after destination NAT.
+    pub const PREROUTING: Hook = Hook::new("filter", PREROUTING, 0);
     /// `type filter hook output`, before connection tracking.
     pub const RAW_OUTPUT: Hook = Hook::new("filter", OUTPUT, -350);
     /// `type route hook output priority mangle`: a changed mark is routed again.

@@ -31,6 +31,8 @@ pub(super) const CT_STATE: u32 = 0;
 pub(super) const CT_DIRECTION: u32 = 1;
 pub(super) const CT_STATUS: u32 = 2;
 pub(super) const CT_MARK: u32 = 3;
+pub(super) const CT_PROTOCOL: u32 = 10;
+pub(super) const CT_PROTO_DST: u32 = 12;
 pub(super) const CT_ZONE: u32 = 17;
 /// `IPS_DST_NAT`.
 pub(super) const STATUS_DNAT: u32 = 1 << 5;
@@ -56,6 +58,11 @@ pub(super) enum Expr {
     /// Whether the packet leaves encrypted.
     RouteXfrm,
     Ct {
+        key: u32,
+        reg: u32,
+    },
+    /// A field of the original direction.
+    CtOriginal {
         key: u32,
         reg: u32,
     },
@@ -85,6 +92,10 @@ pub(super) enum Expr {
     },
     Bitwise {
         mask: Vec<u8>,
+    },
+    /// Sets these bits of register 1.
+    Or {
+        bits: u32,
     },
     Lookup {
         set: String,
@@ -151,10 +162,13 @@ impl Expr {
         match self {
             Expr::Meta { .. } | Expr::SetMeta { .. } => "meta",
             Expr::RouteXfrm => "rt",
-            Expr::Ct { .. } | Expr::SetCtMark { .. } | Expr::SetCtZone { .. } => "ct",
+            Expr::Ct { .. }
+            | Expr::CtOriginal { .. }
+            | Expr::SetCtMark { .. }
+            | Expr::SetCtZone { .. } => "ct",
             Expr::Payload { .. } | Expr::SetPayload { .. } => "payload",
             Expr::Cmp { .. } => "cmp",
-            Expr::Bitwise { .. } => "bitwise",
+            Expr::Bitwise { .. } | Expr::Or { .. } => "bitwise",
             Expr::Lookup { .. } => "lookup",
             Expr::NumGen { .. } => "numgen",
             Expr::Immediate { .. } | Expr::Verdict { .. } => "immediate",
@@ -174,6 +188,10 @@ impl Expr {
             Expr::Meta { key, reg } | Expr::Ct { key, reg } => {
                 numbers(m, &[(1, *reg), (2, *key)]);
             }
+            Expr::CtOriginal { key, reg } => {
+                numbers(m, &[(1, *reg), (2, *key)]);
+                m.put_u8(3, 0);
+            }
             Expr::SetCtMark { reg } => numbers(m, &[(2, CT_MARK), (4, *reg)]),
             Expr::SetCtZone { reg } => {
                 numbers(m, &[(2, CT_ZONE)]);
@@ -185,9 +203,7 @@ impl Expr {
                 offset,
                 len,
                 reg,
-            } => {
-                numbers(m, &[(1, *reg), (2, *base), (3, *offset), (4, *len)]);
-            }
+            } => numbers(m, &[(1, *reg), (2, *base), (3, *offset), (4, *len)]),
             Expr::SetPayload {
                 base,
                 offset,
@@ -202,7 +218,8 @@ impl Expr {
                 numbers(m, &[(1, REG1), (2, u32::from(!equal))]);
                 m.nest(3, |m| put_data(m, value));
             }
-            Expr::Bitwise { mask } => put_mask(m, mask),
+            Expr::Bitwise { mask } => put_bitwise(m, mask, &vec![0; mask.len()]),
+            Expr::Or { bits } => put_bitwise(m, &(!bits).to_ne_bytes(), &bits.to_ne_bytes()),
             Expr::Lookup { set, map_reg, reg } => {
                 m.put_str(1, set);
                 m.put_u32_be(2, *reg);
@@ -230,12 +247,7 @@ impl Expr {
             Expr::Snat { family, addr } => put_nat(m, 0, *family, *addr, None),
             Expr::Masquerade => {}
             Expr::Redirect { port } => numbers(m, &[(1, *port)]),
-            Expr::Reject { reset: true, .. } => numbers(m, &[(1, 1)]),
-            Expr::Reject { family, .. } => {
-                // Type 0: ICMP unreachable, with the code of its family.
-                m.put_u32_be(1, 0);
-                m.put(2, &[if *family == Family::Ip6 { 4 } else { 3 }]);
-            }
+            Expr::Reject { family, reset } => put_reject(m, *family, *reset),
             Expr::FibType { source } => {
                 // Result 3: address type; flag 1: source, 2: destination.
                 numbers(m, &[(1, REG1), (2, 3), (3, if *source { 1 } else { 2 })]);
@@ -257,6 +269,14 @@ fn put_nat(m: &mut Message, kind: u32, family: Family, addr: u32, port: Option<u
     }
 }
 
+fn put_reject(m: &mut Message, family: Family, reset: bool) {
+    m.put_u32_be(1, u32::from(reset));
+    if !reset {
+        // ICMP unreachable, with the code of its family.
+        m.put(2, &[if family == Family::Ip6 { 4 } else { 3 }]);
+    }
+}
+
 /// Says which checksum a changed header has, if any.
 fn put_checksum(m: &mut Message, base: u32, offset: Option<u32>) {
     if base == NETWORK {
@@ -266,11 +286,11 @@ fn put_checksum(m: &mut Message, base: u32, offset: Option<u32>) {
     }
 }
 
-fn put_mask(m: &mut Message, mask: &[u8]) {
+fn put_bitwise(m: &mut Message, mask: &[u8], xor: &[u8]) {
     let len = u32::try_from(mask.len()).unwrap_or(0);
     numbers(m, &[(1, REG1), (2, REG1), (3, len)]);
     m.nest(4, |m| put_data(m, mask));
-    m.nest(5, |m| put_data(m, &vec![0; mask.len()]));
+    m.nest(5, |m| put_data(m, xor));
 }
 
 fn numbers(m: &mut Message, attrs: &[(u16, u32)]) {

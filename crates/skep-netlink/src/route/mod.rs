@@ -5,6 +5,7 @@ mod link;
 mod link_kind;
 mod neigh;
 mod new_link;
+mod policy;
 mod routes;
 #[cfg(test)]
 mod tests;
@@ -13,7 +14,8 @@ pub use link::{InterfaceStats, Link};
 pub use link_kind::{LinkKind, Vxlan};
 pub use neigh::{FdbEntry, Neighbour};
 pub use new_link::{BridgePort, NewLink};
-pub use routes::{Route, Rule};
+pub use policy::{Rule, Selector};
+pub use routes::Route;
 
 use super::{Message, NetlinkError, Socket, Subsystem};
 

@@ -1,4 +1,4 @@
-//! Routes and policy rules.
+//! Routes.
 
 use std::net::{IpAddr, Ipv6Addr};
 
@@ -10,19 +10,12 @@ use crate::{NetlinkError, Reply};
 const NEWROUTE: u16 = 24;
 const DELROUTE: u16 = 25;
 const GETROUTE: u16 = 26;
-const NEWRULE: u16 = 32;
-const DELRULE: u16 = 33;
 // RTA_*
 const DST: u16 = 1;
 const OIF: u16 = 4;
 const GATEWAY: u16 = 5;
 const METRIC: u16 = 6;
 const TABLE: u16 = 15;
-// FRA_*
-const RULE_PRIORITY: u16 = 6;
-const RULE_MARK: u16 = 10;
-const RULE_TABLE: u16 = 15;
-const RULE_MASK: u16 = 16;
 
 const TABLE_MAIN: u32 = 254;
 const PROTO_STATIC: u8 = 4;
@@ -92,6 +85,14 @@ impl Route {
         }
     }
 
+    /// The route to a subnet on a link.
+    pub fn on_link(subnet: Cidr, index: u32) -> Route {
+        Route {
+            to: Some(subnet),
+            ..Route::default_by(index, subnet.is_ipv4())
+        }
+    }
+
     fn message(&self, kind: u16, flags: u16) -> Message {
         let prefix = self.to.map_or(0, |c| c.prefix);
         let scope = if self.gateway.is_some() || !self.v4 {
@@ -105,7 +106,8 @@ impl Route {
             0,
             0,
             0,
-            PROTO_STATIC,
+            // A route is deleted whoever added it.
+            if kind == DELROUTE { 0 } else { PROTO_STATIC },
             scope,
             if self.local { TYPE_LOCAL } else { TYPE_UNICAST },
             0,
@@ -138,31 +140,6 @@ impl Route {
     }
 }
 
-/// A policy rule: packets with this mark look into this table.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Rule {
-    /// Order.
-    pub priority: u32,
-    pub mark: u32,
-    pub mask: u32,
-    /// The table.
-    pub table: u32,
-    /// Whether it is for IPv4.
-    pub v4: bool,
-}
-
-impl Rule {
-    fn message(&self, kind: u16, flags: u16) -> Message {
-        let fixed = [family(self.v4), 0, 0, 0, 0, 0, 0, TYPE_UNICAST, 0, 0, 0, 0];
-        let mut m = Message::new(kind, flags).fixed(&fixed);
-        m.put_u32(RULE_PRIORITY, self.priority);
-        m.put_u32(RULE_MARK, self.mark);
-        m.put_u32(RULE_MASK, self.mask);
-        m.put_u32(RULE_TABLE, self.table);
-        m
-    }
-}
-
 impl RouteSocket {
     /// Sets a route, replacing one to the same destination.
     pub fn set_route(&mut self, route: &Route) -> Result<(), NetlinkError> {
@@ -190,22 +167,6 @@ impl RouteSocket {
         // A kernel without the family gives those of all others.
         let routes = replies.iter().filter_map(parse);
         Ok(routes.filter(|route| route.v4 == v4).collect())
-    }
-
-    /// Adds a policy rule; one that is there is no error.
-    pub fn add_rule(&mut self, rule: &Rule) -> Result<(), NetlinkError> {
-        match self.request(rule.message(NEWRULE, flag::CREATE | flag::EXCL)) {
-            Err(e) if e.exists() => Ok(()),
-            other => other,
-        }
-    }
-
-    /// Removes a policy rule; one that is not there is no error.
-    pub fn delete_rule(&mut self, rule: &Rule) -> Result<(), NetlinkError> {
-        match self.request(rule.message(DELRULE, 0)) {
-            Err(e) if e.missing() => Ok(()),
-            other => other,
-        }
     }
 }
 

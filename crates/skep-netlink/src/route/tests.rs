@@ -80,8 +80,10 @@ fn addresses_and_routes_are_set_once() {
                 .unwrap();
             let rule = Rule {
                 priority: 100,
-                mark: 0x0a,
-                mask: 0xff,
+                selector: Selector::Mark {
+                    value: 0x0a,
+                    mask: 0xff,
+                },
                 table: 1000,
                 v4: true,
             };

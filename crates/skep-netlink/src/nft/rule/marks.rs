@@ -44,6 +44,15 @@ impl Rule {
         })
     }
 
+    /// `meta mark set meta mark | BITS`.
+    #[must_use]
+    pub fn add_mark(self, bits: u32) -> Rule {
+        let (key, reg) = (MARK, REG1);
+        self.with(Expr::Meta { key, reg })
+            .with(Expr::Or { bits })
+            .with(Expr::SetMeta { key, reg })
+    }
+
     /// The last four bytes of the destination hardware address become the packet's mark.
     #[must_use]
     pub fn destination_mac_from_mark(self) -> Rule {

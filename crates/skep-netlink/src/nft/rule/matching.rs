@@ -4,8 +4,8 @@ use super::{Key, Rule};
 use crate::Cidr;
 use crate::nft::Value;
 use crate::nft::expr::{
-    CT_DIRECTION, CT_MARK, CT_STATE, CT_STATUS, Expr, IIFNAME, L4PROTO, LOCAL, MARK, OIFNAME, REG1,
-    REG32, STATE_KNOWN, STATUS_DNAT, VERDICT,
+    CT_DIRECTION, CT_MARK, CT_PROTO_DST, CT_PROTOCOL, CT_STATE, CT_STATUS, Expr, IIFNAME, L4PROTO,
+    LOCAL, MARK, OIFNAME, REG1, REG32, STATE_KNOWN, STATUS_DNAT, VERDICT,
 };
 
 impl Rule {
@@ -61,7 +61,6 @@ impl Rule {
     }
 
     /// `meta mark N` or `meta mark != N`; the number in host order.
-    #[cfg(test)]
     #[must_use]
     pub fn mark(self, equal: bool, mark: u32) -> Rule {
         self.meta(MARK, equal, mark.to_ne_bytes().to_vec())
@@ -199,6 +198,19 @@ impl Rule {
             map_reg: None,
             reg: REG32,
         })
+    }
+
+    /// `ct original protocol . ct original proto-dst @SET`: ICMP errors about such a connection match too.
+    #[must_use]
+    pub fn ct_service_in(self, set: &str) -> Rule {
+        let load = |key, reg| Expr::CtOriginal { key, reg };
+        self.with(load(CT_PROTOCOL, REG32))
+            .with(load(CT_PROTO_DST, REG32 + 1))
+            .with(Expr::Lookup {
+                set: set.into(),
+                map_reg: None,
+                reg: REG32,
+            })
     }
 
     /// `meta l4proto . ip daddr . th dport @SET`.
