@@ -58,14 +58,16 @@ impl Images {
         if reference.digest().is_some() || !self.is_own(reference.domain()) {
             return Ok(Some(reference.clone()));
         }
-        let tags = self.0.own_registry.lock().tags.clone();
-        let tag = reference.tag().unwrap_or("latest");
-        let digest = match tags {
-            Some(tags) => tags.digest(reference.path(), tag).await,
-            None => None,
-        };
+        let digest = self.digest_in_own_registry(reference).await;
         let named = digest.map(|digest| reference.with_digest(&digest));
         Ok(named.transpose()?)
+    }
+
+    /// The digest of a name's path and tag in this node's own registry, whatever the name's domain.
+    pub async fn digest_in_own_registry(&self, reference: &Reference) -> Option<String> {
+        let tags = self.0.own_registry.lock().tags.clone()?;
+        let tag = reference.tag().unwrap_or("latest");
+        tags.digest(reference.path(), tag).await
     }
 
     /// Tags of this node's own registry, in full form by each of its names.

@@ -8,9 +8,10 @@ use std::time::Duration;
 use skep_objects::reference::Reference;
 use tracing::debug;
 
+use super::Source;
 use crate::manifest::{FetchedManifest, ParsedManifest, parse};
 use crate::registry::platforms_of;
-use crate::{Distribution, Image, ImageError, Images, RegistryAuth};
+use crate::{Distribution, Image, ImageConfig, ImageError, Images, RegistryAuth};
 
 /// How long a registry may take where there is an image here.
 const REGISTRY_TIMEOUT: Duration = Duration::from_secs(3);
@@ -73,6 +74,55 @@ impl Images {
         };
         let here = self.made_here(&tagged).await;
         here.is_ok_and(|here| here.is_some_and(|here| here.digest == digest))
+    }
+
+    /// The digest that a tag has on another node, if one has the tag.
+    pub async fn digest_on_other_nodes(
+        &self,
+        name: &Reference,
+        auth: &RegistryAuth,
+    ) -> Option<String> {
+        let source = Source::new(self, name, auth).await;
+        source.digest_of_node().await.map(|(digest, _)| digest)
+    }
+
+    /// Describes an image by its digest, from the documents on this node or on others.
+    ///
+    /// # Errors
+    /// No node gives them, and neither does the registry.
+    pub async fn describe(
+        &self,
+        name: &Reference,
+        digest: &str,
+        auth: &RegistryAuth,
+    ) -> Result<Distribution, ImageError> {
+        let pinned = name.with_digest(digest)?;
+        let source = Source::new(self, &pinned, auth).await;
+        let top = match self.served_manifest(&pinned, true).await {
+            Ok(here) => here.into(),
+            Err(_) => source.top(Some(digest)).await?,
+        };
+        let platforms = match parse(&top)? {
+            ParsedManifest::Index(index) => platforms_of(&index)
+                .filter(|it| it.1 != "unknown")
+                .collect(),
+            ParsedManifest::Manifest(manifest) => {
+                let digest = manifest.config().digest().to_string();
+                source.know(&top.content);
+                let config = match self.0.blobs.document(&digest) {
+                    Ok(here) => here,
+                    Err(_) => source.config(&digest).await?,
+                };
+                let config = ImageConfig::decode(&config)?;
+                vec![(config.architecture, config.os, config.variant)]
+            }
+        };
+        Ok(Distribution {
+            size_bytes: top.content.len() as u64,
+            digest: top.digest,
+            media_type: top.media_type,
+            platforms,
+        })
     }
 
     async fn described(

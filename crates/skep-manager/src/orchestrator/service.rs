@@ -12,6 +12,7 @@ use super::slot::SlotKey;
 use crate::clock::Moment;
 use crate::named::{is_served_by_name, readers};
 use crate::scheduler::constraint::Constraint;
+use crate::scheduler::filter::has_platform;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Mode {
@@ -166,9 +167,9 @@ pub fn is_dirty(view: &View, service: &Service, task: &Task) -> bool {
     if wanted == has && endpoint_is_same(service, task) {
         return false;
     }
-    if differs_in_constraints_only(&wanted, &has)
+    if differs_in_node_filters_only(&wanted, &has)
         && endpoint_is_same(service, task)
-        && node.is_some_and(|node| meets_constraints(node, &wanted))
+        && node.is_some_and(|node| meets_constraints(node, &wanted) && has_platform(node, &wanted))
     {
         return false;
     }
@@ -209,11 +210,13 @@ fn endpoint_is_same(service: &Service, task: &Task) -> bool {
         .is_none_or(|endpoint| endpoint.spec.as_ref() == wanted)
 }
 
-fn differs_in_constraints_only(wanted: &TaskSpec, has: &TaskSpec) -> bool {
+/// Clients take the platforms from their lookup of the image, whose result depends on who answers it.
+fn differs_in_node_filters_only(wanted: &TaskSpec, has: &TaskSpec) -> bool {
     let without = |spec: &TaskSpec| {
         let mut spec = spec.clone();
         let placement = spec.placement.get_or_insert_default();
         placement.constraints.clear();
+        placement.platforms.clear();
         spec
     };
     without(wanted) == without(has)

@@ -6,11 +6,12 @@
 
 use std::time::Duration;
 
-use skep_image::Distribution;
+use skep_image::{Distribution, RegistryAuth};
 use skep_objects::reference::{Reference, is_digest, is_hex_id};
+use skep_objects::swarmkit::{ServiceSpec, task_spec::Runtime};
 
 use crate::http::call::Call;
-use crate::http::images::meaning;
+use crate::http::images::{pull_auth, resolve};
 use crate::settings::ApiVersion;
 
 /// A registry that does not answer is no reason to let the client wait for longer.
@@ -70,10 +71,60 @@ async fn pinned(call: &Call, image: &str) -> Result<String, String> {
     if reference.digest().is_some() {
         return Ok(reference.familiar());
     }
-    let asked = tokio::time::timeout(REGISTRY_TIMEOUT, meaning(call, &reference)).await;
+    let asked = tokio::time::timeout(REGISTRY_TIMEOUT, resolve::resolve(call, &reference)).await;
     let found = asked.map_err(|_| "the registry does not answer".to_owned())?;
     let found = found.map_err(|error| error.to_string())?;
     Ok(with_digest(&reference, &found))
+}
+
+/// Keeps a service's digest if an update has only its image's name, and that name cannot be resolved. Clients send this
+/// when their own lookup fails. The nodes have the image by its digest only, so new tasks would not start. Returns the
+/// warning.
+pub async fn keep_unresolved(
+    call: &Call,
+    spec: &mut ServiceSpec,
+    current: Option<&ServiceSpec>,
+) -> Option<String> {
+    if !call.api.swarm.hands_images_on() {
+        return None;
+    }
+    let (task, current) = (spec.task.as_mut()?, current?.task.as_ref()?);
+    let (Some(Runtime::Container(new)), Some(Runtime::Container(old))) =
+        (&mut task.runtime, &current.runtime)
+    else {
+        return None;
+    };
+    let name = Reference::parse(&new.image).ok()?.or_latest();
+    let digest = resolve::digest_for(&name, &old.image)?;
+    let given = new.pull_options.as_ref();
+    let given = given.and_then(|it| RegistryAuth::decode(&it.registry_auth).ok());
+    let given = given.filter(|auth| !auth.is_empty());
+    let auth = given.unwrap_or_else(|| pull_auth(call, &new.image));
+    // The registry alone counts: each node would have to resolve the bare name by itself.
+    let asked = call.api.images().distribution(&name, &auth);
+    let cause = match tokio::time::timeout(REGISTRY_TIMEOUT, asked).await {
+        Ok(Ok(_)) => return None,
+        Ok(Err(error)) => error.to_string(),
+        Err(_) => "the registry does not answer".to_owned(),
+    };
+    new.image.clone_from(&old.image);
+    let platforms = current.placement.iter().flat_map(|it| &it.platforms);
+    if task
+        .placement
+        .as_ref()
+        .is_none_or(|it| it.platforms.is_empty())
+    {
+        for platform in platforms {
+            task.placement
+                .get_or_insert_default()
+                .platforms
+                .push(platform.clone());
+        }
+    }
+    let name = name.familiar();
+    Some(format!(
+        "image {name} cannot be resolved on this manager, the service keeps {digest}: {cause}"
+    ))
 }
 
 /// Docker's words, which its command line prints as they are.

@@ -203,6 +203,9 @@ async fn update(mut call: Call, id: &str) -> Result<Response> {
         };
         warnings = pin::pin(&call, &mut task.image).await;
     }
+    if let Some(kept) = pin::keep_unresolved(&call, &mut spec, current.spec.as_ref()).await {
+        warnings = vec![kept];
+    }
     warnings.extend(without_effect(&spec));
     let request = proto::UpdateServiceRequest {
         service_id: current.id,

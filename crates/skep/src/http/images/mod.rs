@@ -1,6 +1,7 @@
 //! `/images/*` and `/distribution/*`.
 
 mod inspect;
+pub mod resolve;
 mod search;
 mod selection;
 mod summary;
@@ -11,7 +12,7 @@ use std::time::Instant;
 
 use http::StatusCode;
 use parking_lot::Mutex;
-use skep_image::{Distribution, Image, ImageError, Images, RegistryAuth};
+use skep_image::{Image, ImageError, Images, RegistryAuth};
 use skep_objects::api::image::{DeleteItem, ImagePrune};
 use skep_objects::api::system::{Descriptor, DistributionInspect, OciPlatform};
 use skep_objects::platform::{Platform, PlatformError};
@@ -278,25 +279,13 @@ async fn prune(call: Call) -> Result<Response> {
     })
 }
 
-/// What a name means for a service: in a swarm whose nodes hand images on, one that was made here means itself.
-pub async fn meaning(
-    call: &Call,
-    reference: &Reference,
-) -> std::result::Result<Distribution, ImageError> {
-    let (images, auth) = (call.api.images(), pull_auth(call, &reference.familiar()));
-    match call.api.swarm.hands_images_on() {
-        true => images.meaning(reference, &auth).await,
-        false => images.distribution(reference, &auth).await,
-    }
-}
-
 /// What clients pin: the digest that a name leads to.
 async fn distribution(call: &Call, name: &str) -> Result<Response> {
     if call.version < ApiVersion(1, 30) {
         return Err(ApiError::no_route());
     }
     let reference = Reference::parse(name)?;
-    let found = meaning(call, &reference).await?;
+    let found = resolve::resolve(call, &reference).await?;
     let platform = |(architecture, os, variant)| OciPlatform {
         architecture,
         os,
