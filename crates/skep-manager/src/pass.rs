@@ -15,6 +15,9 @@ pub const CAPACITY: usize = 800;
 /// its last step may be a large one.
 const BYTES_PER_CHANGE: usize = BATCH_BYTES / CAPACITY;
 
+/// Steps of one stage in one pass. Other writers get the store's lock between passes.
+const MAX_STEPS: usize = 10_000;
+
 /// A transaction being filled.
 #[derive(Debug)]
 pub struct Pass<'a> {
@@ -27,6 +30,8 @@ pub struct Pass<'a> {
     oversized: &'a OversizedObjects,
     wake: Option<MonotonicTime>,
     unfinished: bool,
+    /// What the current stage has used of [`MAX_STEPS`].
+    steps: usize,
 }
 
 impl<'a> Pass<'a> {
@@ -45,6 +50,7 @@ impl<'a> Pass<'a> {
             oversized,
             wake: None,
             unfinished: false,
+            steps: 0,
         }
     }
 
@@ -57,6 +63,20 @@ impl<'a> Pass<'a> {
     /// one.
     pub fn is_full(&mut self) -> bool {
         self.is_full_at(self.capacity, self.capacity_bytes)
+    }
+
+    /// Whether a loop that can add to its own work list may take another step. If not, there will be a next pass. A
+    /// step need not write, so [`Self::is_full`] alone does not bound such a loop.
+    pub fn take_step(&mut self) -> bool {
+        self.steps += 1;
+        let is_over = self.steps > MAX_STEPS;
+        self.unfinished |= is_over;
+        !is_over && !self.is_full()
+    }
+
+    /// Gives the next stage its own steps. Returns whether the last one has used all of them.
+    pub fn end_stage(&mut self) -> bool {
+        std::mem::take(&mut self.steps) > MAX_STEPS
     }
 
     /// As [`Self::is_full`], for stages that create tasks. Each new task will change twice more,

@@ -195,7 +195,9 @@ impl RunningManager for RealManager {
     }
 
     fn trouble(&self) -> Option<String> {
-        self.manager.quorum().disk_problem()
+        let is_stalled = self.manager.store().is_stalled();
+        let stalled = || is_stalled.then(|| skep_store::CommitError::Stalled.to_string());
+        self.manager.quorum().disk_problem().or_else(stalled)
     }
 
     async fn stop(&self) {

@@ -48,6 +48,7 @@ mod tables;
 mod tx;
 mod update;
 mod watch;
+mod write_lock;
 
 #[cfg(feature = "testing")]
 pub use clock::ManualClock;

@@ -12,6 +12,7 @@
 
 use std::fmt;
 use std::sync::Arc;
+use std::time::Duration;
 
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
@@ -25,6 +26,7 @@ use crate::tables::view::View;
 use crate::tx::Tx;
 use crate::update::{CommitError, UpdateError};
 use crate::watch::Watch;
+use crate::write_lock::WriteLock;
 
 /// Changes in one log entry of [`Store::batch`], as in SwarmKit's batches.
 pub const MAX_CHANGES_PER_ENTRY: usize = 200;
@@ -42,7 +44,7 @@ pub struct Store {
 pub(crate) struct StoreInner {
     /// Held while a transaction runs, so that transactions run one after the other in the order of
     /// their arrival.
-    writer: tokio::sync::Mutex<()>,
+    writer: WriteLock,
     room: Arc<Semaphore>,
     clock: Arc<dyn Clock>,
     state: Mutex<State>,
@@ -61,7 +63,7 @@ impl Store {
 
     pub(crate) fn new(view: View, access: Access, clock: Arc<dyn Clock>) -> Self {
         let shared = StoreInner {
-            writer: tokio::sync::Mutex::new(()),
+            writer: WriteLock::default(),
             room: Arc::new(Semaphore::new(MAX_PENDING_TRANSACTIONS)),
             clock,
             state: Mutex::new(State::new(view, access)),
@@ -95,7 +97,8 @@ impl Store {
         f: impl FnOnce(&mut Tx) -> Result<T, E>,
     ) -> Result<T, UpdateError<E>> {
         let room = self.room().await.map_err(UpdateError::Commit)?;
-        let turn = self.shared.writer.lock().await;
+        let turn = self.shared.writer.acquire().await;
+        let turn = turn.map_err(UpdateError::Commit)?;
         let mut begun = self.begin().map_err(UpdateError::Commit)?;
         let value = f(&mut begun.tx).map_err(UpdateError::Refused)?;
         let done = self.submit(begun, room).map_err(UpdateError::Commit)?;
@@ -124,7 +127,7 @@ impl Store {
         let mut last = None;
         while updates.peek().is_some() {
             let room = self.room().await?;
-            let _turn = self.shared.writer.lock().await;
+            let _turn = self.shared.writer.acquire().await?;
             let mut begun = self.begin()?;
             let tx = &mut begun.tx;
             while tx.changes().len() < MAX_CHANGES_PER_ENTRY
@@ -146,6 +149,17 @@ impl Store {
             last.wait().await?;
         }
         Ok(results)
+    }
+
+    /// Returns when one transaction has kept other writers waiting for `timeout`. From then until it ends, writes fail
+    /// with [`CommitError::Stalled`].
+    pub async fn detect_stall(&self, timeout: Duration) {
+        self.shared.writer.detect_stall(timeout).await;
+    }
+
+    /// Whether the transaction that [`Store::detect_stall`] found is still running.
+    pub fn is_stalled(&self) -> bool {
+        self.shared.writer.is_stalled()
     }
 
     pub fn metrics(&self) -> StoreMetrics {

@@ -31,6 +31,11 @@ pub enum CommitError {
         "the disk of this manager does not answer, it takes no part in the quorum until it does"
     )]
     Hanging,
+    /// Another transaction has held the write lock for too long. Nothing was proposed.
+    #[error(
+        "the manager is stuck in a transaction and accepts no writes: restart its daemon if this persists"
+    )]
+    Stalled,
     /// The member was stopped, or removed from the cluster.
     #[error("this manager's store is stopped")]
     Stopped,
@@ -46,6 +51,7 @@ impl CommitError {
             | CommitError::Transferring
             | CommitError::ReadOnly(_)
             | CommitError::Hanging
+            | CommitError::Stalled
             | CommitError::Stopped => ErrorKind::Unavailable,
         }
     }

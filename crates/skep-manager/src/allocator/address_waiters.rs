@@ -47,11 +47,16 @@ impl AddressWaiters {
         Some(task)
     }
 
-    /// Ends the retry of a task. If the task did not take the address, returns the next one to
-    /// retry.
+    /// Ends the retry of a task. If the address is still free, returns the next task to retry.
     pub(super) fn finish_retry(&mut self, task: &str, took: bool) -> Option<String> {
         let network = self.retries.remove(task)?;
-        if took { None } else { self.take_next(&network) }
+        // A service or a node may have taken the address first. The task then waits for the same network again.
+        let is_gone = took || self.networks.get(task) == Some(&network);
+        if is_gone {
+            None
+        } else {
+            self.take_next(&network)
+        }
     }
 
     /// Removes and returns all tasks that wait for a network, because the network itself changed.

@@ -24,7 +24,7 @@ pub(super) struct Leases {
 impl Leases {
     pub fn load(view: &View) -> Self {
         let mut leases = Self::default();
-        for lease in Lease::all(view) {
+        for lease in Lease::all(view).flatten() {
             leases.note(&lease, true);
         }
         leases
@@ -70,7 +70,8 @@ impl Allocator {
         if address_plugin(known).is_none() {
             return self.networks.take_addresses(network, requested);
         }
-        match Lease::find(view, network, owner) {
+        let lease = Lease::find(view, network, owner);
+        match lease.map_err(|error| NetworkError::Plugin(error.to_string()))? {
             Some(lease) if !lease.is_over && !lease.addresses.is_empty() => Ok(lease.addresses),
             Some(lease) if !lease.problem.is_empty() => Err(NetworkError::Plugin(lease.problem)),
             Some(_) => Err(NetworkError::Asked),
@@ -85,11 +86,11 @@ impl Allocator {
     }
 
     pub(super) fn observe_resource(&mut self, resource: &Resource, view: &View) {
-        if let Some(grant) = Grant::of(resource) {
+        if let Ok(Some(grant)) = Grant::of(resource) {
             self.pending.networks.insert(grant.network);
             self.retry_blocked();
         }
-        let Some(lease) = Lease::of(resource) else {
+        let Ok(Some(lease)) = Lease::of(resource) else {
             return;
         };
         let exists = view.resource(&resource.id).is_some();
@@ -114,7 +115,7 @@ impl Allocator {
         };
         for network in self.leases.networks.get(&owner).into_iter().flatten() {
             if !self.needs(pass.tx, &owner, network)
-                && let Some(mut lease) = Lease::find(pass.tx, network, &owner)
+                && let Ok(Some(mut lease)) = Lease::find(pass.tx, network, &owner)
             {
                 lease.is_over = true;
                 lease.put(pass.tx)?;
@@ -143,7 +144,8 @@ impl Allocator {
 /// Why a network of plugins is not allocated yet.
 fn unallocated(view: &View, network: &str) -> NetworkError {
     match Grant::of_network(view, network) {
-        Some(grant) if !grant.problem.is_empty() => NetworkError::Plugin(grant.problem),
-        _ => NetworkError::Asked,
+        Ok(Some(grant)) if !grant.problem.is_empty() => NetworkError::Plugin(grant.problem),
+        Err(error) => NetworkError::Plugin(error.to_string()),
+        Ok(_) => NetworkError::Asked,
     }
 }

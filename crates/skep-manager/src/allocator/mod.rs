@@ -93,13 +93,6 @@ impl Allocator {
         self.blocked.tasks.contains(task) || self.address_waiters.contains(task)
     }
 
-    fn release_address(&mut self, network: &str, address: &str) {
-        self.networks.release_address(network, address);
-        self.pending
-            .tasks
-            .extend(self.address_waiters.take_next(network));
-    }
-
     fn retry_blocked(&mut self) {
         let ObjectIds {
             networks,
@@ -113,12 +106,16 @@ impl Allocator {
         self.pending.nodes.extend(nodes);
     }
 
+    /// Frees addresses that an object had, and retries those that wait. An address that is returned in the step that
+    /// took it must not come here: two objects that each lack another address would retry each other for ever.
     fn release(&mut self, held: Option<Vec<NetworkAddress>>) {
         let Some(held) = held.filter(|held| !held.is_empty()) else {
             return;
         };
         for (network, address) in held {
-            self.release_address(&network, &address);
+            self.networks.release_address(&network, &address);
+            let next = self.address_waiters.take_next(&network);
+            self.pending.tasks.extend(next);
         }
         self.retry_blocked();
     }
@@ -135,7 +132,9 @@ impl Allocator {
             }
             return Ok(());
         }
-        let grant = Grant::of_network(pass.tx, id).filter(|grant| grant.is_ready);
+        // The network also waits while its record cannot be decoded. Its tasks say so.
+        let grant = Grant::of_network(pass.tx, id).ok().flatten();
+        let grant = grant.filter(|grant| grant.is_ready);
         if needs_plugins(network) && grant.is_none() {
             return Ok(());
         }
@@ -273,7 +272,7 @@ impl Stage for Allocator {
             self.plan_network(&id, pass)?;
         }
         // The order matters: each kind depends on what the kind before it was given.
-        while !pass.is_full() {
+        while pass.take_step() {
             if let Some(id) = self.pending.networks.pop_first() {
                 if !pass.is_oversized(&id) {
                     self.plan_network(&id, pass)?;

@@ -129,9 +129,8 @@ impl Allocator {
             let mut addresses = match self.take_addresses(view, service, id, &[]) {
                 Ok(addresses) => addresses,
                 Err(error) => {
-                    // Nobody is retried for these: two services that wait would retry each other for ever.
                     for (network, address) in new {
-                        self.release_address(&network, &address);
+                        self.networks.release_address(&network, &address);
                     }
                     return Err(error.into());
                 }
@@ -140,7 +139,7 @@ impl Allocator {
             // first.
             let kept = if has_ipv6(view, id) { 2 } else { 1 };
             for surplus in addresses.split_off(kept.min(addresses.len())) {
-                self.release_address(id, &surplus);
+                self.networks.release_address(id, &surplus);
             }
             new.extend(addresses.into_iter().map(|address| (id.clone(), address)));
         }

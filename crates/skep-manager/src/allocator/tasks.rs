@@ -167,7 +167,7 @@ impl Allocator {
                 Ok(addresses) => attachment.addresses = addresses,
                 Err(error) => {
                     for (network, address) in held(&done) {
-                        self.release_address(&network, &address);
+                        self.networks.release_address(&network, &address);
                     }
                     return Err(match error {
                         // A task that asked for a particular address can only be helped by that

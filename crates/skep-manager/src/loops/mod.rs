@@ -141,6 +141,9 @@ async fn run(store: Store, config: LoopsConfig, stop: CancellationToken) {
             () = stop.cancelled() => return,
             end = follow(&store, &config.clock, &mut stages, watch, &mut pace) => match end {
                 StopReason::Closed => return,
+                StopReason::Livelock(part) => {
+                    tracing::error!(part, "control loop makes no progress, restarting it from the stored state");
+                }
                 StopReason::Failed(error) => {
                     let too_large = matches!(error, UpdateError::Commit(CommitError::TooLarge { .. }));
                     if !stages.oversized.take_found() && too_large {
@@ -159,6 +162,8 @@ async fn run(store: Store, config: LoopsConfig, stop: CancellationToken) {
 
 enum StopReason {
     Closed,
+    /// The stage of this name works without progress.
+    Livelock(&'static str),
     Failed(UpdateError<TxError>),
 }
 
@@ -183,6 +188,9 @@ async fn follow(
             Err(UpdateError::Commit(CommitError::Stopped)) => return StopReason::Closed,
             Err(error) => return StopReason::Failed(error),
         };
+        if let Some(stage) = stages.livelocked(now.monotonic) {
+            return StopReason::Livelock(stage);
+        }
         pace.note_success();
         while events.is_empty() {
             tokio::select! {

@@ -1,6 +1,7 @@
 //! The stages of the leader, which run one after the other over one transaction.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
+use std::time::Duration;
 
 use skep_store::{Event, Object, Tx, TxError, View};
 
@@ -17,6 +18,8 @@ use crate::volumes::VolumePublisher;
 
 /// How often the stages run over one transaction. Remaining work goes into the next one.
 const MAX_ROUNDS: usize = 8;
+/// How long a stage may use all its steps in every pass without a write.
+const LIVELOCK_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The stages, in the order in which a change of a service passes through them.
 pub struct Stages {
@@ -25,6 +28,8 @@ pub struct Stages {
     /// Versions of the last transactions that the loops made themselves. The stages know their
     /// changes already.
     pub(super) own: VecDeque<u64>,
+    /// Stages that use all their steps without a write, and since when.
+    spinning: BTreeMap<&'static str, MonotonicTime>,
 }
 
 impl std::fmt::Debug for Stages {
@@ -52,12 +57,14 @@ impl Stages {
             ],
             oversized: OversizedObjects::default(),
             own: VecDeque::new(),
+            spinning: BTreeMap::new(),
         }
     }
 
     /// Reads the state from the store.
     pub fn load(&mut self, view: &View, now: Moment) {
         self.own.clear();
+        self.spinning.clear();
         for stage in &mut self.stages {
             stage.load(view, now);
         }
@@ -91,6 +98,12 @@ impl Stages {
                 self.stages[at].plan(&mut pass)?;
                 let changes = pass.tx.changes()[told..].to_vec();
                 told += changes.len();
+                let name = self.stages[at].name();
+                if pass.end_stage() && changes.is_empty() {
+                    self.spinning.entry(name).or_insert(now.monotonic);
+                } else {
+                    self.spinning.remove(name);
+                }
                 for event in &changes {
                     for stage in &mut self.stages {
                         stage.observe(event, pass.tx, now);
@@ -106,6 +119,14 @@ impl Stages {
         self.oversized.find_in(tx);
         self.remember_own(tx);
         Ok(wake)
+    }
+
+    /// The name of a stage that works without progress. [`Self::load`] gives it a fresh state.
+    #[must_use]
+    pub fn livelocked(&self, now: MonotonicTime) -> Option<&'static str> {
+        let mut stages = self.spinning.iter();
+        let found = stages.find(|(_, since)| now >= **since + LIVELOCK_TIMEOUT);
+        found.map(|(name, _)| *name)
     }
 
     /// Records the version of a transaction. One without changes is not committed, and its version

@@ -269,3 +269,43 @@ async fn the_loops_go_on_after_a_handover_that_failed() {
         .unwrap();
     loops.stop().await;
 }
+
+/// A stage that always finds more work, and never writes.
+struct Spinner;
+
+impl crate::pass::Stage for Spinner {
+    fn name(&self) -> &'static str {
+        "spinner"
+    }
+
+    fn load(&mut self, _: &skep_store::View, _: crate::clock::Moment) {}
+
+    fn observe(&mut self, _: &Event, _: &skep_store::View, _: crate::clock::Moment) {}
+
+    fn plan(&mut self, pass: &mut crate::pass::Pass<'_>) -> Result<(), TxError> {
+        while pass.take_step() {}
+        Ok(())
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_stage_without_progress_blocks_neither_writes_nor_other_stages_and_is_restarted() {
+    let (store, config) = (Store::in_memory(), config());
+    let mut stages = Stages::new(1, config.usage.clone());
+    stages.stages.insert(0, Box::new(Spinner));
+    let ((_, watch), (_, mut own)) = (store.watch(), store.watch());
+    let operator = async {
+        store.update(|tx| tx.create_node(node())).await.unwrap();
+        let created = store.update(|tx| tx.create_service(service(3)));
+        created.await.unwrap();
+        wait_for(&mut own, 3, |task| {
+            task.observed_state() == TaskState::Assigned
+        })
+        .await;
+        tokio::time::advance(Duration::from_secs(11)).await;
+    };
+    let mut pace = Pace::new();
+    let running = follow(&store, &config.clock, &mut stages, watch, &mut pace);
+    let (end, ()) = tokio::join!(running, operator);
+    assert!(matches!(end, StopReason::Livelock("spinner")));
+}

@@ -60,6 +60,13 @@ pub struct Leadership {
 impl Leadership {
     /// Runs until `stop` is cancelled.
     pub async fn run(self, stop: CancellationToken) {
+        tokio::select! {
+            () = self.follow_elections(stop) => {}
+            () = super::stall::watch(&self.store, &self.node) => {}
+        }
+    }
+
+    async fn follow_elections(&self, stop: CancellationToken) {
         let mut status = self.node.status();
         loop {
             let mut followed = false;

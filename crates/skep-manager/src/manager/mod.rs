@@ -12,6 +12,7 @@ mod config;
 mod control;
 mod leadership;
 mod server;
+mod stall;
 mod trust;
 
 use std::fmt;

@@ -3,6 +3,7 @@
 
 #![allow(clippy::unwrap_used)] // helpers of tests panic as tests do
 
+mod addresses;
 mod bad_input;
 mod bridge_flags;
 mod daemon_flags;

@@ -1,5 +1,6 @@
 //! Tests of networks, addresses and ports.
 
+mod exhaustion;
 mod services;
 
 use std::collections::BTreeSet;

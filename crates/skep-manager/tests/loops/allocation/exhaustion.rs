@@ -1,0 +1,72 @@
+//! Networks that run out of addresses. `SKEP_SEED=n` repeats one random run.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use rand::rngs::StdRng;
+use rand::seq::SliceRandom;
+use rand::{Rng, SeedableRng};
+use skep_objects::swarmkit::NetworkAttachmentConfig;
+
+use super::{addresses, attached, network};
+use crate::sim::Sim;
+
+const NETWORKS: [&str; 3] = ["a", "b", "c"];
+
+#[test]
+fn a_task_waits_again_when_a_service_takes_the_address_that_was_freed() {
+    let mut sim = Sim::new(1);
+    sim.write(|tx| tx.create_network(network("a", "10.60.0.0/29")));
+    for (name, replicas) in [("gone", 0), ("tasks", 6), ("late", 0)] {
+        sim.write(|tx| tx.create_service(attached(name, replicas, "a")));
+        sim.settle();
+    }
+    sim.write(|tx| tx.remove_service("gone"));
+    sim.settle();
+    assert!(sim.view().service("late").unwrap().endpoint.is_some());
+    assert_eq!(sim.count_running("tasks"), 3);
+}
+
+#[test]
+fn the_allocator_settles_and_wastes_no_address_whatever_is_created_and_removed() {
+    let seed = std::env::var("SKEP_SEED").ok();
+    let seed = seed.and_then(|seed| seed.parse().ok());
+    for seed in seed.map_or(0..25, |seed: u64| seed..seed + 1) {
+        eprintln!("SKEP_SEED={seed}");
+        run(&mut StdRng::seed_from_u64(seed));
+    }
+}
+
+fn run(rng: &mut StdRng) {
+    let mut sim = Sim::new(2);
+    for (at, id) in NETWORKS.into_iter().enumerate() {
+        sim.write(|tx| tx.create_network(network(id, &format!("10.60.{at}.0/28"))));
+    }
+    for _ in 0..30 {
+        let name = format!("s{}", rng.random_range(0..8));
+        if sim.view().service(&name).is_some() {
+            sim.write(|tx| tx.remove_service(&name));
+        } else {
+            let mut ids = NETWORKS;
+            ids.shuffle(rng);
+            let mut service = attached(&name, rng.random_range(0..7), ids[0]);
+            let task = service.spec.as_mut().unwrap().task.as_mut().unwrap();
+            let more = ids[1..rng.random_range(1..=3)].iter();
+            task.networks.extend(more.map(|id| NetworkAttachmentConfig {
+                target: (*id).into(),
+                ..Default::default()
+            }));
+            sim.write(|tx| tx.create_service(service));
+        }
+        sim.advance(Duration::from_secs(2));
+        let taken = NETWORKS.map(|id| addresses(&sim, id));
+        let all = taken.concat();
+        assert_eq!(all.iter().collect::<BTreeSet<_>>().len(), all.len());
+        // A new leader knows no waiting list: it gives out whatever is free.
+        if rng.random_bool(0.2) {
+            sim.change_leader();
+            sim.settle();
+            assert_eq!(NETWORKS.map(|id| addresses(&sim, id)), taken);
+        }
+    }
+}
