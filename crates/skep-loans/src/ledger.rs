@@ -57,11 +57,18 @@ pub struct Takeover {
     pub task: Option<String>,
 }
 
+/// A volume's replication state cannot be decoded. It must not be taken for that of a new volume.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("its replication state cannot be decoded: {0}")]
+pub struct UnreadableState(String);
+
 impl Ledger {
-    /// None for volumes of storage drivers, and where the note cannot be read: nobody may take that for a new volume.
-    #[must_use]
-    pub fn of(volume: &Volume) -> Option<Self> {
-        serde_json::from_str(note(volume, LEDGER_NOTE)?).ok()
+    /// None for volumes of storage drivers.
+    pub fn of(volume: &Volume) -> Result<Option<Self>, UnreadableState> {
+        let decoded = note(volume, LEDGER_NOTE).map(serde_json::from_str);
+        decoded
+            .transpose()
+            .map_err(|error| UnreadableState(error.to_string()))
     }
 
     pub fn write(&self, volume: &mut Volume) {

@@ -22,6 +22,9 @@ pub struct Orders {
     pub volumes: Vec<Sheet>,
     /// The names of all, so that it makes no volume of its own that passes for one of them.
     pub names: BTreeSet<String>,
+    /// Ids of volumes whose state the leader cannot decode. A node keeps what it has of them.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub unreadable: BTreeSet<String>,
 }
 
 /// A volume as its nodes know it, and save it.
@@ -35,6 +38,9 @@ pub struct Sheet {
     /// Somebody has removed it: all nodes delete what they have.
     pub is_removed: bool,
     pub ledger: Ledger,
+    /// On the leader: the stored state cannot be decoded, and `ledger` is empty.
+    #[serde(skip)]
+    pub is_unreadable: bool,
 }
 
 /// What a node says of the volume with this id.

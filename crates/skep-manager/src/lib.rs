@@ -39,6 +39,7 @@ mod retry;
 mod scheduler;
 mod transitions;
 mod unlock;
+mod unreadable;
 mod usage;
 mod volumes;
 
@@ -51,6 +52,7 @@ pub use front::{Place, ServiceNames, troubles as troubles_with_names};
 pub use manager::{Manager, ManagerConfig, ManagerError, ManagerExit, NewCluster};
 pub use orchestrator::rebalance::KIND as REBALANCE_KIND;
 pub use unlock::unlock_key;
+pub use unreadable::unreadable_records;
 
 /// Parts of a manager, for tests and benches that run them by themselves.
 #[doc(hidden)]

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use skep_objects::swarmkit::{IpamConfig, Network, NetworkSpec, ipam_config::AddressFamily};
 use skep_store::View;
 
-use crate::records::Record;
+use crate::records::{Record, UnreadableRecord};
 
 /// The IPAM driver of networks whose own plugin gives out the addresses, on each node.
 pub const NO_ADDRESSES: &str = "null";
@@ -61,7 +61,7 @@ pub struct Lease {
 }
 
 impl Grant {
-    pub fn of_network(view: &View, network: &str) -> Option<Self> {
+    pub fn of_network(view: &View, network: &str) -> Result<Option<Self>, UnreadableRecord> {
         Self::get(view, &format!("plugins-{network}"))
     }
 }
@@ -103,8 +103,16 @@ impl Lease {
         }
     }
 
-    pub fn find(view: &View, network: &str, owner: &str) -> Option<Self> {
+    pub fn find(view: &View, network: &str, owner: &str) -> Result<Option<Self>, UnreadableRecord> {
         Self::get(view, &Self::new(network, owner).id())
+    }
+
+    /// All leases of a network.
+    pub fn of_network(view: &View, network: &str) -> Result<Vec<Self>, UnreadableRecord> {
+        let prefix = Self::new(network, "").id();
+        let all = view.resources_by_kind(Self::KIND);
+        let own = all.filter(|resource| resource.id.starts_with(&prefix));
+        own.filter_map(|it| Self::of(it).transpose()).collect()
     }
 }
 
@@ -139,4 +147,34 @@ pub fn address_plugin(network: &Network) -> Option<&str> {
 /// Whether managers have to ask a plugin before the network can be used.
 pub fn needs_plugins(network: &Network) -> bool {
     network.spec.as_ref().and_then(driver_plugin).is_some() || address_plugin(network).is_some()
+}
+
+#[cfg(test)]
+mod tests {
+    use skep_store::Store;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_record_that_cannot_be_decoded_is_an_error_and_not_missing() {
+        let (store, lease) = (Store::in_memory(), Lease::new("n1", "t1"));
+        store.update(|tx| lease.put(tx)).await.unwrap();
+        assert_eq!(
+            Lease::of_network(&store.view(), "n1"),
+            Ok(vec![lease.clone()])
+        );
+        let id = lease.id();
+        let damage = store.update(|tx| {
+            tx.edit_resource(&id, |it| {
+                it.payload.get_or_insert_default().value = br#"{"addresses":7}"#.to_vec();
+            })
+        });
+        damage.await.unwrap();
+        let view = store.view();
+        assert!(Lease::find(&view, "n1", "t1").is_err());
+        assert!(Lease::of_network(&view, "n1").is_err());
+        assert_eq!(Lease::find(&view, "n1", "t2"), Ok(None));
+        assert_eq!(Lease::of_network(&view, "n2"), Ok(Vec::new()));
+        assert_eq!(crate::unreadable_records(&view).len(), 1);
+    }
 }

@@ -5,6 +5,14 @@ use serde::de::DeserializeOwned;
 use skep_objects::swarmkit::{Annotations, Extension, Resource};
 use skep_store::{Tx, TxError, View};
 
+/// A record exists and cannot be decoded. It must not be taken for a missing one.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("stored record {id} cannot be decoded: {cause}")]
+pub struct UnreadableRecord {
+    pub id: String,
+    pub cause: String,
+}
+
 /// Plain data that is stored as a resource of the kind `KIND`, with its id as name.
 pub trait Record: Serialize + DeserializeOwned {
     const KIND: &str;
@@ -13,19 +21,27 @@ pub trait Record: Serialize + DeserializeOwned {
     fn id(&self) -> String;
 
     /// None for a resource of another kind.
-    fn of(resource: &Resource) -> Option<Self> {
-        let payload = resource.payload.as_ref();
-        let payload = payload.filter(|_| resource.kind == Self::KIND)?;
-        serde_json::from_slice(&payload.value).ok()
+    fn of(resource: &Resource) -> Result<Option<Self>, UnreadableRecord> {
+        if resource.kind != Self::KIND {
+            return Ok(None);
+        }
+        let payload = resource.payload.as_ref().map_or(&[][..], |it| &it.value);
+        let unreadable = |error: serde_json::Error| UnreadableRecord {
+            id: resource.id.clone(),
+            cause: error.to_string(),
+        };
+        serde_json::from_slice(payload)
+            .map(Some)
+            .map_err(unreadable)
     }
 
-    fn get(view: &View, id: &str) -> Option<Self> {
-        Self::of(view.resource(id)?)
+    fn get(view: &View, id: &str) -> Result<Option<Self>, UnreadableRecord> {
+        view.resource(id).map_or(Ok(None), |it| Self::of(it))
     }
 
-    fn all(view: &View) -> Vec<Self> {
+    fn all(view: &View) -> impl Iterator<Item = Result<Self, UnreadableRecord>> {
         let all = view.resources_by_kind(Self::KIND);
-        all.filter_map(|resource| Self::of(resource)).collect()
+        all.filter_map(|resource| Self::of(resource).transpose())
     }
 
     /// Writes it, unless it is there as it is.

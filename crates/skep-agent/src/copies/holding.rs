@@ -16,7 +16,7 @@ use skep_runtime::image_disk::{
     guard::{self, Guard},
 };
 use tokio_util::sync::CancellationToken;
-use tracing::{info, warn};
+use tracing::{error, info, warn};
 
 use super::original::Original;
 use super::receiver;
@@ -63,9 +63,10 @@ impl Holding {
         self.send_to_members(sheet)?;
         if self.original.resting().is_none() && volume.state.lock().guard.is_none() {
             volume.place.set_gate(Err(NO_LOAN.to_owned()));
-            warn!(volume.name = %volume.name, "writing to a volume was ended, because another node might take over");
-            // The guard has done it, unless it was killed itself.
-            let _ = guard::end_use(&volume.place.data());
+            // The guard has done it, unless it failed or was killed.
+            if fence(&volume) {
+                warn!(volume.name = %volume.name, "writing to a volume was ended, because another node might take over");
+            }
             self.original.rest()?;
             volume.bell.ring();
         }
@@ -167,8 +168,12 @@ impl Holding {
         let _ = volume.place.reserve(volume.options.size);
         // Only one connection to a guard is heard at a time.
         volume.state.lock().guard = None;
+        let name = volume.name.clone();
+        let failed = move |status| {
+            error!(volume.name = %name, %status, "fencing process of a replicated volume failed");
+        };
         let guard = std::fs::create_dir_all(&volume.context.sockets)
-            .and_then(|()| Guard::start(&volume.guard_socket(), &volume.place.data()));
+            .and_then(|()| Guard::start(&volume.guard_socket(), &volume.place.data(), failed));
         let guard = guard.map_err(|error| format!("its guard cannot be started: {error}"))?;
         let mut state = volume.state.lock();
         state.guard = Some(guard);
@@ -226,12 +231,24 @@ impl Drop for Holding {
     }
 }
 
+/// Ends all writing to the volume, and logs a failure. Returns whether it worked. The caller unmounts in either case.
+fn fence(volume: &Volume) -> bool {
+    let data = volume.place.data();
+    match guard::end_use(&data) {
+        Err(error) if is_mounted(&data) => {
+            error!(volume.name = %volume.name, %error, "fencing of a replicated volume failed, its task may still write");
+            false
+        }
+        Ok(()) | Err(_) => true,
+    }
+}
+
 /// Makes sure that nothing writes to the image, whatever has it. There must be no [`Holding`].
 pub(super) fn unmount(volume: &Volume) -> Result<(), String> {
     let (image, data) = (volume.place.image(), volume.place.data());
     if is_mounted(&data) {
         if !volume.place.users().is_empty() {
-            let _ = guard::end_use(&data);
+            fence(volume);
         }
         match image_disk::unmount(&image, &data) {
             Err(error) if !error.is_of_last_writes() => return Err(error.to_string()),

@@ -112,7 +112,7 @@ impl NodeCopies {
         let turn = self.context.listing.lock();
         let listed: BTreeSet<&String> = orders.volumes.iter().map(|sheet| &sheet.id).collect();
         for volume in self.volumes() {
-            if !listed.contains(&volume.id) {
+            if !listed.contains(&volume.id) && !orders.unreadable.contains(&volume.id) {
                 volume.unlist();
             }
         }

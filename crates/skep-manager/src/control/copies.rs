@@ -23,13 +23,8 @@ fn invalid(name: &str, why: impl std::fmt::Display) -> ControlError {
 }
 
 /// Stores a volume with copies, or returns the one that has this name and these options. It is made where its first task
-/// runs. `user` is the service that may name it already.
-pub fn create(
-    tx: &mut Tx,
-    mut annotations: Annotations,
-    driver: Driver,
-    user: Option<&str>,
-) -> Answer<Volume> {
+/// runs.
+pub fn create(tx: &mut Tx, mut annotations: Annotations, driver: Driver) -> Answer<Volume> {
     let name = annotations.name.clone();
     if name.len() < 2 || validate_object_name(Some(&annotations)).is_err() {
         let why = "a volume with copies needs a name of 2 to 64 letters, digits and -_. between them, without placeholders";
@@ -40,9 +35,10 @@ pub fn create(
         return check_same(known, Some(&driver)).map(|()| Volume::clone(known));
     }
     nodes::architectures_for(tx, options.copies).map_err(|why| invalid(&name, why))?;
-    if let Some(other) = service_with(tx, &name, user) {
+    if let Some(other) = service_with(tx, &name, None) {
         let why = format!(
-            "the service {} has volumes of this name on its nodes",
+            "the service {} has volumes of this name on its nodes, and an existing volume cannot be replicated: \
+             use a new name, and restore a backup into it",
             other.name()
         );
         return Err(invalid(&name, why));
@@ -91,7 +87,8 @@ fn service_with<'a>(view: &'a View, name: &str, but: Option<&str>) -> Option<&'a
     view.services().map(|service| &**service).find(has)
 }
 
-/// Checks a service's volumes with copies, and stores those that are new. `id` is the service's.
+/// Checks a service's volumes with copies, and stores those that are new. `id` is the service's. The store must still
+/// have its old spec: a volume that this mounts has data on the nodes.
 pub fn declare(tx: &mut Tx, spec: &ServiceSpec, id: &str) -> Answer<()> {
     for mount in mounts(spec.task.as_deref()) {
         let (name, driver) = (&mount.source, driver_of(mount));
@@ -116,7 +113,7 @@ pub fn declare(tx: &mut Tx, spec: &ServiceSpec, id: &str) -> Answer<()> {
                     labels: mount.volume_options.clone().unwrap_or_default().labels,
                     ..Annotations::default()
                 };
-                create(tx, annotations, driver.clone(), Some(id))?;
+                create(tx, annotations, driver.clone())?;
             }
         }
         let other = || {
@@ -152,6 +149,17 @@ fn second_writer(spec: &ServiceSpec) -> Option<&'static str> {
     }
 }
 
+/// The replication state; an empty one for a volume that is not replicated.
+fn state_of(volume: &Volume) -> Answer<Ledger> {
+    match Ledger::of(volume) {
+        Ok(state) => Ok(state.unwrap_or_default()),
+        Err(why) => Err(ControlError::Precondition(format!(
+            "volume {}: {why}",
+            volume.name()
+        ))),
+    }
+}
+
 /// Has all nodes delete a volume. With `force`, those that are down are not waited for, and keep what they have.
 pub fn remove(tx: &mut Tx, volume: &Volume, force: bool) -> Answer<()> {
     if let Some(service) = service_with(tx, volume.name(), None) {
@@ -161,7 +169,7 @@ pub fn remove(tx: &mut Tx, volume: &Volume, force: bool) -> Answer<()> {
             service.name()
         )));
     }
-    let mut ledger = Ledger::of(volume).unwrap_or_default();
+    let mut ledger = state_of(volume)?;
     ledger.members.retain(|member| !(force && member.is_down));
     if ledger.members.is_empty() {
         return Ok(tx.remove_volume(&volume.id).map(drop)?);
@@ -176,7 +184,11 @@ pub fn remove(tx: &mut Tx, volume: &Volume, force: bool) -> Answer<()> {
 /// Refuses to remove a node whose volumes would lose more than they have to. A node that runs might go on writing.
 pub fn may_remove_node(view: &View, node: &Node, force: bool) -> Answer<()> {
     for volume in view.volumes().filter(|volume| !volume.pending_delete) {
-        let ledger = Ledger::of(volume).unwrap_or_default();
+        // Any node may be the primary of a volume whose state is unknown.
+        let ledger = match state_of(volume) {
+            Err(_) if force && nodes::state(node) == State::Down => continue,
+            state => state?,
+        };
         if !ledger.is_made || ledger.holder() != Some(&node.id) {
             continue;
         }
@@ -200,4 +212,36 @@ pub fn may_remove_node(view: &View, node: &Node, force: bool) -> Answer<()> {
         )));
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use skep_store::Store;
+
+    use super::*;
+    use crate::volumes::with_copies::tests::undecodable_volume;
+
+    #[tokio::test]
+    async fn nothing_is_removed_while_the_state_of_a_volume_cannot_be_decoded() {
+        let (store, volume) = (Store::in_memory(), undecodable_volume());
+        let created = store.update(|tx| tx.create_volume(volume.clone()));
+        created.await.unwrap();
+        for force in [false, true] {
+            let refused = store.update(|tx| remove(tx, &volume, force)).await;
+            assert!(
+                refused
+                    .unwrap_err()
+                    .to_string()
+                    .contains("cannot be decoded")
+            );
+            let refused = may_remove_node(&store.view(), &Node::default(), force);
+            assert!(
+                refused
+                    .unwrap_err()
+                    .to_string()
+                    .contains("cannot be decoded")
+            );
+        }
+        assert_eq!(crate::unreadable_records(&store.view()).len(), 1);
+    }
 }

@@ -42,7 +42,7 @@ pub fn create(tx: &mut Tx, request: CreateVolumeRequest) -> Answer<CreateVolumeR
         if !asks_for_copies(&driver) || spec.access_mode.is_some() {
             return refuse("the driver skep takes no options of cluster volumes, but copies=2");
         }
-        let volume = copies::create(tx, spec.annotations.unwrap_or_default(), driver, None)?;
+        let volume = copies::create(tx, spec.annotations.unwrap_or_default(), driver)?;
         return Ok(CreateVolumeResponse {
             volume: Some(volume),
         });

@@ -76,7 +76,10 @@ impl CopiedVolumes {
 
     /// Adds how its copies are to a volume that a client gets.
     pub fn describe(&self, volume: &mut Volume) {
-        if let Some((ledger, copies)) = read(volume) {
+        if let Err(error) = Ledger::of(volume) {
+            let status = serde_json::json!({"Problem": error.to_string()});
+            ledger::set_note(volume, STATUS_NOTE, status.to_string());
+        } else if let Some((ledger, copies)) = read(volume) {
             let mut status = status::of(&ledger, copies, &self.reports(&volume.id), now());
             if volume.pending_delete {
                 status["Problem"] = "it is being removed, and waits for these nodes".into();
@@ -92,10 +95,15 @@ impl CopiedVolumes {
         }
         let (view, mut remarks) = (self.store.view(), Vec::new());
         for volume in task.volumes.iter().filter_map(|it| view.volume(&it.id)) {
+            let name = volume.name();
+            remarks.extend(
+                Ledger::of(volume)
+                    .err()
+                    .map(|it| format!("volume {name}: {it}")),
+            );
             let Some((ledger, copies)) = read(volume) else {
                 continue;
             };
-            let name = volume.name();
             let takeover = ledger.takeover.as_ref();
             if let Some(takeover) = takeover.filter(|it| it.task.as_ref() == Some(&task.id)) {
                 let (time, from) = (status::time(takeover.at), &takeover.from);
@@ -129,15 +137,21 @@ impl CopiedVolumes {
     }
 }
 
-/// A volume's ledger, and on how many nodes it is to lie.
+/// A volume's replication state and its number of replicas. None also if the state cannot be decoded: such a volume is
+/// left as it is.
 fn read(volume: &Volume) -> Option<(Ledger, u8)> {
-    Some((Ledger::of(volume)?, ledger::options_of(volume)?.copies))
+    Some((
+        Ledger::of(volume).ok()??,
+        ledger::options_of(volume)?.copies,
+    ))
 }
 
 fn sheet_of(volume: &Volume) -> Option<Sheet> {
     let spec = volume.spec.as_ref()?;
+    let state = Ledger::of(volume).transpose()?;
     Some(Sheet {
-        ledger: Ledger::of(volume)?,
+        is_unreadable: state.is_err(),
+        ledger: state.unwrap_or_default(),
         id: volume.id.clone(),
         name: volume.name().to_owned(),
         labels: spec.annotations.as_ref()?.labels.clone(),

@@ -11,7 +11,7 @@ use skep_objects::swarmkit::{Node, Task, TaskState, node_status::State};
 use skep_store::{Event, Object, StoreObject as _, Tx, TxError, View};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
-use tracing::{debug, warn};
+use tracing::{debug, error, warn};
 
 use super::{CopiedVolumes, read, sheet_of};
 use crate::node_change;
@@ -127,6 +127,12 @@ impl Planner {
         let sheet = view.volume(id).and_then(|volume| sheet_of(volume));
         let mut heard = self.copies.heard.lock();
         match &sheet {
+            Some(sheet) if sheet.is_unreadable => {
+                error!(
+                    volume.name = sheet.name,
+                    "replication state of a volume cannot be decoded, it does not fail over"
+                );
+            }
             Some(sheet) => {
                 let reports = heard.reports.entry(id.to_owned()).or_default();
                 reports.retain(|node, _| sheet.ledger.member(node).is_some());
@@ -174,7 +180,7 @@ impl Planner {
 
 /// Stores a volume's ledger.
 pub(super) fn write(tx: &mut Tx, id: &str, ledger: &Ledger) -> Result<(), TxError> {
-    let before = tx.volume(id).and_then(|volume| Ledger::of(volume));
+    let before = tx.volume(id).and_then(|it| read(it)).map(|it| it.0);
     let volume = tx.edit_volume(id, |volume| ledger.write(volume))?;
     let moment = |ledger: &Ledger| Some(ledger.takeover.as_ref()?.at);
     if before.as_ref().and_then(moment) != moment(ledger) {
@@ -212,7 +218,7 @@ impl Surroundings for Around<'_> {
             .collect();
         let (mut counts, mut siblings) = (BTreeMap::<String, usize>::new(), BTreeSet::new());
         for volume in self.view.volumes().filter(|it| ledger::has_copies(it)) {
-            for member in Ledger::of(volume).unwrap_or_default().members {
+            for member in read(volume).into_iter().flat_map(|(it, _)| it.members) {
                 if own.contains(&*volume.id) {
                     siblings.insert(member.node.clone());
                 }

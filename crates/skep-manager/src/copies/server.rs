@@ -5,14 +5,14 @@ use std::pin::Pin;
 
 use futures::{Stream, StreamExt as _};
 use serde::de::DeserializeOwned;
+use skep_loans::Request as Change;
 use skep_loans::messages::{Hello, Orders, Report, Sheet, Word};
-use skep_loans::{Ledger, Request as Change};
 use skep_objects::swarmkit::node_status::State;
 use skep_rpc::{caller_of, skep_v1::copies_server};
 use skep_store::{Tx, TxError};
 use tonic::{Request, Response, Status};
 
-use super::{CopiedVolumes, run};
+use super::{CopiedVolumes, read, run};
 use crate::volumes::with_copies as nodes;
 use crate::{dispatcher::Dispatcher, leader_part::LeaderPart};
 
@@ -113,7 +113,7 @@ impl CopiedVolumes {
         change: &Change,
         moment: Option<u64>,
     ) -> Result<(), TxError> {
-        let Some(mut ledger) = tx.volume(id).and_then(|volume| Ledger::of(volume)) else {
+        let Some((mut ledger, _)) = tx.volume(id).and_then(|volume| read(volume)) else {
             return Ok(());
         };
         let holder = ledger.holder().unwrap_or_default();
@@ -137,7 +137,9 @@ fn orders(sheets: &BTreeMap<String, Sheet>, node: &str) -> Orders {
     let own = sheets
         .values()
         .filter(|it| it.ledger.member(node).is_some());
+    let unreadable = sheets.values().filter(|it| it.is_unreadable);
     Orders {
+        unreadable: unreadable.map(|sheet| sheet.id.clone()).collect(),
         volumes: own.cloned().collect(),
         names: sheets.values().map(|sheet| sheet.name.clone()).collect(),
     }
@@ -148,4 +150,21 @@ fn decode<T: DeserializeOwned>(text: &[u8]) -> Result<T, Status> {
         return Err(Status::invalid_argument("the message is too long"));
     }
     serde_json::from_slice(text).map_err(|error| Status::invalid_argument(error.to_string()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::copies::sheet_of;
+    use crate::volumes::with_copies::tests::undecodable_volume;
+
+    #[test]
+    fn nodes_keep_a_volume_whose_state_cannot_be_decoded() {
+        let sheet = sheet_of(&undecodable_volume()).unwrap();
+        let sent = orders(&[(sheet.id.clone(), sheet)].into(), "n1");
+        let got: Orders = serde_json::from_slice(&serde_json::to_vec(&sent).unwrap()).unwrap();
+        assert!(got.volumes.is_empty());
+        assert_eq!(got.unreadable, ["v1".to_owned()].into());
+        assert_eq!(got.names, ["data".to_owned()].into());
+    }
 }

@@ -33,7 +33,7 @@ pub(super) async fn note(store: &Store, node: &str, ports: &[u32]) {
         ports: ports.collect(),
     };
     let known = ClosedPorts::get(&store.view(), &told.id());
-    if known.map(|known| known.ports).unwrap_or_default() == told.ports {
+    if known.is_ok_and(|known| known.map(|it| it.ports).unwrap_or_default() == told.ports) {
         return;
     }
     let write = |tx: &mut Tx| match told.ports.is_empty() {
@@ -49,7 +49,7 @@ pub(super) async fn note(store: &Store, node: &str, ports: &[u32]) {
 /// Forgets those of nodes that are gone.
 pub(super) async fn tidy(store: &Store) -> Result<(), String> {
     let view = store.view();
-    let mut left = ClosedPorts::all(&view);
+    let mut left: Vec<_> = ClosedPorts::all(&view).flatten().collect();
     left.retain(|closed| view.node(&closed.node).is_none());
     drop(view);
     if left.is_empty() {
@@ -66,7 +66,7 @@ pub(super) async fn tidy(store: &Store) -> Result<(), String> {
 /// What people are told, by port.
 pub(super) fn explain(view: &View) -> BTreeMap<u16, String> {
     let mut hosts: BTreeMap<u16, Vec<String>> = BTreeMap::new();
-    for closed in ClosedPorts::all(view) {
+    for closed in ClosedPorts::all(view).flatten() {
         let node = view.node(&closed.node);
         let Some(about) = node.and_then(|node| node.description.as_ref()) else {
             continue;

@@ -16,7 +16,8 @@ impl Keeper {
     fn due(&mut self) -> Vec<Lease> {
         let view = self.store.view();
         let owners = self.owners.iter();
-        let leases = owners.filter_map(|owner| Lease::find(&view, &self.id, owner));
+        // No call is made for a lease that cannot be decoded. Its owner reports it.
+        let leases = owners.filter_map(|owner| Lease::find(&view, &self.id, owner).ok()?);
         let due: Vec<Lease> = leases
             .filter(|lease| lease.is_over || lease.addresses.is_empty())
             .collect();
@@ -68,7 +69,10 @@ impl Keeper {
         let addresses = pools::take(&driver, &grant.pools, &lease.requested).await?;
         self.write(|tx| {
             // It may be over by now.
-            let mut lease = Lease::get(tx, &lease.id()).unwrap_or_else(|| lease.clone());
+            let Ok(stored) = Lease::get(tx, &lease.id()) else {
+                return Ok(());
+            };
+            let mut lease = stored.unwrap_or_else(|| lease.clone());
             lease.addresses.clone_from(&addresses);
             lease.problem.clear();
             lease.put(tx)
@@ -92,9 +96,8 @@ impl Keeper {
     ) -> Result<(), CallError> {
         let view = self.store.view();
         let mut missing = holders(&view, &self.id);
-        let mut leases = Lease::all(&view);
+        let mut leases = Lease::of_network(&view, &self.id)?;
         drop(view);
-        leases.retain(|lease| lease.network == self.id);
         for lease in &leases {
             missing.remove(&lease.owner);
         }
@@ -114,7 +117,7 @@ impl Keeper {
 }
 
 fn explain(tx: &mut Tx, lease: &Lease, error: &CallError) -> Result<(), TxError> {
-    let Some(mut lease) = Lease::get(tx, &lease.id()) else {
+    let Ok(Some(mut lease)) = Lease::get(tx, &lease.id()) else {
         return Ok(());
     };
     lease.problem = error.to_string();

@@ -21,7 +21,7 @@ use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
 use crate::plugin_records::{Grant, Lease, needs_plugins};
-use crate::records::Record as _;
+use crate::records::{Record as _, UnreadableRecord};
 
 const FIRST_DELAY: Duration = Duration::from_millis(500);
 const MAX_DELAY: Duration = Duration::from_secs(30);
@@ -32,6 +32,8 @@ enum CallError {
     Plugin(#[from] PluginError),
     #[error("write down what a plugin has given: {0}")]
     Store(#[from] UpdateError<TxError>),
+    #[error(transparent)]
+    Unreadable(#[from] UnreadableRecord),
 }
 
 /// Sees to one network.
@@ -62,11 +64,11 @@ pub async fn run(store: Store, plugins: Plugins, stop: CancellationToken) {
         news: HashMap::new(),
         tasks: JoinSet::new(),
     };
-    for lease in Lease::all(&view) {
+    for lease in Lease::all(&view).flatten() {
         keepers.tell(lease.network, Some(lease.owner));
     }
     let networks = view.networks().filter(|network| needs_plugins(network));
-    let granted = Grant::all(&view).into_iter().map(|grant| grant.network);
+    let granted = Grant::all(&view).flatten().map(|grant| grant.network);
     for id in granted.chain(networks.map(|network| network.id.clone())) {
         keepers.tell(id, None);
     }
@@ -84,7 +86,7 @@ pub async fn run(store: Store, plugins: Plugins, stop: CancellationToken) {
         match event.object() {
             Some(Object::Network(it)) if needs_plugins(it) => keepers.tell(it.id.clone(), None),
             Some(Object::Resource(resource)) => {
-                if let Some(lease) = Lease::of(resource) {
+                if let Ok(Some(lease)) = Lease::of(resource) {
                     keepers.tell(lease.network, Some(lease.owner));
                 }
             }

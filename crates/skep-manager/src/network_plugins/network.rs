@@ -26,7 +26,7 @@ impl Keeper {
         if !spans_nodes(network) {
             return Ok(());
         }
-        let stored = Grant::of_network(&self.store.view(), &self.id);
+        let stored = Grant::of_network(&self.store.view(), &self.id)?;
         let mut grant = stored.unwrap_or_else(|| Grant {
             network: self.id.clone(),
             ..Grant::default()
@@ -140,10 +140,9 @@ impl Keeper {
     /// Gives the plugins back what they hold for a network that is gone.
     pub(super) async fn give_all_back(&mut self) -> Result<(), CallError> {
         let view = self.store.view();
-        let grant = Grant::of_network(&view, &self.id).unwrap_or_default();
-        let mut leases = Lease::all(&view);
+        let grant = Grant::of_network(&view, &self.id)?.unwrap_or_default();
+        let leases = Lease::of_network(&view, &self.id)?;
         drop(view);
-        leases.retain(|lease| lease.network == self.id);
         for lease in leases {
             self.release(&grant, &lease).await?;
         }

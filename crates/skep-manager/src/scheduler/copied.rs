@@ -21,7 +21,8 @@ impl CopiedChoice {
     /// An error says why no task can have the volume.
     pub fn of(view: &View, volume: &Volume, mount: &Mount) -> Result<Self, String> {
         let name = volume.name();
-        let (Some(ledger), Some(options)) = (Ledger::of(volume), options_of(volume)) else {
+        let ledger = Ledger::of(volume).map_err(|why| format!("volume {name}: {why}"))?;
+        let (Some(ledger), Some(options)) = (ledger, options_of(volume)) else {
             return Err(format!("volume {name} cannot be read"));
         };
         let architectures = match ledger.is_made {

@@ -239,7 +239,7 @@ impl Stage for Scheduler {
             if !pass.is_oversized(&key.0) && !pass.is_full() {
                 self.plan_group(&key, pass)?;
                 // Each task with cluster volumes changes what is left for the next one.
-                while self.has_more_with_volumes(&key) && !pass.is_full() {
+                while self.has_more_with_volumes(&key) && pass.take_step() {
                     self.plan_group(&key, pass)?;
                 }
             }

@@ -75,3 +75,31 @@ pub fn architectures_for(view: &View, copies: u8) -> Result<Vec<String>, String>
         reasons.concat()
     ))
 }
+
+#[cfg(test)]
+pub mod tests {
+    use skep_objects::swarmkit::{Annotations, Driver, VolumeSpec};
+
+    use super::*;
+
+    /// The replicated volume `data`, in whose state a field has another type.
+    pub fn undecodable_volume() -> Volume {
+        let mut volume = Volume {
+            id: "v1".into(),
+            spec: Some(VolumeSpec {
+                annotations: Some(Annotations {
+                    name: "data".into(),
+                    ..Annotations::default()
+                }),
+                driver: Some(Driver {
+                    name: DRIVER.into(),
+                    options: [("copies".into(), "2".into())].into(),
+                }),
+                ..VolumeSpec::default()
+            }),
+            ..Volume::default()
+        };
+        ledger::set_note(&mut volume, "skep.copies", r#"{"is_made":"yes"}"#.into());
+        volume
+    }
+}

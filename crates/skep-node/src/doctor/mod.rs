@@ -8,6 +8,7 @@ mod host;
 mod node_facts;
 mod node_paths;
 mod ping;
+mod store;
 mod subnets;
 
 use std::collections::BTreeSet;
@@ -102,6 +103,7 @@ impl SwarmNode {
             let (broken, examined) =
                 tokio::join!(quorum(&*manager, &node.name), examination(&*manager));
             found.extend(broken);
+            found.extend(store::examine(&*manager, &node.name));
             let snapshot = manager.capture().0;
             let nodes = info::nodes(&*manager.control()).await;
             let nodes = nodes.unwrap_or(snapshot.nodes);

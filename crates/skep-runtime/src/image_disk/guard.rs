@@ -10,7 +10,7 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::os::unix::net::{UnixListener, UnixStream};
 use std::os::unix::process::CommandExt as _;
 use std::path::Path;
-use std::process::{Command, ExitCode, Stdio};
+use std::process::{Command, ExitCode, ExitStatus, Stdio};
 use std::time::Duration;
 
 use rustix::event::{PollFd, PollFlags, poll};
@@ -63,11 +63,16 @@ impl Guard {
         Some(Self { stream, told: None })
     }
 
-    /// Starts a guard for what will be mounted at `target`, without a limit. One from before ends first.
+    /// Starts a guard for what will be mounted at `target`, without a limit. One from before ends first. `on_failure`
+    /// is called if the guard cannot end the writing, or is killed.
     ///
     /// # Errors
     /// The socket or the process cannot be made.
-    pub fn start(socket: &Path, target: &Path) -> io::Result<Self> {
+    pub fn start(
+        socket: &Path,
+        target: &Path,
+        on_failure: impl FnOnce(ExitStatus) + Send + 'static,
+    ) -> io::Result<Self> {
         if let Some(before) = Self::find(socket) {
             before.release()?;
         }
@@ -87,7 +92,10 @@ impl Guard {
             .spawn()?;
         // The kernel keeps its number until somebody has waited.
         let waiter = std::thread::Builder::new().name("guard ends".to_owned());
-        waiter.spawn(move || child.wait())?;
+        waiter.spawn(move || match child.wait() {
+            Ok(status) if !status.success() => on_failure(status),
+            _ => {}
+        })?;
         Ok(guard)
     }
 
@@ -133,8 +141,16 @@ pub fn main(target: &Path) -> ExitCode {
         Ok(false) | Err(_) => end_use(target),
     };
     match ended {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(_) => ExitCode::FAILURE,
+        Err(error) if crate::device_mount::is_mounted(target) => {
+            // Standard error is the daemon's log, also when the daemon is gone.
+            let path = target.display();
+            let _ = writeln!(
+                io::stderr(),
+                "ERROR fencing of a replicated volume failed, its task may still write path={path} error={error}"
+            );
+            ExitCode::FAILURE
+        }
+        Ok(()) | Err(_) => ExitCode::SUCCESS,
     }
 }
 

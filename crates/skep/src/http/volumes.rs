@@ -33,7 +33,6 @@ pub async fn route(mut call: Call, path: &[&str]) -> Result<Response> {
             let created = match request.cluster_volume_spec.take() {
                 Some(spec) => cluster::volumes::create(&call, request, spec).await?,
                 None if cluster::volumes::asks_for_copies(&call, &request).await => {
-                    refuse_name_of_host(&call, &request.name).await?;
                     cluster::volumes::create_with_copies(&call, request).await?
                 }
                 None => volumes.create(request).await?,
@@ -77,6 +76,9 @@ pub async fn route(mut call: Call, path: &[&str]) -> Result<Response> {
                 Ok(volume) => !is_part_of_swarms(&volume),
                 Err(error) => error.kind() != ErrorKind::NotFound,
             };
+            if is_here {
+                cluster::volume_names::refuse_ambiguous_removal(&call, name)?;
+            }
             if is_here || !cluster::volumes::remove(&call, name, force).await? {
                 volumes.remove(name, force).await?;
             }
@@ -91,13 +93,4 @@ pub async fn route(mut call: Call, path: &[&str]) -> Result<Response> {
 /// Whether a volume of this host is its part of a volume with copies.
 fn is_part_of_swarms(volume: &Volume) -> bool {
     volume.driver == skep_loans::DRIVER && volume.scope == "global"
-}
-
-async fn refuse_name_of_host(call: &Call, name: &str) -> Result<()> {
-    match call.api.engine.volumes().inspect(name).await {
-        Ok(volume) if !is_part_of_swarms(&volume) => Err(ApiError::invalid(format!(
-            "create {name}: this host has a volume of this name, which cannot get copies"
-        ))),
-        _ => Ok(()),
-    }
 }

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use skep_objects::swarmkit::port_config::PublishMode;
 use skep_objects::swarmkit::{PortConfig, TaskSpec, task_spec};
 
-pub use self::task_kind::{TaskKind, is_ready};
+pub use self::task_kind::{TaskKind, has_platform, is_ready};
 use self::task_kind::{normalised, volume_driver};
 use super::constraint::Constraint;
 use super::generic;

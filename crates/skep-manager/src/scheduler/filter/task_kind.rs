@@ -1,7 +1,9 @@
 //! The nodes that can run a kind of task, whatever their free resources.
 
 use skep_objects::swarmkit::node_spec::Availability;
-use skep_objects::swarmkit::{Mount, Node, Platform, PluginDescription, mount, node_status};
+use skep_objects::swarmkit::{
+    Mount, Node, Platform, PluginDescription, TaskSpec, mount, node_status,
+};
 
 use super::Refusal;
 use crate::scheduler::constraint::Constraint;
@@ -39,20 +41,7 @@ impl TaskKind {
         {
             return Some(Refusal::Constraint);
         }
-        (!self.platform_fits(node)).then_some(Refusal::Platform)
-    }
-
-    fn platform_fits(&self, node: &Node) -> bool {
-        if self.platforms.is_empty() {
-            return true;
-        }
-        let Some(platform) = node.description.as_ref().and_then(|d| d.platform.as_ref()) else {
-            return false;
-        };
-        let (node_os, node_arch) = normalised(platform);
-        self.platforms.iter().any(|(os, arch)| {
-            (os.is_empty() || *os == node_os) && (arch.is_empty() || *arch == node_arch)
-        })
+        (!fits_platforms(node, &self.platforms)).then_some(Refusal::Platform)
     }
 }
 
@@ -68,6 +57,26 @@ pub fn is_ready(node: &Node) -> bool {
             .spec
             .as_ref()
             .is_none_or(|spec| spec.availability() == Availability::Active)
+}
+
+/// Whether the node has one of the platforms that the spec allows.
+#[must_use]
+pub fn has_platform(node: &Node, spec: &TaskSpec) -> bool {
+    let wanted = spec.placement.iter().flat_map(|it| &it.platforms);
+    fits_platforms(node, &wanted.map(normalised).collect::<Vec<_>>())
+}
+
+fn fits_platforms(node: &Node, platforms: &[(String, String)]) -> bool {
+    if platforms.is_empty() {
+        return true;
+    }
+    let Some(platform) = node.description.as_ref().and_then(|d| d.platform.as_ref()) else {
+        return false;
+    };
+    let (node_os, node_arch) = normalised(platform);
+    platforms.iter().any(|(os, arch)| {
+        (os.is_empty() || *os == node_os) && (arch.is_empty() || *arch == node_arch)
+    })
 }
 
 pub(super) fn normalised(platform: &Platform) -> (String, String) {

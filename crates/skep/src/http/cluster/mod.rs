@@ -17,6 +17,7 @@ mod secrets;
 mod services;
 mod swarm;
 mod tasks;
+pub mod volume_names;
 pub mod volumes;
 
 use std::sync::Arc;

@@ -11,7 +11,7 @@ use skep_engine::Filters;
 use skep_objects::api::service as api;
 use skep_objects::swarmkit as proto;
 
-use super::{Manager, ask, filters, logs, lookup, networks, pin, rebalance};
+use super::{Manager, ask, filters, logs, lookup, networks, pin, rebalance, volume_names};
 use crate::http::call::{self, Call, Response};
 use crate::http::error::{ApiError, Result};
 use crate::http::version;
@@ -127,6 +127,7 @@ async fn to_spec(
     if let Some(task) = &mut spec.task {
         networks::to_ids(&call.api, manager, &mut task.networks).await?;
     }
+    volume_names::check_service(call, &spec).await?;
     Ok(spec)
 }
 

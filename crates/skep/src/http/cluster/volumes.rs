@@ -10,7 +10,7 @@ use skep_objects::api::volume::{Volume, VolumeCreate};
 use skep_objects::convert::volume;
 use skep_objects::swarmkit as proto;
 
-use super::{ask, lookup};
+use super::{ask, lookup, volume_names};
 use crate::http::call::Call;
 use crate::http::error::{ApiError, Result};
 use crate::settings::ApiVersion;
@@ -113,6 +113,7 @@ fn driver_of(request: &VolumeCreate) -> proto::Driver {
 }
 
 pub async fn create_with_copies(call: &Call, request: VolumeCreate) -> Result<Volume> {
+    volume_names::check(call, &request.name).await?;
     let spec = proto::VolumeSpec {
         driver: Some(driver_of(&request)),
         annotations: Some(proto::Annotations {
@@ -157,7 +158,7 @@ pub async fn remove(call: &Call, reference: &str, force: bool) -> Result<bool> {
     };
     ask!(call.api.manager()?, remove_volume, request)?;
     // Its name should be free when the command returns. Nodes that are down delete it when they are back.
-    let ledger = skep_loans::Ledger::of(&volume);
+    let ledger = skep_loans::Ledger::of(&volume).ok().flatten();
     if ledger.is_some_and(|it| force || it.members.iter().all(|member| !member.is_down)) {
         let gone = async {
             while let Ok(Some(_)) = find(call, &volume.id).await {

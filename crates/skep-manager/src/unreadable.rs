@@ -1,0 +1,20 @@
+//! Lists the stored records that this version cannot decode.
+
+use skep_loans::Ledger;
+use skep_store::{StoreObject as _, View};
+
+use crate::plugin_records::{Grant, Lease};
+use crate::records::Record as _;
+
+/// One sentence for each record.
+#[must_use]
+pub fn unreadable_records(view: &View) -> Vec<String> {
+    let volumes = view.volumes().filter_map(|volume| {
+        let error = Ledger::of(volume).err()?;
+        Some(format!("volume {}: {error}", volume.name()))
+    });
+    let grants = Grant::all(view).filter_map(Result::err);
+    let leases = Lease::all(view).filter_map(Result::err);
+    let records = grants.chain(leases).map(|error| error.to_string());
+    volumes.chain(records).collect()
+}

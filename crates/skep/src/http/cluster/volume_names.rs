@@ -1,0 +1,137 @@
+//! Keeps a replicated volume from taking the name of a volume that a node has. Its service would start on an empty volume.
+
+use std::time::Duration;
+
+use futures::{StreamExt as _, TryStreamExt as _};
+use http::{Request, StatusCode, header};
+use http_body_util::{BodyExt as _, Limited};
+use hyper_util::rt::TokioIo;
+use skep_loans::ledger::{asks_for_copies, driver_of, has_copies, mounts};
+use skep_objects::ErrorKind;
+use skep_objects::swarmkit::{self as proto, node_status::State};
+use skep_rpc::Backoff;
+use tokio::time::{Instant, sleep, timeout_at};
+
+use super::ask;
+use crate::http::call::Call;
+use crate::http::error::{ApiError, Result};
+use crate::http::tunnel;
+
+/// How long a node may take to answer. After an election it first has to find the new leader.
+const NODE_TIMEOUT: Duration = Duration::from_secs(10);
+const CONCURRENT_NODES: usize = 32;
+const MAX_ANSWER_BYTES: usize = 1 << 20;
+
+fn name_of(volume: &proto::Volume) -> &str {
+    let annotations = volume.spec.as_ref().and_then(|it| it.annotations.as_ref());
+    annotations.map_or("", |it| &it.name)
+}
+
+/// Checks the replicated volumes that a service would create.
+pub(super) async fn check_service(call: &Call, spec: &proto::ServiceSpec) -> Result<()> {
+    for mount in mounts(spec.task.as_deref()) {
+        if driver_of(mount).is_some_and(asks_for_copies) {
+            check(call, &mount.source).await?;
+        }
+    }
+    Ok(())
+}
+
+/// Refuses the name for a new replicated volume unless every skep node confirms that it has no such volume.
+pub(super) async fn check(call: &Call, name: &str) -> Result<()> {
+    let is_plain = |it: char| it.is_ascii_alphanumeric() || "-_.".contains(it);
+    if name.len() < 2 || !name.chars().all(is_plain) {
+        // The managers refuse it, with the rules for names.
+        return Ok(());
+    }
+    let manager = call.api.manager()?;
+    let known = ask!(manager, list_volumes, proto::ListVolumesRequest::default())?.volumes;
+    if known.iter().any(|it| has_copies(it) && name_of(it) == name) {
+        return Ok(());
+    }
+    let mut nodes = ask!(manager, list_nodes, proto::ListNodesRequest::default())?.nodes;
+    nodes.retain(|node| !skep_manager::is_dockerd(node));
+    let answers = futures::stream::iter(nodes).map(|node| host_with_volume(call, node, name));
+    let answers = answers.buffer_unordered(CONCURRENT_NODES);
+    let hosts: Vec<Option<String>> = answers.try_collect().await?;
+    let mut hosts: Vec<String> = hosts.into_iter().flatten().collect();
+    hosts.sort();
+    match hosts.is_empty() {
+        true => Ok(()),
+        false => Err(ApiError::invalid(format!(
+            "volume {name} already exists on {}, and an existing volume cannot be replicated: use a new name, \
+             and restore a backup into it",
+            hosts.join(", ")
+        ))),
+    }
+}
+
+/// The node's host name, if it has a volume of its own with this name.
+async fn host_with_volume(call: &Call, node: proto::Node, name: &str) -> Result<Option<String>> {
+    let host = node.description.map_or(node.id.clone(), |it| it.hostname);
+    let (deadline, mut cause) = (Instant::now() + NODE_TIMEOUT, "it is down".to_owned());
+    let mut backoff = Backoff::doubling(Duration::from_millis(50), Duration::from_secs(1));
+    while node.status.as_ref().map(|it| it.state()) != Some(State::Down)
+        && Instant::now() < deadline
+    {
+        cause = match timeout_at(deadline, has_volume(call, &node.id, name)).await {
+            Ok(Ok(has)) => return Ok(has.then_some(host)),
+            Ok(Err(error)) => error,
+            Err(_) => "it does not answer".to_owned(),
+        };
+        sleep(backoff.next_delay()).await;
+    }
+    Err(ApiError::unavailable(format!(
+        "volume {name}: cannot check whether node {host} has a volume of this name: {cause}. Bring the node back, \
+         or remove it with `docker node rm {host}`"
+    )))
+}
+
+async fn has_volume(call: &Call, node: &str, name: &str) -> Result<bool, String> {
+    let dialer = call.api.swarm.local_dialer().map_err(|it| it.to_string())?;
+    let io = tunnel::open(&dialer, node).await.map_err(|it| it.message)?;
+    let handshake = hyper::client::conn::http1::handshake(TokioIo::new(io));
+    let (mut sender, connection) = handshake.await.map_err(|it| it.to_string())?;
+    tokio::spawn(connection);
+    // This version of the API has no cluster volumes.
+    let request = Request::get(format!("/v1.41/volumes/{name}")).header(header::HOST, "node");
+    let request = request.body(String::new()).map_err(|it| it.to_string())?;
+    let answer = sender
+        .send_request(request)
+        .await
+        .map_err(|it| it.to_string())?;
+    let status = answer.status();
+    let body = Limited::new(answer.into_body(), MAX_ANSWER_BYTES)
+        .collect()
+        .await;
+    let body = body.map_err(|it| it.to_string())?.to_bytes();
+    let body: serde_json::Value = serde_json::from_slice(&body).map_err(|it| it.to_string())?;
+    match status {
+        // What a removed replicated volume has left on a node is no volume of its own.
+        StatusCode::OK => Ok(body["Driver"] != skep_loans::DRIVER || body["Scope"] != "global"),
+        StatusCode::NOT_FOUND => Ok(false),
+        _ => Err(body["message"]
+            .as_str()
+            .unwrap_or(status.as_str())
+            .to_owned()),
+    }
+}
+
+/// Refuses to remove this host's volume by a name that a replicated volume has too.
+pub fn refuse_ambiguous_removal(call: &Call, name: &str) -> Result<()> {
+    let Ok(view) = call.api.swarm.view() else {
+        return Ok(());
+    };
+    let mut volumes = view.volumes();
+    match volumes.find(|it| has_copies(it) && name_of(it) == name) {
+        None => Ok(()),
+        Some(replicated) => Err(ApiError::new(
+            ErrorKind::Conflict,
+            format!(
+                "remove {name}: both a volume of this host and a replicated volume have this name. Remove the \
+                 replicated one by its id: docker volume rm {}",
+                replicated.id
+            ),
+        )),
+    }
+}

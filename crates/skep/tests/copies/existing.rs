@@ -1,0 +1,100 @@
+//! A volume that has data cannot become a replicated one.
+
+use skep_testkit::{Cluster, Host, Output, eventually, images};
+
+use crate::{SKEP, await_text, docker};
+
+const REPLICATED: &str = "{driver: skep, driver_opts: {copies: '2', size: 32m}}";
+
+fn deploy(manager: &Host, volume: &str) -> Output {
+    let file = format!(
+        "version: '3.8'
+services:
+  db:
+    image: box
+    command: [sh, -c, 'echo row >> /data/rows; exec sleep 1000']
+    stop_signal: KILL
+    volumes: ['data:/data']
+    deploy: {{placement: {{constraints: [node.hostname == host5]}}}}
+volumes:
+  data: {volume}
+"
+    );
+    let line = ["stack", "deploy", "--resolve-image=never", "-c", "-", "s"];
+    manager.docker_with_input(&line, file.as_bytes())
+}
+
+#[test]
+fn a_name_that_any_node_has_is_refused_before_a_task_stops() {
+    let mut cluster = Cluster::standard().start(SKEP).unwrap();
+    let (manager, worker) = (&cluster.hosts[0], &cluster.hosts[4]);
+    let image = images::busybox().unwrap();
+    worker
+        .docker_with_input(&["import", "-", "box"], &image)
+        .ok();
+    deploy(manager, "{}").ok();
+    await_text(manager, "service ls", "1/1");
+    let tasks = docker(manager, "service ps -q s_db").ok();
+    let exists = "volume s_data already exists on host5";
+    let refused = deploy(manager, REPLICATED).refused();
+    assert!(refused.contains(exists), "{refused}");
+    assert_eq!(docker(manager, "service ps -q s_db").ok(), tasks);
+
+    // The data is still there when no service has it.
+    docker(manager, "service rm s_db").ok();
+    let create = "volume create -d skep -o copies=2 -o size=32m";
+    let by_name = docker(manager, &format!("{create} s_data"));
+    for refused in [deploy(manager, REPLICATED).refused(), by_name.refused()] {
+        assert!(refused.contains(exists), "{refused}");
+    }
+    assert_eq!(docker(manager, "volume ls -q").ok(), "");
+    let rows = docker(worker, "run --rm -v s_data:/data box cat /data/rows");
+    assert_eq!(rows.ok(), "row");
+
+    a_failed_fence_is_logged(manager);
+    cluster.hosts[4].lose_power();
+    let manager = &cluster.hosts[0];
+    await_text(manager, "node ls", "Down");
+    let refused = docker(manager, &format!("{create} s_data")).refused();
+    assert!(
+        refused.contains("cannot check whether node host5"),
+        "{refused}"
+    );
+    docker(manager, "node rm host5").ok();
+    docker(manager, &format!("{create} s_data")).ok();
+    a_name_of_two_volumes_removes_neither(&mut cluster);
+}
+
+/// A host that joins can bring a volume with the name of a replicated one.
+fn a_name_of_two_volumes_removes_neither(cluster: &mut Cluster) {
+    let token = docker(&cluster.hosts[0], "swarm join-token -q manager").ok();
+    let (address, joining) = (cluster.hosts[0].address, &cluster.hosts[3]);
+    docker(joining, "swarm leave").ok();
+    docker(joining, "volume create s_data").ok();
+    docker(
+        joining,
+        &format!("swarm join --token {token} {address}:2377"),
+    )
+    .ok();
+    eventually("it lists both volumes", || {
+        let listed = docker(joining, "volume ls -q").stdout;
+        (listed == "s_data\ns_data\n").then_some(()).ok_or(listed)
+    });
+    docker(joining, "volume rm -f s_data").refused();
+    let refused = docker(joining, "volume rm s_data").refused();
+    let (_, advice) = refused.split_once("by its id: docker ").unwrap();
+    docker(joining, advice).ok();
+    let left = docker(joining, "volume ls --format {{.Name}}:{{.Driver}}");
+    assert_eq!(left.ok(), "s_data:local");
+}
+
+/// The exec root is a mount that is no volume's image, so that fencing it fails. Without a socket, the fencing process
+/// takes the lease for expired.
+fn a_failed_fence_is_logged(host: &Host) {
+    let refused = host.skep(&["volume-guard", host.exec_root().to_str().unwrap()]);
+    let logged = refused.refused();
+    assert!(
+        logged.contains("fencing of a replicated volume failed"),
+        "{logged}"
+    );
+}
