@@ -139,6 +139,9 @@ impl Images {
         let (known, told) = source.digest().await?;
         if let Some(pulled) = self.up_to_date_image(known.as_deref(), reference, options)? {
             progress.about(&label, from);
+            if let Some(told) = told {
+                progress.status(told);
+            }
             progress.status(format!("Digest: {}", pulled.digest));
             return Ok(pulled);
         }
