@@ -3,7 +3,9 @@
 
 #![allow(clippy::unwrap_used)] // helpers of tests panic as tests do
 
+mod features;
 mod offers;
+mod record;
 mod same;
 
 use std::fs;
@@ -14,6 +16,8 @@ use serde_json::Value;
 use skep_testkit::{Host, Lab, LabSpec, eventually};
 
 const RELEASES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/released");
+/// The folder that paths in the archives begin with.
+const RECORDED_AT: &str = "/tmp/skep-released";
 
 #[test]
 fn what_0e389ec_stored_is_there_whole() {
@@ -24,9 +28,26 @@ fn what_0e389ec_stored_is_there_whole() {
 fn what_10b1e0c7_stored_is_there_whole() {
     is_there_whole("10b1e0c7", |host| {
         the_build_cache_goes_on(host);
-        let people = host.skep(&["dashboard", "user", "ls"]).ok();
-        assert!(people.contains("ann@example.com"), "{people}");
+        the_dashboard_user_is_there(host);
     });
+}
+
+#[test]
+fn what_be4ad317_stored_is_there_whole() {
+    is_there_whole("be4ad317", the_dashboard_user_is_there);
+}
+
+fn the_dashboard_user_is_there(host: &Host) {
+    let users = host.skep(&["dashboard", "user", "ls"]).ok();
+    assert!(users.contains("ann@example.com"), "{users}");
+}
+
+/// Runs tar in a folder, with owners and extended attributes.
+fn tar(args: &[&str], dir: &Path) {
+    let mut tar = Command::new("tar");
+    tar.args(["--xattrs", "--xattrs-include=*", "--numeric-owner"]);
+    let tar = tar.args(args).current_dir(dir).output().unwrap();
+    assert!(tar.status.success(), "{tar:?}");
 }
 
 /// Opens the data of a release with today's program. `further` looks at what earlier ones did not have.
@@ -61,20 +82,13 @@ fn is_there_whole(release: &str, further: impl FnOnce(&Host)) {
 /// Puts the files where a daemon of this host finds them. Records of mounts name the data root, and so do the links
 /// from layers to what a build made.
 fn unpack(release: &str, dir: &Path) {
-    let tar = Command::new("tar")
-        .args(["--xattrs", "--xattrs-include=*", "--numeric-owner", "-xzf"])
-        .arg(format!("{RELEASES}/{release}/data.tar.gz"))
-        .arg("-C")
-        .arg(dir)
-        .output()
-        .unwrap();
-    assert!(tar.status.success(), "{tar:?}");
+    tar(&["-xzf", &format!("{RELEASES}/{release}/data.tar.gz")], dir);
     let containers = fs::read_dir(dir.join("data/containers")).unwrap();
     let records = containers.map(|entry| entry.unwrap().path().join("container.json"));
     let answers = fs::read_dir(dir.join("answers")).unwrap();
     for file in records.chain(answers.map(|entry| entry.unwrap().path())) {
         let text = fs::read_to_string(&file).unwrap();
-        let text = text.replace("/tmp/skep-released", dir.to_str().unwrap());
+        let text = text.replace(RECORDED_AT, dir.to_str().unwrap());
         fs::write(&file, text).unwrap();
     }
     for layer in fs::read_dir(dir.join("data/image/layers")).unwrap() {
@@ -87,7 +101,7 @@ fn relink(link: &Path, dir: &Path) {
     let Ok(target) = fs::read_link(link) else {
         return;
     };
-    let below = target.strip_prefix("/tmp/skep-released").unwrap();
+    let below = target.strip_prefix(RECORDED_AT).unwrap();
     fs::remove_file(link).unwrap();
     std::os::unix::fs::symlink(dir.join(below), link).unwrap();
 }

@@ -11,7 +11,7 @@ use skep_objects::{STRATEGY_LABEL, autoscale, extras::Extra};
 use skep_testkit::{Host, Lab, LabSpec, get_in};
 
 /// The commit of each release, and its list.
-const OFFERED: [(&str, &str); 2] = [
+const OFFERED: [(&str, &str); 3] = [
     (
         "0e389ec",
         include_str!("../../../../tests/released/0e389ec/offers.txt"),
@@ -19,6 +19,10 @@ const OFFERED: [(&str, &str); 2] = [
     (
         "10b1e0c7",
         include_str!("../../../../tests/released/10b1e0c7/offers.txt"),
+    ),
+    (
+        "be4ad317",
+        include_str!("../../../../tests/released/be4ad317/offers.txt"),
     ),
 ];
 
@@ -48,6 +52,20 @@ fn tables() -> Vec<String> {
     lines.push(format!("label {STRATEGY_LABEL}"));
     lines.push(format!("label {}", skep_manager::parts::rebalance::LABEL));
     lines
+}
+
+/// The labels that the manual documents. The tests of their features check what they do.
+fn documented_labels() -> Vec<String> {
+    let pages = [
+        include_str!("../../../../docs/manual/labels.md"),
+        include_str!("../../../../docs/manual/names.md"),
+    ];
+    let quoted = pages.into_iter().flat_map(|page| page.split('`'));
+    let names = quoted.filter_map(|text| text.split('=').next());
+    let is_name = |it: char| it.is_ascii_lowercase() || ".-".contains(it);
+    let labels =
+        names.filter(|it| it.starts_with("skep.") && !it.ends_with('.') && it.chars().all(is_name));
+    labels.map(|label| format!("label {label}")).collect()
 }
 
 /// Names of the figures that a manager serves.
@@ -107,7 +125,7 @@ fn all_that_was_offered_is_offered() {
     let init = json!({"ListenAddr": "0.0.0.0:2377", "AdvertiseAddr": host.address.to_string(), "Spec": {}});
     let answer = host.api("POST", "/swarm/init", Some(&init)).unwrap();
     assert_eq!(answer.status, 200, "{}", answer.text());
-    let lists = [tables(), metrics(host), routes(host)];
+    let lists = [tables(), documented_labels(), metrics(host), routes(host)];
     let today: BTreeSet<String> = lists.into_iter().flatten().collect();
     let [.., (newest, list)] = OFFERED;
     if std::env::var_os("SKEP_RECORD").is_some() {
