@@ -54,8 +54,7 @@ fn finish(mut command: Command) -> Result<(), String> {
 
 impl Site {
     fn start() -> Self {
-        let site = Cluster::managers(1)
-            .workers(1)
+        let site = Cluster::standard()
             .with_nginx(env!("CARGO_BIN_EXE_skep"))
             .unwrap();
         Self {
@@ -187,11 +186,12 @@ fn prometheus(site: &Site) {
         },
     );
     let nodes = labels(&found, "nodes");
-    assert_eq!(values(&nodes, "node_hostname"), ["host1", "host2"]);
+    let hosts = ["host1", "host2", "host3", "host4", "host5"];
+    assert_eq!(values(&nodes, "node_hostname"), hosts);
     assert_eq!(values(&nodes, "node_role"), ["manager", "worker"]);
     assert_eq!(values(&nodes, "node_status"), ["ready"]);
     assert_eq!(values(&nodes, "node_platform_os"), ["linux"]);
-    assert_eq!(values(&nodes, "node_manager_leader"), ["true"]);
+    assert_eq!(values(&nodes, "node_manager_leader"), ["false", "true"]);
     let services = labels(&found, "services");
     assert_eq!(values(&services, "service_name"), ["web"]);
     assert_eq!(values(&services, "service_mode"), ["replicated"]);
@@ -282,7 +282,7 @@ fn portainer(site: &Site) {
     assert_eq!(swarm["ControlAvailable"], true);
     assert_eq!(
         (&swarm["Nodes"], &swarm["Managers"]),
-        (&2.into(), &1.into())
+        (&5.into(), &3.into())
     );
     assert!(swarm["NodeID"].is_string() && swarm["Cluster"]["ID"].is_string());
     assert!(
@@ -336,13 +336,11 @@ fn portainer(site: &Site) {
 #[test]
 fn other_peoples_programs_work_with_a_swarm() {
     let site = Site::start();
-    let said = std::thread::scope(|scope| {
-        let ansible = scope.spawn(|| site.ansible());
-        let docker_py = site.docker_py();
-        [docker_py, ansible.join().unwrap()]
-    });
-    let failed: Vec<String> = said.into_iter().filter_map(Result::err).collect();
-    assert!(failed.is_empty(), "{}", failed.join("\n"));
+    // Ansible's docker_swarm_info fails on a task without a container, for which dockerd has no ContainerStatus either
+    // (golden/tasks.json). So nothing else may start tasks beside it.
+    for run in [Site::ansible, Site::docker_py] {
+        run(&site).unwrap_or_else(|output| panic!("{output}"));
+    }
     publish(&site);
     eventually("all tasks run", || {
         let tasks = site.get(r#"/tasks?filters={"desired-state":["running"]}"#);

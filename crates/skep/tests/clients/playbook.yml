@@ -21,23 +21,23 @@
           - not swarm.changed
           - facts.docker_swarm_active
           - facts.docker_swarm_manager
-          - facts.nodes | length == 2
+          - facts.nodes | length == 5
           - facts.swarm_facts.JoinTokens.Worker is defined
 
     - name: a node's labels and availability
       community.docker.docker_node:
-        hostname: host2
+        hostname: host4
         labels: {zone: east}
         availability: active
       register: node
     - name: the same again
       community.docker.docker_node:
-        hostname: host2
+        hostname: host4
         labels: {zone: east}
       register: node_again
     - name: facts of a node
       community.docker.docker_node_info:
-        name: host2
+        name: host4
       register: node_facts
     - ansible.builtin.assert:
         that:

@@ -68,14 +68,15 @@ def swarm():
     refused(503, "This node is already part of a swarm", lambda: client.swarm.init())
     assert client.swarm.get_unlock_key()["UnlockKey"] == ""
     info = client.info()["Swarm"]
-    assert info["ControlAvailable"] and info["Nodes"] == 2 and info["Cluster"]["ID"] == client.swarm.id
+    assert info["ControlAvailable"] and info["Nodes"] == 5 and info["Cluster"]["ID"] == client.swarm.id
 
 
 def nodes():
     by_role = {node.attrs["Spec"]["Role"]: node for node in client.nodes.list()}
     assert set(by_role) == {"manager", "worker"}
     worker = by_role["worker"]
-    assert [n.id for n in client.nodes.list(filters={"role": "worker"})] == [worker.id]
+    workers = [n.id for n in client.nodes.list(filters={"role": "worker"})]
+    assert len(workers) == 2 and worker.id in workers
     spec = dict(worker.attrs["Spec"], Labels={"disk": "ssd"})
     assert worker.update(spec)
     assert client.nodes.get(worker.id).attrs["Spec"]["Labels"] == {"disk": "ssd"}
@@ -175,7 +176,7 @@ def everywhere():
     service = client.services.create(
         IMAGE, command=["sleep", "1000"], name="all", mode=ServiceMode("global")
     )
-    running(service, 2)
+    running(service, 5)
     assert service.remove()
     job = client.services.create(
         IMAGE,
