@@ -13,6 +13,9 @@ const PORT: u16 = 8080;
 /// Refusals come at once; a load-time hiccup of the machine is no timeout.
 const AT_ONCE: Duration = Duration::from_secs(3);
 
+/// The hosts that run tasks: a follower and both workers.
+const HOSTS: [usize; 3] = [0, 3, 4];
+
 struct Site {
     cluster: Cluster,
     client: PathBuf,
@@ -21,10 +24,9 @@ struct Site {
 }
 
 impl Site {
-    /// A manager and two workers, an overlay network, and a container of a service that only asks.
+    /// An overlay network, and a container of a service that only asks.
     fn start() -> Self {
-        let cluster = Cluster::managers(1)
-            .workers(2)
+        let cluster = Cluster::standard()
             .daemon_flag("--insecure-registry")
             .daemon_flag("198.18.0.0/24");
         let cluster = cluster.start(env!("CARGO_BIN_EXE_skep")).unwrap();
@@ -44,6 +46,9 @@ impl Site {
             image,
             _registry: registry,
         };
+        for other in ["host2", "host3"] {
+            site.docker(&format!("node update --availability drain {other}"));
+        }
         site.docker("network create -d overlay inner");
         site.create("asker", "--constraint node.role==manager", "sleep 10000");
         site
@@ -93,7 +98,7 @@ impl Site {
     }
 
     fn mesh(&self, host: usize) -> SocketAddr {
-        SocketAddr::from((self.cluster.hosts[host].address, PORT))
+        SocketAddr::from((self.cluster.hosts[HOSTS[host]].address, PORT))
     }
 
     /// The nodes of a service's running tasks, sorted.
@@ -124,7 +129,7 @@ impl Site {
         eventually("the old tasks have stopped", || {
             let filter = "label=com.docker.swarm.service.name=web";
             let count = |host: &usize| {
-                let host = &self.cluster.hosts[*host];
+                let host = &self.cluster.hosts[HOSTS[*host]];
                 let ids = host.docker(&["ps", "-q", "--filter", filter]).ok();
                 ids.lines().count()
             };
@@ -206,13 +211,13 @@ fn no_request_is_lost_while_tasks_and_nodes_come_and_go() {
     site.wait_for("five tasks", |nodes| nodes.len() == 5);
     nothing_lost(&load, "scaling");
 
-    site.docker("node update --availability drain host2");
+    site.docker("node update --availability drain host4");
     site.wait_for("nothing on the drained node", |nodes| {
-        nodes.len() == 5 && !nodes.contains(&"host2".to_owned())
+        nodes.len() == 5 && !nodes.contains(&"host4".to_owned())
     });
     site.settle(&[0, 1, 2], 5);
     nothing_lost(&load, "drain of a node");
-    site.docker("node update --availability active host2");
+    site.docker("node update --availability active host4");
     site.docker("service update --quiet --force web");
     site.settle(&[0, 1, 2], 5);
     nothing_lost(&load, "return of a node");
@@ -220,10 +225,10 @@ fn no_request_is_lost_while_tasks_and_nodes_come_and_go() {
     lose_a_node(&mut site, &mut load);
 }
 
-/// The third host's cable is pulled; then it is removed, and comes back as a new node.
+/// The last worker's cable is pulled; then it is removed, and comes back as a new node.
 fn lose_a_node(site: &mut Site, load: &mut Load) {
     site.wait_for("a task on each node", |nodes| {
-        ["host1", "host2", "host3"]
+        ["host1", "host4", "host5"]
             .iter()
             .all(|h| nodes.iter().any(|n| n == h))
     });
@@ -238,10 +243,10 @@ fn lose_a_node(site: &mut Site, load: &mut Load) {
     load.add(&site.client, &[site.mesh(0), site.mesh(1)]);
     load.add(&site.client, &[site.mesh(0), site.mesh(1)]);
     nothing_lost(&load, "rest");
-    site.cluster.disconnect(2).unwrap();
+    site.cluster.disconnect(HOSTS[2]).unwrap();
     let cut = Instant::now();
     site.wait_for("five tasks elsewhere", |nodes| {
-        nodes.len() == 5 && !nodes.contains(&"host3".to_owned())
+        nodes.len() == 5 && !nodes.contains(&"host5".to_owned())
     });
     let goal = load.answered() + 100;
     eventually("the load goes on", || {
@@ -263,17 +268,19 @@ fn lose_a_node(site: &mut Site, load: &mut Load) {
     let mut load = Load::new();
     load.add(&inside, &[vip]);
     load.add(&site.client, &[site.mesh(0), site.mesh(1)]);
-    site.cluster.reconnect(2).unwrap();
+    site.cluster.reconnect(HOSTS[2]).unwrap();
     eventually("the node is back", || {
-        let state = site.docker("node ls --format {{.Status}} --filter name=host3");
+        let state = site.docker("node ls --format {{.Status}} --filter name=host5");
         if state == "Ready" { Ok(()) } else { Err(state) }
     });
     site.docker("service update --quiet --force web");
     site.settle(&[0, 1, 2], 5);
     nothing_lost(&load, "return of a lost node");
-    site.cluster.hosts[2].docker(&["swarm", "leave"]).ok();
+    site.cluster.hosts[HOSTS[2]]
+        .docker(&["swarm", "leave"])
+        .ok();
     site.wait_for("five tasks on those that stayed", |nodes| {
-        nodes.len() == 5 && !nodes.contains(&"host3".to_owned())
+        nodes.len() == 5 && !nodes.contains(&"host5".to_owned())
     });
     nothing_lost(&load, "a node that leaves");
 }

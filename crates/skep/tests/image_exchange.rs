@@ -1,5 +1,5 @@
 //! Images travel by themselves: a service made from an image that one node has runs on all nodes, by Docker's own
-//! command line and with no registry. Three hosts.
+//! command line and with no registry.
 
 #![allow(clippy::unwrap_used)] // helpers of tests panic as tests do
 
@@ -17,7 +17,7 @@ struct Site {
 
 #[test]
 fn an_image_of_one_node_runs_on_all_and_comes_into_the_swarm_once() {
-    let builder = Cluster::managers(1).workers(2);
+    let builder = Cluster::standard();
     let builder = builder.daemon_flag("--insecure-registry=198.18.0.0/24");
     let cluster = builder.start(env!("CARGO_BIN_EXE_skep")).unwrap();
     let (client, address) = cluster.make_client().unwrap();
@@ -119,8 +119,8 @@ impl Site {
         let why = "service shop needs it, and no other node has it";
         assert!(refused.stderr.contains(why), "{refused:?}");
         first.docker(&["image", "prune", "-af"]).ok();
-        first.docker(&["service", "scale", "-d", "shop=3"]).ok();
-        self.await_page("two", 3);
+        first.docker(&["service", "scale", "-d", "shop=5"]).ok();
+        self.await_page("two", 5);
         first.docker(&["service", "rm", "shop"]).ok();
     }
 
@@ -144,7 +144,7 @@ impl Site {
                 .docker(&["pull", "--platform=linux/riscv64", &image])
                 .ok();
             let create = format!(
-                "service create -q{flags} --update-monitor 1ms --name {name} --constraint node.role==manager {image} sleep 100000"
+                "service create -q{flags} --update-monitor 1ms --name {name} --constraint node.hostname==host1 {image} sleep 100000"
             );
             first.docker(&create.split(' ').collect::<Vec<_>>()).ok();
             let task = first
@@ -233,10 +233,23 @@ impl Site {
         let pushed = digest(first);
         second.docker(&["pull", "-q", &image]).ok();
         assert_eq!(digest(second), pushed);
+        let file = format!(
+            "version: '3.8'\nservices:\n  app:\n    image: {image}\n    command: sleep 100000\n    stop_signal: KILL\n    deploy: {{mode: global}}\n"
+        );
+        let deploy = ["stack", "deploy", "--detach=false", "-c", "-", "away"];
+        first.docker_with_input(&deploy, file.as_bytes()).ok();
+        let tasks = first.docker(&["stack", "ps", "-q", "away"]).ok();
         self.registry = None;
         let third = self.host(2);
         let pulled = third.docker(&["pull", &image]).ok();
         assert!(pulled.contains("is what it is on node host"), "{pulled}");
         assert_eq!(digest(third), pushed);
+        // The unchanged stack keeps its tasks, also when no node has the tag.
+        let deploy = ["stack", "deploy", "-c", "-", "away"];
+        for host in &self.cluster.hosts[..3] {
+            host.docker(&["rmi", "-f", &image]).ok();
+            host.docker_with_input(&deploy, file.as_bytes()).ok();
+            assert_eq!(host.docker(&["stack", "ps", "-q", "away"]).ok(), tasks);
+        }
     }
 }

@@ -35,10 +35,9 @@ fn run(host: &Host, line: &str) -> Output {
 }
 
 impl Site {
-    /// A manager and a worker, with addresses of both families.
+    /// The hosts have addresses of both families.
     fn start() -> Self {
-        let site = Cluster::managers(1)
-            .workers(1)
+        let site = Cluster::standard()
             .with_nginx(env!("CARGO_BIN_EXE_skep"))
             .unwrap();
         let (cluster, client) = (site.cluster, site.client);
@@ -60,7 +59,7 @@ impl Site {
     }
 
     fn worker(&self) -> &Host {
-        &self.cluster.hosts[1]
+        &self.cluster.hosts[3]
     }
 
     fn docker(&self, line: &str) -> String {
@@ -126,11 +125,11 @@ fn both_families(site: &Site) {
     site.docker("network create -d overlay --ipv6 --subnet 10.60.0.0/24 --subnet fd60::/64 dual");
     let shown = site.docker("network inspect --format {{.EnableIPv6}} dual");
     assert_eq!(shown, "true");
-    let on_worker = "--constraint node.role==worker";
+    let on_worker = "--constraint node.hostname==host4";
     site.create("web", &format!("--network dual -p 8080:80 {on_worker}"), "");
     site.create(
         "asker",
-        "--network dual --constraint node.role==manager",
+        "--network dual --constraint node.hostname==host1",
         "sleep 10000",
     );
     let asker = site.container(site.manager(), "asker");
@@ -182,7 +181,7 @@ fn kept_apart(site: &Site) {
     site.docker("network create -d overlay --subnet 10.61.0.0/24 other");
     site.create(
         "alien",
-        "--network other --constraint node.role==manager",
+        "--network other --constraint node.hostname==host1",
         "sleep 10000",
     );
     let alien = site.container(site.manager(), "alien");
@@ -264,7 +263,7 @@ fn another_ingress(site: &Site) {
     );
     let refused = site.refused("network create -d overlay --ingress more");
     assert!(refused.contains("already"), "{refused}");
-    site.create("web", "-p 8080:80 --constraint node.role==worker", "");
+    site.create("web", "-p 8080:80 --constraint node.hostname==host4", "");
     let nodes = [site.manager().address, site.worker().address];
     for node in nodes {
         eventually("the new mesh answers", || {

@@ -12,6 +12,7 @@ const PASSWORD: &str = "correct horse";
 
 /// A manager and a worker. Whoever is in the lab reaches the manager's registry, with its own certificate.
 fn cluster() -> Cluster {
+    // Not the standard cluster: these tests are about two hosts and what one sends to the other.
     let cluster = Cluster::managers(1)
         .workers(1)
         .daemon_flag("--registry=:5000")
@@ -203,11 +204,9 @@ fn an_image_goes_from_one_daemon_to_another_with_what_is_missing_alone() {
     worker.docker(&["run", "--rm", "shop:2", "ls", "/new"]).ok();
 }
 
-/// Two managers with a registry, and a worker with neither.
 #[test]
 fn all_doors_of_the_registry_answer_what_was_pushed_last_to_any() {
-    let cluster = Cluster::managers(2)
-        .workers(1)
+    let mut cluster = Cluster::standard()
         .daemon_flag("--registry=:5000")
         .start(env!("CARGO_BIN_EXE_skep"))
         .unwrap();
@@ -246,7 +245,7 @@ fn all_doors_of_the_registry_answer_what_was_pushed_last_to_any() {
     }
     // The content comes by either door too, to a host that has nothing of it, and to the door's own host.
     let last = digests.last().unwrap();
-    for (host, door) in [(2, 0), (0, 0), (1, 0), (2, 1)] {
+    for (host, door) in [(3, 0), (0, 0), (1, 0), (3, 1)] {
         let name = format!("{}/team/web:Latest", doors[door]);
         let pulled = hosts[host].docker(&["pull", &name]).ok();
         assert!(pulled.contains(last.as_str()), "{host} {door}: {pulled}");
@@ -272,4 +271,30 @@ fn all_doors_of_the_registry_answer_what_was_pushed_last_to_any() {
         ));
         assert!(tags.contains("Latest") && !tags.contains("first"), "{tags}");
     }
+    a_tag_is_resolved_while_its_address_is_down(&mut cluster, &doors[0]);
+}
+
+fn a_tag_is_resolved_while_its_address_is_down(cluster: &mut Cluster, address: &str) {
+    let name = format!("{address}/team/web:next");
+    let source = format!("docker://{address}/team/web:Latest");
+    let target = format!("docker://{name}");
+    let copy = [
+        "copy",
+        "--src-tls-verify=false",
+        "--dest-tls-verify=false",
+        &source,
+        &target,
+    ];
+    printed(skopeo(&cluster.hosts[0], &copy));
+    cluster.hosts[0].lose_power();
+    let manager = &cluster.hosts[1];
+    let create =
+        "service create -q --update-monitor=1ms --name=web --constraint=node.hostname==host5";
+    let create: Vec<&str> = create.split(' ').chain([&name, "sleep", "1000"]).collect();
+    let created = manager.docker(&create);
+    assert!(
+        !created.stderr.contains("could not be accessed"),
+        "{created:?}"
+    );
+    created.ok();
 }

@@ -97,7 +97,7 @@ fn a_published_service_answers_whatever_is_updated() {
     let seed = number("SKEP_SEED").unwrap_or_else(rand::random);
     eprintln!("SKEP_SEED={seed} replays this");
     let mut random = StdRng::seed_from_u64(seed);
-    let site = Cluster::managers(1).workers(2);
+    let site = Cluster::standard();
     let site = site.with_nginx(env!("CARGO_BIN_EXE_skep")).unwrap();
     for network in NETWORKS.iter().chain([&"kept"]) {
         docker(&site, &format!("network create -d overlay {network}"));

@@ -283,7 +283,7 @@ fn leaves(site: &Site) {
 
 #[test]
 fn containers_are_on_the_swarms_networks_as_the_tutorials_say() {
-    let site = Cluster::managers(1).workers(2);
+    let site = Cluster::standard();
     let mut site = site.with_nginx(env!("CARGO_BIN_EXE_skep")).unwrap();
     tutorial_for_services(&site);
     tutorial_for_containers(&site);

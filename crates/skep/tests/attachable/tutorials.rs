@@ -5,7 +5,7 @@ use skep_testkit::{Site, eventually};
 
 use crate::{networks, ok, run, soon};
 
-/// "Use a user-defined overlay network" and what comes before it: a service on three hosts is moved
+/// "Use a user-defined overlay network" and what comes before it: a service on five hosts is moved
 /// from one network to another.
 pub fn tutorial_for_services(site: &Site) {
     ok(site, 0, "network create -d overlay nginx-net");
@@ -20,13 +20,13 @@ pub fn tutorial_for_services(site: &Site) {
         let shown = ok(site, host, &format!("network inspect {flag} nginx-net"));
         serde_json::from_str::<Value>(&shown).unwrap()[0].take()
     };
-    for host in 0..3 {
+    for host in 0..5 {
         eventually("every host shows who is on the network", || {
             let shown = inspect(host, "");
             let containers = shown["Containers"].as_object().unwrap();
             let peers = shown["Peers"].as_array().map_or(0, Vec::len);
             let own = containers.contains_key("lb-nginx-net");
-            if own && containers.len() > 1 && peers == 3 && shown.get("Services").is_none() {
+            if own && containers.len() > 1 && peers == 5 && shown.get("Services").is_none() {
                 Ok(())
             } else {
                 Err(shown.to_string())
@@ -57,7 +57,7 @@ pub fn tutorial_for_services(site: &Site) {
     soon(site, 0, "network rm nginx-net nginx-net-2");
 }
 
-/// Managers tell how much of a network is given out: to five tasks, their service and three nodes, beside the
+/// Managers tell how much of a network is given out: to five tasks, their service and five nodes, beside the
 /// network's own address, the gateway's and the broadcast's.
 fn given_out(site: &Site, network: &str) {
     let of_version = |version: &str| {
@@ -70,7 +70,7 @@ fn given_out(site: &Site, network: &str) {
         let subnet = shown["IPAM"]["Config"][0]["Subnet"].as_str().unwrap();
         let status = &shown["Status"]["IPAM"]["Subnets"][subnet];
         match (&status["IPsInUse"], &status["DynamicIPsAvailable"]) {
-            (used, free) if *used == 12 && *free == 244 => Ok(()),
+            (used, free) if *used == 14 && *free == 242 => Ok(()),
             _ => Err(shown["Status"].to_string()),
         }
     });

@@ -8,6 +8,7 @@ use crate::{SKEP, await_text, docker, set_aside};
 const CREATE: &str = "service create -d --no-resolve-image --stop-grace-period 1s";
 
 fn start(workers: usize) -> Cluster {
+    // Not the standard cluster: these tests need a swarm with too few nodes for another replica.
     let cluster = Cluster::managers(1).workers(workers).start(SKEP).unwrap();
     let archive = images::busybox().unwrap();
     for host in &cluster.hosts {

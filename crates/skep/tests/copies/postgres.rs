@@ -4,14 +4,13 @@ use std::collections::BTreeSet;
 use std::time::SystemTime;
 
 use skep_testkit::database::{self, IMAGE, SERVICE, VOLUME, Writers};
-use skep_testkit::{Cluster, eventually};
+use skep_testkit::{Cluster, ClusterBuilder, eventually};
 
 use crate::{SKEP, await_text, docker, set_aside};
 
 const METRICS: &str = "127.0.0.1:9323";
 
-fn start(workers: usize, constraint: &str) -> (Cluster, Writers) {
-    let cluster = Cluster::managers(1).workers(workers);
+fn start(cluster: ClusterBuilder, constraint: &str) -> (Cluster, Writers) {
     let cluster = cluster.daemon_flag("--metrics-addr").daemon_flag(METRICS);
     let cluster = cluster.start(SKEP).unwrap();
     database::import(&cluster).unwrap();
@@ -23,7 +22,7 @@ fn start(workers: usize, constraint: &str) -> (Cluster, Writers) {
 
 #[test]
 fn a_database_outlives_its_node_and_what_the_copy_lacked_is_kept() {
-    let (mut cluster, writers) = start(2, "node.role == worker");
+    let (mut cluster, writers) = start(Cluster::standard(), "node.role == worker");
     let first = database::await_lender(&cluster, &writers);
     let time = SystemTime::now();
     cluster.disconnect(first).unwrap();
@@ -37,7 +36,7 @@ fn a_database_outlives_its_node_and_what_the_copy_lacked_is_kept() {
         &format!("service ps --no-trunc {SERVICE}"),
         &told,
     );
-    let page = cluster.hosts[0]
+    let page = cluster.hosts[cluster.leader().unwrap()]
         .inside("curl")
         .args(["-s", &format!("{METRICS}/metrics")])
         .output();
@@ -81,7 +80,9 @@ fn a_database_outlives_its_node_and_what_the_copy_lacked_is_kept() {
 
 #[test]
 fn moves_and_restarts_of_daemons_lose_no_row() {
-    let (mut cluster, writers) = start(1, "node.platform.os == linux");
+    // Not the standard cluster: the database has to outlast a swarm without any manager.
+    let two_nodes = Cluster::managers(1).workers(1);
+    let (mut cluster, writers) = start(two_nodes, "node.platform.os == linux");
     let first = database::await_lender(&cluster, &writers);
     let name = cluster.hosts[first].name.clone();
     let time = SystemTime::now();

@@ -3,25 +3,37 @@
 use skep_testkit::csi::{DRIVER, Storage};
 use skep_testkit::{Host, Site, eventually};
 
+use self::Caller::{Leader, Worker};
 use super::{docker, inspect, listen, mounts_below, running_on, start, wait_until_nothing_is_left};
 
 const MANAGER: usize = 0;
-const WORKER: usize = 1;
+const WORKER: usize = 3;
+
+/// Who calls the driver in a step.
+#[derive(Clone, Copy)]
+enum Caller {
+    Leader,
+    Worker,
+}
 
 /// Does something, and kills a daemon in each of the calls that follow from it.
-fn kill_in(site: &mut Site, storage: &Storage, steps: &[(&str, usize)], act: impl FnOnce(&Host)) {
+fn kill_in(site: &mut Site, storage: &Storage, steps: &[(&str, Caller)], act: impl FnOnce(&Host)) {
     storage.withhold(steps[0].0);
     act(&site.cluster.hosts[MANAGER]);
-    for (at, (method, host)) in steps.iter().enumerate() {
+    for (at, (method, caller)) in steps.iter().enumerate() {
         eventually(&format!("{method} is called"), || {
             let calls = || format!("{:?}", storage.take_calls());
             storage.has_withheld().then_some(()).ok_or_else(calls)
         });
-        site.cluster.hosts[*host].kill();
+        let host = match caller {
+            Leader => site.cluster.leader().unwrap(),
+            Worker => WORKER,
+        };
+        site.cluster.hosts[host].kill();
         if let Some((next, _)) = steps.get(at + 1) {
             storage.withhold(next);
         }
-        site.cluster.hosts[*host].start().unwrap();
+        site.cluster.hosts[host].start().unwrap();
     }
     eventually("the manager answers", || {
         let listed = site.cluster.hosts[MANAGER].docker(&["node", "ls"]);
@@ -46,10 +58,10 @@ fn a_crash_in_any_step_attaches_nothing_twice_and_leaves_nothing_behind() {
         site.image
     );
     let up = [
-        ("CreateVolume", MANAGER),
-        ("ControllerPublishVolume", MANAGER),
-        ("NodeStageVolume", WORKER),
-        ("NodePublishVolume", WORKER),
+        ("CreateVolume", Leader),
+        ("ControllerPublishVolume", Leader),
+        ("NodeStageVolume", Worker),
+        ("NodePublishVolume", Worker),
     ];
     kill_in(&mut site, &storage, &up, |manager| {
         docker(manager, &volume);
@@ -66,7 +78,7 @@ fn a_crash_in_any_step_attaches_nothing_twice_and_leaves_nothing_behind() {
     kill_in(
         &mut site,
         &storage,
-        &[("ControllerExpandVolume", MANAGER)],
+        &[("ControllerExpandVolume", Leader)],
         |manager| {
             manager
                 .skep(&["volume", "update", "--required-bytes", "20m", "data"])
@@ -80,9 +92,9 @@ fn a_crash_in_any_step_attaches_nothing_twice_and_leaves_nothing_behind() {
     });
 
     let down = [
-        ("NodeUnpublishVolume", WORKER),
-        ("NodeUnstageVolume", WORKER),
-        ("ControllerUnpublishVolume", MANAGER),
+        ("NodeUnpublishVolume", Worker),
+        ("NodeUnstageVolume", Worker),
+        ("ControllerUnpublishVolume", Leader),
     ];
     kill_in(&mut site, &storage, &down, |manager| {
         docker(manager, "service rm db");
@@ -90,7 +102,7 @@ fn a_crash_in_any_step_attaches_nothing_twice_and_leaves_nothing_behind() {
     kill_in(
         &mut site,
         &storage,
-        &[("DeleteVolume", MANAGER)],
+        &[("DeleteVolume", Leader)],
         |manager| {
             eventually("the volume is no longer in use", || {
                 let removed = manager.docker(&["volume", "rm", "data"]);

@@ -1,4 +1,4 @@
-//! Cluster volumes on three hosts, with Docker's own command line and a storage driver that objects to whatever its
+//! Cluster volumes, with Docker's own command line and a storage driver that objects to whatever its
 //! specification forbids.
 
 #![allow(clippy::unwrap_used)] // helpers of tests panic as tests do
@@ -14,10 +14,10 @@ use skep_testkit::csi::{DRIVER, Storage};
 use skep_testkit::{Cluster, Host, Site, TestCluster, eventually};
 
 /// The drivers run on the workers only: the leader reaches them there.
-const WORKERS: [usize; 2] = [1, 2];
+const WORKERS: [usize; 2] = [3, 4];
 
 fn start() -> (Site, Storage) {
-    let cluster = Cluster::managers(1).workers(2);
+    let cluster = Cluster::standard();
     let site = cluster.with_busybox(env!("CARGO_BIN_EXE_skep")).unwrap();
     let storage = Storage::new(&site.cluster.dir().join("storage")).unwrap();
     (site, storage)

@@ -4,7 +4,7 @@ use serde_json::Value;
 use skep_testkit::csi::DRIVER;
 use skep_testkit::eventually;
 
-use super::{docker, running_on, start};
+use super::{WORKERS, docker, running_on, start};
 
 #[test]
 fn a_service_can_be_the_driver_of_all_nodes() {
@@ -19,7 +19,7 @@ fn a_service_can_be_the_driver_of_all_nodes() {
         ),
     );
     // The test listens in the place of the program in the container: at the socket that this one would make.
-    for host in &site.cluster.hosts[1..] {
+    for host in &site.cluster.hosts[WORKERS[0]..] {
         let folder = eventually("the task has a folder for its socket", || {
             let filter = "label=com.docker.swarm.service.name=driver";
             let id = host.docker(&["ps", "-q", "--filter", filter]).ok();
@@ -40,7 +40,7 @@ fn a_service_can_be_the_driver_of_all_nodes() {
     }
     let info = eventually("the managers hear of the driver", || {
         let format = "{{json .Description.CSIInfo}}";
-        let name = &site.cluster.hosts[1].name;
+        let name = &site.cluster.hosts[WORKERS[0]].name;
         let shown = manager
             .docker(&["node", "inspect", "--format", format, name])
             .ok();
@@ -50,7 +50,10 @@ fn a_service_can_be_the_driver_of_all_nodes() {
             Err(shown)
         }
     });
-    assert!(info.contains(&site.cluster.hosts[1].name), "{info}");
+    assert!(
+        info.contains(&site.cluster.hosts[WORKERS[0]].name),
+        "{info}"
+    );
     manager
         .docker_with_input(&["secret", "create", "storage", "-"], b"let me in")
         .ok();

@@ -10,6 +10,7 @@ use crate::{contains, is_ready, words};
 
 #[test]
 fn keys_and_tokens_open_what_they_are_for_and_no_longer() {
+    // Not the standard cluster: it locks and restarts the only manager.
     let mut cluster = Cluster::managers(1)
         .workers(2)
         .start(env!("CARGO_BIN_EXE_skep"))

@@ -47,6 +47,7 @@ fn rotate(host: &Host, options: &str) -> String {
 
 #[test]
 fn roots_change_under_a_running_swarm() {
+    // Not the standard cluster: two managers rotate the root, and every further node makes each rotation longer.
     let mut cluster = Cluster::managers(2)
         .workers(1)
         .start(env!("CARGO_BIN_EXE_skep"))

@@ -34,6 +34,7 @@ struct Site {
 
 impl Site {
     fn start() -> Self {
+        // Not the standard cluster: it times the loss of workers under one leader; `quorum` has the loss of managers.
         let cluster = Cluster::managers(1).workers(2);
         let cluster = cluster.start(env!("CARGO_BIN_EXE_skep")).unwrap();
         let image = images::busybox().unwrap();

@@ -10,6 +10,7 @@ use skep_testkit::Cluster;
 
 #[test]
 fn metrics_the_doctor_and_a_dump_tell_what_is() {
+    // Not the standard cluster: it compares the leader's metrics, and the doctor's warning about a single manager.
     let mut cluster = Cluster::managers(1)
         .workers(2)
         .daemon_flag("--metrics-addr")

@@ -13,6 +13,7 @@ use balance::{await_scale, evened_out, hang_up, scaled_by_load, talk};
 
 #[test]
 fn resources_and_ports_are_given_out_once_and_images_are_pinned() {
+    // Not the standard cluster: it counts the resources and ports of exactly two nodes.
     let mut builder = Cluster::managers(1).workers(1);
     for flag in [
         "--node-generic-resource=gpu=UUID1,gpu=UUID2",

@@ -32,6 +32,7 @@ fn await_output(host: &Host, line: &str, wanted: &str) {
 
 #[test]
 fn a_lost_quorum_is_told_with_who_is_missing_and_mended_by_one_command() {
+    // Not the standard cluster: it loses two of exactly three managers.
     let mut cluster = Cluster::managers(3).start(program()).unwrap();
     let rootfs = images::busybox().unwrap();
     let first = &cluster.hosts[0];
@@ -132,6 +133,7 @@ fn a_lost_quorum_is_told(first: &Host, lost: [Ipv4Addr; 2]) -> String {
 
 #[test]
 fn two_of_five_managers_that_are_lost_for_good_are_demoted_and_removed() {
+    // Not the standard cluster: it needs five managers.
     let mut cluster = Cluster::managers(5).start(program()).unwrap();
     cluster.hosts[3].kill();
     cluster.hosts[4].kill();
@@ -157,6 +159,7 @@ fn two_of_five_managers_that_are_lost_for_good_are_demoted_and_removed() {
 /// A worker whose task goes on while its manager restarts with the same data, under load.
 #[test]
 fn a_loaded_machine_costs_no_task() {
+    // Not the standard cluster: no other manager may take over from the busy one.
     let cluster = Cluster::managers(1).workers(2).start(program()).unwrap();
     let rootfs = images::busybox().unwrap();
     for host in &cluster.hosts {

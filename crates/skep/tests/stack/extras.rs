@@ -30,7 +30,7 @@ fn dockers_own_stacks_have_the_extras_by_labels() {
         .replace("GPU=zero", "NET=a")
         .replace("gpu0", "net0");
     std::fs::write(devices.path().join("net.yaml"), other).unwrap();
-    let builder = Cluster::managers(1)
+    let builder = Cluster::standard()
         .daemon_flag("--cdi-spec-dir")
         .daemon_flag(&devices.path().to_string_lossy());
     let site = Site::of(builder);

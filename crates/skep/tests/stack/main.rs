@@ -19,11 +19,16 @@ struct Site {
 
 impl Site {
     fn start() -> Self {
-        Self::of(Cluster::managers(1))
+        Self::of(Cluster::standard())
     }
 
     fn of(builder: ClusterBuilder) -> Self {
         let site = builder.with_busybox(env!("CARGO_BIN_EXE_skep")).unwrap();
+        // The tests look at the containers, so all tasks run on the client's host.
+        for other in &site.cluster.hosts[1..] {
+            let drain = ["node", "update", "--availability=drain", &other.name];
+            site.cluster.hosts[0].docker(&drain).ok();
+        }
         let files = site.cluster.dir().join("files");
         std::fs::create_dir_all(files.join("part")).unwrap();
         Self {

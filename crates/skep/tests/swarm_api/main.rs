@@ -1,5 +1,5 @@
 //! What managers answer, row by row: status codes, error texts, filters, versions, and what is
-//! never shown. One manager; its services have images that nobody has, so that nothing runs.
+//! never shown. The services have images that nobody has, so that nothing runs.
 
 #![allow(clippy::unwrap_used)] // helpers of tests panic as tests do
 
@@ -87,11 +87,10 @@ fn updated(host: &Host, path: &str, query: &str, spec: &Value) -> Value {
 
 #[test]
 fn managers_answer_as_docker_s_do() {
-    let cluster = Cluster::managers(1)
+    let cluster = Cluster::standard()
         .start(env!("CARGO_BIN_EXE_skep"))
         .unwrap();
     let host = &cluster.hosts[0];
-    nodes(host);
     services(host);
     credentials(host);
     tasks(host);
@@ -103,7 +102,13 @@ fn managers_answer_as_docker_s_do() {
     rebalancing(host);
 }
 
-fn nodes(host: &Host) {
+#[test]
+fn the_only_manager_answers_about_nodes_as_docker_s_does() {
+    // Not the standard cluster: it checks that the last manager can be neither demoted nor removed.
+    let cluster = Cluster::managers(1)
+        .start(env!("CARGO_BIN_EXE_skep"))
+        .unwrap();
+    let host = &cluster.hosts[0];
     let id = get(host, "/nodes")[0]["ID"].as_str().unwrap().to_owned();
     refused(host, "GET", "/nodes/none", None, 404, "node none not found");
     for path in ["nodes", "services", "tasks", "secrets", "configs"] {

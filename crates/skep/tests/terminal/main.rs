@@ -21,6 +21,7 @@ struct Stage {
 
 impl Stage {
     fn start() -> Self {
+        // Not the standard cluster: it compares screens line by line, with the names of these two hosts.
         let cluster = Cluster::managers(1)
             .workers(1)
             .start(env!("CARGO_BIN_EXE_skep"))

@@ -116,6 +116,7 @@ fn normal(text: &str) -> String {
 }
 
 fn seen() -> ComparedSwarm {
+    // Not the standard cluster: both command lines read the same swarm, and its commands name these three hosts.
     let cluster = Cluster::managers(1)
         .workers(2)
         .start(env!("CARGO_BIN_EXE_skep"))

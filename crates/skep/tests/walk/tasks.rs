@@ -10,6 +10,7 @@ use crate::words;
 
 /// A swarm of one host with a service of three replicas.
 fn swarm() -> Cluster {
+    // Not the standard cluster: these tests kill processes and remove files on the only host.
     let cluster = Cluster::managers(1)
         .start(env!("CARGO_BIN_EXE_skep"))
         .unwrap();

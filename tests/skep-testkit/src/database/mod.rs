@@ -12,7 +12,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use anyhow::{Context as _, Result, bail, ensure};
 use nix::sched::{CloneFlags, setns};
 use serde_json::Value;
-use skep_lab::{Cluster, Host};
+use skep_lab::{Cluster, Host, Lab};
 
 use self::client::Client;
 pub use self::writers::{Row, Writers};
@@ -56,6 +56,11 @@ pub fn binds() -> Vec<String> {
 
 /// Gives each host the image.
 pub fn import(cluster: &Cluster) -> Result<()> {
+    cluster.hosts.iter().try_for_each(import_on)
+}
+
+/// Gives one host the image.
+pub fn import_on(host: &Host) -> Result<()> {
     let archive = images::scripts(&[("start", START)])?;
     let folder = format!("ENV BIN={}", programs()?.display());
     let words = [
@@ -69,9 +74,7 @@ pub fn import(cluster: &Cluster) -> Result<()> {
         "-",
         IMAGE,
     ];
-    for host in &cluster.hosts {
-        host.docker_with_input(&words, &archive).ok();
-    }
+    host.docker_with_input(&words, &archive).ok();
     Ok(())
 }
 
@@ -139,7 +142,7 @@ pub fn status(manager: &Host, volume: &str) -> Value {
 }
 
 /// The index of the first host whose part of a volume is in this state, and what is said of it.
-pub fn copy_in(cluster: &Cluster, status: &Value, state: &str) -> Result<(usize, Value), String> {
+pub fn copy_in(cluster: &Lab, status: &Value, state: &str) -> Result<(usize, Value), String> {
     let mut copies = status["Copies"].as_array().into_iter().flatten();
     let copy = copies.find(|copy| copy["State"] == state);
     let copy = copy.ok_or_else(|| format!("none that is {state:?}: {status}"))?;
