@@ -75,6 +75,7 @@ const STREAMS_IN: &[(&str, &str)] = &[
     ("skep.v1.Engines", "Attend"),
     ("skep.v1.Engines", "Serve"),
     ("skep.v1.Engines", "Open"),
+    ("skep.v1.Front", "Watch"),
     ("skep.v1.Probes", "Attend"),
     ("skep.v1.Quorum", "Messages"),
 ];
@@ -244,3 +245,56 @@ const SERVICES: &[Group] = &[
         methods: &[("Watch", Managers)],
     },
 ];
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+    use std::path::{Path, PathBuf};
+
+    use super::*;
+
+    fn proto_files(folder: &Path) -> Vec<PathBuf> {
+        let paths = std::fs::read_dir(folder).unwrap();
+        let paths = paths.map(|entry| entry.unwrap().path());
+        let files = paths.flat_map(|path| match path.is_dir() {
+            true => proto_files(&path),
+            false => vec![path],
+        });
+        files.collect()
+    }
+
+    /// Each method of a file as `package.Service/Method`, and whether its request is a stream.
+    fn declared(file: &Path) -> Vec<(String, bool)> {
+        let text = std::fs::read_to_string(file).unwrap();
+        let code = text.lines().filter_map(|line| line.split("//").next());
+        let words = code.flat_map(|line| line.split([' ', '\t', '(', ')', '{', ';']));
+        let words: Vec<&str> = words.filter(|word| !word.is_empty()).collect();
+        let (mut package, mut service, mut methods) = ("", "", Vec::new());
+        for window in words.windows(3) {
+            match *window {
+                ["package", name, _] => package = name,
+                ["service", name, _] => service = name,
+                ["rpc", name, request] => {
+                    methods.push((format!("{package}.{service}/{name}"), request == "stream"));
+                }
+                _ => {}
+            }
+        }
+        methods
+    }
+
+    /// A follower buffers the whole request of a method that is not marked, and a stream never ends.
+    #[test]
+    fn streamed_requests_are_those_of_the_proto_files() {
+        let root = Path::new(env!("CARGO_MANIFEST_DIR"));
+        let folders = ["proto", "../skep-objects/proto"];
+        let files = folders.iter().flat_map(|it| proto_files(&root.join(it)));
+        let declared: BTreeMap<String, bool> = files.flat_map(|file| declared(&file)).collect();
+        for method in all() {
+            let path = format!("{}/{}", method.service, method.name);
+            assert_eq!(declared.get(&path), Some(&method.streams_in), "{path}");
+        }
+        assert_eq!(declared.len(), all().count());
+        assert_eq!(all().filter(|it| it.streams_in).count(), STREAMS_IN.len());
+    }
+}

@@ -46,15 +46,15 @@ const STORE_AGAIN: Duration = Duration::from_secs(5);
 
 /// Tells the front doors what to serve, and keeps a certificate for each name, until `stop` is cancelled.
 pub async fn run(store: Store, states: Arc<FrontStates>, stop: CancellationToken) {
+    // Nodes get their first state as soon as the names are read. Without certificates it would replace theirs.
+    states.set_certificates(stored::all(&store.view()));
     let names = names::run(store.clone(), Arc::clone(&states), stop.clone());
     let certificates = stop.run_until_cancelled(certify(&store, &states));
     tokio::join!(names, certificates);
 }
 
 async fn certify(store: &Store, states: &FrontStates) {
-    let (view, mut watch) = store.watch();
-    states.set_certificates(stored::all(&view));
-    drop(view);
+    let (_, mut watch) = store.watch();
     let mut names = states.names();
     loop {
         let asked = names.borrow_and_update().clone();
