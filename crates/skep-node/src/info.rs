@@ -116,6 +116,8 @@ fn local_info(membership: &MembershipState) -> Info {
             let status = member.status.borrow();
             info.node_addr = member.settings.advertise_addr.ip().to_string();
             info.error = status.error.clone().unwrap_or_default();
+            let problems = status.session.proxy_problems.iter();
+            info.warnings = problems.map(|it| format!("WARNING: {it}")).collect();
             let id = status.identity.as_ref().map(|i| i.node_id().to_owned());
             info.node_id = id.unwrap_or_default();
             let peers = status.remotes.iter();

@@ -43,6 +43,13 @@ pub(super) struct Sessions {
 
 impl Sessions {
     pub(super) async fn run(self, stop: CancellationToken) {
+        tokio::select! {
+            () = self.run_sessions(stop) => {}
+            never = self.worker.front().report_problems(&self.state) => match never {},
+        }
+    }
+
+    async fn run_sessions(&self, stop: CancellationToken) {
         let mut backoff = Backoff::session();
         let mut last_id = String::new();
         let mut last = LastDial::NoManager;

@@ -11,7 +11,8 @@ use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Command as Program, Stdio};
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError};
-use std::time::Duration;
+use std::sync::{Arc, Weak};
+use std::time::{Duration, Instant};
 
 use skep_front::table::{Certificate, Table};
 use skep_front::{Command, Control, ControlError, Reply, SOCKET};
@@ -19,6 +20,7 @@ use socket2::{Domain, Socket, Type};
 use tokio::sync::{oneshot, watch};
 
 use super::access_log::AccessLog;
+use super::supervision::{ExitWatch, Restarts};
 
 /// What did not work is tried again after this time: another program may have had the port.
 const RETRY: Duration = Duration::from_secs(5);
@@ -45,6 +47,8 @@ pub(super) enum Order {
     },
     /// This node leaves the swarm: the process ends, and its ports are free.
     Close(oneshot::Sender<()>),
+    /// The process may have exited.
+    Check,
 }
 
 /// What the front door has made of the managers' state.
@@ -53,6 +57,8 @@ pub(super) struct Served {
     pub version: u64,
     /// Ports that cannot be listened on.
     pub closed_ports: Vec<u32>,
+    /// What failed in the last try to start or update the process.
+    pub error: Option<String>,
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -61,6 +67,8 @@ enum DoorError {
     Control(#[from] ControlError),
     #[error("start the front door")]
     Start(#[source] io::Error),
+    #[error("its process keeps exiting, and is restarted with a delay")]
+    CrashLoop(Duration),
     #[error("open the access log")]
     Log(#[source] io::Error),
     #[error("listen on port {0}")]
@@ -72,11 +80,13 @@ pub(super) fn spawn(
     home: PathBuf,
     log: Option<PathBuf>,
     serves: watch::Sender<Served>,
-) -> Option<mpsc::Sender<Order>> {
+) -> Option<Arc<mpsc::Sender<Order>>> {
     let (sender, orders) = mpsc::channel();
+    let sender = Arc::new(sender);
     let door = Door {
         home,
         log: AccessLog::new(log),
+        sender: Arc::downgrade(&sender),
         ..Door::default()
     };
     let thread = std::thread::Builder::new().name("front door".to_owned());
@@ -98,10 +108,12 @@ struct Door {
     challenges: BTreeMap<String, String>,
     served: Served,
     control: Option<Control>,
+    exit: Option<ExitWatch>,
+    restarts: Restarts,
+    /// Wakes this thread. Weak, because the thread ends with the last sender.
+    sender: Weak<mpsc::Sender<Order>>,
     /// What the process has not heard yet.
     news: News,
-    /// The last error, which is logged once.
-    told: String,
 }
 
 #[derive(Debug, Default)]
@@ -113,13 +125,13 @@ struct News {
 
 impl Door {
     fn run(mut self, orders: &Receiver<Order>, serves: &watch::Sender<Served>) {
-        let mut is_behind = false;
+        let mut retry = None;
         loop {
             let has_log = self.table.as_ref().is_some_and(|table| table.log.is_some());
-            let order = match (is_behind, has_log) {
-                (true, _) => orders.recv_timeout(RETRY),
-                (false, true) => orders.recv_timeout(LOG_LOOK),
-                (false, false) => orders.recv().map_err(|_| RecvTimeoutError::Disconnected),
+            let order = match (retry, has_log) {
+                (Some(delay), _) => orders.recv_timeout(delay),
+                (None, true) => orders.recv_timeout(LOG_LOOK),
+                (None, false) => orders.recv().map_err(|_| RecvTimeoutError::Disconnected),
             };
             let mut closed = Vec::new();
             match order {
@@ -130,11 +142,12 @@ impl Door {
             while let Ok(order) = orders.try_recv() {
                 self.take(order, &mut closed);
             }
-            let served = self.serve();
-            is_behind = served.is_err();
-            match served {
-                Ok(()) => self.told.clear(),
-                Err(error) => self.complain(&error),
+            if self.exit.as_ref().is_some_and(ExitWatch::has_exited) {
+                self.schedule_restart();
+            }
+            retry = self.serve().err().map(|error| self.complain(&error));
+            if retry.is_none() {
+                self.served.error = None;
             }
             // A node that cannot serve holds up no order of a certificate.
             serves.send_replace(self.served.clone());
@@ -144,17 +157,52 @@ impl Door {
         }
     }
 
-    fn complain(&mut self, error: &DoorError) {
-        if matches!(error, DoorError::Control(_)) {
-            // The process is gone, and is started anew.
-            self.control = None;
+    /// Logs an error once. Returns the delay before the next try.
+    fn complain(&mut self, error: &DoorError) -> Duration {
+        let text = match std::error::Error::source(error) {
+            Some(source) => format!("{error}: {source}"),
+            None => error.to_string(),
+        };
+        if self.served.error.as_ref() != Some(&text) {
+            tracing::warn!(error = %text, "services with names are not served on this node");
+            self.served.error = Some(text);
         }
-        let text = format!("{error:?}");
-        if self.told != text {
-            let error = error as &dyn std::error::Error;
-            tracing::warn!(error, "services with names are not served on this node");
-            self.told = text;
+        match error {
+            DoorError::Control(_) | DoorError::Start(_) => self.schedule_restart(),
+            DoorError::CrashLoop(remaining) => *remaining,
+            DoorError::Log(_) | DoorError::Port(..) => RETRY,
         }
+    }
+
+    /// Gives up the connection to the process. Returns the delay before the next one starts.
+    fn schedule_restart(&mut self) -> Duration {
+        self.control = None;
+        let uptime = self.exit.take().map(|exit| exit.uptime());
+        let delay = self
+            .restarts
+            .schedule(uptime.unwrap_or_default(), Instant::now());
+        if uptime.is_some() {
+            tracing::warn!(
+                ?delay,
+                "the reverse proxy process is lost, and is restarted"
+            );
+        }
+        delay
+    }
+
+    /// Connects to a process, and watches it.
+    fn connect(&mut self) -> Result<(), DoorError> {
+        let remaining = self.restarts.remaining(Instant::now());
+        if !remaining.is_zero() {
+            return Err(DoorError::CrashLoop(remaining));
+        }
+        let control = self.reach()?;
+        let sender = self.sender.clone();
+        let wake = move || drop(sender.upgrade().map(|it| it.send(Order::Check)));
+        let exit = ExitWatch::spawn(&self.home.join(SOCKET), wake);
+        self.exit = Some(exit.map_err(DoorError::Start)?);
+        self.control = Some(control);
+        Ok(())
     }
 
     fn take(&mut self, order: Order, closed: &mut Vec<oneshot::Sender<()>>) {
@@ -188,6 +236,7 @@ impl Door {
                 self.news.table = true;
                 closed.push(done);
             }
+            Order::Check => {}
         }
     }
 
@@ -201,13 +250,11 @@ impl Door {
         }
         table.challenges.clone_from(&self.challenges);
         if self.control.is_none() {
-            self.control = Some(self.reach()?);
+            self.connect()?;
             self.news.table = true;
             self.news.certificates = true;
             self.log.begin();
         }
-        // A port that another program has holds up no other.
-        let opened = self.open_ports();
         let (Some(control), Some(table)) = (&mut self.control, &self.table) else {
             return Ok(());
         };
@@ -217,10 +264,9 @@ impl Door {
             control.ask(&Command::Certificates(certificates.clone()))?;
             self.news.certificates = false;
         }
-        if table.log.is_some()
-            && let Some(file) = self.log.next_file().map_err(DoorError::Log)?
-        {
-            control.log_to(&file)?;
+        let file = table.log.and_then(|_| self.log.next_file().transpose());
+        if let Some(Ok(file)) = &file {
+            control.log_to(file)?;
         }
         if self.news.table {
             control.ask(&Command::Table(Box::new(table.clone())))?;
@@ -230,7 +276,9 @@ impl Door {
         for (service, tasks) in std::mem::take(&mut self.news.tasks) {
             control.ask(&Command::Tasks { service, tasks })?;
         }
-        opened
+        // Last, so that a new process accepts no connection before it has routes and certificates.
+        self.open_ports()?;
+        file.transpose().map(drop).map_err(DoorError::Log)
     }
 
     /// The process that is there, if it is of this version; else a new one, while the old one finishes its requests.
@@ -278,6 +326,7 @@ impl Door {
     /// Ends the process, also one that an earlier daemon started.
     fn end(&mut self) -> Result<(), DoorError> {
         let socket = self.home.join(SOCKET);
+        self.exit = None;
         let known = self.control.take();
         let known = known.or_else(|| Control::connect(&socket).ok());
         if let Some(mut control) = known {
@@ -317,7 +366,13 @@ fn start(socket: &Path) -> io::Result<()> {
         .spawn()?;
     // It ends with its last connection. The kernel keeps its number until somebody has waited.
     let waiter = std::thread::Builder::new().name("front door ends".to_owned());
-    waiter.spawn(move || child.wait()).map(drop)
+    let wait = move || match child.wait() {
+        Ok(status) if !status.success() => {
+            tracing::error!(pid = child.id(), reason = %status, "the reverse proxy process has failed");
+        }
+        _ => {}
+    };
+    waiter.spawn(wait).map(drop)
 }
 
 /// Listens for both families, also while an older process of ours still does.

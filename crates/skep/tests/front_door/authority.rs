@@ -88,9 +88,7 @@ fn create(host: &Host, name: &str, http: &str) {
 
 #[test]
 fn an_authority_finds_the_swarm_at_its_names() {
-    let cluster = Cluster::managers(1)
-        .workers(1)
-        .start(env!("CARGO_BIN_EXE_skep"));
+    let cluster = Cluster::standard().start(env!("CARGO_BIN_EXE_skep"));
     let cluster = cluster.unwrap();
     let hosts = &cluster.hosts;
     let authority = Authority::start(hosts, 0, &cluster.dir().join("authority"));
@@ -121,7 +119,7 @@ fn an_authority_finds_the_swarm_at_its_names() {
     // For this name the authority offers no other way than TLS, and its first certificate is soon to be renewed.
     create(&hosts[0], "brief", "brief.example.com");
     let first = eventually("a name is proven over TLS", || {
-        authority.get(&hosts[1], "brief.example.com")
+        authority.get(&hosts[3], "brief.example.com")
     });
     assert!(first.contains("brief.example.com"), "{first}");
 
@@ -137,7 +135,7 @@ fn an_authority_finds_the_swarm_at_its_names() {
     eventually_within(
         Duration::from_secs(120),
         "the domain has a certificate",
-        || authority.get(&hosts[1], "any.example.org"),
+        || authority.get(&hosts[3], "any.example.org"),
     );
     assert!(!trouble(&hosts[0], "all").contains("certificate"));
 

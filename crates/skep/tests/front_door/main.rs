@@ -6,6 +6,7 @@ mod authority;
 #[allow(dead_code)] // the dashboard's tests use the rest
 #[path = "../dashboard/browser.rs"]
 mod browser;
+mod failures;
 mod protocols;
 mod stacks;
 
@@ -55,7 +56,7 @@ fn status(host: &Host, scheme: &str) -> String {
 
 #[test]
 fn a_service_answers_by_its_name_on_every_node() {
-    let cluster = Cluster::managers(1).workers(1);
+    let cluster = Cluster::standard();
     let mut cluster = cluster.start(env!("CARGO_BIN_EXE_skep")).unwrap();
     let (client, _) = cluster.make_client().unwrap();
     let manager = &cluster.hosts[0];
@@ -84,16 +85,18 @@ fn a_service_answers_by_its_name_on_every_node() {
     };
     let shown = certificate(&cluster.hosts[0]);
     assert!(shown.contains(NAME), "{shown}");
-    assert_eq!(shown, certificate(&cluster.hosts[1]));
+    for host in &cluster.hosts {
+        assert_eq!(shown, certificate(host), "{}", host.name);
+    }
 
-    a_browser_shows_the_page(&browser_for(&client, &cluster.hosts[1]));
+    a_browser_shows_the_page(&browser_for(&client, &cluster.hosts[3]));
     odd_greetings_stay_out_of_the_log(&cluster.hosts[0]);
     updates_lose_no_request(&cluster.hosts);
 
-    // While the daemon is away, its front door serves on.
-    cluster.hosts[1].kill();
-    assert_eq!(status(&cluster.hosts[1], "https").trim(), "200");
-    cluster.hosts[1].start().unwrap();
+    failures::a_killed_proxy_is_restarted(&cluster.hosts[3]);
+    let restarted = failures::every_node_follows_a_new_leader(&mut cluster);
+    // This process is the child of the daemon before.
+    failures::a_killed_proxy_is_restarted(&cluster.hosts[restarted]);
 
     cluster.hosts[0].docker(&["service", "rm", "shop"]).ok();
     for host in &cluster.hosts {
@@ -145,7 +148,7 @@ fn updates_lose_no_request(hosts: &[Host]) {
         }
         answers
     };
-    let new = || status(&hosts[1], "https");
+    let new = || status(&hosts[3], "https");
     let kept = || {
         let mut curl = hosts[0].inside("curl");
         let resolve = format!("{NAME}:443:127.0.0.1");
@@ -196,11 +199,26 @@ fn trouble(host: &Host, service: &str) -> String {
     host.docker(&tasks).stdout
 }
 
+/// The warnings of `docker info` that are about the reverse proxy.
+fn proxy_warnings(host: &Host) -> Vec<String> {
+    let info = host.api("GET", "/info", None).unwrap().json();
+    let warnings = info["Warnings"].as_array().into_iter().flatten();
+    let warnings = warnings.filter_map(|it| it.as_str().map(str::to_owned));
+    warnings.filter(|it| it.contains("reverse proxy")).collect()
+}
+
 #[test]
-fn a_port_that_nobody_knows_is_asked_for() {
-    let cluster = Cluster::managers(1).start(env!("CARGO_BIN_EXE_skep"));
+fn what_cannot_be_served_is_reported_at_a_follower() {
+    let cluster = Cluster::standard().start(env!("CARGO_BIN_EXE_skep"));
     let cluster = cluster.unwrap();
     let host = &cluster.hosts[0];
+    a_name_that_cannot_be_served_is_refused(host);
+    port_443_is_served_while_another_program_has_port_80(host);
+    host.docker(&["service", "rm", "shop"]).ok();
+    a_port_that_nobody_knows_is_asked_for(host);
+}
+
+fn a_port_that_nobody_knows_is_asked_for(host: &Host) {
     import_nginx(host, "mute", "ENV A=b");
     let label = format!("skep.http={NAME}");
     let create = [
@@ -234,11 +252,7 @@ fn a_port_that_nobody_knows_is_asked_for() {
     assert!(!trouble(host, "mute").contains("exposes"));
 }
 
-#[test]
-fn port_443_is_served_while_another_program_has_port_80() {
-    let cluster = Cluster::managers(1).start(env!("CARGO_BIN_EXE_skep"));
-    let cluster = cluster.unwrap();
-    let host = &cluster.hosts[0];
+fn port_443_is_served_while_another_program_has_port_80(host: &Host) {
     let listen = "import socket, time; s = socket.create_server(('', 80)); print(1, flush=True); time.sleep(600)";
     let mut other = host.inside("python3");
     let other = other.args(["-c", listen]).stdout(Stdio::piped()).spawn();
@@ -279,16 +293,16 @@ fn port_443_is_served_while_another_program_has_port_80() {
         "the service says so",
         &format!("port 80 is in use on {}", host.name),
     );
+    let warnings = proxy_warnings(host);
+    let is_port = |warning: &String| warning.contains("listen on port 80");
+    assert!(warnings.iter().any(is_port), "{warnings:?}");
     drop(other);
     is_served("http", format!("301 https://{NAME}/"));
     says("the service has no trouble", "");
+    assert_eq!(proxy_warnings(host), [""; 0]);
 }
 
-#[test]
-fn a_name_that_cannot_be_served_is_refused() {
-    let cluster = Cluster::managers(1)
-        .start(env!("CARGO_BIN_EXE_skep"))
-        .unwrap();
+fn a_name_that_cannot_be_served_is_refused(host: &Host) {
     let create = [
         "service",
         "create",
@@ -296,7 +310,7 @@ fn a_name_that_cannot_be_served_is_refused() {
         "skep.http=https://a.b",
         "shop",
     ];
-    let refused = cluster.hosts[0].docker(&create);
+    let refused = host.docker(&create);
     assert!(
         refused.stderr.contains("label skep.http: write \"a.b\""),
         "{}",

@@ -56,7 +56,8 @@ fn start_service(manager: &Host, folder: &Path) -> ChildGuard {
         .docker_with_input(&import, &images::busybox().unwrap())
         .ok();
     let mut create = vec!["service", "create", "--quiet", "--name", "app"];
-    create.extend(["--constraint", "node.role==manager"]);
+    let here = format!("node.hostname=={}", manager.name);
+    create.extend(["--constraint", &here]);
     create.extend(LABELS.iter().flat_map(|label| ["--label", label]));
     create.extend(["--detach", "small", "sleep", "100000"]);
     manager.docker(&create).ok();
@@ -80,10 +81,10 @@ fn start_service(manager: &Host, folder: &Path) -> ChildGuard {
 
 #[test]
 fn programs_of_all_kinds_reach_their_servers_by_name() {
-    let cluster = Cluster::managers(1).workers(1);
+    let cluster = Cluster::standard();
     let cluster = cluster.daemon_flag(&format!("--metrics-addr={METRICS}"));
     let cluster = cluster.start(env!("CARGO_BIN_EXE_skep")).unwrap();
-    let (manager, node, folder) = (&cluster.hosts[0], &cluster.hosts[1], cluster.dir());
+    let (manager, node, folder) = (&cluster.hosts[0], &cluster.hosts[3], cluster.dir());
     let (laptop, _) = cluster.make_client().unwrap();
     make_certificate(folder, "door", "*.real.localhost");
     make_certificate(folder, "own", "own.real.localhost");

@@ -110,7 +110,7 @@ fn deploy(host: &Host, file: &str) {
 
 #[test]
 fn published_stacks_answer_as_behind_their_proxies() {
-    let cluster = Cluster::managers(1).start(env!("CARGO_BIN_EXE_skep"));
+    let cluster = Cluster::standard().start(env!("CARGO_BIN_EXE_skep"));
     let cluster = cluster.unwrap();
     let host = &cluster.hosts[0];
     // The stacks bring settings of their own, for an image that stays in the foreground.
