@@ -1,10 +1,11 @@
 //! Entry points for the fuzzer only.
 
-/// A load balancer's header, and an expression of a label.
+/// A load balancer's header, an expression of a label, and a path.
 pub fn front(bytes: &[u8]) {
     let _ = crate::proxy_header::read(bytes);
     if let Ok(text) = std::str::from_utf8(bytes) {
         let _ = crate::Pattern::new(text).map(|pattern| pattern.replace(text, "$1"));
+        let _ = crate::request_path::normalize(text);
     }
 }
 

@@ -12,7 +12,7 @@
 //! - `proxy` - the way to a service's tasks.
 //! - `shared` - the table, ready to be used; `services`, `routes`, `certificates` - its parts.
 //! - `steps` - what happens between a client and a service; `visit` - what is known of a client.
-//! - `response_body`, `record`, `figures`, `pool`, `request_body`, `trust`, `place`, `pattern`
+//! - `response_body`, `record`, `figures`, `pool`, `request_body`, `request_path`, `trust`, `place`, `pattern`
 //! - `table` - plain data.
 
 mod certificates;
@@ -31,6 +31,7 @@ mod proxy;
 mod proxy_header;
 mod record;
 mod request_body;
+mod request_path;
 mod requests;
 mod response_body;
 mod rewound;

@@ -19,7 +19,9 @@ pub(super) async fn before(
     parts: &mut Parts,
     visit: &Visit,
 ) -> Option<Response<Answer>> {
-    let Some(answer) = proxy.ask_address(ask.question(parts, visit)).await else {
+    let mut question = ask.question(parts, visit);
+    super::headers::drop_hop_headers(question.headers_mut());
+    let Some(answer) = proxy.ask_address(question).await else {
         return Some(plain(StatusCode::BAD_GATEWAY));
     };
     if answer.status().is_success() {

@@ -1,12 +1,13 @@
 //! One request, from its head to the head of its answer.
 
 mod asked;
+mod headers;
 
 use std::net::SocketAddr;
 use std::sync::Arc;
 
 use http::request::Parts;
-use http::{HeaderMap, HeaderName, HeaderValue, Request, Response, StatusCode, Version, header};
+use http::{HeaderMap, HeaderValue, Method, Request, Response, StatusCode, header};
 use hyper::body::Incoming;
 use hyper::upgrade::OnUpgrade;
 use hyper_util::rt::TokioIo;
@@ -14,6 +15,7 @@ use hyper_util::rt::TokioIo;
 use crate::proxy::{Proxy, Sent, Wishes};
 use crate::record::{Line, Record, header_text};
 use crate::request_body::Question;
+use crate::request_path;
 use crate::response_body::Answer;
 use crate::routes::{Asked, Route};
 use crate::services::Service;
@@ -21,6 +23,7 @@ use crate::shared::Serving;
 use crate::steps::{Before, after, plain, redirect_to};
 use crate::table::{LogFormat, Sticky};
 use crate::visit::{Visit, client_of};
+use headers::drop_hop_headers;
 
 const CHALLENGES: &str = "/.well-known/acme-challenge/";
 
@@ -58,7 +61,7 @@ pub(crate) async fn answer(
     let mut answer = match own(&serving, &parts, &visit) {
         Some(answer) => answer,
         None => match route(&serving, &parts, &visit) {
-            Some((route, service)) => {
+            Ok((route, service)) => {
                 record.figures = Some(Arc::clone(&service.figures));
                 service.figures.begin();
                 if let Some(line) = record.line_mut() {
@@ -75,7 +78,7 @@ pub(crate) async fn answer(
                 )
                 .await
             }
-            None => plain(StatusCode::NOT_FOUND),
+            Err(status) => plain(status),
         },
     };
     if answer.status().is_client_error() || answer.status().is_server_error() {
@@ -90,7 +93,7 @@ pub(crate) async fn answer(
     answer
 }
 
-/// Reads who asks for what. None: the request can be read in more than one way.
+/// Reads who asks for what, and normalises path and headers for all that follows. None: the request can be read in more than one way.
 fn visit(serving: &Serving, from: From, parts: &mut Parts) -> Option<Visit> {
     let mut hosts = parts.headers.get_all(header::HOST).iter();
     let named = hosts.next().cloned();
@@ -111,6 +114,13 @@ fn visit(serving: &Serving, from: From, parts: &mut Parts) -> Option<Visit> {
     let host = address.or(named)?;
     let name = http::uri::Authority::try_from(host.as_bytes()).ok()?;
     let name = name.host().to_ascii_lowercase();
+    if parts.method != Method::OPTIONS || parts.uri.path() != "*" {
+        let path = request_path::normalize(parts.uri.path())?;
+        if path != parts.uri.path() {
+            parts.uri = request_path::with_path(&parts.uri, &path)?;
+        }
+    }
+    headers::normalize(parts);
     parts.headers.insert(header::HOST, host);
     let peer = from.peer.ip().to_canonical();
     let is_proxy = |address: &std::net::IpAddr| serving.trusts(from.port, address);
@@ -155,7 +165,11 @@ fn own(serving: &Serving, parts: &Parts, visit: &Visit) -> Option<Response<Answe
     Some(redirect_to(&parts.method, &address, to.redirect))
 }
 
-fn route(serving: &Serving, parts: &Parts, visit: &Visit) -> Option<(Arc<Route>, Arc<Service>)> {
+fn route(
+    serving: &Serving,
+    parts: &Parts,
+    visit: &Visit,
+) -> Result<(Arc<Route>, Arc<Service>), StatusCode> {
     let asked = Asked {
         host: &visit.host,
         path: parts.uri.path(),
@@ -164,9 +178,22 @@ fn route(serving: &Serving, parts: &Parts, visit: &Visit) -> Option<(Arc<Route>,
         headers: &parts.headers,
         client: visit.client,
     };
-    let route = serving.routes(visit.port, visit.has_tls)?.find(&asked)?;
-    let service = serving.services.get(route.service.as_ref()?)?;
-    Some((Arc::clone(route), Arc::clone(service)))
+    let routes = serving.routes(visit.port, visit.has_tls);
+    let routes = routes.ok_or(StatusCode::NOT_FOUND)?;
+    let route = routes.find(&asked).ok_or(StatusCode::NOT_FOUND)?;
+    // The service may read `/%2Fadmin` as `/admin`, which another route protects.
+    if let Some(path) = &request_path::lenient_reading(asked.path) {
+        let other = routes.find(&Asked { path, ..asked });
+        if !other.is_some_and(|other| Arc::ptr_eq(other, route)) {
+            return Err(StatusCode::BAD_REQUEST);
+        }
+    }
+    let service = route
+        .service
+        .as_ref()
+        .and_then(|it| serving.services.get(it));
+    let service = service.ok_or(StatusCode::NOT_FOUND)?;
+    Ok((Arc::clone(route), Arc::clone(service)))
 }
 
 /// Takes a request through the steps of its route, and the answer back.
@@ -213,13 +240,8 @@ async fn forward(
     visit: &mut Visit,
     record: &mut Record,
 ) -> Response<Answer> {
-    let upgrade = parts.headers.get(header::UPGRADE).cloned();
-    // A task that took up HTTP/2 here would be asked past all routes.
-    let is_http2 = |protocol: &HeaderValue| {
-        let protocol = protocol.as_bytes().to_ascii_lowercase();
-        protocol.windows(2).any(|letters| letters == b"h2")
-    };
-    let upgrade = upgrade.filter(|it| parts.version == Version::HTTP_11 && !is_http2(it));
+    let upgrade = headers::upgrade(&parts);
+    // Middlewares may have set some.
     drop_hop_headers(&mut parts.headers);
     parts.headers.remove(header::EXPECT);
     visit.forward(&mut parts.headers);
@@ -283,35 +305,6 @@ fn take_over(sent: Sent, client: Option<(OnUpgrade, Tunnel)>) -> Response<Answer
         drop(tunnel);
     });
     response.map(|_| Answer::whole(bytes::Bytes::new()))
-}
-
-/// Headers that belong to one connection (RFC 9110, 7.6.1).
-fn drop_hop_headers(headers: &mut HeaderMap) {
-    let named = headers.get_all(header::CONNECTION).iter();
-    let named: Vec<HeaderName> = named
-        .filter_map(|value| value.to_str().ok())
-        .flat_map(|value| value.split(','))
-        .filter_map(|name| name.trim().parse().ok())
-        .collect();
-    for name in named {
-        headers.remove(name);
-    }
-    for name in [
-        header::CONNECTION,
-        HeaderName::from_static("keep-alive"),
-        HeaderName::from_static("proxy-connection"),
-        header::TRANSFER_ENCODING,
-        header::UPGRADE,
-    ] {
-        headers.remove(name);
-    }
-    // gRPC says by it that it reads trailers.
-    if headers
-        .get(header::TE)
-        .is_some_and(|value| value != "trailers")
-    {
-        headers.remove(header::TE);
-    }
 }
 
 fn cookie_value(headers: &HeaderMap, name: &str) -> Option<String> {

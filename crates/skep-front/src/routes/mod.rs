@@ -7,6 +7,7 @@ use std::sync::Arc;
 use http::{HeaderMap, Method};
 
 use crate::pattern::{Pattern, PatternError};
+use crate::request_path::normalize_encoding;
 use crate::steps::Action;
 use crate::table::{Route as RouteSpec, Rule, Step, Table, Target};
 
@@ -142,6 +143,10 @@ impl Matcher {
             Rule::QueryPattern { name, pattern } => {
                 Self::QueryPattern(name.clone(), Pattern::new(pattern)?)
             }
+            Rule::Path(path) => Self::Plain(Rule::Path(normalize_encoding(path).into())),
+            Rule::PathPrefix(path) => {
+                Self::Plain(Rule::PathPrefix(normalize_encoding(path).into()))
+            }
             plain => Self::Plain(plain.clone()),
         })
     }
@@ -156,7 +161,13 @@ impl Matcher {
                 below.is_some_and(|name| !name.is_empty() && !name.contains('.'))
             }
             Self::HostPattern(pattern) => pattern.matches(asked.host),
-            Self::PathPattern(pattern) => pattern.matches(asked.path),
+            // An expression may be written for `/bücher` or for `/b%C3%BCcher`.
+            Self::PathPattern(pattern) => {
+                let decoded =
+                    || percent_encoding::percent_decode_str(asked.path).decode_utf8_lossy();
+                pattern.matches(asked.path)
+                    || asked.path.contains('%') && pattern.matches(&decoded())
+            }
             Self::HeaderPattern(name, pattern) => {
                 values(asked, name).any(|value| pattern.matches(value))
             }

@@ -182,10 +182,7 @@ impl Action {
                 None
             }
             Self::Cors(cors) => cors.before(parts),
-            Self::Path(change) => {
-                change.apply(parts);
-                None
-            }
+            Self::Path(change) => (!change.apply(parts)).then(|| plain(StatusCode::BAD_REQUEST)),
             Self::AllowFrom { ranges, depth } => {
                 let client = visit.client_at(parts, *depth);
                 let is_allowed =

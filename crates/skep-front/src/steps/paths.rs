@@ -2,11 +2,11 @@
 //! `X-Replaced-Path`.
 
 use http::request::Parts;
-use http::uri::PathAndQuery;
 use http::{HeaderName, HeaderValue, Uri};
 
 use super::StepError;
 use crate::pattern::Pattern;
+use crate::request_path::{has_dot_segment, normalize_encoding, with_path};
 use crate::table::Step;
 
 const PREFIX: HeaderName = HeaderName::from_static("x-forwarded-prefix");
@@ -24,7 +24,12 @@ pub(crate) enum Change {
 impl Change {
     pub fn new(step: &Step) -> Result<Self, StepError> {
         Ok(match step {
-            Step::StripPrefix(prefixes) => Self::Strip(prefixes.clone()),
+            Step::StripPrefix(prefixes) => Self::Strip(
+                prefixes
+                    .iter()
+                    .map(|it| normalize_encoding(it).into())
+                    .collect(),
+            ),
             Step::StripPattern(patterns) => {
                 let anchored = |pattern: &String| Pattern::new(&format!("^(?:{pattern})"));
                 Self::StripPattern(patterns.iter().map(anchored).collect::<Result<_, _>>()?)
@@ -39,7 +44,13 @@ impl Change {
         })
     }
 
-    pub fn apply(&self, parts: &mut Parts) {
+    /// Whether the request may go on. Cutting `/api` off `/api../x` makes a dot segment that no rule has seen.
+    pub fn apply(&self, parts: &mut Parts) -> bool {
+        self.rewrite(parts);
+        !has_dot_segment(parts.uri.path())
+    }
+
+    fn rewrite(&self, parts: &mut Parts) {
         let path = parts.uri.path();
         let cut = |rest: &str| {
             let prefix = path[..path.len() - rest.len()].to_owned();
@@ -75,22 +86,7 @@ impl Change {
 
 /// The query stays. A path that no address can have changes nothing.
 fn set_path(uri: &mut Uri, path: &str) -> bool {
-    let whole = match uri.query() {
-        Some(query) => format!("{path}?{query}"),
-        None => path.to_owned(),
-    };
-    let Ok(path) = PathAndQuery::try_from(whole) else {
-        return false;
-    };
-    let mut parts = std::mem::take(uri).into_parts();
-    parts.path_and_query = Some(path);
-    match Uri::from_parts(parts) {
-        Ok(changed) => {
-            *uri = changed;
-            true
-        }
-        Err(_) => false,
-    }
+    with_path(uri, path).map(|changed| *uri = changed).is_some()
 }
 
 #[cfg(test)]
@@ -100,7 +96,7 @@ mod tests {
     #[track_caller]
     fn check(step: &Step, from: &str, to: &str, header: Option<(&HeaderName, &str)>) {
         let (mut parts, ()) = http::Request::get(from).body(()).unwrap().into_parts();
-        Change::new(step).unwrap().apply(&mut parts);
+        assert!(Change::new(step).unwrap().apply(&mut parts));
         assert_eq!(parts.uri, to);
         if let Some((name, value)) = header {
             assert_eq!(parts.headers[name], value);

@@ -1,5 +1,6 @@
 //! A worker with its table, asked over real connections. Tasks are small servers in the same process.
 
+mod access;
 mod clients;
 mod http;
 mod protocols;

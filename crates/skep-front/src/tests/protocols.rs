@@ -117,3 +117,36 @@ async fn grpc_for_browsers_goes_on_as_http_1() {
         .await;
     assert!(seen.contains("GET / HTTP/1.1"), "{seen}");
 }
+
+#[tokio::test]
+async fn cookies_of_http_2_are_one_line_for_the_service_and_for_forward_auth() {
+    let (heard, mut hears) = tokio::sync::mpsc::unbounded_channel();
+    let auth = serve(move |mut stream| {
+        let heard = heard.clone();
+        async move {
+            let mut head = Vec::new();
+            while !head.ends_with(b"\r\n\r\n") {
+                assert!(stream.read_buf(&mut head).await.unwrap() > 0);
+            }
+            heard.send(head).unwrap();
+            let answer = b"HTTP/1.1 204 No Content\r\n\r\n";
+            stream.write_all(answer).await.unwrap();
+        }
+    });
+    let step = crate::table::Step::AskAbout {
+        address: format!("http://{}/", auth.await),
+        copied: Vec::new(),
+        copied_pattern: None,
+        shown: Vec::new(),
+        trusts_forwarded: false,
+    };
+    let door = Door::open(&[echo().await], |table, _| table.routes[0].steps.push(step)).await;
+    let cookies = [("cookie", "a=1"), ("cookie", "b=2"), ("cookie", "c=3")];
+    let answer = ask(&mut client(&door).await, &cookies).await;
+    let service = answer.into_body().collect().await.unwrap().to_bytes();
+    for head in [service.to_vec(), hears.recv().await.unwrap()] {
+        let head = String::from_utf8(head).unwrap();
+        let lines: Vec<&str> = head.lines().filter(|it| it.starts_with("cookie")).collect();
+        assert_eq!(lines, ["cookie: a=1; b=2; c=3"]);
+    }
+}

@@ -1,0 +1,74 @@
+//! Headers as middlewares and services get them: without those of the client's connection, and with one `Cookie`.
+
+use http::request::Parts;
+use http::{HeaderMap, HeaderName, HeaderValue, Version, header};
+
+use crate::visit::forwarded;
+
+/// Runs before rules and middlewares, so that `Connection` cannot name a header that one of them sets. A request for an
+/// upgrade stays one: rules look for WebSockets by these headers.
+pub(super) fn normalize(parts: &mut Parts) {
+    let upgrade = upgrade(parts);
+    drop_hop_headers(&mut parts.headers);
+    if let Some(protocol) = upgrade {
+        let connection = HeaderValue::from_static("Upgrade");
+        parts.headers.insert(header::CONNECTION, connection);
+        parts.headers.insert(header::UPGRADE, protocol);
+    }
+    join_cookies(&mut parts.headers);
+}
+
+/// The protocol that the client wants to go on with, if it may.
+pub(super) fn upgrade(parts: &Parts) -> Option<HeaderValue> {
+    let upgrade = parts.headers.get(header::UPGRADE).cloned();
+    // A task that took up HTTP/2 here would be asked past all routes.
+    let is_http2 = |protocol: &HeaderValue| {
+        let protocol = protocol.as_bytes().to_ascii_lowercase();
+        protocol.windows(2).any(|letters| letters == b"h2")
+    };
+    upgrade.filter(|it| parts.version == Version::HTTP_11 && !is_http2(it))
+}
+
+/// Headers that belong to one connection (RFC 9110, 7.6.1).
+pub(super) fn drop_hop_headers(headers: &mut HeaderMap) {
+    let named = headers.get_all(header::CONNECTION).iter();
+    let named: Vec<HeaderName> = named
+        .filter_map(|value| value.to_str().ok())
+        .flat_map(|value| value.split(','))
+        .filter_map(|name| name.trim().parse().ok())
+        // A client cannot remove what a load balancer in front says about it.
+        .filter(|name| !forwarded(name))
+        .collect();
+    for name in named {
+        headers.remove(name);
+    }
+    for name in [
+        header::CONNECTION,
+        HeaderName::from_static("keep-alive"),
+        HeaderName::from_static("proxy-connection"),
+        header::TRANSFER_ENCODING,
+        header::UPGRADE,
+    ] {
+        headers.remove(name);
+    }
+    // gRPC says by it that it reads trailers.
+    if headers
+        .get(header::TE)
+        .is_some_and(|value| value != "trailers")
+    {
+        headers.remove(header::TE);
+    }
+}
+
+/// HTTP/2 clients send each cookie as a field of its own; HTTP/1.1 allows one line (RFC 9113, 8.2.3).
+fn join_cookies(headers: &mut HeaderMap) {
+    let cookies = headers.get_all(header::COOKIE);
+    if cookies.iter().nth(1).is_none() {
+        return;
+    }
+    let cookies: Vec<&[u8]> = cookies.iter().map(HeaderValue::as_bytes).collect();
+    // Valid values stay valid when they are joined.
+    if let Ok(joined) = HeaderValue::from_bytes(&cookies.join(&b"; "[..])) {
+        headers.insert(header::COOKIE, joined);
+    }
+}
