@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use skep_front::table::{Entry, Route, Rule, Service, Step, Stream, Target, ToHttps};
+use skep_front::table::{Entry, Route, Rule, Service, Step, Stream, Table, Target, ToHttps};
 
 use crate::names::check_name;
 use crate::{Account, Authority, Backend, Labelled, Problem, Sites, Wanted};
@@ -30,6 +30,12 @@ pub(crate) fn usual_doors() -> Vec<Door> {
     vec![door(HTTP), door(HTTPS)]
 }
 
+/// The words of a label that look like domain names.
+pub(crate) fn hosts_in(text: &str) -> impl Iterator<Item = &str> {
+    let words = text.split(|char: char| !char.is_ascii_alphanumeric() && !"._-*".contains(char));
+    words.filter(|it| it.contains('.') && check_name(it).is_ok())
+}
+
 impl Builder {
     pub fn problem(&mut self, service: &Labelled, label: &str, text: impl Into<String>) {
         self.problem_of(&service.id, label, text);
@@ -46,6 +52,10 @@ impl Builder {
     pub fn backend(&mut self, name: &str, backend: Backend, service: Service) {
         self.sites.backends.insert(name.to_owned(), backend);
         self.sites.table.services.insert(name.to_owned(), service);
+    }
+
+    pub fn table(&mut self) -> &mut Table {
+        &mut self.sites.table
     }
 
     pub fn entry(&mut self, port: u16) -> &mut Entry {
@@ -84,10 +94,7 @@ impl Builder {
 
     /// Keeps names closed that a label has which cannot be read: what it was to guard may be served by another one.
     pub fn close(&mut self, name: &str, doors: &[Door], text: &str) {
-        let words =
-            text.split(|char: char| !char.is_ascii_alphanumeric() && !"._-*".contains(char));
-        let hosts = words.filter(|it| it.contains('.') && check_name(it).is_ok());
-        for host in hosts {
+        for host in hosts_in(text) {
             let rule = Rule::Host(host.to_ascii_lowercase());
             self.route(name, doors, &rule, u64::MAX, &[], None);
         }

@@ -49,6 +49,8 @@ pub struct Labelled {
     pub environment: Vec<String>,
     /// Configs that it has, by their path in the container.
     pub files: BTreeMap<String, String>,
+    /// Paths in the container whose content is not known: bind mounts, volumes, secrets, configs that are not text.
+    pub mounts: BTreeSet<String>,
     /// The ports that it publishes, by those of its container.
     pub published: BTreeMap<u16, u16>,
 }
@@ -149,7 +151,8 @@ pub fn is_traefik(image: &str, arguments: &[String]) -> bool {
     let name = image.rsplit('/').next().unwrap_or(image);
     let is_argument = |argument: &String| {
         let argument = argument.to_ascii_lowercase();
-        argument.starts_with("--entrypoints.") || argument.starts_with("--providers.docker")
+        let starts = ["--entrypoints.", "--providers.docker", "--providers.swarm"];
+        starts.iter().any(|start| argument.starts_with(start))
     };
     name.starts_with("traefik") || arguments.iter().any(is_argument)
 }

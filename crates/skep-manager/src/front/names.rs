@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use skep_objects::skep_v1::{FrontBackend, FrontSites};
 use skep_objects::swarmkit::{
-    Config, ConfigReference, ContainerSpec, Service, TaskState, config_reference, port_config,
-    task_spec::Runtime,
+    Config, ConfigReference, ContainerSpec, Service, TaskState, config_reference, mount,
+    port_config, secret_reference, task_spec::Runtime,
 };
 use skep_objects::{HTTP_PAGE_LABEL, MIDDLEWARES_LABEL};
 use skep_sites::{Account, Labelled, OWN_LABELS, Problem, Settings, Sites, Wanted};
@@ -276,12 +276,30 @@ fn labelled(view: &View, service: &Service, traefik: Option<&ContainerSpec>) -> 
             let Some(config_reference::Target::File(file)) = &config.target else {
                 return None;
             };
-            let text = text(view.config(&config.config_id)?)?;
+            let text = view.config(&config.config_id).and_then(|it| text(it));
             Some((file.name.clone(), text))
         };
-        labelled.files = traefik.configs.iter().filter_map(file).collect();
+        labelled.mounts = mounts(traefik);
+        for (path, text) in traefik.configs.iter().filter_map(file) {
+            match text {
+                Some(text) => drop(labelled.files.insert(path, text)),
+                None => drop(labelled.mounts.insert(path)),
+            }
+        }
     }
     labelled
+}
+
+/// Where a container has files that are neither of its image nor configs.
+fn mounts(container: &ContainerSpec) -> BTreeSet<String> {
+    let mounts = container.mounts.iter();
+    let mounts = mounts.filter(|it| it.r#type() != mount::Type::Tmpfs);
+    let secrets = container.secrets.iter().filter_map(|secret| {
+        let secret_reference::Target::File(file) = secret.target.as_ref()?;
+        let path = std::path::Path::new("/run/secrets").join(&file.name);
+        Some(path.to_string_lossy().into_owned())
+    });
+    mounts.map(|it| it.target.clone()).chain(secrets).collect()
 }
 
 /// The swarm's settings, with the texts of the configs that they name.
@@ -300,7 +318,11 @@ fn settings(view: &View) -> Settings {
     };
     if settings.reads_traefik {
         let files = view.configs().filter(is_file);
-        settings.files = files.filter_map(|config| text(config)).collect();
+        // One that is not text has to fail where it is read, and not be missing.
+        let specs = files.filter_map(|config| config.spec.as_ref());
+        settings.files = specs
+            .map(|it| String::from_utf8_lossy(&it.data).into_owned())
+            .collect();
     }
     let page = labels.and_then(|labels| labels.get(HTTP_PAGE_LABEL));
     let page = page.and_then(|name| view.configs().find(|config| config.name() == name));

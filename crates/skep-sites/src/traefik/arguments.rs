@@ -1,12 +1,14 @@
 //! What Traefik's own service in the swarm knows: its entry points, its authority, and who takes part. It goes on
 //! counting when that service is scaled to 0.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use skep_front::table::{Redirect, ToHttps};
 
-use super::static_file::{dynamic_files, given};
-use super::{boolean, list, rule};
+use super::constraints::Constraint;
+use super::restrictions::{Ports, Restrictions, Scope};
+use super::static_file::{dynamic_files, given, has_web_port, is_proxy};
+use super::{allow_list, boolean, list, rule};
 use crate::Labelled;
 use crate::builder::{Builder, EntryPoints, HTTP, HTTPS};
 
@@ -16,6 +18,13 @@ const STACK: &str = "com.docker.stack.namespace";
 pub(super) struct Arguments {
     pub entry_points: EntryPoints,
     pub exposes_by_default: bool,
+    /// Routers without a rule get one from a template, which is not supported.
+    pub has_default_rule: bool,
+    /// The entry points of Traefik 1's frontends that name none.
+    pub default_entry_points: String,
+    pub restrictions: Restrictions,
+    /// The TLS options that entry points refer to, with their ports.
+    pub tls_options: Vec<(Ports, String)>,
     /// Files with middlewares, and the ids of the services that have them.
     pub files: Vec<(String, String)>,
     /// Ids of services by name.
@@ -32,53 +41,129 @@ impl Arguments {
         let mut arguments = Self {
             entry_points: EntryPoints::default(),
             exposes_by_default: true,
+            has_default_rule: false,
+            default_entry_points: "http".to_owned(),
+            restrictions: Restrictions::default(),
+            tls_options: Vec::new(),
             files: Vec::new(),
             services: names.collect(),
             trusted: BTreeMap::new(),
             proxied: Vec::new(),
         };
-        for service in services {
-            if !crate::is_traefik(&service.image, &service.arguments) {
-                continue;
+        let proxies: Vec<&Labelled> = services.iter().filter(|it| is_proxy(it)).collect();
+        // Clients do not reach one that publishes nothing, beside one that has port 80 or 443.
+        let has_outer = proxies.iter().any(|it| has_web_port(it));
+        let (inner, outer): (Vec<&Labelled>, Vec<&Labelled>) = proxies
+            .into_iter()
+            .partition(|it| has_outer && it.published.is_empty());
+        for given in inner.into_iter().filter_map(|it| given(it).ok()) {
+            let keys = given
+                .keys()
+                .filter_map(|key| key.strip_prefix("entrypoints."));
+            for name in keys.filter_map(|key| key.strip_suffix(".address")) {
+                arguments
+                    .entry_points
+                    .0
+                    .entry(name.to_owned())
+                    .or_default()
+                    .port = 0;
             }
-            match given(service) {
-                Ok(given) => arguments.take(service, &given, builder),
-                Err(error) => builder.problem(service, "traefik", error),
+        }
+        let all_ports: BTreeSet<u16> = outer.iter().flat_map(|it| ports(it)).collect();
+        for service in outer {
+            // Its settings count wherever another Traefik is not in charge.
+            let ports = Ports::Except(&all_ports - &ports(service));
+            let taken =
+                given(service).and_then(|given| arguments.take(service, &given, &ports, builder));
+            if let Err(error) = taken {
+                let reason = format!("Traefik service {}: {error}", service.name);
+                arguments
+                    .restrictions
+                    .disable(ports, Scope::Everything, reason);
+                builder.problem(service, "traefik", error);
             }
         }
         arguments
     }
 
+    /// # Errors
+    /// Its dynamic configuration cannot be read.
     fn take(
         &mut self,
         service: &Labelled,
         given: &BTreeMap<String, String>,
+        ports: &Ports,
         builder: &mut Builder,
-    ) {
-        let files = dynamic_files(service, given).into_iter();
-        self.files
-            .extend(files.map(|file| (service.id.clone(), file)));
+    ) -> Result<(), String> {
         for (key, value) in given {
+            let mut covered = ports.clone();
             let mut parts = key.splitn(3, '.');
-            match (parts.next(), parts.next(), parts.next()) {
+            let is_supported = match (parts.next(), parts.next(), parts.next()) {
+                (Some("entrypoints"), Some(_), None) => true,
                 (Some("entrypoints"), Some(name), Some(rest)) => {
-                    if let Err(error) = self.entry_point(service, name, rest, value) {
-                        builder.problem(service, key, error);
+                    let address = given.get(&format!("entrypoints.{name}.address"));
+                    if let Some(port) = address.and_then(|address| port(address)) {
+                        covered = Ports::Only(BTreeSet::from([outside(service, port)]));
                     }
+                    if rest == "http.tls.options" {
+                        self.tls_options.push((covered.clone(), value.clone()));
+                    }
+                    let read = self.entry_point(service, name, rest, value);
+                    let read = read.map_err(|error| builder.problem(service, key, error));
+                    read.is_ok() && allow_list::has_entry_point(rest, value)
                 }
-                (Some("providers"), _, Some("exposedbydefault")) => {
-                    self.exposes_by_default = boolean(value).unwrap_or(true);
+                (Some("providers"), Some("docker" | "swarm"), rest) | (Some("docker"), rest, _) => {
+                    self.provider(rest.unwrap_or_default(), value, ports)
                 }
                 (Some("certificatesresolvers"), _, Some("acme.email")) => {
                     builder.account().email = Some(value.clone());
+                    true
                 }
                 (Some("certificatesresolvers"), _, Some("acme.caserver")) => {
                     builder.account().server = Some(value.clone());
+                    true
                 }
-                _ => {}
+                (Some("defaultentrypoints"), None, _) => {
+                    self.default_entry_points.clone_from(value);
+                    true
+                }
+                _ => allow_list::has_static(key),
+            };
+            if !is_supported {
+                // A flag and its value may be in one argument.
+                let key = key.split_whitespace().next().unwrap_or_default();
+                let reason = format!("{key} of Traefik service {} is not supported", service.name);
+                self.restrictions
+                    .disable(covered, Scope::Everything, reason);
             }
         }
         self.lead_on(given);
+        let files = dynamic_files(service, given)?.into_iter();
+        self.files
+            .extend(files.map(|file| (service.id.clone(), file)));
+        Ok(())
+    }
+
+    /// Takes a key of the provider that reads labels. Returns whether it is supported.
+    fn provider(&mut self, key: &str, value: &str, ports: &Ports) -> bool {
+        match key {
+            "exposedbydefault" => {
+                self.exposes_by_default &= boolean(value) != Some(false);
+                boolean(value).is_some()
+            }
+            "constraints" if !value.trim().is_empty() => {
+                let constraint = Constraint::parse(value);
+                constraint
+                    .map(|it| self.restrictions.constrain(ports.clone(), it))
+                    .is_ok()
+            }
+            "constraints" => true,
+            "defaultrule" => {
+                self.has_default_rule = true;
+                true
+            }
+            _ => allow_list::has_provider(key),
+        }
     }
 
     fn entry_point(
@@ -97,13 +182,21 @@ impl Arguments {
             "address" => {
                 let port = port(value).ok_or_else(|| format!("{value:?} has no port"))?;
                 point.port = outside(service, port);
+                let host = value.rsplit_once(':').map_or("", |(host, _)| host);
+                if point.port != 0 && !["", "0.0.0.0", "[::]"].contains(&host) {
+                    return Err("listening on one address only is not supported".to_owned());
+                }
             }
             "http.redirections.entrypoint.permanent" if boolean(value) == Some(false) => {
                 redirect.redirect = Redirect::Found;
             }
             "http.tls" => point.has_tls = boolean(value) != Some(false),
             "asdefault" => point.is_default = boolean(value) == Some(true),
-            "http.middlewares" => point.middlewares = list(value),
+            "http.middlewares" => {
+                let mut more = list(value);
+                more.retain(|name| !point.middlewares.contains(name));
+                point.middlewares.extend(more);
+            }
             "forwardedheaders.trustedips" | "proxyprotocol.trustedips" => {
                 let trusted = self.trusted.entry(name.to_owned()).or_default();
                 trusted.extend(list(value));
@@ -127,7 +220,11 @@ impl Arguments {
             .collect();
         for (name, point) in &mut self.entry_points.0 {
             let key = format!("entrypoints.{name}.http.redirections.entrypoint.to");
-            let to = given.get(&key).map(|to| to.to_ascii_lowercase());
+            let of_version_1 = || given.get(&format!("entrypoints.{name}.redirect.entrypoint"));
+            let to = given
+                .get(&key)
+                .or_else(of_version_1)
+                .map(|to| to.to_ascii_lowercase());
             let port = to.map(|to| {
                 let port = port(&to).or(ports.get(&to).copied());
                 port.filter(|port| *port != 0).unwrap_or(HTTPS)
@@ -163,6 +260,14 @@ impl Arguments {
         in_stack
             .or_else(|| self.services.get(name))
             .map(String::as_str)
+    }
+}
+
+/// The ports of the nodes at which a Traefik serves.
+fn ports(service: &Labelled) -> BTreeSet<u16> {
+    match service.published.is_empty() {
+        true => BTreeSet::from([HTTP, HTTPS]),
+        false => service.published.values().copied().collect(),
     }
 }
 

@@ -63,7 +63,9 @@ impl Middlewares {
             if defined.is_disputed {
                 return Err(format!("services differ on the middleware {name:?}"));
             }
-            if let Some(chain) = defined.keys.get("chain.middlewares") {
+            if let Some(chain) = defined.keys.get("chain.middlewares")
+                && defined.keys.len() == 1
+            {
                 steps.extend(self.nested(chain, depth + 1)?);
                 continue;
             }

@@ -3,11 +3,14 @@
 //! Names of routers, services and middlewares belong to the whole swarm. Two services that define one in the same way
 //! share it; where they differ, nobody gets it.
 
+mod allow_list;
 mod arguments;
+mod constraints;
 mod cors;
 mod file;
 mod headers;
 mod middlewares;
+mod restrictions;
 mod routers;
 mod rule;
 mod services;
@@ -20,16 +23,17 @@ mod version1;
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::Labelled;
-use crate::builder::Builder;
+use crate::builder::{Builder, hosts_in};
 use arguments::Arguments;
 use middlewares::Middlewares;
+use restrictions::{Ports, Scope};
 use services::Services;
 use tree::Tree;
 
 pub(crate) use rule::range;
 
 pub(crate) fn read(services: &[Labelled], files: &[String], builder: &mut Builder) {
-    let arguments = Arguments::read(services, builder);
+    let mut arguments = Arguments::read(services, builder);
     arguments.open_entries(builder);
     let trees: Vec<(&Labelled, Tree)> = services
         .iter()
@@ -40,24 +44,46 @@ pub(crate) fn read(services: &[Labelled], files: &[String], builder: &mut Builde
     for (service, tree) in &trees {
         middlewares.add(&service.id, tree, builder);
     }
-    for file in files {
-        file::read("", file, &mut middlewares, builder);
+    let labelled = files.iter().map(|file| ("", file));
+    let (points, restrictions) = (&arguments.entry_points, &mut arguments.restrictions);
+    for (id, file) in labelled.chain(arguments.files.iter().map(|(id, file)| (&**id, file))) {
+        file::read(id, file, points, &mut middlewares, restrictions, builder);
     }
-    for (service_id, file) in &arguments.files {
-        file::read(service_id, file, &mut middlewares, builder);
+    let default = (Ports::ALL, "default".to_owned());
+    for (ports, options) in arguments.tls_options.drain(..).chain([default]) {
+        if let Err(reason) = restrictions.check_tls_options(&options) {
+            restrictions.disable(ports, Scope::Tls, reason);
+        }
     }
     let mut backends = Services::default();
     for (service, tree) in &trees {
         backends.add(service, tree, builder);
     }
     for (service, tree) in &trees {
-        streams::read(service, tree, &arguments, builder);
-        if !tree.is_empty() {
-            routers::read(service, tree, &arguments, &middlewares, &backends, builder);
-        } else if tree.streams.is_empty() {
-            version1::read(service, &arguments, builder);
-        }
+        let unknown = not_understood(tree);
+        arguments
+            .restrictions
+            .apply(service, unknown, builder, |builder| {
+                streams::read(service, tree, &arguments, builder);
+                if !tree.is_empty() {
+                    routers::read(service, tree, &arguments, &middlewares, &backends, builder);
+                } else if tree.streams.is_empty() {
+                    version1::read(service, &arguments, builder);
+                }
+            });
     }
+}
+
+/// A label of which nobody can tell which routes of its service it was to protect.
+fn not_understood(tree: &Tree) -> Option<String> {
+    // `traefik.http.router.a.middlewares` lacks one letter.
+    let unknown = tree.unknown.iter().find(|it| !allow_list::has_label(it));
+    let has_no_host = |text: &String| hosts_in(text).next().is_none() && rule::parse(text).is_err();
+    let mut routers = tree.routers.iter();
+    let router = routers.find(|(_, keys)| keys.get("rule").is_some_and(has_no_host));
+    let rule = router.map(|(name, _)| format!("traefik.http.routers.{name}.rule"));
+    let label = unknown.cloned().or(rule)?;
+    Some(format!("{label} is not understood"))
 }
 
 /// Whether labels ask for a route, or say how others reach a service. Case does not matter.
@@ -117,6 +143,14 @@ fn takes_part(service: &Labelled, arguments: &Arguments, builder: &mut Builder) 
         .map(|(label, value)| (label.to_ascii_lowercase(), value))
         .collect();
     if !labels.keys().any(|label| label.starts_with("traefik.")) {
+        return false;
+    }
+    let mut ports = arguments.entry_points.0.values().map(|point| point.port);
+    if !ports.any(|port| port != 0 && arguments.restrictions.admits(service, port)) {
+        if arguments.restrictions.is_selected(service) {
+            let text = "the constraints of two Traefik providers at the same ports differ: the service is not served";
+            builder.problem(service, "traefik", text);
+        }
         return false;
     }
     match labels.get("traefik.enable").map(|value| boolean(value)) {

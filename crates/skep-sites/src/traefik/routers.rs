@@ -8,7 +8,7 @@ use super::arguments::Arguments;
 use super::middlewares::{Middlewares, names};
 use super::services::Services;
 use super::tree::{Keys, Tree};
-use super::{boolean, list, rule};
+use super::{allow_list, boolean, list, rule};
 use crate::builder::{Builder, Door, HTTPS, usual_doors};
 use crate::names::authority;
 use crate::{Authority, Backend, Labelled};
@@ -21,7 +21,11 @@ pub(super) fn read(
     backends: &Services,
     builder: &mut Builder,
 ) {
-    for label in &tree.unknown {
+    for label in tree
+        .unknown
+        .iter()
+        .filter(|it| allow_list::has_label(it) || tree.routers.is_empty())
+    {
         builder.problem(service, label, "is not understood, and without effect");
     }
     for (name, keys) in &tree.routers {
@@ -54,8 +58,9 @@ impl Router<'_> {
             Some(rule) => rule.clone(),
             None => format!("Host(`{}`)", self.service.name.replace('_', "-")),
         };
-        let rule = match rule::parse(&text) {
-            Ok(rule) => rule,
+        let priority = rule::priority(self.keys.get("priority"), &text);
+        let (rule, priority) = match rule::parse(&text).and_then(|rule| Ok((rule, priority?))) {
+            Ok(read) => read,
             Err(error) => {
                 // Another router may serve what this one was to guard.
                 let doors = self.doors(arguments).unwrap_or_else(|_| usual_doors());
@@ -76,7 +81,8 @@ impl Router<'_> {
         let guarded = self
             .unknown()
             .and_then(|()| self.steps(arguments, middlewares, &doors))
-            .map_err(|error| ("middlewares", error));
+            .map_err(|error| ("middlewares", error))
+            .and_then(|steps| self.check_settings(arguments).map(|()| steps));
         let served = guarded.and_then(|read| {
             steps = read;
             self.target(backends, builder)
@@ -87,8 +93,6 @@ impl Router<'_> {
             Err((key, error)) => self.problem(builder, key, &format!("{error}: it stays closed")),
         }
         self.add_helpers(&steps, arguments, backends, builder);
-        let priority = self.keys.get("priority").and_then(|it| it.parse().ok());
-        let priority = priority.filter(|it| *it != 0).unwrap_or(text.len() as u64);
         let name = format!("{}@traefik", self.name);
         builder.route(&name, &doors, &rule, priority, &steps, target.as_deref());
         if doors.iter().any(|door| door.has_tls) {
@@ -122,6 +126,19 @@ impl Router<'_> {
             Some(unknown) => Err(format!("{unknown:?} is not understood")),
             None => Ok(()),
         }
+    }
+
+    /// What the router takes from Traefik's own configuration has to be supported. Else the key, and why not.
+    fn check_settings(&self, arguments: &Arguments) -> Result<(), (&'static str, String)> {
+        if arguments.has_default_rule && !self.keys.contains_key("rule") {
+            return Err((
+                "rule",
+                "the provider's defaultRule is not supported".to_owned(),
+            ));
+        }
+        let options = self.keys.get("tls.options").map_or("", String::as_str);
+        let checked = arguments.restrictions.check_tls_options(options);
+        checked.map_err(|error| ("tls.options", error))
     }
 
     fn doors(&self, arguments: &Arguments) -> Result<Vec<Door>, String> {

@@ -2,6 +2,7 @@
 //! matcher, or `{name:`, mean version 2.
 
 use ipnet::IpNet;
+use skep_front::Pattern;
 use skep_front::table::Rule;
 
 use super::templates;
@@ -9,8 +10,16 @@ use super::templates;
 /// Nested deeper than anybody writes.
 const MAX_DEPTH: usize = 32;
 
+/// Makes a rule of a function's name and arguments.
+type Matcher = fn(&str, &[String]) -> Result<Rule, String>;
+
 pub(super) fn parse(text: &str) -> Result<Rule, String> {
+    parse_with(text, matcher)
+}
+
+pub(super) fn parse_with(text: &str, matcher: Matcher) -> Result<Rule, String> {
     let mut parser = Parser {
+        matcher,
         rest: text,
         depth: 0,
     };
@@ -22,6 +31,7 @@ pub(super) fn parse(text: &str) -> Result<Rule, String> {
 }
 
 struct Parser<'a> {
+    matcher: Matcher,
     rest: &'a str,
     depth: usize,
 }
@@ -86,7 +96,8 @@ impl Parser<'_> {
             values.push(self.value()?);
         }
         self.expect(")")?;
-        matcher(name, &values)
+        let rule = (self.matcher)(name, &values)?;
+        check_patterns(&rule).map(|()| rule)
     }
 
     /// Text in back quotes as it is, in double quotes with what Go escapes.
@@ -110,6 +121,30 @@ impl Parser<'_> {
             }
         }
         Err("a quote is missing".to_owned())
+    }
+}
+
+/// The proxy skips a route whose expression it cannot compile, and another route would get its requests.
+pub(super) fn check_patterns(rule: &Rule) -> Result<(), String> {
+    match rule {
+        Rule::All(rules) | Rule::Any(rules) => rules.iter().try_for_each(check_patterns),
+        Rule::HostPattern(pattern)
+        | Rule::PathPattern(pattern)
+        | Rule::HeaderPattern { pattern, .. }
+        | Rule::QueryPattern { pattern, .. } => {
+            let compiled = Pattern::new(pattern).map(drop);
+            compiled.map_err(|_| format!("invalid regular expression {pattern:?}"))
+        }
+        _ => Ok(()),
+    }
+}
+
+/// A router's priority. `given` 0 or absent is the length of its rule; a negative one is below all others.
+pub(super) fn priority(given: Option<&String>, rule: &str) -> Result<u64, String> {
+    match given.map_or(Ok(0), |given| given.trim().parse::<i64>()) {
+        Ok(0) => Ok(rule.len() as u64),
+        Ok(given) => Ok(u64::try_from(given).unwrap_or(0)),
+        Err(_) => Err("the priority is no number".to_owned()),
     }
 }
 

@@ -102,7 +102,7 @@ fn port(tree: &Tree, keys: &Keys) -> Result<Option<u16>, Wrong> {
 }
 
 /// ``HostSNI(`a`) || HostSNI(`b`)``. None: anybody.
-fn hosts(text: &str) -> Result<Vec<Option<String>>, String> {
+pub(super) fn hosts(text: &str) -> Result<Vec<Option<String>>, String> {
     if text
         .replace([' ', '"', '`'], "")
         .eq_ignore_ascii_case("HostSNI(*)")

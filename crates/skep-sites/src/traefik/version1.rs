@@ -12,14 +12,13 @@ use crate::names::authority;
 use crate::{Backend, Labelled};
 
 /// Known ones that change nothing of what is served.
-const PASSED_OVER: [&str; 8] = [
+const PASSED_OVER: [&str; 7] = [
     "enable",
     "docker.network",
     "tags",
     "weight",
     "backend",
     "frontend.passhostheader",
-    "frontend.priority",
     "backend.loadbalancer.method",
 ];
 
@@ -95,6 +94,9 @@ impl Frontend<'_> {
         let usual = format!("Host:{}", self.service.name.replace('_', "-"));
         let text = self.keys.get("frontend.rule").unwrap_or(&usual);
         let (rule, mut steps) = rule_of(text).map_err(wrong("frontend.rule"))?;
+        rule::check_patterns(&rule).map_err(wrong("frontend.rule"))?;
+        let priority = rule::priority(self.keys.get("frontend.priority"), text);
+        let priority = priority.map_err(wrong("frontend.priority"))?;
         let doors = self
             .doors(arguments)
             .map_err(wrong("frontend.entryPoints"))?;
@@ -112,7 +114,7 @@ impl Frontend<'_> {
             }
         };
         builder.backend(&name, backend, spec);
-        builder.route(&name, &doors, &rule, text.len() as u64, &steps, target);
+        builder.route(&name, &doors, &rule, priority, &steps, target);
         if doors.iter().any(|door| door.has_tls) {
             for host in super::middlewares::names(&rule) {
                 builder.certificate(&[host], authority(host));
@@ -123,11 +125,17 @@ impl Frontend<'_> {
 
     fn doors(&self, arguments: &Arguments) -> Result<Vec<Door>, String> {
         let named = self.keys.get("frontend.entrypoints");
-        let named = named.map_or_else(|| vec!["http".to_owned()], |value| list(value));
+        let named = list(named.unwrap_or(&arguments.default_entry_points));
         let door = |name: &String| {
             let point = arguments.entry_points.0.get(&name.to_ascii_lowercase());
             let point = point.filter(|point| point.port != 0);
             let point = point.ok_or_else(|| format!("clients reach no entry point {name:?}"))?;
+            let mut all = arguments.entry_points.0.values();
+            if all.any(|it| it.port == point.port && !it.middlewares.is_empty()) {
+                return Err(format!(
+                    "the middlewares of entry point {name:?} need labels of version 2"
+                ));
+            }
             Ok(Door {
                 port: point.port,
                 has_tls: point.port == HTTPS || point.has_tls,
@@ -167,7 +175,11 @@ impl Frontend<'_> {
         let mut steps = Vec::new();
         for (key, value) in self.keys {
             match key.as_str() {
-                "port" | "protocol" | "frontend.rule" | "frontend.entrypoints" => {}
+                "port"
+                | "protocol"
+                | "frontend.rule"
+                | "frontend.entrypoints"
+                | "frontend.priority" => {}
                 "backend.loadbalancer.stickiness" | "backend.loadbalancer.sticky" => {}
                 "frontend.auth.basic" | "frontend.auth.basic.users" => steps.push(Step::Password {
                     users: list(value).iter().map(|it| it.replace("$$", "$")).collect(),

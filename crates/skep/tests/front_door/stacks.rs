@@ -167,4 +167,27 @@ fn published_stacks_answer_as_behind_their_proxies() {
     }
     alone.iter().for_each(|file| deploy(host, file));
     check(&alone);
+    a_configuration_in_a_volume_disables_the_routes(host);
+}
+
+/// The volume may hold a `traefik.yml` with an allow list.
+fn a_configuration_in_a_volume_disables_the_routes(host: &Host) {
+    let mount = "--mount-add=type=volume,source=settings,target=/etc/traefik";
+    let update = [
+        "service",
+        "update",
+        "--detach",
+        "--no-resolve-image",
+        mount,
+        "stack06_proxy",
+    ];
+    host.docker(&update).ok();
+    let closed = Row::read("-\tGET\thttps://maps.example.com/north\t-\t404\t-\t-\t-\t-");
+    eventually("the route is disabled", || closed.check(host));
+    eventually("the service says why", || {
+        let said = trouble(host, "stack06_maps");
+        said.contains("/etc/traefik is mounted")
+            .then_some(())
+            .ok_or(said)
+    });
 }

@@ -1,3 +1,5 @@
+mod restrictions;
+
 use skep_front::table::{Redirect, Rule, Step, Target};
 
 use super::*;

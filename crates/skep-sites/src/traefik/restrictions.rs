@@ -1,0 +1,187 @@
+//! What Traefik's own configuration takes away from the routes that labels define. Every route of every label syntax
+//! passes [`Restrictions::apply`].
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use skep_front::table::{Route, Rule, Target};
+
+use super::constraints::Constraint;
+use crate::Labelled;
+use crate::builder::Builder;
+
+#[derive(Debug, Default)]
+pub(super) struct Restrictions {
+    unsupported: Vec<Unsupported>,
+    constraints: Vec<(Ports, Constraint)>,
+    /// By name, each with its first key that is not supported.
+    tls_options: BTreeMap<String, Option<String>>,
+}
+
+/// A setting that is not implemented, or cannot be read.
+#[derive(Debug)]
+struct Unsupported {
+    /// Names keys and files, never values: those may be secret.
+    reason: String,
+    ports: Ports,
+    scope: Scope,
+}
+
+#[derive(Clone, Debug)]
+pub(super) enum Ports {
+    Only(BTreeSet<u16>),
+    Except(BTreeSet<u16>),
+}
+
+/// What a setting covers at its ports.
+#[derive(Debug)]
+pub(super) enum Scope {
+    Everything,
+    /// What Traefik would end TLS for.
+    Tls,
+    Hosts(Vec<String>),
+    /// The requests that a router of a file would take.
+    Router {
+        rule: Rule,
+        priority: u64,
+    },
+}
+
+impl Ports {
+    pub const ALL: Self = Self::Except(BTreeSet::new());
+
+    fn contains(&self, port: u16) -> bool {
+        match self {
+            Self::Only(ports) => ports.contains(&port),
+            Self::Except(ports) => !ports.contains(&port),
+        }
+    }
+}
+
+impl Unsupported {
+    /// `hosts` None: any.
+    fn covers(&self, port: u16, ends_tls: bool, hosts: Option<&[&str]>) -> bool {
+        let has = |host: &str| hosts.is_none_or(|hosts| hosts.contains(&host));
+        self.ports.contains(port)
+            && match &self.scope {
+                Scope::Everything => true,
+                Scope::Tls => ends_tls,
+                Scope::Hosts(own) => own.iter().any(|host| host.starts_with("*.") || has(host)),
+                Scope::Router { rule, .. } => {
+                    rule.hosts().is_none_or(|own| own.into_iter().any(has))
+                }
+            }
+    }
+}
+
+impl Restrictions {
+    pub fn disable(&mut self, ports: Ports, scope: Scope, reason: String) {
+        self.unsupported.push(Unsupported {
+            reason,
+            ports,
+            scope,
+        });
+    }
+
+    pub fn constrain(&mut self, ports: Ports, constraint: Constraint) {
+        self.constraints.push((ports, constraint));
+    }
+
+    /// Whether the provider's constraints let a service be served at a port.
+    pub fn admits(&self, service: &Labelled, port: u16) -> bool {
+        let mut constraints = self.constraints.iter();
+        constraints.all(|(ports, it)| !ports.contains(port) || it.matches(&service.labels))
+    }
+
+    /// Whether the constraints of at least one Traefik select a service.
+    pub fn is_selected(&self, service: &Labelled) -> bool {
+        self.constraints
+            .iter()
+            .any(|(_, it)| it.matches(&service.labels))
+    }
+
+    pub fn define_tls_options(&mut self, name: &str, unsupported_key: Option<String>) {
+        let known = self.tls_options.entry(name.to_owned()).or_default();
+        *known = known.take().or(unsupported_key);
+    }
+
+    /// Why what refers to these TLS options cannot be served.
+    pub fn check_tls_options(&self, reference: &str) -> Result<(), String> {
+        let name = reference.trim().to_ascii_lowercase();
+        let name = name.strip_suffix("@file").unwrap_or(&name);
+        match self.tls_options.get(name) {
+            Some(Some(key)) => Err(format!("tls.options.{name}.{key} is not supported")),
+            None if !["", "default"].contains(&name) => {
+                Err(format!("there are no TLS options {reference:?}"))
+            }
+            Some(None) | None => Ok(()),
+        }
+    }
+
+    /// Has `read` add a service's routes, then removes or closes those that are restricted, and reports why. `own` is a
+    /// reason to close all of them.
+    pub fn apply(
+        &self,
+        service: &Labelled,
+        own: Option<String>,
+        builder: &mut Builder,
+        read: impl FnOnce(&mut Builder),
+    ) {
+        let (routes, streams) = (builder.table().routes.len(), builder.table().streams.len());
+        read(builder);
+        let own = own.map(|reason| Unsupported {
+            reason,
+            ports: Ports::ALL,
+            scope: Scope::Everything,
+        });
+        let unsupported: Vec<&Unsupported> = self.unsupported.iter().chain(&own).collect();
+        let mut reasons = BTreeSet::new();
+        let table = builder.table();
+        for mut route in table.routes.split_off(routes) {
+            if !self.admits(service, route.port) {
+                continue;
+            }
+            let hosts = route.rule.hosts();
+            for setting in &unsupported {
+                if !setting.covers(route.port, route.has_tls, hosts.as_deref()) {
+                    continue;
+                }
+                match &setting.scope {
+                    Scope::Router { priority, .. } if *priority < route.priority => continue,
+                    Scope::Router { rule, priority } => table.routes.push(Route {
+                        rule: Rule::All(vec![route.rule.clone(), rule.clone()]),
+                        priority: priority.saturating_add(1),
+                        target: Target::Closed,
+                        ..route.clone()
+                    }),
+                    Scope::Everything | Scope::Tls | Scope::Hosts(_) => {
+                        route.target = Target::Closed
+                    }
+                }
+                reasons.insert(&setting.reason);
+            }
+            table.routes.push(route);
+        }
+        for mut stream in table.streams.split_off(streams) {
+            if !self.admits(service, stream.port) {
+                continue;
+            }
+            let host = stream
+                .host
+                .as_deref()
+                .filter(|host| !host.starts_with("*."));
+            for setting in &unsupported {
+                let hosts = host.as_ref().map(std::slice::from_ref);
+                let is_for_http = matches!(setting.scope, Scope::Router { .. });
+                if !is_for_http && setting.covers(stream.port, stream.ends_tls, hosts) {
+                    stream.target = Target::Closed;
+                    reasons.insert(&setting.reason);
+                }
+            }
+            table.streams.push(stream);
+        }
+        for reason in reasons {
+            let text = format!("{reason}: it may restrict access, so what it covers is disabled");
+            builder.problem(service, "traefik", text);
+        }
+    }
+}
