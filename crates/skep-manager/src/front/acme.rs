@@ -1,12 +1,14 @@
 //! Orders certificates of an authority (ACME, RFC 8555).
 
 use instant_acme::{
-    Account, AccountCredentials, ExternalAccountKey, Identifier, NewAccount, NewOrder, RetryPolicy,
+    Account, AccountCredentials, ExternalAccountKey, Identifier, NewAccount, NewOrder, Order,
+    RetryPolicy,
 };
 use skep_objects::skep_v1::FrontCertificate;
 use skep_store::{Store, View};
 
 use super::authority::Authority;
+use super::budget::Permit;
 use super::leaf::Leaf;
 use super::proof::Proof;
 use super::server::FrontStates;
@@ -21,19 +23,31 @@ pub(super) async fn order(
     authority: &Authority,
     names: &[String],
     failures: u32,
+    permit: Permit,
 ) -> Result<FrontCertificate, String> {
     let Some(directory) = &authority.directory else {
         return Err("the swarm orders no certificates".to_owned());
     };
     let failed = |error: instant_acme::Error| format!("{directory}: {error}");
-    let account = account(store, &store.view(), authority, directory).await?;
-    let identifiers: Vec<Identifier> = names.iter().cloned().map(Identifier::Dns).collect();
-    let order = account.new_order(&NewOrder::new(&identifiers)).await;
-    let mut order = order.map_err(failed)?;
-    let mut proof = Proof::new(states, authority.dns.as_deref(), failures);
-    let proven = proof.give(&mut order).await;
-    proof.take_back().await;
-    proven.map_err(|error| format!("{directory}: {error}"))?;
+    let ready = async {
+        let account = account(store, &store.view(), authority, directory).await?;
+        let identifiers: Vec<Identifier> = names.iter().cloned().map(Identifier::Dns).collect();
+        let order = account.new_order(&NewOrder::new(&identifiers)).await;
+        let mut order = order.map_err(failed)?;
+        let mut proof = Proof::new(states, authority.dns.as_deref(), failures);
+        let proven = proof.give(&mut order).await;
+        proof.take_back().await;
+        proven.map_err(|error| format!("{directory}: {error}"))?;
+        Ok::<Order, String>(order)
+    };
+    let mut order = match ready.await {
+        Ok(order) => order,
+        Err(error) => {
+            permit.not_issued(store).await;
+            return Err(error);
+        }
+    };
+    // From here on the CA may have issued a certificate, whatever becomes of it.
     let key = order.finalize().await.map_err(failed)?;
     let chain = order.poll_certificate(&RetryPolicy::default()).await;
     let chain = chain.map_err(failed)?;
@@ -56,9 +70,8 @@ async fn account(
 ) -> Result<Account, String> {
     let failed = |error: instant_acme::Error| format!("{directory}: {error}");
     let builder = Account::builder_with_http(Box::new(Web::new()?));
-    if let Some(known) = stored::get(view, ACCOUNT, directory) {
-        let credentials: AccountCredentials = serde_json::from_slice(&known)
-            .map_err(|error| format!("the account cannot be read: {error}"))?;
+    let decode = |bytes: &[u8]| serde_json::from_slice::<AccountCredentials>(bytes).ok();
+    if let Some(credentials) = stored::get(view, ACCOUNT, directory, decode)? {
         return builder.from_credentials(credentials).await.map_err(failed);
     }
     let contact: Vec<&str> = authority.contact.iter().map(String::as_str).collect();
@@ -74,6 +87,6 @@ async fn account(
         .await;
     let (account, credentials) = opened.map_err(failed)?;
     let credentials = serde_json::to_vec(&credentials).map_err(|error| error.to_string())?;
-    stored::put(store, ACCOUNT, directory, credentials).await?;
+    stored::put(store, ACCOUNT, directory, credentials, decode).await?;
     Ok(account)
 }

@@ -2,7 +2,7 @@
 //! does not begin anew: authorities count failures.
 
 use serde::{Deserialize, Serialize};
-use skep_store::{Store, View};
+use skep_store::{Store, StoreObject as _, View};
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
 
@@ -45,6 +45,17 @@ impl Attempt {
         }
     }
 
+    /// What follows an order that was not placed. The reason why the last one failed says more than `cause`.
+    pub fn postponed(before: Option<&Self>, names: &[String], cause: String, until: i64) -> Self {
+        let failed = before.filter(|before| !before.cause.is_empty());
+        Self {
+            names: names.to_vec(),
+            cause: failed.map_or(cause, |failed| failed.cause.clone()),
+            failures: failed.map_or(0, |failed| failed.failures),
+            next_try: until,
+        }
+    }
+
     /// For people.
     pub fn explain(&self) -> String {
         let at = OffsetDateTime::from_unix_timestamp(self.next_try);
@@ -58,40 +69,35 @@ impl Attempt {
     }
 }
 
+pub(super) fn decode(bytes: &[u8]) -> Option<Attempt> {
+    serde_json::from_slice(bytes).ok()
+}
+
 /// How the last order of each certificate ended.
 pub(super) fn all(view: &View) -> Vec<Attempt> {
-    let stored = view.resources_by_kind(KIND);
-    let read = stored.filter_map(|resource| {
-        let payload = resource.payload.as_ref()?;
-        serde_json::from_slice(&payload.value).ok()
-    });
-    read.collect()
+    let read = stored::readable(view, KIND, decode);
+    read.map(|(_, attempt)| attempt).collect()
 }
 
-/// Writes down how an order ended.
+/// Writes down how an order ended, in the place of the last one for the same set of names.
 pub(super) async fn keep(store: &Store, attempt: &Attempt) -> Result<(), String> {
-    // The certificate has the name itself, and names are unique among all resources.
-    let name = format!(
-        "order of {}",
-        attempt.names.first().map_or("", String::as_str)
-    );
+    let known = stored::readable(&store.view(), KIND, decode)
+        .find(|(_, known)| stored::is_same_set(&known.names, &attempt.names))
+        .map(|(resource, _)| resource.name().to_owned());
+    let name = known.unwrap_or_else(|| format!("order {}", stored::key(&attempt.names)));
     let bytes = serde_json::to_vec(attempt).map_err(|error| error.to_string())?;
-    stored::put(store, KIND, &name, bytes).await
+    stored::put(store, KIND, &name, bytes, decode).await
 }
 
-/// Forgets those for names that nobody asks for.
+/// Forgets those that no longer matter.
 pub(super) async fn forget(
     store: &Store,
-    is_wanted: impl Fn(&[String]) -> bool,
+    matters: impl Fn(&Attempt) -> bool,
 ) -> Result<(), String> {
-    let view = store.view();
-    let stored = view.resources_by_kind(KIND);
-    let stale = stored.filter(|resource| {
-        let payload = resource.payload.as_ref();
-        let read = payload.and_then(|it| serde_json::from_slice::<Attempt>(&it.value).ok());
-        read.is_none_or(|attempt| !is_wanted(&attempt.names))
-    });
-    let stale: Vec<String> = stale.map(|resource| resource.id.clone()).collect();
+    let stale: Vec<String> = stored::readable(&store.view(), KIND, decode)
+        .filter(|(_, attempt)| !matters(attempt))
+        .map(|(resource, _)| resource.id.clone())
+        .collect();
     stored::remove(store, &stale).await
 }
 

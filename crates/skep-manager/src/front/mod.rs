@@ -2,8 +2,8 @@
 //! gets all: any node can serve any name.
 //!
 //! - `names`: what services' labels ask for; `report` says it to people.
-//! - `wanted`: which names need a certificate; `attempts`: orders that failed.
-//! - `stored`: certificates in the store; `leaf`: what one says of itself.
+//! - `wanted`: which names need a certificate; `attempts`: orders that failed; `budget`: limits on orders.
+//! - `stored`: certificates in the store; `unreadable`: those that cannot be decoded; `leaf`: what one says of itself.
 //! - `authority`: whom to ask; `acme`: orders certificates there; `proof`, `dns`: shows that names are ours; `web`: the
 //!   way to it.
 //! - `server`: tells the nodes; `closed_ports`: what they cannot open.
@@ -11,6 +11,7 @@
 mod acme;
 mod attempts;
 mod authority;
+mod budget;
 mod closed_ports;
 mod dns;
 mod leaf;
@@ -19,6 +20,7 @@ mod proof;
 mod report;
 mod server;
 mod stored;
+mod unreadable;
 mod wanted;
 mod web;
 
@@ -37,7 +39,9 @@ use tokio_util::sync::CancellationToken;
 use crate::named::labels_of_swarm;
 use attempts::Attempt;
 use authority::Authority;
+use budget::{Permit, Refusal};
 use names::Names;
+use unreadable::Unreadable;
 
 /// Certificates are looked at this often at least: the clock may have been set.
 const LOOK: Duration = Duration::from_secs(60 * 60);
@@ -56,7 +60,13 @@ pub async fn run(store: Store, states: Arc<FrontStates>, stop: CancellationToken
 async fn certify(store: &Store, states: &FrontStates) {
     let (_, mut watch) = store.watch();
     let mut names = states.names();
+    let mut logged = Unreadable::default();
     loop {
+        let unreadable = Unreadable::of(&store.view());
+        for record in unreadable.0.iter().filter(|it| !logged.0.contains(it)) {
+            tracing::error!(names = %record, "a stored certificate or order cannot be decoded, and is left as it is");
+        }
+        logged = unreadable;
         let asked = names.borrow_and_update().clone();
         let pause = match asked {
             Some(asked) => next(store, states, &asked).await,
@@ -120,17 +130,25 @@ async fn next(store: &Store, states: &FrontStates, asked: &Names) -> Duration {
     let authority = Authority::of(&view, &asked.account);
     let wanted = &asked.certificates;
     let unwanted = wanted::unwanted(&view, wanted, now());
-    let is_wanted = |names: &[String]| wanted.iter().any(|wanted| wanted.names == names);
+    let mut missing = wanted::missing(&view, wanted, authority.directory.is_some(), now());
+    let is_for =
+        |attempt: &Attempt, wanted: &Wanted| stored::is_same_set(&attempt.names, &wanted.names);
+    // A failure is over when another certificate has the names.
+    let matters = |attempt: &Attempt| match attempt.cause.is_empty() {
+        true => wanted.iter().any(|it| is_for(attempt, it)),
+        false => missing.iter().any(|it| is_for(attempt, it)),
+    };
     let tidied = stored::remove(store, &unwanted).await;
-    if let Err(error) = tidied.and(attempts::forget(store, is_wanted).await) {
+    if let Err(error) = tidied.and(attempts::forget(store, matters).await) {
         tracing::warn!(error, "certificates that nobody needs are still stored");
     }
     if let Err(error) = closed_ports::tidy(store).await {
         tracing::debug!(error, "ports of nodes that are gone are still stored");
     }
-    let missing = wanted::missing(&view, wanted, authority.directory.is_some(), now());
+    let unreadable = Unreadable::of(&view);
+    missing.retain(|it| unreadable.about(&it.names).is_none());
     let attempts = attempts::all(&view);
-    let before = |wanted: &Wanted| attempts.iter().find(|it| it.names == wanted.names);
+    let before = |wanted: &Wanted| attempts.iter().find(|it| is_for(it, wanted));
     let next_try = |wanted: &Wanted| before(wanted).map_or(0, |attempt| attempt.next_try);
     let due = missing.iter().copied().filter(|it| next_try(it) <= now());
     // Those that are made here do not wait for an authority.
@@ -140,15 +158,9 @@ async fn next(store: &Store, states: &FrontStates, asked: &Names) -> Duration {
         let pause = next.map_or(i64::MAX, |at| at - now());
         return Duration::from_secs(u64::try_from(pause).unwrap_or(0) + 1).min(LOOK);
     };
-    let before = before(due);
-    let failures = before.map_or(0, |attempt| attempt.failures);
-    let made = make(store, states, &authority, due, failures).await;
-    let is_local =
-        made.is_ok() && (due.from == Certifier::SelfSigned || authority.directory.is_none());
-    let attempt = Attempt::after(before, &due.names, made.err(), now());
-    if is_local {
+    let Some(attempt) = make(store, states, &authority, due, before(due)).await else {
         return Duration::ZERO;
-    }
+    };
     match attempts::keep(store, &attempt).await {
         Ok(()) => Duration::ZERO,
         Err(error) => {
@@ -158,22 +170,43 @@ async fn next(store: &Store, states: &FrontStates, asked: &Names) -> Duration {
     }
 }
 
+/// Returns what is to be remembered of it: nothing of a certificate that was made here.
 async fn make(
     store: &Store,
     states: &FrontStates,
     authority: &Authority,
     wanted: &Wanted,
-    failures: u32,
-) -> Result<(), String> {
-    let certificate = match wanted.from {
-        Certifier::Usual if authority.directory.is_some() => {
-            acme::order(store, states, authority, &wanted.names, failures).await?
-        }
-        Certifier::Usual | Certifier::SelfSigned => self_signed(&wanted.names)?,
+    before: Option<&Attempt>,
+) -> Option<Attempt> {
+    let now = || OffsetDateTime::now_utc().unix_timestamp();
+    let names = &wanted.names;
+    let directory = authority
+        .directory
+        .as_ref()
+        .filter(|_| wanted.from == Certifier::Usual);
+    let made = match directory {
+        None => self_signed(names),
+        Some(directory) => match Permit::reserve(store, directory, names, now()).await {
+            Ok(permit) => {
+                let failures = before.map_or(0, |attempt| attempt.failures);
+                acme::order(store, states, authority, names, failures, permit).await
+            }
+            Err(Refusal::Store(error)) => Err(error),
+            Err(Refusal::Exhausted(until)) => {
+                tracing::warn!(
+                    ?names,
+                    "an ACME order is postponed, because the order budget is used up"
+                );
+                let cause = "the swarm's budget of ACME orders is used up".to_owned();
+                return Some(Attempt::postponed(before, names, cause, until));
+            }
+        },
     };
-    stored::keep(store, certificate).await?;
-    tracing::info!(names = ?wanted.names, "names of services have a certificate");
-    Ok(())
+    let kept = async { stored::keep(store, made?).await }.await;
+    if kept.is_ok() {
+        tracing::info!(?names, "names of services have a certificate");
+    }
+    (directory.is_some() || kept.is_err()).then(|| Attempt::after(before, names, kept.err(), now()))
 }
 
 fn self_signed(names: &[String]) -> Result<FrontCertificate, String> {
@@ -196,3 +229,6 @@ fn self_signed(names: &[String]) -> Result<FrontCertificate, String> {
         is_challenge: false,
     })
 }
+
+#[cfg(test)]
+mod tests;

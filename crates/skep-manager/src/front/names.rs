@@ -13,9 +13,10 @@ use skep_sites::{Account, Labelled, OWN_LABELS, Problem, Settings, Sites, Wanted
 use skep_store::{Event, Object, Store, StoreObject as _, View};
 use tokio_util::sync::CancellationToken;
 
-use super::attempts;
 use super::closed_ports::{self, ClosedPorts};
 use super::server::FrontStates;
+use super::unreadable::Unreadable;
+use super::{attempts, stored};
 use crate::allocator::ingress_network;
 use crate::endpoints::exposed_port;
 use crate::named::{is_served_by_name, labels, labels_of_swarm};
@@ -100,7 +101,7 @@ fn concerns(event: &Event, portless: &BTreeSet<String>) -> bool {
                 Object::Service(service) => is_meant(service),
                 Object::Config(_) | Object::Cluster(_) => true,
                 Object::Resource(resource) => {
-                    [attempts::KIND, ClosedPorts::KIND].contains(&&*resource.kind)
+                    [attempts::KIND, stored::KIND, ClosedPorts::KIND].contains(&&*resource.kind)
                 }
                 Object::Network(network) => network.spec.as_ref().is_some_and(|spec| spec.ingress),
                 _ => false,
@@ -213,6 +214,19 @@ fn troubles(view: &View, sites: &Sites) -> BTreeMap<String, String> {
     for attempt in failed {
         for id in services_of(sites, &attempt.names) {
             troubles.entry(id).or_default().push(attempt.explain());
+        }
+    }
+    let unreadable = Unreadable::of(view);
+    for wanted in &sites.certificates {
+        let Some(record) = unreadable.about(&wanted.names) else {
+            continue;
+        };
+        let names = wanted.names.join(", ");
+        let text = format!(
+            "the stored record {record:?} cannot be decoded: no certificate is ordered for {names}"
+        );
+        for id in services_of(sites, &wanted.names) {
+            troubles.entry(id).or_default().push(text.clone());
         }
     }
     for (port, text) in closed_ports::explain(view) {

@@ -47,13 +47,20 @@ pub(super) fn missing<'a>(
     wanted.iter().filter(is_missing).collect()
 }
 
-/// Ids of stored certificates whose names no service has any more. An authority counts how often it is asked, so those
-/// that it gave stay until they end: a service may come back.
+/// Ids of stored certificates whose names no service has any more, or a fresh one of an authority has too. An authority
+/// counts how often it is asked, so those that it gave stay until they end: a service may come back.
 pub(super) fn unwanted(view: &View, wanted: &BTreeSet<Wanted>, now: i64) -> Vec<String> {
-    let names: BTreeSet<&String> = wanted.iter().flat_map(|wanted| &wanted.names).collect();
+    let mut names: BTreeSet<&String> = wanted.iter().flat_map(|wanted| &wanted.names).collect();
     let is_over = |it: &FrontCertificate| it.expires == i64::MAX || it.expires < now;
-    let stored = stored::with_ids(view).into_iter();
-    let unwanted = stored.filter(|(_, certificate)| {
+    let stored = stored::with_ids(view);
+    // Fresh as `missing` sees it, or what is removed here would be made again at once.
+    for (_, fresh) in stored
+        .iter()
+        .filter(|(_, it)| !is_over(it) && renewal(it) > now)
+    {
+        names.retain(|name| !fresh.names.contains(name));
+    }
+    let unwanted = stored.into_iter().filter(|(_, certificate)| {
         is_over(certificate) && !certificate.names.iter().any(|name| names.contains(name))
     });
     unwanted.map(|(id, _)| id).collect()
