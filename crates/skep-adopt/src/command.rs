@@ -7,11 +7,13 @@ use skep_cli::{Arity, Command, Context, Echo, Matches, prompt};
 use skep_client::CliError;
 use tokio::runtime::Handle;
 
+use crate::binds::{self, Bind};
+use crate::cleanup::Cleanup;
 use crate::containers::left_behind;
 use crate::daemon::Daemon;
 use crate::error::{AdoptError, Result};
 use crate::finding::{Fate, Finding};
-use crate::host::Api;
+use crate::host::{Api, Host};
 use crate::moving::{self, Outcome, Parts};
 use crate::site::{Site, Stage};
 use crate::{discovery, finishing, fleet, guard, start, systemd, turn, undoing};
@@ -68,7 +70,7 @@ async fn run(context: &Context, matches: &Matches) -> Result<(), CliError> {
         }
         match (dry_run, undo, finish) {
             (_, true, _) => go_back(site, &skep, runtime),
-            (_, _, true) => end(site, runtime, force),
+            (_, _, true) => end(site, &skep, runtime, force),
             _ => adopt(site, &skep, root, &address, runtime, dry_run),
         }
     });
@@ -164,7 +166,7 @@ fn go_back(site: Option<Site>, skep: &Api, runtime: Handle) -> Result<()> {
     Ok(())
 }
 
-fn end(site: Option<Site>, runtime: Handle, force: bool) -> Result<()> {
+fn end(site: Option<Site>, skep: &Api, runtime: Handle, force: bool) -> Result<()> {
     // One that was broken off goes on.
     let Some(mut site) = site.filter(|site| site.stage != Stage::Begun) else {
         return refuse("There is no move to finish");
@@ -174,11 +176,23 @@ fn end(site: Option<Site>, runtime: Handle, force: bool) -> Result<()> {
             "Docker has its data back, or gets them: `skep adopt --undo` completes that",
         );
     }
-    if !confirm(&site, runtime, force)? {
+    let host = site.host(discovery::dockerd(&site.docker_host, runtime));
+    let (stayed, _) = left_behind(&host)?;
+    if !stayed.is_empty() {
+        println!(
+            "These containers stayed with Docker, and go with its data: {}.",
+            stayed.join(", ")
+        );
+    }
+    if !force && !confirm(&plan_cleanup(&site, &host, skep)?.0)? {
         return Ok(());
     }
-    for path in finishing::finish(&mut site)? {
-        println!("Removed {}", path.display());
+    // Files and containers may have been added while the question was open.
+    let (cleanup, binds) = plan_cleanup(&site, &host, skep)?;
+    finishing::finish(&mut site, &cleanup)?;
+    show_cleanup(&cleanup, "Removed", "Kept");
+    if let Some(warning) = finishing::purge_warning(&site, &cleanup, &binds) {
+        println!("{warning}");
     }
     let containerd = site.containerd.as_ref();
     if let Some(root) = containerd.filter(|root| !root.starts_with(&site.docker)) {
@@ -193,23 +207,27 @@ fn end(site: Option<Site>, runtime: Handle, force: bool) -> Result<()> {
     Ok(())
 }
 
-/// Names what goes, and asks.
-fn confirm(site: &Site, runtime: Handle, force: bool) -> Result<bool> {
-    let host = site.host(discovery::dockerd(&site.docker_host, runtime));
-    let left = left_behind(&host)?;
-    if !left.is_empty() {
-        println!(
-            "These stayed with Docker, and go with its data: {}.",
-            left.join(", ")
-        );
+/// What `--finish` would do now, and what containers and volumes mount.
+fn plan_cleanup(site: &Site, host: &Host, skep: &Api) -> Result<(Cleanup, Vec<Bind>)> {
+    let (_, mut binds) = left_behind(host)?;
+    binds.extend(binds::all(skep)?);
+    let cleanup = Cleanup::plan(&site.docker, &site.skep, site.journal()?.steps(), &binds)?;
+    Ok((cleanup, binds))
+}
+
+fn show_cleanup(cleanup: &Cleanup, removed: &str, kept: &str) {
+    for line in cleanup.removed_lines() {
+        println!("{removed} {line}");
     }
-    if force {
-        return Ok(true);
+    for (path, reason) in &cleanup.keep {
+        println!("{kept} {} ({reason})", path.display());
     }
-    println!(
-        "This removes Docker's data in {}. There is no way back then.",
-        site.docker.display()
-    );
+}
+
+/// Names what goes and what stays, and asks.
+fn confirm(cleanup: &Cleanup) -> Result<bool> {
+    show_cleanup(cleanup, "Will remove", "Will keep");
+    println!("There is no way back to Docker then.");
     let answer = prompt("Are you sure you want to continue? [y/N] ", Echo::On);
     let answer = answer.map_err(|error| AdoptError::Refused(error.message))?;
     Ok(answer.eq_ignore_ascii_case("y"))

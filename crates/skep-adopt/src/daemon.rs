@@ -2,15 +2,18 @@
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
+use std::io::ErrorKind;
 use std::os::unix::net::UnixStream;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
+use rustix::fs::{Access, access};
 use rustix::process::{Pid, PidfdFlags, Signal, kill_process, pidfd_open};
 use serde::{Deserialize, Serialize};
 use skep_files::FileError;
+use skep_objects::encoding;
 
 use crate::error::{AdoptError, Result};
 use crate::systemd;
@@ -92,6 +95,30 @@ impl Daemon {
             .map(PathBuf::from)
             .or_else(in_settings);
         given.unwrap_or_else(|| "/var/run/docker".into())
+    }
+
+    /// Fails where it is certain that this dockerd would not start. Only its newer releases have `--validate`.
+    pub fn check_dockerd(&self) -> Result<()> {
+        match (self.units.last(), self.command.first()) {
+            (Some(unit), _) if !systemd::is_loaded(unit)? => {
+                return Err(self.failed("start", &format!("{unit} is masked or missing")));
+            }
+            (None, Some(program)) => {
+                access(program, Access::EXEC_OK).map_err(FileError::on("start", program))?;
+            }
+            _ => {}
+        }
+        let named = self.flag("--config-file");
+        let file = self.folder.join(named.unwrap_or(DOCKERS_SETTINGS));
+        let bytes = match fs::read(&file) {
+            Err(error) if error.kind() == ErrorKind::NotFound && named.is_none() => return Ok(()),
+            bytes => bytes.map_err(FileError::on("read", &file))?,
+        };
+        let text = encoding::decode(&bytes).map_err(|why| AdoptError::content(&file, why))?;
+        match serde_json::from_str::<serde_json::Value>(&text) {
+            Err(why) if !text.trim().is_empty() => Err(AdoptError::content(&file, why)),
+            _ => Ok(()),
+        }
     }
 
     /// Whether systemd runs it.

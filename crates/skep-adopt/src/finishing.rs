@@ -1,30 +1,22 @@
 //! The end of a move: Docker's data go, later its packages, or skep's.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
+use crate::binds::Bind;
+use crate::cleanup::Cleanup;
 use crate::error::Result;
 use crate::host::adoption;
+use crate::purge::purged_with_docker;
 use crate::site::{Site, Stage};
 use crate::{guard, tree};
 
 /// Removes Docker's data. There is no way back then.
-pub(crate) fn finish(site: &mut Site) -> Result<Vec<PathBuf>> {
+pub(crate) fn finish(site: &mut Site, cleanup: &Cleanup) -> Result<()> {
     site.stage = Stage::Finished;
     site.save()?;
-    let mut removed = Vec::new();
-    let entries = std::fs::read_dir(&site.docker);
-    for entry in entries.into_iter().flatten().flatten() {
-        let path = entry.path();
-        // skep's own data may be there.
-        if !site.skep.starts_with(&path) {
-            tree::remove(&path)?;
-            removed.push(path);
-        }
-    }
+    cleanup.perform()?;
     site.preparation()?.close()?;
-    // They say what has not stayed with Docker.
-    tree::remove(&adoption(&site.skep).join("copies"))?;
-    Ok(removed)
+    tree::remove(&adoption(&site.skep).join("copies"))
 }
 
 /// After the end of a move dockerd stays off while it is installed: it would begin anew beside skep's containers, and take
@@ -49,16 +41,33 @@ pub(crate) fn what_holds(site: &Site) -> String {
         false => "Docker is installed, and nothing keeps it from starting.",
     }
     .to_owned();
-    text += " Remove its packages, or install skep-docker, which stands in for them.\n\
+    text += " Remove its packages (`apt remove`), or install skep-docker, which stands in for them.\n\
              Installed again after that, Docker begins anew, beside skep.";
-    if site.skep.starts_with(&site.docker) {
-        // Debian's package removes all of this folder then.
-        text += &format!(
-            "\nDo not purge its packages: skep's own data are in {}.",
-            site.docker.display()
-        );
-    }
     text
+}
+
+/// What purging Docker's packages would delete that is still needed, if anything.
+pub(crate) fn purge_warning(site: &Site, cleanup: &Cleanup, binds: &[Bind]) -> Option<String> {
+    let mut lost = Vec::new();
+    let mut check = |path: &Path, what: String| {
+        // The directory itself stays.
+        let purged = path.parent().and_then(purged_with_docker);
+        lost.extend(purged.map(|_| format!("  {} ({what})", path.display())));
+    };
+    check(&site.skep, "skep's data".to_owned());
+    for (path, reason) in cleanup.keep.iter().filter(|(path, _)| *path != site.skep) {
+        check(path, reason.clone());
+    }
+    for bind in binds {
+        check(&bind.source, format!("{} mounts it", bind.user));
+    }
+    (!lost.is_empty()).then(|| {
+        format!(
+            "Do not purge Docker's packages (`apt purge`, `snap remove`). That would delete:\n{}\n\
+             `apt remove` deletes none of it.",
+            lost.join("\n")
+        )
+    })
 }
 
 /// Called when skep's packages go, while its data stay.

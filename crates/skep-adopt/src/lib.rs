@@ -3,12 +3,14 @@
 //! Each of these modules uses only those above it:
 //!
 //! - [`error`], [`finding`], [`host`]: what went wrong, what comes along, where things are.
+//! - `layout`, `binds`, `purge`: what dockerd creates, what containers mount, what Docker's packages delete.
 //! - [`bolt`]: reads the databases of dockerd and containerd.
 //! - `owners`, `file`: one file with all that belongs to it, for the other engine's users.
 //! - `mounts`, `tree`: folders, which are linked, and removed without what is mounted in them.
 //! - `copies`: what cannot be renamed; `meter` says how far copying is.
 //! - [`journal`]: what was changed, on disk before it happens, so that a killed move goes on or goes back. `step` does and
-//!   undoes each change.
+//!   undoes each change, and `undo_check` finds what would keep it from being undone.
+//! - `cleanup`: what `--finish` removes and keeps.
 //! - [`part`]: what moves in on its own, and when it is asked.
 //! - `systemd`, `daemon`: an engine's daemon as a service or a process.
 //! - `drain`: a node's tasks go to other nodes before its host moves.
@@ -20,7 +22,9 @@
 //! - [`fleet`]: the other hosts of a swarm, over SSH.
 //! - [`command`]: the command line; `turn` lets one call of it work at a time.
 
+mod binds;
 pub mod bolt;
+mod cleanup;
 pub mod command;
 pub mod containers;
 mod copies;
@@ -39,12 +43,14 @@ mod handover;
 pub mod host;
 pub mod images;
 pub mod journal;
+mod layout;
 mod meter;
 mod mounts;
 mod moving;
 mod overlays;
 mod owners;
 pub mod part;
+mod purge;
 mod site;
 mod start;
 mod step;
@@ -53,8 +59,10 @@ mod systemd;
 mod traces;
 mod tree;
 mod turn;
+mod undo_check;
 mod undoing;
 
 pub use command::COMMANDS;
 pub use finishing::leave;
 pub use moving::settle;
+pub use purge::purged_with_docker;

@@ -13,6 +13,7 @@ use crate::host::{Api, Host, adoption};
 use crate::images::Images;
 use crate::meter::size;
 use crate::part::Part;
+use crate::purge::purged_with_docker;
 use crate::site::{Site, Stage};
 use crate::swarm::Swarm;
 use crate::{copies, finishing, guard, mounts, overlays, start, systemd, traces, tree};
@@ -47,9 +48,24 @@ impl Parts {
             findings.extend(part.survey(host)?);
         }
         findings.extend(lacking_space(host, &findings)?);
+        findings.extend(purged_data_root(host));
         findings.sort_by_key(|finding| finding.fate);
         Ok(findings)
     }
+}
+
+/// Nothing moves into a directory that is deleted with Docker's packages.
+fn purged_data_root(host: &Host) -> Option<Finding> {
+    let purged = purged_with_docker(&host.skep)?;
+    Some(Finding::hinders(
+        format!(
+            "skep's data root {} is in {}, which is deleted when Docker's packages are purged.",
+            host.skep.display(),
+            purged.display()
+        ),
+        "Set \"data-root\" in /etc/skep/daemon.json to a directory outside of it, and restart skep. What skep has now stays \
+         in the old directory",
+    ))
 }
 
 /// Says if what has to be copied does not fit.
@@ -253,6 +269,10 @@ pub(crate) fn start_dockerd(site: &mut Site, host: &Host) -> Result<()> {
         guard::remove(site.dockerd.units())?;
     }
     if site.dockerd.has_unit() || host.dockerd.get("/version").is_err() {
+        if !site.dockerd.has_unit() {
+            // One that runs without its socket would keep another from starting.
+            site.dockerd.stop()?;
+        }
         site.dockerd.start(&site.log("dockerd"))?;
         site.save()?;
         start::await_answer(&host.dockerd)?;
@@ -278,7 +298,8 @@ pub fn settle(skep: &Path) -> Result<()> {
             guard::remove(site.dockerd.units())?;
         }
         // `skep adopt --undo` does the rest, if somebody calls it.
-        return site.dockerd.start(&site.log("dockerd"));
+        site.dockerd.start(&site.log("dockerd"))?;
+        return site.save();
     }
     if site.stage == Stage::Finished {
         return finishing::stay_finished(&site).map(drop);

@@ -12,6 +12,9 @@ use skep_files::{Durability, FileError};
 use crate::error::{AdoptError, Result};
 use crate::{copies, tree};
 
+/// Where a directory is kept while a link has its place. No volume can have this name.
+const ASIDE: &str = ".skep-adopt";
+
 /// A change, as it stands in the journal. Folders above its target are made when they are missing.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
@@ -33,6 +36,12 @@ pub enum Step {
     /// Hard links of a file, or of all files in a folder, which nobody writes in place; where that cannot be, copies. Undone,
     /// they are removed.
     Link { from: PathBuf, to: PathBuf },
+    /// Renames the directory `path` to `aside`, and puts a symbolic link to `to` in its place.
+    Redirect {
+        path: PathBuf,
+        aside: PathBuf,
+        to: PathBuf,
+    },
 }
 
 impl Step {
@@ -52,10 +61,23 @@ impl Step {
         })
     }
 
+    /// A [`Step::Redirect`] that keeps the directory on its file system.
+    pub fn redirect(path: PathBuf, to: PathBuf) -> Result<Self> {
+        let aside = aside(&path);
+        if is_present(&aside)? {
+            return Err(AdoptError::Refused(format!(
+                "{} is left from an earlier move: move it elsewhere",
+                aside.display()
+            )));
+        }
+        Ok(Self::Redirect { path, aside, to })
+    }
+
     /// What is there when it is done.
     pub(crate) fn target(&self) -> &Path {
         let (Self::Make { path, .. }
         | Self::Write { path, .. }
+        | Self::Redirect { path, .. }
         | Self::Rename { to: path, .. }
         | Self::Place { to: path, .. }
         | Self::Link { to: path, .. }) = self;
@@ -70,9 +92,17 @@ pub(crate) fn perform(step: &Step) -> Result<()> {
         Step::Write {
             path, text, mode, ..
         } => write(path, text, *mode),
+        // Done before a crash, and so is the redirect that follows it.
+        Step::Rename { from, to } if is_redirected(from, to) => Ok(()),
         Step::Rename { from, to } => rename(from, to),
         Step::Place { copy, to } => rename(&copies::data(copy), to),
         Step::Link { from, to } => tree::link(from, to),
+        Step::Redirect { path, to, .. } if leads_to(path, to) => Ok(()),
+        Step::Redirect { path, aside, to } => {
+            make_parent(aside)?;
+            rename(path, aside)?;
+            symlink(path, to)
+        }
     }
 }
 
@@ -88,7 +118,7 @@ pub(crate) fn undo(step: &Step) -> Result<()> {
             tree::remove(path)
         }
         // It was never moved, or the user has removed it since.
-        Step::Rename { to, .. } | Step::Place { to, .. } if !exists(to) => Ok(()),
+        Step::Rename { to, .. } | Step::Place { to, .. } if !is_present(to)? => Ok(()),
         Step::Place { copy, to } => {
             copies::give_back(copy, to, false)?;
             rename(to, &copies::data(copy))
@@ -96,9 +126,72 @@ pub(crate) fn undo(step: &Step) -> Result<()> {
         Step::Rename { from, to } => {
             // The staging folder is gone by then.
             make_parent(from)?;
-            rename(to, from)
+            rename_back(to, from)
+        }
+        Step::Redirect { path, aside, to } => {
+            if leads_to(path, to) {
+                tree::remove(path)?;
+            }
+            if is_present(aside)? {
+                rename_back(aside, path)?;
+            }
+            // It goes with the last one. dockerd would list it as a volume.
+            let _ = aside.parent().map(fs::remove_dir);
+            Ok(())
         }
     }
+}
+
+/// Where [`Step::redirect`] keeps a directory.
+pub(crate) fn aside(path: &Path) -> PathBuf {
+    let name = path.file_name().unwrap_or_default();
+    path.with_file_name(ASIDE).join(name)
+}
+
+/// Where a path of Docker's is after these steps, without following the link of a [`Step::Redirect`] to skep's data.
+pub(crate) fn current_path(steps: &[Step], original: &Path) -> PathBuf {
+    let displaced = steps.iter().find_map(|step| {
+        let Step::Redirect { path, aside, .. } = step else {
+            return None;
+        };
+        let mut displaced = aside.clone();
+        displaced.extend(original.strip_prefix(path).ok()?);
+        Some(displaced)
+    });
+    displaced.unwrap_or_else(|| original.to_owned())
+}
+
+/// Whether `path` is a symbolic link to `target`.
+pub(crate) fn leads_to(path: &Path, target: &Path) -> bool {
+    fs::read_link(path).is_ok_and(|it| it == target)
+}
+
+fn is_redirected(from: &Path, to: &Path) -> bool {
+    let folders = from.parent().zip(to.parent());
+    folders.is_some_and(|(from, to)| leads_to(from, to))
+}
+
+pub(crate) fn symlink(path: &Path, target: &Path) -> Result<()> {
+    make_parent(path)?;
+    Ok(std::os::unix::fs::symlink(target, path).map_err(FileError::on("create", path))?)
+}
+
+/// Empty directories at the old place give way: a bind mount of a missing path creates them.
+fn rename_back(from: &Path, to: &Path) -> Result<()> {
+    check_vacant(to)?;
+    tree::remove(to)?;
+    rename(from, to)
+}
+
+/// Fails unless the path is missing, or has only empty directories.
+pub(crate) fn check_vacant(path: &Path) -> Result<()> {
+    if is_present(path)? && !tree::has_only_folders(path)? {
+        return Err(AdoptError::Refused(format!(
+            "{} is in the way of data that go back to Docker: move it elsewhere",
+            path.display()
+        )));
+    }
+    Ok(())
 }
 
 /// Brings all that was done to the disk, at once: a sync for each step would take longer than the steps.
@@ -143,7 +236,7 @@ fn make(path: &Path, mode: u32) -> Result<()> {
 }
 
 fn rename(from: &Path, to: &Path) -> Result<()> {
-    let why = match (exists(from), exists(to)) {
+    let why = match (is_present(from)?, is_present(to)?) {
         (true, false) => {
             fs::rename(from, to).map_err(FileError::on("move", from))?;
             return Ok(());
@@ -160,6 +253,11 @@ fn rename(from: &Path, to: &Path) -> Result<()> {
     })
 }
 
-fn exists(path: &Path) -> bool {
-    path.symlink_metadata().is_ok()
+/// Whether anything has this name. What cannot be looked at is an error, and not missing.
+pub(crate) fn is_present(path: &Path) -> Result<bool> {
+    match path.symlink_metadata() {
+        Ok(_) => Ok(true),
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(false),
+        Err(error) => Err(FileError::on("look at", path)(error).into()),
+    }
 }

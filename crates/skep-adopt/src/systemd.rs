@@ -69,6 +69,11 @@ pub(crate) fn main_process(service: &str) -> Result<i32> {
     Ok(show("MainPID", service)?.parse().unwrap_or(0))
 }
 
+/// Whether systemd has the unit, and it is not masked.
+pub(crate) fn is_loaded(unit: &str) -> Result<bool> {
+    Ok(show("LoadState", unit)? == "loaded")
+}
+
 /// Running services that need one of these units, themselves or by others: they stop with it, or give up without it.
 pub(crate) fn dependents(units: &[String]) -> Result<Vec<String>> {
     let mut all = units.to_vec();

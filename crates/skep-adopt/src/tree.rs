@@ -43,6 +43,21 @@ pub(crate) fn remove(path: &Path) -> Result<()> {
     }
 }
 
+/// Whether this is a directory with nothing but directories in it, at any depth.
+pub(crate) fn has_only_folders(path: &Path) -> Result<bool> {
+    let mut paths = vec![path.to_owned()];
+    while let Some(path) = paths.pop() {
+        let meta = path.symlink_metadata();
+        if !meta.map_err(FileError::on("look at", &path))?.is_dir() {
+            return Ok(false);
+        }
+        for entry in fs::read_dir(&path).map_err(FileError::on("read", &path))? {
+            paths.push(entry.map_err(FileError::on("read", &path))?.path());
+        }
+    }
+    Ok(true)
+}
+
 /// Makes folders out of others, of hard links where they can be.
 pub(crate) struct Linker<'a> {
     /// Hears of the bytes of each file that had to be copied.

@@ -179,7 +179,7 @@ fn bytes(all: &[Content]) -> Result<u64> {
 }
 
 /// Where a volume's copy is, or was before it got its place.
-pub(super) fn copy_of_volume(host: &Host, name: &str) -> PathBuf {
+fn copy_of_volume(host: &Host, name: &str) -> PathBuf {
     host.copies().join("volumes").join(name)
 }
 

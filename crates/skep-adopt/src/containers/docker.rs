@@ -95,6 +95,8 @@ pub(super) struct DockerMount {
 pub(super) struct DockerMountSpec {
     /// Empty where nobody named the volume.
     pub source: String,
+    /// Has the propagation, if the user named one.
+    pub bind_options: serde_json::Value,
 }
 
 impl DockerContainer {
@@ -112,6 +114,10 @@ impl DockerContainer {
         let mut all = Vec::new();
         for entry in fs::read_dir(&root).map_err(FileError::on("read", &root))? {
             let folder = entry.map_err(FileError::on("read", &root))?.path();
+            if folder.is_file() {
+                // A file of the user's, in a data root that is shared.
+                continue;
+            }
             match Self::load(&folder) {
                 // It is being removed, or dockerd failed to make it.
                 Err(error) if error.is_missing() => {}

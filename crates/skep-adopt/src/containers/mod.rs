@@ -12,6 +12,7 @@ mod local_log;
 mod logs;
 mod networks;
 mod new_containers;
+mod old_paths;
 mod returning;
 mod survey;
 mod translate;
@@ -23,6 +24,7 @@ use std::fs;
 use skep_engine::adopted::{AdoptedContainer, AdoptedVolume};
 use skep_objects::api::network::Network;
 
+use crate::binds::Bind;
 use crate::copies;
 use crate::error::Result;
 use crate::finding::Finding;
@@ -91,7 +93,9 @@ impl Part for Containers {
     fn survey(&mut self, host: &Host) -> Result<Vec<Finding>> {
         let containers = DockerContainer::all(&host.docker)?;
         let (volumes, networks) = (volumes::all(host)?, networks::all(host)?);
-        survey::findings(host, &containers, &volumes, &networks)
+        let mut findings = survey::findings(host, &containers, &volumes, &networks)?;
+        findings.extend(old_paths::findings(host, &volumes)?);
+        Ok(findings)
     }
 
     fn before_stop(&mut self, host: &Host) -> Result<Vec<Step>> {
@@ -144,27 +148,23 @@ impl Part for Containers {
     }
 }
 
-/// What has not come along: containers, and volumes with content. It goes with Docker's data.
-pub(crate) fn left_behind(host: &Host) -> Result<Vec<String>> {
-    let containers = match DockerContainer::all(&host.docker) {
+/// Names of the containers that have not come along, which go with Docker's data, and what they mount, which does not.
+pub(crate) fn left_behind(host: &Host) -> Result<(Vec<String>, Vec<Bind>)> {
+    let mut stayed = match DockerContainer::all(&host.docker) {
         Err(error) if error.is_missing() => Vec::new(),
         all => all?,
     };
-    let stayed = containers
-        .iter()
-        .filter(|it| survey::obstacle(it).is_some());
-    let mut left: Vec<String> = stayed
-        .map(|it| format!("container {}", it.name()))
-        .collect();
-    let volumes = fs::read_dir(host.docker.join("volumes"));
-    for volume in volumes.into_iter().flatten().flatten() {
-        let name = volume.file_name();
-        let copy = contents::copy_of_volume(host, &name.to_string_lossy());
-        if volume.path().join("_data").exists() && !copies::exists(&copy) {
-            left.push(format!("volume {}", name.display()));
-        }
+    stayed.retain(|it| survey::obstacle(it).is_some());
+    let mut binds = Vec::new();
+    for container in &stayed {
+        let mounts = container.mounts().filter(|it| it.kind == "bind");
+        binds.extend(mounts.map(|mount| Bind {
+            user: format!("container {}", container.name()),
+            source: mount.source.clone().into(),
+        }));
     }
-    Ok(left)
+    let names = stayed.iter().map(|it| it.name().to_owned());
+    Ok((names.collect(), binds))
 }
 
 /// Names of volumes that nobody named.

@@ -21,7 +21,7 @@ use crate::error::{AdoptError, Result};
 use crate::finding::Finding;
 use crate::host::{Api, Host};
 use crate::journal::Step;
-use crate::tree;
+use crate::{step, tree};
 
 /// What skep has at one moment, as its API tells it.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -95,6 +95,13 @@ fn runs(container: &Value) -> bool {
 }
 
 impl Returning {
+    /// Fails if a record of dockerd's that [`Returning::steps`] needs cannot be read.
+    pub(crate) fn check_records(host: &Host) -> Result<()> {
+        WritableLayers::of(host)?;
+        DockerContainer::all(&host.docker)?;
+        volumes::all(host).map(drop)
+    }
+
     /// Both engines stand still: what dockerd knows already is brought to what it is like now.
     pub fn steps(&self, host: &Host) -> Result<Vec<Step>> {
         let mut steps = Vec::new();
@@ -114,7 +121,10 @@ impl Returning {
         }
         for volume in volumes::all(host)? {
             let is_here = |it: &Value| text(it, "Name") == volume.name;
-            let folder = volume.folder(host);
+            let folder = match step::aside(&volume.folder(host)) {
+                kept if kept.exists() => kept,
+                _ => volume.folder(host),
+            };
             if volume.is_local() && folder.exists() && !self.now.volumes.iter().any(is_here) {
                 steps.push(aside(host, &folder));
             }

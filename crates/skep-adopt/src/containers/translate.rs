@@ -1,6 +1,7 @@
 //! A container of dockerd's as skep's engine is to have it.
 
 use std::collections::BTreeMap;
+use std::path::Path;
 
 use skep_engine::adopted::{AdoptedContainer, AdoptedMount, AdoptedState};
 use skep_objects::api::container::MountPoint;
@@ -34,7 +35,7 @@ pub(super) fn translate(docker: &DockerContainer) -> AdoptedContainer {
         endpoints,
         path: record.path.clone(),
         args: record.args.clone().unwrap_or_default(),
-        mounts: docker.mounts().map(mount).collect(),
+        mounts: docker.mounts().map(|it| mount(docker, it)).collect(),
         state: AdoptedState {
             exit_code: state.exit_code,
             error: state.error.clone(),
@@ -69,7 +70,19 @@ fn asked_for(endpoint: Option<&DockerEndpoint>, id: &str) -> EndpointSettings {
     }
 }
 
-fn mount(mount: &DockerMount) -> AdoptedMount {
+fn mount(docker: &DockerContainer, mount: &DockerMount) -> AdoptedMount {
+    // dockerd chooses `rslave` inside its data root, which it makes a shared mount. Without that mount the container would
+    // not start, and no container's file system is below such a path after the move.
+    let root = docker.folder.ancestors().nth(2);
+    let above = Path::new(&mount.source).parent();
+    let is_inside = root
+        .zip(above)
+        .is_some_and(|(root, it)| it.starts_with(root));
+    let is_chosen = mount.spec.bind_options["Propagation"].is_null();
+    let propagation = match mount.propagation.as_str() {
+        "rslave" if is_inside && is_chosen => "rprivate",
+        given => given,
+    };
     AdoptedMount {
         point: MountPoint {
             kind: mount.kind.clone(),
@@ -79,7 +92,7 @@ fn mount(mount: &DockerMount) -> AdoptedMount {
             driver: mount.driver.clone(),
             mode: mount.relabel.clone(),
             rw: mount.rw,
-            propagation: mount.propagation.clone(),
+            propagation: propagation.to_owned(),
         },
         anonymous: mount.kind == "volume" && mount.spec.source.is_empty(),
     }

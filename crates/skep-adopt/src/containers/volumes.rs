@@ -1,4 +1,4 @@
-//! Volumes: their content is renamed, and they get a new record.
+//! Volumes: their content is renamed, they get a new record, and a link leads there from their old path.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -88,13 +88,16 @@ impl DockerVolume {
             anonymous: anonymous.contains(&self.name),
         };
         let record = volume.record()?;
+        let new = host.skep.join("volumes").join(&self.name);
         Ok(vec![
             Step::Make {
-                path: host.skep.join("volumes").join(&self.name),
+                path: new.clone(),
                 mode: 0o711,
             },
             Step::write(host.skep.join(record.path), record.text, 0o600)?,
             content,
+            // Not `_data` itself: `tar` and `rsync` do not follow a link at the end of a path.
+            Step::redirect(folder, new)?,
         ])
     }
 }

@@ -99,11 +99,6 @@ pub(crate) fn data(copy: &Path) -> PathBuf {
     copy.join("data")
 }
 
-/// Whether something has come along as a copy.
-pub(crate) fn exists(copy: &Path) -> bool {
-    copy.join(ABOUT).exists()
-}
-
 /// Makes a copy of `source` in the folder `copy`, or brings one up to date that was complete before. `runs` says whether the
 /// source may change meanwhile.
 pub(crate) fn refresh(
@@ -137,14 +132,30 @@ pub(crate) fn refresh(
     about.write(copy)
 }
 
-/// Brings to Docker's folder what has changed in `here`, the copy's place.
-pub(crate) fn give_back(copy: &Path, here: &Path, runs: bool) -> Result<()> {
+/// What this is a copy of.
+pub(crate) fn source_folder(copy: &Path) -> Result<PathBuf> {
     let about = About::read(copy)?;
     let about = about.ok_or_else(|| AdoptError::content(copy, "it does not say of what it is"))?;
-    let known = about.source.give(here, &about.known, runs)?;
+    Ok(about.source.folder)
+}
+
+/// Brings to Docker's folder what has changed in `here`, the copy's place.
+pub(crate) fn give_back(copy: &Path, here: &Path, runs: bool) -> Result<()> {
+    give_back_to(&source_folder(copy)?, copy, here, runs)
+}
+
+/// The same while Docker's folder has another path.
+pub(crate) fn give_back_to(folder: &Path, copy: &Path, here: &Path, runs: bool) -> Result<()> {
+    let about = About::read(copy)?;
+    let about = about.ok_or_else(|| AdoptError::content(copy, "it does not say of what it is"))?;
+    let current = Source {
+        folder: folder.to_owned(),
+        ..about.source.clone()
+    };
+    let known = current.give(here, &about.known, runs)?;
     if !runs {
         // After that the copy is no longer needed.
-        sync(&about.source.folder)?;
+        sync(folder)?;
     }
     let source = about.source;
     About { source, known }.write(copy)

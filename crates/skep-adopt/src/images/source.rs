@@ -91,6 +91,10 @@ pub(super) fn used_images(docker: &Path) -> Result<BTreeSet<String>> {
     let folder = docker.join("containers");
     let mut used = BTreeSet::new();
     for container in std::fs::read_dir(folder).into_iter().flatten().flatten() {
+        if container.path().is_file() {
+            // A file of the user's, in a data root that is shared.
+            continue;
+        }
         let config = match json(&container.path().join("config.v2.json")) {
             // It was removed meanwhile, or is being made.
             Err(error) if error.is_missing() => continue,

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::*;
+use crate::undo_check::UndoCheck;
 
 /// What Docker had: a container's layer, a volume, a log, a layer of an image.
 const DOCKER: [(&str, &str); 5] = [
@@ -57,6 +58,7 @@ impl Root {
             rename("docker/containers/a/a-json.log", "skep/containers/a/a.log"),
             make("skep/volumes/db"),
             rename("docker/volumes/db/_data", "skep/volumes/db/_data"),
+            Step::redirect(self.at("docker/volumes/db"), self.at("skep/volumes/db")).unwrap(),
         ]
     }
 
@@ -100,12 +102,13 @@ fn a_move_that_is_killed_at_any_step_goes_on_and_loses_nothing() {
         "by a container"
     );
     assert_eq!(moved["skep/volumes/db/_data/table"], "rows");
-    for first in 0..9 {
-        for second in 0..9 {
+    assert_eq!(moved["docker/volumes/db/_data/table"], "rows");
+    for first in 0..10 {
+        for second in 0..10 {
             let root = Root::new();
             let steps = root.steps();
             let begun = root.journal(Some(first)).perform(steps, &mut |_| {});
-            assert_eq!(begun.is_ok(), first >= 8);
+            assert_eq!(begun.is_ok(), first >= 9);
             assert!(root.journal(None).is_open());
             kill_again_and_again(&root, &[second, first], |it| it.go_on(&mut |_| {}));
             assert_eq!(root.files(), moved, "{first} {second}");
@@ -117,8 +120,8 @@ fn a_move_that_is_killed_at_any_step_goes_on_and_loses_nothing() {
 
 #[test]
 fn a_move_that_is_killed_at_any_step_goes_back_with_what_was_written_since() {
-    for first in 0..9 {
-        for second in 0..9 {
+    for first in 0..10 {
+        for second in 0..10 {
             let root = Root::new();
             let before = root.files();
             let steps = root.steps();
@@ -171,4 +174,55 @@ fn what_the_user_removed_meanwhile_is_no_obstacle_on_the_way_back() {
     root.journal(None).undo(&mut |_| {}).unwrap();
     assert!(!root.at("docker/volumes/db/_data").exists());
     assert!(root.at("docker/overlay2/a/diff/etc/written").exists());
+}
+
+#[test]
+fn the_check_finds_exactly_what_keeps_steps_from_being_undone() {
+    // What is created at an old path, and whether that is in the way. A name that ends with a slash is a directory.
+    for (created, is_obstacle) in [
+        ("docker/other", false),
+        ("docker/volumes/db/_data/", false),
+        ("docker/volumes/db/_data/a/b/", false),
+        ("docker/volumes/db/_data/a/file", true),
+        ("docker/volumes/db/_data", true),
+        ("docker/containers/a/a-json.log/", false),
+        ("docker/containers/a/a-json.log", true),
+        ("docker/overlay2/a/diff/file", true),
+    ] {
+        for is_linked in [false, true] {
+            let root = Root::new();
+            let before = root.files();
+            let mut steps = root.steps();
+            steps.retain(|step| is_linked || !matches!(step, Step::Redirect { .. }));
+            let mut journal = root.journal(None);
+            journal.perform(steps.clone(), &mut |_| {}).unwrap();
+            if is_linked && created.contains("volumes") {
+                fs::remove_file(root.at("docker/volumes/db")).unwrap();
+            }
+            let (folder, file) = created.rsplit_once('/').unwrap();
+            fs::create_dir_all(root.at(folder)).unwrap();
+            if !file.is_empty() {
+                fs::write(root.at(created), "later").unwrap();
+            }
+            let problems = UndoCheck::new(&steps, &root.at("staging"), &[]).problems();
+            assert_eq!(!problems.is_empty(), is_obstacle, "{created}: {problems:?}");
+            assert_eq!(journal.undo(&mut |_| {}).is_err(), is_obstacle, "{created}");
+            let mut after = root.files();
+            assert_eq!(after.remove(created).is_some(), !file.is_empty());
+            assert!(is_obstacle || after == before, "{created}: {after:?}");
+        }
+    }
+}
+
+#[test]
+fn a_link_of_the_users_to_the_moved_data_is_named_as_a_link() {
+    let root = Root::new();
+    let mut steps = root.steps();
+    root.journal(None)
+        .perform(steps.clone(), &mut |_| {})
+        .unwrap();
+    // The journal does not know of the link.
+    steps.pop();
+    let problems = UndoCheck::new(&steps, &root.at("staging"), &[]).problems();
+    assert!(problems[0].ends_with("remove the link"), "{problems:?}");
 }

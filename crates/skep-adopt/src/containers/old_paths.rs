@@ -1,0 +1,56 @@
+//! What a dry run says of containers and volumes that mount paths of Docker's data root, whose content moves away.
+
+use std::path::{Path, PathBuf};
+
+use super::volumes::DockerVolume;
+use crate::binds;
+use crate::error::Result;
+use crate::finding::Finding;
+use crate::host::Host;
+use crate::layout::{self, Origin};
+
+pub(super) fn findings(host: &Host, volumes: &[DockerVolume]) -> Result<Vec<Finding>> {
+    // A path that cannot be resolved, as on an NFS server that is down, is compared as it is written.
+    let resolve = |path: &Path| binds::resolve(path).unwrap_or_else(|_| path.to_owned());
+    let (root, old) = (resolve(&host.docker), host.docker.join("volumes"));
+    let new = host.skep.join("volumes");
+    let moving = volumes.iter().filter(|volume| volume.is_here(host));
+    let moving: Vec<PathBuf> = moving.map(|it| resolve(&it.folder(host))).collect();
+    let mut found = Vec::new();
+    for bind in binds::all(&host.dockerd)? {
+        let source = resolve(&bind.source);
+        let mounts = format!("The {} mounts {}", bind.user, bind.source.display());
+        let below = source.strip_prefix(&root);
+        if moving.iter().any(|folder| source.starts_with(folder)) {
+            found.push(Finding::stays(
+                format!(
+                    "{mounts}, which leads to the volume through a symbolic link after the move."
+                ),
+                format!(
+                    "Mount the volume by its name before {} is purged or deleted",
+                    host.docker.display()
+                ),
+            ));
+        } else if resolve(&old).starts_with(&source)
+            || root.starts_with(&source)
+            || below.is_ok_and(|below| layout::origin(below) != Origin::Other)
+        {
+            found.push(Finding::stays(
+                format!("{mounts}, and will not find volumes, logs or layers at Docker's paths."),
+                format!(
+                    "If it needs them, recreate it with {} or {}",
+                    new.display(),
+                    host.skep.join("containers").display()
+                ),
+            ));
+        }
+    }
+    if !moving.is_empty() {
+        let (old, new) = (old.display(), new.display());
+        found.push(Finding::stays(
+            format!("Volumes move to {new}. Each {old}/NAME becomes a symbolic link."),
+            format!("A backup of {old} that does not follow links is empty: give it the new path"),
+        ));
+    }
+    Ok(found)
+}
