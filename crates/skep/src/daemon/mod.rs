@@ -37,6 +37,7 @@ use crate::observe::metrics::{self, Metrics};
 use crate::observe::{Facts, mask_password};
 use crate::settings::Config;
 use crate::settings::config::ConfigError;
+use crate::settings::data_root;
 use crate::settings::flags::{self, FlagValues};
 use listener::ListenError;
 use lock::{DirLock, LockError, PidFile};
@@ -52,6 +53,8 @@ const BLOCKING_THREADS_TIMEOUT: Duration = Duration::from_secs(1);
 pub enum StartError {
     #[error(transparent)]
     Config(#[from] ConfigError),
+    #[error(transparent)]
+    DataRoot(#[from] data_root::DataRootError),
     #[error(transparent)]
     Lock(#[from] LockError),
     #[error("failed to load listeners: {0}")]
@@ -106,6 +109,7 @@ pub fn main(args: &[String]) -> ExitCode {
 
 fn run(flags: &FlagValues) -> Result<(), StartError> {
     let mut config = Config::load(flags)?;
+    let data_root = data_root::apply(&mut config, flags)?;
     if flags.flag("validate") == Some(true) {
         println!("configuration OK");
         return Ok(());
@@ -130,6 +134,7 @@ fn run(flags: &FlagValues) -> Result<(), StartError> {
         tracing::warn!(%error, "limit of open files cannot be raised");
     }
     let _data = DirLock::take(&config.engine.data_root)?;
+    data_root.announce_and_record();
     let _exec = match config.engine.exec_root == config.engine.data_root {
         true => None,
         false => Some(DirLock::take(&config.engine.exec_root)?),

@@ -2,6 +2,7 @@
 
 mod api_version;
 pub mod config;
+pub mod data_root;
 pub mod file;
 pub mod flags;
 

@@ -102,6 +102,8 @@ pub struct Config {
     pub file: Option<PathBuf>,
     /// Whether the file was written for dockerd. Then unusable entries of `hosts` are ignored.
     pub is_dockers_file: bool,
+    /// Whether a flag or a file that was written for skep names the data root.
+    pub is_data_root_set: bool,
     /// Settings that were given and mean nothing here.
     pub ignored: Vec<String>,
 }
@@ -127,6 +129,8 @@ impl Config {
             ignored: config.ignored.iter().cloned().chain(of_file).collect(),
             file: settings.file,
             is_dockers_file: settings.is_dockers,
+            is_data_root_set: flags.value("data-root").is_some()
+                || (config.is_data_root_set && !settings.is_dockers),
             ..config
         })
     }
@@ -170,6 +174,7 @@ impl Config {
             engine,
             file: None,
             is_dockers_file: false,
+            is_data_root_set: given.value("data-root").is_some(),
             ignored,
         })
     }

@@ -101,7 +101,8 @@ pub fn merge(flags: &FlagValues, defaults: [&Path; 2]) -> Result<Settings, FileE
 
 impl Settings {
     /// Ignores dockerd's directories and pid file in Docker's own file, because dockerd may be
-    /// installed, too. Skep's data goes to a directory below dockerd's, on the same disk.
+    /// installed, too. Skep's data goes to a directory below dockerd's, on the same disk, unless
+    /// `data_root` decides otherwise.
     fn drop_dockerd_paths(&mut self, flags: &FlagValues) {
         for flag in ["data-root", "exec-root", "pidfile"] {
             if flags.value(flag).is_some() {
