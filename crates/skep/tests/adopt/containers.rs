@@ -177,9 +177,9 @@ fn a_move_that_is_killed_goes_on_and_loses_nothing() {
 
     // Docker's data can go. What has moved does not need them.
     host.adopt(&[]);
-    host.adopt(&["--finish", "--force"]);
-    let left = std::fs::read_dir(host.at("docker")).unwrap().count();
-    assert_eq!(left, 0, "files of Docker's");
+    let said = host.adopt(&["--finish", "--force"]);
+    assert_eq!(host.entries("docker"), ["volumes"], "{said}");
+    assert!(!said.contains("Kept"), "{said}");
     host.skep("restart db").ok();
     host.skep("exec db ls /data/a /anon/b /c").ok();
     host.skep("run --rm box true").ok();

@@ -39,6 +39,13 @@ fn moves_and_returns(host: &DockerHost, why: &str) {
     host.skep(LATER).ok();
     let (before, files) = (everything(host, true, &names), seen(true));
     assert!(files.contains("/since\n"), "{files}");
+    // The old path leads to the copy that is in use.
+    let old_root = host.at(if why.contains("userns") {
+        "docker/300000.300000"
+    } else {
+        "docker"
+    });
+    assert!(old_root.join("volumes/data/_data/since").exists());
 
     host.adopt(&["--undo"]);
     assert_same(&before, &everything(host, false, &names));

@@ -27,9 +27,8 @@ impl DockerHost {
         flags: &[&str],
         prepare: impl FnOnce(&Self) -> Option<String>,
     ) -> Self {
-        let mut lab = Lab::new(&LabSpec::new(env!("CARGO_BIN_EXE_skep"), 1)).unwrap();
-        lab.hosts[0].start().unwrap();
-        let mut host = Self { lab, prelude: None };
+        let mut host = Self::without_daemons();
+        host.lab.hosts[0].start().unwrap();
         host.prelude = prepare(&host);
         let command = host.inside(dockerd.to_str().unwrap());
         skep_testkit::start_dockerd_beside(host.host(), command, dockerd, flags).unwrap();
@@ -37,6 +36,26 @@ impl DockerHost {
         let import = host.command("docker", &["import", "-", "box"]);
         feed(import, &busybox);
         host
+    }
+
+    pub fn without_daemons() -> Self {
+        let lab = Lab::new(&LabSpec::new(env!("CARGO_BIN_EXE_skep"), 1)).unwrap();
+        Self { lab, prelude: None }
+    }
+
+    /// From now on a shell does this before `skep adopt`, in a mount namespace of its own.
+    pub fn with_prelude(mut self, prelude: String) -> Self {
+        self.prelude = Some(prelude);
+        self
+    }
+
+    /// The sorted names in a directory of the host.
+    pub fn entries(&self, name: &str) -> Vec<String> {
+        let entries = std::fs::read_dir(self.at(name)).unwrap();
+        let names = entries.map(|it| it.unwrap().file_name().into_string().unwrap());
+        let mut names: Vec<String> = names.collect();
+        names.sort();
+        names
     }
 
     pub fn host(&self) -> &Host {
@@ -97,6 +116,14 @@ impl DockerHost {
     /// Runs `skep adopt`; what it printed.
     pub fn adopt(&self, flags: &[&str]) -> String {
         output(self.adoption(flags))
+    }
+
+    /// Runs `skep adopt`, which has to fail; all that it printed.
+    pub fn refusal(&self, flags: &[&str]) -> String {
+        let output = self.adoption(flags).output().unwrap();
+        let said = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+        assert!(!output.status.success(), "{said}");
+        said
     }
 
     /// Runs it until it says this, and kills it then. False where it came to its end.

@@ -4,12 +4,15 @@
 
 mod containers;
 mod copied;
+mod data_root;
 mod docker_host;
 mod facts;
 mod images;
 mod killed;
 mod odd_layer;
 mod one_by_one;
+mod released;
+mod shared_root;
 mod swarm;
 mod swarm_hosts;
 mod under_load;
