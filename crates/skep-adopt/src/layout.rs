@@ -3,7 +3,6 @@
 
 use std::path::Path;
 
-/// Who created a path.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Origin {
     /// dockerd, with everything below it.

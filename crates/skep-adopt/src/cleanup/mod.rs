@@ -19,7 +19,7 @@ const MAX_LISTED: usize = 16;
 
 #[derive(Debug, Default)]
 pub(crate) struct Cleanup {
-    /// Each with everything below it.
+    /// Directories among these are removed recursively.
     pub remove: Vec<PathBuf>,
     /// With the reason.
     pub keep: Vec<(PathBuf, String)>,
