@@ -2,7 +2,7 @@
 
 use serde_json::{Map, Value};
 
-use super::{Content, Document, Node, YamlError, scalar, yaml_error};
+use super::{Content, Document, Node, Size, YamlError, scalar, yaml_error};
 
 /// The share of nodes that may come from aliases: nearly all up to the first size, a tenth from the second on.
 const SMALL_DOCUMENT: f64 = 400_000.0;
@@ -29,6 +29,7 @@ struct Decoder {
     /// How many of the nodes came from aliases.
     aliased: u32,
     open_aliases: u32,
+    size: Size,
     path: Vec<String>,
     tags: Vec<(String, Vec<String>)>,
     /// Errors about duplicate keys.
@@ -42,7 +43,11 @@ impl Decoder {
         if self.aliased > 100 && self.count > 1000 && self.is_excessive() {
             return Err(yaml_error("document contains excessive aliasing"));
         }
+        self.size.add_node(text_bytes(node))?;
         if let Some(tag) = node.tag.as_ref().filter(|tag| tag.starts_with('!')) {
+            for text in self.path.iter().chain([tag]) {
+                self.size.add_node(text.len())?;
+            }
             self.tags.push((tag.clone(), self.path.clone()));
         }
         match &node.content {
@@ -66,6 +71,9 @@ impl Decoder {
     }
 
     fn map(&mut self, entries: &[Entry]) -> Result<Value, YamlError> {
+        for (key, _) in entries {
+            self.size.add_node(text_bytes(resolved(key)))?;
+        }
         if self.has_repeated(entries) {
             return Ok(Value::Null);
         }
@@ -140,6 +148,13 @@ fn resolved(node: &Node) -> &Node {
     match &node.content {
         Content::Alias(named) => resolved(named),
         _ => node,
+    }
+}
+
+fn text_bytes(node: &Node) -> usize {
+    match &node.content {
+        Content::Plain(text) | Content::Quoted(text) => text.len(),
+        Content::List(_) | Content::Map(_) | Content::Alias(_) => 0,
     }
 }
 

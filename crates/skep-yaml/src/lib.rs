@@ -16,8 +16,12 @@ use skep_objects::encoding;
 
 use tag_marks::TagMarks;
 
-/// How deep maps and lists may be nested. Docker allows 10000, which nobody writes by hand.
+/// How deep maps and lists may be nested, also through aliases. Docker allows 10000, which nobody writes by hand.
 const MAX_DEPTH: usize = 200;
+/// How much memory a document may take, before and after its aliases are expanded.
+const MAX_BYTES: usize = 64 << 20;
+/// The memory that is counted for a node, without its text.
+const NODE_BYTES: usize = 64;
 
 /// Why a text is no valid YAML, with Docker's message.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -42,6 +46,8 @@ struct Node {
     /// Such as `!!str`, in its long form.
     tag: Option<String>,
     content: Content,
+    /// The levels below this node, with aliases expanded. Decoding and dropping recurse so deep.
+    height: usize,
 }
 
 #[derive(Debug)]
@@ -52,6 +58,38 @@ enum Content {
     Map(Vec<(Rc<Node>, Rc<Node>)>),
     /// The node that an anchor names.
     Alias(Rc<Node>),
+}
+
+impl Content {
+    fn height(&self) -> usize {
+        let above = |node: &Rc<Node>| node.height + 1;
+        match self {
+            Self::Plain(_) | Self::Quoted(_) => 0,
+            Self::List(items) => items.iter().map(above).max().unwrap_or(0),
+            Self::Map(entries) => {
+                let nodes = entries.iter().flat_map(|(key, value)| [key, value]);
+                nodes.map(above).max().unwrap_or(0)
+            }
+            Self::Alias(named) => named.height,
+        }
+    }
+}
+
+/// The estimated memory of a document so far.
+#[derive(Default)]
+struct Size(usize);
+
+impl Size {
+    fn add_node(&mut self, text_bytes: usize) -> Result<(), YamlError> {
+        self.0 += NODE_BYTES + text_bytes;
+        match self.0 > MAX_BYTES {
+            true => Err(yaml_error(format!(
+                "document expands to more than {} MiB",
+                MAX_BYTES >> 20
+            ))),
+            false => Ok(()),
+        }
+    }
 }
 
 /// Reads the first document. The text behind it is ignored.
@@ -73,7 +111,8 @@ pub fn read(text: &str) -> Result<Document, YamlError> {
 
 /// The parser needs a line break at the end. If that `is_added`, it is removed from a block at the end.
 fn parse(text: &str, is_added: bool) -> Result<Document, YamlError> {
-    let (tag_marks, hidden) = TagMarks::hide(text);
+    let (tag_marks, hidden) = TagMarks::hide(text)
+        .ok_or_else(|| yaml_error("document contains too many private-use characters"))?;
     let mut bytes = hidden.as_bytes();
     let mut parser = Parser::new();
     parser.set_input(&mut bytes);
@@ -84,6 +123,7 @@ fn parse(text: &str, is_added: bool) -> Result<Document, YamlError> {
         added_end: is_added.then_some(hidden.len() as u64),
         anchors: BTreeMap::new(),
         open: BTreeSet::new(),
+        size: Size::default(),
     };
     match composer.document()? {
         Some(root) => decode::document(&root),
@@ -106,6 +146,13 @@ fn yaml_error(why: impl std::fmt::Display) -> YamlError {
     }
 }
 
+fn check_depth(depth: usize) -> Result<(), YamlError> {
+    match depth > MAX_DEPTH {
+        true => Err(yaml_error(format!("exceeded max depth of {MAX_DEPTH}"))),
+        false => Ok(()),
+    }
+}
+
 /// Builds the tree of nodes from the parser's events.
 struct Composer<'a, 'b> {
     parser: Parser<&'b mut &'a [u8]>,
@@ -116,6 +163,7 @@ struct Composer<'a, 'b> {
     anchors: BTreeMap<String, Rc<Node>>,
     /// The anchors of nodes that are not complete yet.
     open: BTreeSet<String>,
+    size: Size,
 }
 
 impl Composer<'_, '_> {
@@ -137,9 +185,7 @@ impl Composer<'_, '_> {
     }
 
     fn node(&mut self, event: Event, depth: usize) -> Result<Rc<Node>, YamlError> {
-        if depth > MAX_DEPTH {
-            return Err(yaml_error(format!("exceeded max depth of {MAX_DEPTH}")));
-        }
+        check_depth(depth)?;
         let line = event.start_mark.line + 1;
         let (anchor, tag, content) = match event.data {
             EventData::Alias { anchor } => {
@@ -190,7 +236,16 @@ impl Composer<'_, '_> {
             }
             _ => return Err(yaml_error("unknown problem parsing YAML content")),
         };
-        let node = Rc::new(Node { line, tag, content });
+        let height = content.height();
+        check_depth(depth + height)?;
+        // A `%TAG` directive can make a short tag long.
+        self.size.add_node(tag.as_ref().map_or(0, String::len))?;
+        let node = Rc::new(Node {
+            line,
+            tag,
+            content,
+            height,
+        });
         if let Some(anchor) = anchor {
             self.open.remove(&anchor);
             self.anchors.insert(anchor, node.clone());

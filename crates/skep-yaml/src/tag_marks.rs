@@ -2,30 +2,42 @@
 //! marks are replaced by another character, and restored in texts.
 
 use std::borrow::Cow;
+use std::collections::BTreeSet;
+use std::ops::RangeInclusive;
+
+const PRIVATE_USE: RangeInclusive<char> = '\u{e000}'..='\u{f8ff}';
 
 /// The character that replaces exclamation marks, if there are any before commas.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct TagMarks(Option<char>);
 
 impl TagMarks {
-    /// Returns a text that the parser can read.
-    pub fn hide(text: &str) -> (Self, Cow<'_, str>) {
+    /// Returns a text that the parser can read. `None` if no character is free to replace the marks.
+    pub fn hide(text: &str) -> Option<(Self, Cow<'_, str>)> {
         let mut places = Vec::new();
         let mut is_before_comma = false;
+        let mut ends_before_comma = false;
         for (at, letter) in text.char_indices().rev() {
             match letter {
                 ',' => is_before_comma = true,
+                '>' => ends_before_comma = text[at + 1..].starts_with(','),
                 letter if letter.is_whitespace() => is_before_comma = false,
-                // `!<tag:yaml.org,2002:str>` may have commas.
-                '!' if is_before_comma && !text[at + 1..].starts_with('<') => places.push(at),
+                // `!<tag:yaml.org,2002:str>` may have commas inside.
+                '!' if is_before_comma
+                    && (ends_before_comma || !text[at + 1..].starts_with('<')) =>
+                {
+                    places.push(at)
+                }
                 _ => {}
             }
         }
-        // Unicode's characters for private use.
-        let free = ('\u{e000}'..='\u{f8ff}').find(|letter| !text.contains(*letter));
-        let (false, Some(mark)) = (places.is_empty(), free) else {
-            return (Self(None), Cow::Borrowed(text));
-        };
+        if places.is_empty() {
+            return Some((Self(None), Cow::Borrowed(text)));
+        }
+        let used: BTreeSet<char> = text.chars().filter(|it| PRIVATE_USE.contains(it)).collect();
+        let mark = PRIVATE_USE
+            .into_iter()
+            .find(|letter| !used.contains(letter))?;
         let mut hidden = String::with_capacity(text.len() + 2 * places.len());
         let mut done = 0;
         for at in places.into_iter().rev() {
@@ -34,7 +46,7 @@ impl TagMarks {
             done = at + 1;
         }
         hidden.push_str(&text[done..]);
-        (Self(Some(mark)), Cow::Owned(hidden))
+        Some((Self(Some(mark)), Cow::Owned(hidden)))
     }
 
     /// Returns the original text. `None` if it is a hidden tag.

@@ -1,3 +1,7 @@
+use rand::rngs::StdRng;
+use rand::seq::IndexedRandom as _;
+use rand::{Rng as _, SeedableRng as _};
+
 use super::{invisible_mistake, read};
 
 #[test]
@@ -123,4 +127,68 @@ fn what_grows_without_end_is_refused() {
     let deep = format!("a: {}", "[".repeat(100_000));
     let error = read(&deep).unwrap_err();
     assert!(error.to_string().contains("exceeded max depth"), "{error}");
+}
+
+#[test]
+fn aliases_count_towards_the_depth() {
+    // Each anchor is nested within the limit, and contains the one before.
+    let (open, close) = ("[".repeat(150), "]".repeat(150));
+    for (open, close, count) in [
+        (&*open, &*close, 100),
+        ("[", "]", 50_000),
+        ("{<<: ", "}", 50_000),
+    ] {
+        let mut text = "a0: &a0 {x: 1}\n".to_owned();
+        for at in 1..count {
+            text += &format!("a{at}: &a{at} {open}*a{}{close}\n", at - 1);
+        }
+        let error = read(&text).unwrap_err();
+        assert_eq!(error.to_string(), "yaml: exceeded max depth of 200");
+    }
+}
+
+#[test]
+fn long_texts_cannot_be_multiplied() {
+    let long = "x".repeat(100_000);
+    for text in [
+        format!("a: &a {long}\nb: [{}]\n", "*a, ".repeat(1000)),
+        format!("a: &a {long}\nb: [{}]\n", "{*a : 1}, ".repeat(1000)),
+        format!("? {long}\n: [{}]\n", "!reset 1, ".repeat(1000)),
+        format!("%TAG !e! {long}\n---\n[{}]\n", "!e!a 1, ".repeat(1000)),
+    ] {
+        let error = read(&text).map(drop).unwrap_err();
+        assert_eq!(
+            error.to_string(),
+            "yaml: document expands to more than 64 MiB"
+        );
+    }
+}
+
+#[test]
+fn no_tag_before_a_comma_reaches_the_parser() {
+    let private: String = ('\u{e000}'..='\u{f8ff}').collect();
+    for (text, expected) in [
+        ("[!<a>, b]".to_owned(), "a tag stands before a comma"),
+        ("[!<a,b>,!<c> d]".to_owned(), "a tag stands before a comma"),
+        (format!("# {private}\n[!, b]"), "private-use characters"),
+    ] {
+        let error = read(&text).unwrap_err().to_string();
+        assert!(error.ends_with(expected), "{error}");
+    }
+}
+
+#[test]
+fn random_syntax_gives_a_value_or_an_error() {
+    let parts = "[ ] { } , : - ? ! !! !< > | |+ >2 &a *a << ' \" \\ \\x \\ud800 \\UFFFFFFFF # % %ff %ed%a0%80 %c3%a9 \
+        %TAG %YAML 1.1 --- ... a 0x 1e999 !!binary !!timestamp é \u{feff} \u{85} \u{2028} \n \r \t";
+    let parts: Vec<&str> = parts.split(' ').chain([" ", " ", "\n"]).collect();
+    let mut random = StdRng::seed_from_u64(1);
+    for _ in 0..50_000 {
+        let count = random.random_range(1..9);
+        let text: String = (0..count)
+            .map(|_| *parts.choose(&mut random).unwrap())
+            .collect();
+        let result = std::panic::catch_unwind(|| read(&text).map(drop));
+        assert!(result.is_ok(), "{text:?}");
+    }
 }
