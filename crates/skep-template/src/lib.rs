@@ -5,8 +5,9 @@
 //! the zero value of a missing one (`values.rs`). Texts are UTF-8, so a partial letter such as `"\xff"`
 //! becomes a replacement character. Complex numbers and hexadecimal floats are not supported. Times,
 //! durations and file modes have methods (`methods`). Templates nest up to 64 levels and call each
-//! other up to 256 levels deep.
+//! other up to 256 levels deep. The work of a rendering is limited (`budget.rs`).
 
+mod budget;
 mod compare;
 mod eval;
 mod functions;
@@ -26,6 +27,7 @@ mod values;
 
 use serde_json::Value;
 
+use budget::Budget;
 use task::Payload;
 use tree::Tree;
 use typed_value::{TypeHint, TypedValue};
@@ -133,32 +135,32 @@ impl Template {
             Some(of) => TypeHint::Go(of),
             None => TypeHint::Guess(String::new()),
         };
-        self.render_shaped(object, type_hint, false, Library::Formats)
+        self.render_format(object, type_hint, false)
     }
 
     /// Renders an object of unknown type.
     pub fn render_raw(&self, object: &Value) -> Result<String, TemplateError> {
-        self.render_shaped(object, TypeHint::Raw, false, Library::Formats)
+        self.render_format(object, TypeHint::Raw, false)
     }
 
     /// Renders an object that has all its fields. `kind` is the name of its type.
     pub fn render_as(&self, object: &Value, kind: &str) -> Result<String, TemplateError> {
-        self.render_shaped(
-            object,
-            TypeHint::Row(kind.to_owned()),
-            false,
-            Library::Formats,
-        )
+        self.render_format(object, TypeHint::Row(kind.to_owned()), false)
     }
 
     /// Renders the headings of a table, which functions do not change.
     pub fn render_heads(&self, heads: &Value) -> Result<String, TemplateError> {
-        self.render_shaped(
-            heads,
-            TypeHint::Go("map[string]string"),
-            true,
-            Library::Formats,
-        )
+        self.render_format(heads, TypeHint::Go("map[string]string"), true)
+    }
+
+    fn render_format(
+        &self,
+        object: &Value,
+        type_hint: TypeHint,
+        heads: bool,
+    ) -> Result<String, TemplateError> {
+        let budget = Budget::for_object(object);
+        self.render_shaped(object, type_hint, heads, Library::Formats, &budget)
     }
 
     fn render_shaped(
@@ -167,12 +169,13 @@ impl Template {
         type_hint: TypeHint,
         heads: bool,
         library: Library<'_>,
+        budget: &Budget,
     ) -> Result<String, TemplateError> {
         let held = TypedValue {
             value: object.clone(),
             type_hint,
         };
-        let (text, mistake) = eval::render(&self.tree, &held, heads, library);
+        let (text, mistake) = eval::render(&self.tree, &held, heads, library, budget);
         match mistake {
             None => Ok(text),
             Some(mistake) => Err(TemplateError {
@@ -203,12 +206,13 @@ fn expand(
     object: impl FnOnce() -> Value,
     of: &'static str,
     library: Library<'_>,
+    budget: &Budget,
 ) -> Result<String, TemplateError> {
     if !text.contains("{{") {
         return Ok(text.to_owned());
     }
     let template = Template::named("expansion", text, library)?;
-    template.render_shaped(&object(), TypeHint::Go(of), false, library)
+    template.render_shaped(&object(), TypeHint::Go(of), false, library, budget)
 }
 
 /// The line, from 1, and the column, from 0.

@@ -2,6 +2,7 @@
 
 use super::Scope;
 use super::terms::label_of;
+use crate::budget::size;
 use crate::functions::{self, Function, call};
 use crate::tree::{Command, Pipe, Term};
 use crate::typed_value::{TypeHint, TypedValue};
@@ -70,6 +71,8 @@ impl Scope<'_> {
         };
         // An error names the whole term.
         let held = self.term(&before, command, dot).ok();
+        // The caller evaluates the term again, which doubles the work at each level of parentheses.
+        self.spend(0)?;
         let is_method = |held: &TypedValue| methods::find(held, name).is_some();
         Ok(held.filter(is_method).map(|held| (held, name)))
     }
@@ -149,10 +152,14 @@ impl Scope<'_> {
             let head = args.into_iter().find(|arg| arg.value.is_string());
             return Ok(head.unwrap_or_else(|| TypedValue::text("")));
         }
-        call(self.library, name, &args, terms).map_err(|why| {
+        let fits = self.budget.check(functions::growth(name, &args));
+        let called = fits.and_then(|()| call(self.library, name, &args, terms));
+        let value = called.map_err(|why| {
             let why = format!("error calling {name}: {why}");
             TemplateFault::new(format!("at <{command}>: {why}"), command.at)
-        })
+        })?;
+        self.spend(size(&value.value))?;
+        Ok(value)
     }
 
     /// The error for a wrong last value of a pipeline.

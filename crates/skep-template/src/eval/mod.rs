@@ -3,6 +3,7 @@
 mod calls;
 mod terms;
 
+use super::budget::{Budget, STEP_BYTES, size};
 use super::tree::{Command, Node, Pipe, Term, Tree};
 use super::typed_value::TypedValue;
 use super::values::print;
@@ -18,24 +19,28 @@ pub(super) fn render(
     object: &TypedValue,
     heads: bool,
     library: Library<'_>,
+    budget: &Budget,
 ) -> (String, Option<TemplateFault>) {
     let mut scope = Scope {
         library,
+        budget,
         tree,
         heads,
         bodies: 0,
         variables: vec![("$".to_owned(), object.clone())],
         out: String::new(),
     };
-    let mistake = scope.nodes(&tree.nodes, object).err();
+    let copied = scope.spend(size(&object.value));
+    let mistake = copied.and_then(|()| scope.nodes(&tree.nodes, object)).err();
     (scope.out, mistake)
 }
 
-/// The largest number that `range` counts to.
-const MAX_ITEMS: i64 = 1 << 20;
+/// What is counted for each number of a `range` over a number.
+const ITEM_BYTES: usize = size_of::<(TypedValue, TypedValue)>();
 
 struct Scope<'a> {
     library: Library<'a>,
+    budget: &'a Budget,
     tree: &'a Tree,
     /// Whether the values are headings of a table, which functions do not change.
     heads: bool,
@@ -53,6 +58,18 @@ enum Flow {
 }
 
 impl Scope<'_> {
+    /// Counts a step that produces so many bytes.
+    fn spend(&self, bytes: usize) -> Result<(), TemplateFault> {
+        let spent = self.budget.spend(bytes.saturating_add(STEP_BYTES));
+        spent.map_err(|why| TemplateFault::new(why, 0))
+    }
+
+    fn write(&mut self, text: &str) -> Result<(), TemplateFault> {
+        self.spend(text.len())?;
+        self.out.push_str(text);
+        Ok(())
+    }
+
     fn nodes(&mut self, nodes: &[Node], dot: &TypedValue) -> Result<Flow, TemplateFault> {
         self.bodies += 1;
         let mut flow = Flow::Next;
@@ -70,11 +87,11 @@ impl Scope<'_> {
         let known = self.variables.len();
         let mut flow = Flow::Next;
         match node {
-            Node::Text(text) => self.out.push_str(text),
+            Node::Text(text) => self.write(text)?,
             Node::Print(pipe) => {
                 let value = self.pipe(pipe, dot)?;
                 if pipe.names.is_empty() {
-                    self.out.push_str(&print(&value));
+                    self.write(&print(&value))?;
                 }
                 return Ok(flow);
             }
@@ -107,11 +124,12 @@ impl Scope<'_> {
         at: usize,
         dot: &TypedValue,
     ) -> Result<(), TemplateFault> {
-        let shown = match pipe {
+        self.spend(name.len())?;
+        let shown = || match pipe {
             Some(pipe) => format!("{{{{template {name:?} {pipe}}}}}"),
             None => format!("{{{{template {name:?}}}}}"),
         };
-        let wrong = |why: String| TemplateFault::new(format!("at <{shown}>: {why}"), at + 9);
+        let wrong = |why: String| TemplateFault::new(format!("at <{}>: {why}", shown()), at + 9);
         let tree = self.tree;
         let Some(nodes) = tree.named.get(name) else {
             return Err(wrong(format!("template {name:?} not defined")));
@@ -147,9 +165,12 @@ impl Scope<'_> {
                 let why = format!("can't use {number} to iterate over more than one variable");
                 return Err(self.wrong_pipe(pipe, why));
             }
-            (None, Some(count)) => (0..count.min(MAX_ITEMS))
-                .map(|at| (TypedValue::number(at), TypedValue::number(at)))
-                .collect(),
+            (None, Some(count)) => {
+                let items = usize::try_from(count).unwrap_or(0);
+                self.spend(items.saturating_mul(ITEM_BYTES))?;
+                let item = |at| (TypedValue::number(at), TypedValue::number(at));
+                (0..items).map(item).collect()
+            }
             _ if self.heads => Vec::new(),
             _ => {
                 let why = format!("range can't iterate over {}", print(&value));
@@ -208,7 +229,9 @@ impl Scope<'_> {
     fn value_of(&mut self, pipe: &Pipe, dot: &TypedValue) -> Result<TypedValue, TemplateFault> {
         let mut last = None;
         for command in &pipe.commands {
-            last = Some(self.command(command, dot, last)?);
+            let value = self.command(command, dot, last)?;
+            self.spend(size(&value.value))?;
+            last = Some(value);
         }
         Ok(last.unwrap_or_else(TypedValue::nothing))
     }

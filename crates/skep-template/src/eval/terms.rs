@@ -1,8 +1,11 @@
 //! The values of terms.
 
+use std::borrow::Cow;
+
 use serde_json::Value;
 
 use super::Scope;
+use crate::budget::size;
 use crate::tree::{Command, Term};
 use crate::typed_value::{TypeHint, TypedValue};
 use crate::types::Form;
@@ -17,21 +20,24 @@ impl Scope<'_> {
         dot: &TypedValue,
     ) -> Result<TypedValue, TemplateFault> {
         let is_strict = !matches!(self.library, Library::Formats);
-        let fields = |start: TypedValue, fields: &[String]| {
-            fields.iter().try_fold(start, |held, name| {
+        let budget = self.budget;
+        let fields = |start: &TypedValue, fields: &[String]| {
+            let found = fields.iter().try_fold(Cow::Borrowed(start), |held, name| {
                 let held = if matches!(held.type_hint, TypeHint::Raw) {
                     held
                 } else {
                     without_nested_pointers(held)
                 };
                 let found = held.field(name)?;
+                budget.spend(size(&found.value))?;
                 let is_missing =
                     found.type_hint == TypeHint::NoValue && matches!(held.form(), Form::Map(_));
                 match is_missing && is_strict {
                     true => Err(format!("map has no entry for key {name:?}")),
-                    false => Ok(found),
+                    false => Ok(Cow::Owned(found)),
                 }
-            })
+            });
+            found.map(Cow::into_owned)
         };
         let found = match term {
             Term::Dot => Ok(dot.clone()),
@@ -49,13 +55,12 @@ impl Scope<'_> {
                 [name] if name == "Label" && is_labelled(dot) && !self.heads => {
                     Err("wrong number of args for Label: want 1 got 0".to_owned())
                 }
-                names => fields(dot.clone(), names),
+                names => fields(dot, names),
             },
             Term::Variable(name, names, _) => {
                 let known = self.variables.iter().rev().find(|(known, _)| known == name);
-                let value = known.map(|(_, value)| value.clone());
-                match value {
-                    Some(value) => fields(value, names),
+                match known {
+                    Some((_, value)) => fields(value, names),
                     None => Err(format!("undefined variable: {name}")),
                 }
             }
@@ -64,7 +69,7 @@ impl Scope<'_> {
                 let value = self.term(inner, command, dot)?;
                 // The error names the term that was evaluated last.
                 let last = inner.innermost();
-                return fields(value, names)
+                return fields(&value, names)
                     .map_err(|why| self.term_error(Some(last), command, why));
             }
             Term::Name(name, at) => {
@@ -75,15 +80,16 @@ impl Scope<'_> {
                 return self.function(name, *at, &alone, dot, None);
             }
         };
+        let found = found.and_then(|found| budget.spend(size(&found.value)).map(|()| found));
         found.map_err(|why| self.term_error(Some(term), command, why))
     }
 }
 
 /// Follows nested pointers, of which [`TypedValue::field`] follows only the first.
-fn without_nested_pointers(held: TypedValue) -> TypedValue {
+fn without_nested_pointers(held: Cow<'_, TypedValue>) -> Cow<'_, TypedValue> {
     match held.form() {
         Form::Pointer(inner) if matches!(crate::types::form(inner), Form::Pointer(_)) => {
-            held.pointed()
+            Cow::Owned(held.into_owned().pointed())
         }
         _ => held,
     }

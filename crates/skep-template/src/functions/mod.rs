@@ -8,8 +8,9 @@ use serde_json::Value;
 use self::lists::{index, length, slice};
 use self::texts::{html, js, json_text, pad, single, title, truncate, urlquery};
 use super::Library;
+use super::budget::{STEP_BYTES, size};
 use super::compare::{compare, equal, equals_any};
-use super::printf::{argument, print_all, printf};
+use super::printf::{MAX_WIDTH, argument, print_all, printf};
 use super::tree::Term;
 use super::typed_value::{TypeHint, TypedValue};
 use super::values::print;
@@ -177,6 +178,34 @@ impl Function {
             _ => format!("wrong type for value; expected {wanted}; got {own}"),
         })
     }
+}
+
+/// Estimates the size of a result before it is computed, for the functions that can multiply their arguments.
+pub(super) fn growth(name: &str, args: &[TypedValue]) -> usize {
+    let text = |at: usize| {
+        args.get(at)
+            .and_then(|held| held.value.as_str())
+            .unwrap_or_default()
+    };
+    let (count, each) = match (name, args.first().map(|held| &held.value)) {
+        ("printf", _) => {
+            let has_width = text(0).contains(|c: char| c.is_ascii_digit() || c == '*');
+            let printed = |held: &TypedValue| match &held.value {
+                // A width applies to every item.
+                items @ (Value::Array(_) | Value::Object(_)) if has_width => {
+                    size(items) / STEP_BYTES * MAX_WIDTH
+                }
+                value => size(value) + MAX_WIDTH,
+            };
+            let largest = args.iter().skip(1).map(printed).max().unwrap_or(0);
+            (text(0).matches('%').count(), largest)
+        }
+        ("join", Some(Value::Array(items))) => (items.len(), text(1).len()),
+        ("join", _) => (args.len(), text(0).len()),
+        ("split", _) => (text(0).matches(text(1)).count(), STEP_BYTES),
+        _ => (0, 0),
+    };
+    count.saturating_mul(each)
 }
 
 /// Calls a function. The error says which argument is wrong.

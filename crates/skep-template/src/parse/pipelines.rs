@@ -6,6 +6,9 @@ use crate::lex::Kind;
 use crate::literal::{letter, number, unquoted};
 use crate::tree::{Command, Pipe, Term};
 
+/// How many variables may be in scope. They are searched one by one.
+const MAX_VARIABLES: usize = 1000;
+
 impl Parser<'_> {
     pub(super) fn pipe(&mut self, context: &str, end: Kind) -> ParseResult<Pipe> {
         self.deeper()?;
@@ -60,7 +63,12 @@ impl Parser<'_> {
             self.next();
             pipe.assigns = next.kind == Kind::Assign;
             pipe.names.push(name.clone());
-            self.variables.push(name);
+            if !pipe.assigns || !self.variables.contains(&name) {
+                self.variables.push(name);
+            }
+            if self.variables.len() > MAX_VARIABLES {
+                return Err(self.wrong(format!("more than {MAX_VARIABLES} variables")));
+            }
             if !is_comma {
                 return Ok(());
             }

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 
+use super::budget::Budget;
 use super::{Library, TemplateError, expand, quoted};
 use skep_objects::swarmkit::{ContainerSpec, Mount, NodeDescription, Task};
 
@@ -72,13 +73,24 @@ impl Payload {
 impl TaskContext<'_> {
     /// Expands a text.
     pub fn expand(&self, text: &str) -> Result<String, TemplateError> {
+        self.expand_within(text, &Budget::new())
+    }
+
+    fn expand_within(&self, text: &str, budget: &Budget) -> Result<String, TemplateError> {
         match self.payload {
-            None => expand(text, || self.object(), "*template.Context", Library::Specs),
+            None => expand(
+                text,
+                || self.object(),
+                "*template.Context",
+                Library::Specs,
+                budget,
+            ),
             Some(payload) => expand(
                 text,
                 || self.object(),
                 "*template.PayloadContext",
                 Library::Payloads(payload),
+                budget,
             ),
         }
     }
@@ -89,9 +101,11 @@ impl TaskContext<'_> {
     /// Names the placeholder that cannot be expanded. The message is SwarmKit's.
     pub fn expand_container(&self, spec: &ContainerSpec) -> Result<ContainerSpec, String> {
         let mut spec = spec.clone();
+        // One budget for all texts, since a spec can have any number of them.
+        let budget = &Budget::new();
         for entry in &mut spec.env {
             if let Some((name, value)) = entry.split_once('=') {
-                let value = self.expand(value).map_err(|error| {
+                let value = self.expand_within(value, budget).map_err(|error| {
                     format!(
                         "expanding env failed: expanding env {}: {error}",
                         quoted(entry)
@@ -101,37 +115,41 @@ impl TaskContext<'_> {
             }
         }
         for mount in &mut spec.mounts {
-            self.expand_mount(mount)
+            self.expand_mount(mount, budget)
                 .map_err(|why| format!("expanding mounts failed: {why}"))?;
         }
         spec.hostname = self
-            .expand(&spec.hostname)
+            .expand_within(&spec.hostname, budget)
             .map_err(|error| format!("expanding hostname failed: {error}"))?;
         Ok(spec)
     }
 
-    fn expand_mount(&self, mount: &mut Mount) -> Result<(), String> {
+    fn expand_mount(&self, mount: &mut Mount, budget: &Budget) -> Result<(), String> {
         for (what, text) in [("source", &mut mount.source), ("target", &mut mount.target)] {
-            let expanded = self.expand(text);
+            let expanded = self.expand_within(text, budget);
             *text = expanded
                 .map_err(|error| format!("expanding mount {what} {}: {error}", quoted(text)))?;
         }
         let Some(options) = &mut mount.volume_options else {
             return Ok(());
         };
-        self.expand_map(&mut options.labels)
+        self.expand_map(&mut options.labels, budget)
             .map_err(|why| format!("expanding volume labels: {why}"))?;
         match &mut options.driver_config {
             Some(driver) => self
-                .expand_map(&mut driver.options)
+                .expand_map(&mut driver.options, budget)
                 .map_err(|why| format!("expanding volume driver config: {why}")),
             None => Ok(()),
         }
     }
 
-    fn expand_map(&self, map: &mut BTreeMap<String, String>) -> Result<(), String> {
+    fn expand_map(
+        &self,
+        map: &mut BTreeMap<String, String>,
+        budget: &Budget,
+    ) -> Result<(), String> {
         for (key, value) in map {
-            let expanded = self.expand(value);
+            let expanded = self.expand_within(value, budget);
             *value = expanded.map_err(|error| {
                 let (key, value) = (quoted(key), quoted(value));
                 format!("expanding map entry {key}={value}: {error}")

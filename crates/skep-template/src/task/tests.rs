@@ -170,3 +170,22 @@ fn a_container_is_expanded_where_docker_expands_it() {
         assert_eq!(with(change), Err(format!("expanding {expected}{why}")));
     }
 }
+
+#[test]
+fn the_texts_of_a_container_share_one_limit() {
+    let context = super::TaskContext {
+        task: &Default::default(),
+        node: &Default::default(),
+        payload: None,
+    };
+    let expand = |count: usize| {
+        let spec = super::ContainerSpec {
+            env: vec![r#"A={{range 1000}}{{printf "%4000s" ""}}{{end}}"#.to_owned(); count],
+            ..Default::default()
+        };
+        context.expand_container(&spec).map(drop)
+    };
+    assert_eq!(expand(1), Ok(()));
+    let error = expand(20).unwrap_err();
+    assert!(error.contains("exceeded maximum template work"), "{error}");
+}

@@ -131,3 +131,32 @@ fn what_nests_deep_is_refused() {
     }
     check(&nested(60, "x"), "x");
 }
+
+#[test]
+fn a_short_template_cannot_take_unlimited_memory_or_time() {
+    let wide = r#"{{$a := printf "%4000s" ""}}{{$b := print $a $a $a $a $a $a $a $a}}"#;
+    let calls: String = (0..60)
+        .map(|at| {
+            let next = format!(r#"{{{{template "t{}"}}}}"#, at + 1);
+            format!(r#"{{{{define "t{at}"}}}}{next}{next}{{{{end}}}}"#)
+        })
+        .collect();
+    for source in [
+        "{{range 1000000000000}}{{end}}".to_owned(),
+        "{{range 100000}}{{range 100000}}{{end}}{{end}}".to_owned(),
+        r#"{{$a := "x"}}{{range 64}}{{$a = print $a $a}}{{end}}"#.to_owned(),
+        format!("{wide}{{{{range 10000}}}}{{{{$b}}}}{{{{end}}}}"),
+        format!(r#"{wide}{{{{printf "{}" $b}}}}"#, "%[1]s".repeat(10_000)),
+        format!(r#"{wide}{{{{printf "%4000v" (split $b "")}}}}"#),
+        format!(r#"{wide}{{{{join (split $b "") $b}}}}"#),
+        format!(r#"{calls}{{{{define "t60"}}}}{{{{end}}}}{{{{template "t0"}}}}"#),
+        format!("{{{{{}$a{}}}}}", "(".repeat(50), ").A 1".repeat(50)).replace("$a", "print 1"),
+    ] {
+        let template = crate::Template::compile(&source).unwrap();
+        let error = template.render_raw(&serde_json::Value::Null).map(drop);
+        let error = error.unwrap_err().to_string();
+        assert!(error.contains("exceeded maximum template work"), "{error}");
+    }
+    check("{{range 10000}}{{end}}x", "x");
+    check_wrong(&"{{$a := 1}}".repeat(2000), " more than 1000 variables");
+}
