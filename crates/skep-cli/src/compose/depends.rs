@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Map, Value};
 
+use super::limits::MAX_DEPENDENCY_CHAIN;
 use crate::error::CliError;
 
 /// The condition that a service must fulfil before another one is created.
@@ -128,6 +129,12 @@ fn visit<'a>(
     let Some(service) = services.get(name) else {
         return Ok(());
     };
+    if path.len() >= MAX_DEPENDENCY_CHAIN {
+        return Err(CliError::new(format!(
+            "services.{}: depends_on forms a chain of more than {MAX_DEPENDENCY_CHAIN} services",
+            path[0]
+        )));
+    }
     states.insert(name, false);
     path.push(name);
     for other in service["depends_on"]

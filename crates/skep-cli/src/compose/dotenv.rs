@@ -6,6 +6,7 @@ use std::path::Path;
 
 use skep_objects::encoding;
 
+use super::limits::Budget;
 use super::substitute::{Problem, substituted};
 use crate::caller::{self, Lookup};
 use crate::error::{CliError, io_text};
@@ -21,37 +22,38 @@ pub(super) struct Variables {
     files: BTreeMap<String, String>,
     unset: RefCell<BTreeSet<String>>,
     ignored_mistakes: RefCell<Vec<String>>,
+    /// Shared by all files of the stack.
+    pub(super) budget: Budget,
 }
 
 impl Variables {
-    pub(super) fn for_docker_format() -> Self {
+    pub(super) fn for_docker_format(budget: Budget) -> Self {
         Self {
             has_docker_syntax: true,
+            budget,
             ..Self::default()
         }
     }
 
-    pub(super) fn for_specification(stack: Option<String>) -> Self {
+    pub(super) fn for_specification(stack: Option<String>, budget: Budget) -> Self {
         Self {
             stack,
+            budget,
             ..Self::default()
         }
     }
 
     /// Adds variables that were given with the stack file, as lines of a `.env` file.
     pub(super) fn with_given(self, text: &str) -> Result<Self, CliError> {
-        let given = parse(text, &|name| self.get(name))
+        let given = parse(text, &|name| self.get(name), &self.budget)
             .map_err(|why| CliError::new(format!("variables: {why}")))?;
         Ok(Self { given, ..self })
     }
 
     /// Adds the variables of a file. Known ones keep their value.
     pub(super) fn with_file(&self, path: &Path, required: bool) -> Result<Self, CliError> {
-        if required {
-            caller::check_readable(path)?;
-        }
-        let mut files = match required || path.exists() {
-            true => read(path, &|name| self.get(name))?,
+        let mut files = match required || caller::has_file(path) {
+            true => read(path, &|name| self.get(name), &self.budget)?,
             false => BTreeMap::new(),
         };
         files.extend(self.files.clone());
@@ -62,6 +64,7 @@ impl Variables {
             files,
             unset: RefCell::default(),
             ignored_mistakes: RefCell::default(),
+            budget: self.budget.clone(),
         })
     }
 
@@ -94,17 +97,25 @@ impl Variables {
     }
 }
 
-pub(super) fn read(path: &Path, outer: Lookup<'_>) -> Result<BTreeMap<String, String>, CliError> {
-    let bytes = std::fs::read(path)
+pub(super) fn read(
+    path: &Path,
+    outer: Lookup<'_>,
+    budget: &Budget,
+) -> Result<BTreeMap<String, String>, CliError> {
+    let bytes = caller::read_file(path)
         .map_err(|error| CliError::new(format!("open {}: {}", path.display(), io_text(&error))))?;
     let bad = |why: String| CliError::new(format!("{}: {why}", path.display()));
     let text = encoding::decode(&bytes).map_err(|why| bad(why.to_string()))?;
-    parse(&text, outer).map_err(bad)
+    parse(&text, outer, budget).map_err(bad)
 }
 
 /// Parses lines of `NAME=value`, which may begin with `export`. `#` begins a comment. Quotes are removed, and
 /// variables are substituted except in single quotes.
-fn parse(text: &str, outer: Lookup<'_>) -> Result<BTreeMap<String, String>, String> {
+fn parse(
+    text: &str,
+    outer: Lookup<'_>,
+    budget: &Budget,
+) -> Result<BTreeMap<String, String>, String> {
     let mut all: BTreeMap<String, String> = BTreeMap::new();
     let mut lines = text.lines().enumerate();
     while let Some((number, line)) = lines.next() {
@@ -113,6 +124,9 @@ fn parse(text: &str, outer: Lookup<'_>) -> Result<BTreeMap<String, String>, Stri
         if line.is_empty() || line.starts_with('#') {
             continue;
         }
+        budget
+            .spend(line.len())
+            .map_err(|error| bad(error.message))?;
         let line = line.strip_prefix("export ").unwrap_or(line).trim_start();
         let Some((name, rest)) = line.split_once(['=', ':']) else {
             // A name without a value gets the caller's.
@@ -130,7 +144,10 @@ fn parse(text: &str, outer: Lookup<'_>) -> Result<BTreeMap<String, String>, Stri
         }
         let mut value = rest.trim_start().to_owned();
         if let Some(quote @ ('"' | '\'')) = value.chars().next() {
-            while closing_quote(&value, quote).is_none() {
+            // Only the newest line is searched. The search skips its first character, the quote or the line break.
+            let mut start = 0;
+            while closing_quote(&value[start..], quote).is_none() {
+                start = value.len();
                 let Some((_, next)) = lines.next() else {
                     return Err(bad("unterminated quoted value".to_owned()));
                 };
@@ -139,7 +156,7 @@ fn parse(text: &str, outer: Lookup<'_>) -> Result<BTreeMap<String, String>, Stri
             }
         }
         let lookup = |name: &str| outer(name).or_else(|| all.get(name).cloned());
-        let value = parse_value(&value, &lookup).map_err(bad)?;
+        let value = parse_value(&value, &lookup, budget).map_err(bad)?;
         all.insert(name.to_owned(), value);
     }
     Ok(all)
@@ -157,20 +174,20 @@ fn closing_quote(text: &str, quote: char) -> Option<usize> {
     None
 }
 
-fn parse_value(text: &str, lookup: Lookup<'_>) -> Result<String, String> {
+fn parse_value(text: &str, lookup: Lookup<'_>, budget: &Budget) -> Result<String, String> {
     let quote = text.chars().next().filter(|c| matches!(c, '"' | '\''));
     let Some((quote, end)) = quote.and_then(|quote| Some((quote, closing_quote(text, quote)?)))
     else {
         // A comment must have a space before it.
         let end = text.find(" #").unwrap_or(text.len());
-        return substitute_all(text[..end].trim_end(), lookup);
+        return substitute_all(text[..end].trim_end(), lookup, budget);
     };
     let behind = text[end + 1..].trim_start();
     if !behind.is_empty() && !behind.starts_with('#') {
         return Err(format!("{behind:?} stands behind the quoted value"));
     }
     match quote {
-        '"' => substitute_all(&unescaped(&text[1..end]), lookup),
+        '"' => substitute_all(&unescaped(&text[1..end]), lookup, budget),
         _ => Ok(text[1..end].replace("\\'", "'")),
     }
 }
@@ -210,8 +227,9 @@ fn unescaped(text: &str) -> String {
     out + rest
 }
 
-fn substitute_all(text: &str, lookup: Lookup<'_>) -> Result<String, String> {
-    substituted(text, lookup).map_err(|problem| match problem {
+fn substitute_all(text: &str, lookup: Lookup<'_>, budget: &Budget) -> Result<String, String> {
+    substituted(text, lookup, budget).map_err(|problem| match problem {
+        Problem::Limit(why) => why,
         Problem::Invalid => format!("invalid variable in {text:?}"),
         Problem::Required(name, why) => {
             format!("required variable {name} is missing a value: {why}")
@@ -225,7 +243,7 @@ mod tests {
 
     fn check(text: &str, name: &str, expected: &str) {
         let outer = |name: &str| (name == "OUTER").then(|| "out".to_owned());
-        let all = parse(text, &outer).unwrap();
+        let all = parse(text, &outer, &Budget::default()).unwrap();
         assert_eq!(all.get(name).map(String::as_str), Some(expected), "{text}");
     }
 
@@ -264,7 +282,8 @@ mod tests {
             ("A=${B", "invalid variable in \"${B\""),
             ("A=${B:?no}", "required variable B is missing a value: no"),
         ] {
-            let refusal = parse(&format!("X=1\n{text}"), &|_| None).unwrap_err();
+            let refusal =
+                parse(&format!("X=1\n{text}"), &|_| None, &Budget::default()).unwrap_err();
             assert_eq!(refusal, format!("line 2: {expected}"));
         }
     }

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use serde_json::{Map, Value, json};
 
 use super::dotenv::Variables;
+use super::limits::MAX_NESTING;
 use super::load::{Loader, parent_dir};
 use super::long_forms;
 use super::merge::merge_service;
@@ -64,6 +65,13 @@ impl ServiceContext<'_> {
                 "services.{name}: circular reference in extends"
             )));
         }
+        if trail.len() > MAX_NESTING {
+            return Err(CliError::new(format!(
+                "services.{}: extends is nested more than {MAX_NESTING} levels deep",
+                trail[0].1
+            )));
+        }
+        let budget = &self.variables.budget;
         let mut service = self.services.get(name).cloned().ok_or_else(|| {
             let place = self
                 .file
@@ -72,6 +80,7 @@ impl ServiceContext<'_> {
                 "cannot extend service {extender:?}{place}: service {name:?} not found"
             ))
         })?;
+        budget.spend_on(&service)?;
         let base = service
             .as_object_mut()
             .and_then(|s| s.shift_remove("extends"));
@@ -83,14 +92,15 @@ impl ServiceContext<'_> {
                 base["service"].as_str().unwrap_or(name).to_owned(),
             ),
         };
+        budget.spend(size_of_val(self.tags))?;
         trail.push(step);
         let base = match file {
             None => self.extended(&base, name, trail)?,
             Some(path) => {
                 let dir = parent_dir(&path);
-                let Source { file, tags } = read(&path.to_string_lossy())?;
+                let Source { file, tags } = read(&path.to_string_lossy(), budget)?;
                 let mut loaded = self.loader.checked(file, self.variables)?;
-                long_forms::expand_short_forms(&mut loaded, &dir, self.loader.dialect)?;
+                long_forms::expand_short_forms(&mut loaded, &dir, self.loader.dialect, budget)?;
                 let services = loaded["services"].as_object().cloned().unwrap_or_default();
                 let there = ServiceContext {
                     services: &services,

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use serde_json::{Value, json};
 
 use super::dotenv::Variables;
+use super::limits::MAX_NESTING;
 use super::load::{Loader, SECTIONS, parent_dir};
 use super::source::read;
 use crate::error::CliError;
@@ -46,6 +47,11 @@ pub(super) fn include(
                 path.display()
             )));
         }
+        if trail.len() >= MAX_NESTING {
+            return Err(CliError::new(format!(
+                "include is nested more than {MAX_NESTING} files deep"
+            )));
+        }
         let own_dir = match entry["project_directory"].as_str() {
             Some(text) => dir.join(text),
             None => parent_dir(first),
@@ -59,7 +65,7 @@ pub(super) fn include(
         }
         let sources: Result<Vec<_>, CliError> = paths
             .iter()
-            .map(|path| read(&path.to_string_lossy()))
+            .map(|path| read(&path.to_string_lossy(), &variables.budget))
             .collect();
         let before = trail.len();
         trail.extend(paths.iter().cloned());

@@ -48,12 +48,16 @@ fn interpolate_text(text: &str, path: &[String], variables: &Variables) -> Resul
         lookup: &|name| variables.get(name),
         unset: &|name| variables.note_unset(name),
         has_docker_syntax: variables.has_docker_syntax,
+        budget: &variables.budget,
+        depth: 0,
     };
     let done = substitution
         .of(text)
         .map_err(|problem| CliError::new(problem_text(&problem, text, path)))?;
     for problem in &done.ignored_mistakes {
-        variables.note_ignored_mistake(problem_text(problem, text, path));
+        let mistake = problem_text(problem, text, path);
+        variables.budget.spend(mistake.len())?;
+        variables.note_ignored_mistake(mistake);
     }
     match variables.has_docker_syntax && done.text != *text {
         true => cast(path, done.text),
@@ -63,6 +67,7 @@ fn interpolate_text(text: &str, path: &[String], variables: &Variables) -> Resul
 
 fn problem_text(problem: &Problem, text: &str, path: &[String]) -> String {
     let what = match problem {
+        Problem::Limit(why) => return format!("{}: {why}", path.join(".")),
         Problem::Invalid => text.to_owned(),
         Problem::Required(name, message) => {
             format!("required variable {name} is missing a value: {message}")
@@ -91,7 +96,7 @@ mod tests {
     #[test]
     fn a_mistake_that_docker_passes_over_is_told() {
         let mut value = serde_json::json!({"web": {"command": ["echo $? ${SKEP_UNSET:-x}"]}});
-        let variables = Variables::for_docker_format();
+        let variables = Variables::for_docker_format(Default::default());
         interpolate(&mut value, "services", &variables).unwrap();
         assert_eq!(value["web"]["command"][0], "echo ? x");
         let told = variables.ignored_mistakes();

@@ -5,6 +5,7 @@ use std::path::Path;
 use serde_json::{Map, Value, json};
 
 use super::dialect::Dialect;
+use super::limits::Budget;
 use super::ports::long_ports;
 use super::spec_forms;
 use super::volumes::{has_drive, short_volume};
@@ -24,11 +25,12 @@ pub(super) fn expand_short_forms(
     file: &mut Value,
     dir: &Path,
     dialect: Dialect,
+    budget: &Budget,
 ) -> Result<(), CliError> {
     if let Some(Value::Object(services)) = file.get_mut("services") {
         for (name, service) in services {
-            service_forms(service, dir, dialect)
-                .and_then(|()| spec_forms::service(service, dir, dialect))
+            service_forms(service, dir, dialect, budget)
+                .and_then(|()| spec_forms::service(service, dir, dialect, budget))
                 .map_err(|error| {
                     match error.message.starts_with(DECODING_FAILED)
                         || error.message == NO_BIND_SOURCE
@@ -72,7 +74,12 @@ pub(super) fn add_predefined_networks(file: &mut Value) {
     }
 }
 
-fn service_forms(service: &mut Value, dir: &Path, dialect: Dialect) -> Result<(), CliError> {
+fn service_forms(
+    service: &mut Value,
+    dir: &Path,
+    dialect: Dialect,
+    budget: &Budget,
+) -> Result<(), CliError> {
     for key in ["annotations", "labels", "sysctls"] {
         replace_value(service, key, pairs_to_map);
     }
@@ -120,7 +127,7 @@ fn service_forms(service: &mut Value, dir: &Path, dialect: Dialect) -> Result<()
         networks => networks,
     });
     if let Some(Value::Array(ports)) = service.get("ports") {
-        service["ports"] = Value::Array(long_ports(ports, dialect)?);
+        service["ports"] = Value::Array(long_ports(ports, dialect, budget)?);
     }
     if let Some(Value::Array(volumes)) = service.get("volumes") {
         let long: Result<Vec<_>, _> = volumes

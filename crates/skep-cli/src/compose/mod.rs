@@ -15,6 +15,7 @@ mod external_objects;
 mod ignored_keys;
 mod include;
 mod interpolate;
+mod limits;
 mod load;
 mod long_forms;
 mod merge;

@@ -3,24 +3,29 @@
 use serde_json::{Value, json};
 
 use super::dialect::Dialect;
+use super::limits::Budget;
 use crate::error::CliError;
 use crate::opts::port_spec;
 
-pub(super) fn long_ports(ports: &[Value], dialect: Dialect) -> Result<Vec<Value>, CliError> {
+pub(super) fn long_ports(
+    ports: &[Value],
+    dialect: Dialect,
+    budget: &Budget,
+) -> Result<Vec<Value>, CliError> {
     let mut all = Vec::new();
     for (number, port) in ports.iter().enumerate() {
         let text = match port {
             Value::String(text) => text.clone(),
             Value::Number(number) => number.to_string(),
             long => {
-                all.extend(expand_published_range(long, dialect)?);
+                all.extend(expand_published_range(long, dialect, budget)?);
                 continue;
             }
         };
         let (ip, text) = split_address(&text);
         let specs = port_spec(&text)
             .map_err(|_| CliError::new(format!("ports.{number} Does not match format 'ports'")))?;
-        all.extend(specs.into_iter().map(|spec| {
+        for spec in specs {
             let mut port = json!({"mode": "ingress", "target": spec["TargetPort"], "protocol": spec["Protocol"]});
             if let Some(published) = spec.get("PublishedPort") {
                 port["published"] = published.clone();
@@ -28,14 +33,18 @@ pub(super) fn long_ports(ports: &[Value], dialect: Dialect) -> Result<Vec<Value>
             if !ip.is_empty() {
                 port["host_ip"] = ip.clone().into();
             }
-            port
-        }));
+            all.push(counted(port, budget)?);
+        }
     }
     Ok(all)
 }
 
 /// Returns a port for each number of a published range.
-fn expand_published_range(port: &Value, dialect: Dialect) -> Result<Vec<Value>, CliError> {
+fn expand_published_range(
+    port: &Value,
+    dialect: Dialect,
+    budget: &Budget,
+) -> Result<Vec<Value>, CliError> {
     let mut port = port.clone();
     if dialect == Dialect::Compose {
         for (key, usual) in [("mode", "ingress"), ("protocol", "tcp")] {
@@ -53,15 +62,23 @@ fn expand_published_range(port: &Value, dialect: Dialect) -> Result<Vec<Value>, 
     }
     let (first, last) = text.split_once('-').unwrap_or((&text, &text));
     match (first.parse::<u16>(), last.parse::<u16>()) {
-        (Ok(first), Ok(last)) if first <= last => Ok((first..=last)
+        (Ok(first), Ok(last)) if first <= last => (first..=last)
             .map(|number| {
                 port["published"] = number.into();
-                port.clone()
+                counted(port.clone(), budget)
             })
-            .collect()),
+            .collect(),
         _ => Err(CliError::new(format!(
             "ports: invalid published port: {text}"
         ))),
+    }
+}
+
+/// A range of a few bytes becomes up to 65535 ports.
+fn counted(port: Value, budget: &Budget) -> Result<Value, CliError> {
+    match budget.spend_on(&port) {
+        Ok(()) => Ok(port),
+        Err(error) => Err(CliError::new(format!("ports: {}", error.message))),
     }
 }
 

@@ -1,18 +1,17 @@
 //! A stack file's content as JSON values.
 
-use std::io::Read as _;
-use std::path::Path;
-
 use serde_json::Value;
 use skep_objects::encoding;
 use skep_yaml::YamlError;
 
+use super::limits::Budget;
 use super::tags::MergeTag;
-use crate::caller::check_readable;
+use crate::caller;
 use crate::error::{CliError, io_text};
 use crate::program;
 
-const MAX_BYTES: u64 = 16 << 20;
+/// Small files count as this many bytes, which limits how often files are opened.
+const MIN_FILE_COST: usize = 16 << 10;
 
 /// The content of a file, and its `!reset` and `!override` tags.
 #[derive(Debug)]
@@ -22,29 +21,17 @@ pub(super) struct Source {
 }
 
 /// `-` is standard input.
-pub(super) fn read(name: &str) -> Result<Source, CliError> {
-    let mut bytes = Vec::new();
-    if name == "-" {
-        std::io::stdin()
-            .take(MAX_BYTES + 1)
-            .read_to_end(&mut bytes)?;
-    } else {
-        check_readable(Path::new(name))?;
-        let refused =
-            |error: std::io::Error| CliError::new(format!("open {name}: {}", io_text(&error)));
-        std::fs::File::open(name)
-            .map_err(refused)?
-            .take(MAX_BYTES + 1)
-            .read_to_end(&mut bytes)
-            .map_err(refused)?;
-    }
-    if bytes.len() as u64 > MAX_BYTES {
-        return Err(CliError::new(format!(
-            "{name}: a stack file has {} MiB at most",
-            MAX_BYTES >> 20
-        )));
-    }
-    parse(&bytes)
+pub(super) fn read(name: &str, budget: &Budget) -> Result<Source, CliError> {
+    let bytes = match name {
+        "-" => caller::read_stdin(),
+        _ => caller::read_file(name),
+    };
+    let bytes =
+        bytes.map_err(|error| CliError::new(format!("open {name}: {}", io_text(&error))))?;
+    let source = parse(&bytes)?;
+    budget.spend(bytes.len().max(MIN_FILE_COST))?;
+    budget.spend_on(&source.file)?;
+    Ok(source)
 }
 
 pub(super) fn parse(bytes: &[u8]) -> Result<Source, CliError> {

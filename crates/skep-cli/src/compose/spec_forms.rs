@@ -5,6 +5,7 @@ use std::path::Path;
 use serde_json::{Map, Value, json};
 
 use super::dialect::Dialect;
+use super::limits::Budget;
 use super::long_forms::{DECODING_FAILED, absolute, pairs_to_map, replace_value, scalar_text};
 use crate::error::CliError;
 use crate::grammar::parse_bytes;
@@ -19,7 +20,12 @@ const MOVED: [(&str, &str); 6] = [
     ("gpus", "/resources/reservations/devices"),
 ];
 
-pub(super) fn service(service: &mut Value, dir: &Path, dialect: Dialect) -> Result<(), CliError> {
+pub(super) fn service(
+    service: &mut Value,
+    dir: &Path,
+    dialect: Dialect,
+    budget: &Budget,
+) -> Result<(), CliError> {
     replace_value(service, "depends_on", |needs| match needs {
         Value::Array(names) if dialect == Dialect::Compose => names
             .iter()
@@ -52,7 +58,7 @@ pub(super) fn service(service: &mut Value, dir: &Path, dialect: Dialect) -> Resu
     if dialect != Dialect::Compose {
         check_memory_sizes(service)?;
     }
-    read_label_files(service, dir)
+    read_label_files(service, dir, budget)
 }
 
 /// Docker checks amounts of memory already when it reads the file.
@@ -165,7 +171,7 @@ fn expand_env_files(service: &mut Value, dir: &Path, dialect: Dialect) {
 }
 
 /// Adds the labels of `label_file`. Those of `labels` override them.
-fn read_label_files(service: &mut Value, dir: &Path) -> Result<(), CliError> {
+fn read_label_files(service: &mut Value, dir: &Path, budget: &Budget) -> Result<(), CliError> {
     let taken = service
         .as_object_mut()
         .and_then(|service| service.shift_remove("label_file"));
@@ -174,8 +180,14 @@ fn read_label_files(service: &mut Value, dir: &Path) -> Result<(), CliError> {
         Some(Value::Array(files)) => files.iter().map(scalar_text).collect(),
         _ => return Ok(()),
     };
-    let files: Vec<String> = files.iter().map(|file| absolute(file, dir)).collect();
-    let mut labels = crate::opts::labels(&files, &[])?;
+    let mut labels = Map::new();
+    for file in files {
+        let read = crate::opts::labels(&[absolute(&file, dir)], &[])
+            .and_then(|read| budget.spend_on(&read.clone().into()).map(|()| read));
+        labels
+            .extend(read.map_err(|error| CliError::new(format!("label_file: {}", error.message)))?);
+    }
+    labels.sort_keys();
     let own = pairs_to_map(service["labels"].take());
     labels.extend(own.as_object().cloned().unwrap_or_default());
     service["labels"] = labels.into();

@@ -1,6 +1,10 @@
 //! Substitutes variables in one text: `$VAR`, `${VAR:-default}`, `$$`.
 
+use super::limits::{Budget, MAX_NESTING};
 use crate::caller::Lookup;
+
+/// How many mistakes are ignored in one text. Each can cost a search through the rest of it.
+const MAX_IGNORED_MISTAKES: usize = 1000;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Problem {
@@ -8,6 +12,8 @@ pub(super) enum Problem {
     Invalid,
     /// A required variable without a value, and the file's message for that.
     Required(String, String),
+    /// A limit of the loader is exceeded. Unlike the others, this is never ignored.
+    Limit(String),
 }
 
 /// A text with its variables replaced.
@@ -24,14 +30,23 @@ pub(super) struct SubstitutionRules<'a> {
     pub(super) unset: &'a dyn Fn(&str),
     /// Docker's syntax: no `:+`, no variables within a default, and only the last mistake of a text counts.
     pub(super) has_docker_syntax: bool,
+    pub(super) budget: &'a Budget,
+    /// How many defaults of variables enclose the text.
+    pub(super) depth: usize,
 }
 
 /// Replaces variables by the specification's rules.
-pub(super) fn substituted(text: &str, lookup: Lookup<'_>) -> Result<String, Problem> {
+pub(super) fn substituted(
+    text: &str,
+    lookup: Lookup<'_>,
+    budget: &Budget,
+) -> Result<String, Problem> {
     let substitution = SubstitutionRules {
         lookup,
         unset: &|_| (),
         has_docker_syntax: false,
+        budget,
+        depth: 0,
     };
     substitution.of(text).map(|done| done.text)
 }
@@ -58,7 +73,11 @@ impl SubstitutionRules<'_> {
             let (value, length) = self.variable(rest);
             rest = &rest[length..];
             match value {
+                Err(problem @ Problem::Limit(_)) => return Err(problem),
                 Err(problem) if !self.has_docker_syntax => return Err(problem),
+                Err(problem) if ignored_mistakes.len() >= MAX_IGNORED_MISTAKES => {
+                    return Err(problem);
+                }
                 Err(problem) => ignored_mistakes.extend(open.replace(problem)),
                 Ok(value) => {
                     out.push_str(&value);
@@ -89,7 +108,7 @@ impl SubstitutionRules<'_> {
         }
         match name_end(text) {
             0 => (Err(Problem::Invalid), 0),
-            end => (Ok(self.unbraced(&text[..end])), end),
+            end => (self.unbraced(&text[..end]), end),
         }
     }
 
@@ -111,12 +130,30 @@ impl SubstitutionRules<'_> {
         None
     }
 
+    fn value(&self, name: &str) -> Result<Option<String>, Problem> {
+        let value = (self.lookup)(name);
+        let spent = self.budget.spend(value.as_ref().map_or(0, String::len));
+        spent.map_err(|error| Problem::Limit(error.message))?;
+        Ok(value)
+    }
+
+    /// Replaces the variables of a default.
+    fn nested(&self, text: &str) -> Result<String, Problem> {
+        if self.depth >= MAX_NESTING {
+            return Err(Problem::Limit(format!(
+                "variables are nested more than {MAX_NESTING} levels deep"
+            )));
+        }
+        let depth = self.depth + 1;
+        Self { depth, ..*self }.of(text).map(|done| done.text)
+    }
+
     /// A variable without a default.
-    fn unbraced(&self, name: &str) -> String {
-        (self.lookup)(name).unwrap_or_else(|| {
+    fn unbraced(&self, name: &str) -> Result<String, Problem> {
+        Ok(self.value(name)?.unwrap_or_else(|| {
             (self.unset)(name);
             String::new()
-        })
+        }))
     }
 
     fn braced(&self, inner: &str) -> Result<String, Problem> {
@@ -126,7 +163,7 @@ impl SubstitutionRules<'_> {
         }
         let (name, rest) = inner.split_at(end);
         if rest.is_empty() {
-            return Ok(self.unbraced(name));
+            return self.unbraced(name);
         }
         match self.has_docker_syntax {
             true => self.as_docker(inner, rest),
@@ -145,7 +182,7 @@ impl SubstitutionRules<'_> {
             let Some((name, other)) = inner.split_once(mark) else {
                 continue;
             };
-            let value = (self.lookup)(name);
+            let value = self.value(name)?;
             let value = value.filter(|value| !mark.starts_with(':') || !value.is_empty());
             return match value {
                 Some(value) => Ok(value),
@@ -157,9 +194,9 @@ impl SubstitutionRules<'_> {
     }
 
     fn as_specified(&self, name: &str, rest: &str) -> Result<String, Problem> {
-        let value = (self.lookup)(name);
+        let value = self.value(name)?;
         let filled = value.clone().filter(|value| !value.is_empty());
-        let other = |text: &str| self.of(text).map(|done| done.text);
+        let other = |text: &str| self.nested(text);
         let required = |message: &str| Problem::Required(name.to_owned(), message.to_owned());
         if let Some(default) = rest.strip_prefix(":-") {
             filled.map_or_else(|| other(default), Ok)
@@ -201,9 +238,12 @@ mod tests {
             lookup: &lookup,
             unset: &|_| (),
             has_docker_syntax,
+            budget: &Budget::default(),
+            depth: 0,
         };
         let got = substitution.of(text).map(|done| done.text);
         let got = got.map_err(|problem| match problem {
+            Problem::Limit(why) => why,
             Problem::Invalid => "invalid".to_owned(),
             Problem::Required(name, why) => format!("{name}: {why}"),
         });

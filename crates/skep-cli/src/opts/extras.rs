@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 use skep_objects::extras::{Extra, join_parts, parse_device, parse_gpus, split_parts};
 use skep_objects::go_bool;
 
+use crate::caller::read_file;
 use crate::error::{CliError, io_text};
 
 /// Writes a label of the container. An empty value removes it.
@@ -168,16 +169,16 @@ fn seccomp(value: &str) -> Result<Value, CliError> {
         "default" | "builtin" => Ok(json!({"Mode": "default"})),
         profile => {
             let text = if profile.trim_start().starts_with('{') {
-                profile.to_owned()
+                profile.as_bytes().to_vec()
             } else {
-                std::fs::read_to_string(profile).map_err(|error| {
+                read_file(profile).map_err(|error| {
                     CliError::new(format!(
                         "opening seccomp profile ({profile}) failed: open {profile}: {}",
                         io_text(&error)
                     ))
                 })?
             };
-            let compact: Value = serde_json::from_str(&text).map_err(|error| {
+            let compact: Value = serde_json::from_slice(&text).map_err(|error| {
                 CliError::new(format!(
                     "compacting json for seccomp profile ({profile}) failed: {error}"
                 ))

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde_json::{Map, Value};
 
-use crate::caller::{Lookup, variable};
+use crate::caller::{Lookup, read_file, variable};
 use crate::error::CliError;
 
 /// Key and value; the value is empty where there is no `=`.
@@ -116,7 +116,7 @@ pub fn file_variables(file: &str, lookup: Lookup<'_>) -> Result<Vec<String>, Cli
 
 /// A file's lines, without comments.
 fn file_lines(file: &str, lookup: Lookup<'_>) -> Result<Vec<String>, CliError> {
-    let bytes = std::fs::read(file).map_err(|error| {
+    let bytes = read_file(file).map_err(|error| {
         CliError::new(format!("open {file}: {}", crate::error::io_text(&error)))
     })?;
     let bad = |why: String| CliError::new(format!("invalid env file ({file}): {why}"));

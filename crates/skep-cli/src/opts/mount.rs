@@ -50,7 +50,7 @@ fn read(text: &str) -> Result<Value, String> {
             "type" => kind = value.to_ascii_lowercase(),
             "source" | "src" => {
                 let source = match value.strip_prefix('.') {
-                    Some(_) => std::env::current_dir()
+                    Some(_) => crate::caller::working_dir()
                         .map(|dir| cleaned_path(&dir.join(value)))
                         .unwrap_or_else(|_| value.to_owned()),
                     None => value.to_owned(),

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 use skep_client::Client;
+use tokio::sync::Semaphore;
 use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
 
 use super::deploy::{DeployOptions, SERVICES_TIMEOUT, deploy, external_networks, manager_only};
@@ -18,6 +19,10 @@ use crate::error::CliError;
 
 /// How long registries may take, all together, while somebody looks on.
 const REGISTRY_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Limits the threads and the memory that the loading of stack files takes from a daemon.
+static LOADERS: Semaphore = Semaphore::const_new(2);
+const LOADER_QUEUE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A stack's name and its file.
 #[derive(Debug, Clone)]
@@ -42,7 +47,25 @@ impl StackText {
         Context::for_listener(client, self.authors_config_dir.as_deref(), listener)
     }
 
-    fn load(&self) -> Result<(Vec<String>, Stack), CliError> {
+    /// Loads the file on a thread of its own: a large one must not delay the daemon's other work.
+    async fn load(&self) -> Result<(Vec<String>, Stack), CliError> {
+        let Ok(Ok(permit)) = tokio::time::timeout(LOADER_QUEUE_TIMEOUT, LOADERS.acquire()).await
+        else {
+            return Err(CliError::new(
+                "too many stack files are being loaded, try again later",
+            ));
+        };
+        let text = self.clone();
+        let loading = tokio::task::spawn_blocking(move || {
+            let _permit = permit;
+            text.load_blocking()
+        });
+        loading
+            .await
+            .map_err(|error| CliError::new(format!("load stack file: {error}")))?
+    }
+
+    fn load_blocking(&self) -> Result<(Vec<String>, Stack), CliError> {
         let options = LoadOptions {
             text: Some(self.text.clone()),
             variables: self.variables.clone(),
@@ -62,21 +85,21 @@ impl StackText {
     }
 
     /// The services that the file describes, as the API takes them, and what to tell who wrote it.
-    pub fn check(&self) -> Result<Value, CliError> {
-        let (warnings, stack) = self.load()?;
+    pub async fn check(&self) -> Result<Value, CliError> {
+        let (warnings, stack) = self.load().await?;
         Ok(json!({"Warnings": warnings, "Services": stack.services}))
     }
 
     /// The configs and secrets that a deployment would make or change, as the API takes them.
-    pub fn files(&self) -> Result<(Vec<Value>, Vec<Value>), CliError> {
-        let (_, stack) = self.load()?;
+    pub async fn files(&self) -> Result<(Vec<Value>, Vec<Value>), CliError> {
+        let (_, stack) = self.load().await?;
         Ok((stack.configs, stack.secrets))
     }
 
     /// What a deployment would do. Nothing is changed.
     pub async fn plan(&self, client: Client) -> Result<Value, CliError> {
         let context = self.context(client, unbounded_channel().0);
-        let (warnings, stack) = self.load()?;
+        let (warnings, stack) = self.load().await?;
         manager_only(&context).await?;
         external_networks(&context, &stack).await?;
         let changes = plan::changes(&context, &self.name, &stack, self.prunes).await?;
@@ -96,7 +119,7 @@ impl StackText {
         progress: UnboundedSender<String>,
     ) -> Result<(), CliError> {
         let context = &self.context(client, progress);
-        let (warnings, stack) = self.load()?;
+        let (warnings, stack) = self.load().await?;
         warnings.iter().for_each(|warning| context.warn(warning));
         manager_only(context).await?;
         external_networks(context, &stack).await?;

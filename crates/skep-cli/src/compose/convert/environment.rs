@@ -6,6 +6,7 @@ use serde_json::{Map, Value};
 
 use crate::caller::{self, Lookup};
 use crate::compose::dotenv::{self, Variables};
+use crate::compose::limits::Budget;
 use crate::compose::long_forms::scalar_text;
 use crate::error::CliError;
 use crate::opts::{environment, file_variables};
@@ -23,13 +24,14 @@ pub(super) fn environment_of(
     };
     let mut all = Vec::new();
     for file in service["env_file"].as_array().into_iter().flatten() {
-        all = env_file(file, all, &lookup)?;
+        all = env_file(file, all, &lookup, &variables.budget)?;
     }
     all.extend(own.iter().map(|(key, value)| match value {
         Value::Null => key.clone(),
         value => format!("{key}={}", scalar_text(value)),
     }));
     let mut all = environment(&[], &all)?;
+    variables.budget.spend(all.iter().map(String::len).sum())?;
     all.sort();
     Ok(all)
 }
@@ -62,18 +64,19 @@ fn env_file(
     file: &Value,
     mut known: Vec<String>,
     lookup: Lookup<'_>,
+    budget: &Budget,
 ) -> Result<Vec<String>, CliError> {
     let path = file["path"].as_str().unwrap_or_default().to_owned();
-    if file["required"] == false && !Path::new(&path).exists() {
+    if file["required"] == false && !caller::has_file(&path) {
         return Ok(known);
     }
-    caller::check_readable(Path::new(&path))?;
     match file["format"].as_str() {
         Some("raw") => {
             let mut all = file_variables(&path, lookup)?;
             if file["callers"] == true {
                 all.iter_mut().for_each(add_callers_value);
             }
+            all.iter().try_for_each(|entry| budget.spend(entry.len()))?;
             known.extend(all);
         }
         None | Some("") => {
@@ -81,9 +84,8 @@ fn env_file(
                 let mut pairs = known.iter().rev().filter_map(|entry| entry.split_once('='));
                 Some(pairs.find(|(key, _)| *key == name)?.1.to_owned())
             };
-            let all = dotenv::read(Path::new(&path), &|name| {
-                lookup(name).or_else(|| before(name))
-            })?;
+            let outer = |name: &str| lookup(name).or_else(|| before(name));
+            let all = dotenv::read(Path::new(&path), &outer, budget)?;
             known.extend(all.iter().map(|(name, value)| format!("{name}={value}")));
         }
         Some(other) => {

@@ -28,6 +28,7 @@ pub(super) fn files(
         if driver.is_empty() {
             let data = content(parts, entry)
                 .map_err(|error| CliError::new(format!("{kind} {key}: {}", error.message)))?;
+            parts.variables.budget.spend(data.len())?;
             body["Data"] = base64::engine::general_purpose::STANDARD
                 .encode(data)
                 .into();
@@ -54,8 +55,7 @@ fn content(parts: &Parts<'_>, entry: &Value) -> Result<Vec<u8>, CliError> {
             .ok_or_else(|| CliError::new(format!("environment variable {name:?} is not set"))),
         [None, None, Some(file)] if !file.is_empty() => {
             let path = parts.dir.join(file);
-            crate::caller::check_readable(&path)?;
-            std::fs::read(&path).map_err(|error| {
+            crate::caller::read_file(&path).map_err(|error| {
                 CliError::new(format!("open {}: {}", path.display(), io_text(&error)))
             })
         }

@@ -22,6 +22,7 @@ use self::networks::networks;
 use super::depends::{Condition, conditions, order};
 use super::dotenv::Variables;
 use super::external_objects::external_name;
+use super::limits::check_name;
 use super::load::StackFile;
 use crate::error::CliError;
 
@@ -95,6 +96,33 @@ impl Parts<'_> {
             .unwrap_or_else(|| self.prefixed(key))
     }
 
+    /// Counts the networks, volumes, secrets and configs of a service: each reference copies from its definition.
+    fn spend_on_references(&self, service: &Value) -> Result<(), CliError> {
+        let networks = service["networks"]
+            .as_object()
+            .into_iter()
+            .flat_map(Map::keys);
+        let networks = networks.map(String::as_str).chain(["default"]);
+        let mut used: Vec<&Value> = networks
+            .filter_map(|name| self.networks.get(name))
+            .collect();
+        for (key, section) in [
+            ("volumes", &self.volumes),
+            ("secrets", &self.secrets),
+            ("configs", &self.configs),
+        ] {
+            let references = service[key].as_array().into_iter().flatten();
+            let defined = references.filter_map(|it| section.get(it["source"].as_str()?));
+            // Of a secret or config only the name is copied, never the content.
+            defined.for_each(|entry| match key {
+                "volumes" => used.push(entry),
+                _ => used.extend([&entry["name"], &entry["external"]]),
+            });
+        }
+        used.into_iter()
+            .try_for_each(|value| self.variables.budget.spend_on(value))
+    }
+
     fn labels(&self, entry: &Value) -> Map<String, Value> {
         let mut labels = entry["labels"].as_object().cloned().unwrap_or_default();
         labels.extend(self.namespace.clone());
@@ -103,6 +131,7 @@ impl Parts<'_> {
 }
 
 pub(crate) fn convert(loaded: &StackFile, stack: &str) -> Result<Stack, CliError> {
+    check_name("stack", stack)?;
     let section = |name: &str| loaded.file[name].as_object().cloned().unwrap_or_default();
     let services = section("services");
     let parts = Parts {
@@ -123,8 +152,11 @@ pub(crate) fn convert(loaded: &StackFile, stack: &str) -> Result<Stack, CliError
     converted.volumes = cluster_volumes(&parts)?;
     for name in order(&services)? {
         let service = &services[&name];
-        let spec = service::convert(&parts, &name, service)
+        let spec = parts
+            .spend_on_references(service)
+            .and_then(|()| service::convert(&parts, &name, service))
             .map_err(|error| CliError::new(format!("service {name}: {}", error.message)))?;
+        parts.variables.budget.spend_on(&spec)?;
         converted.services.push(spec);
         let waits: Vec<_> = conditions(service)
             .into_iter()

@@ -4,12 +4,13 @@ mod checks;
 
 use std::path::{Path, PathBuf};
 
-use serde_json::{Value, json};
+use serde_json::{Map, Value, json};
 
 use self::checks::{check_same_version, check_services};
 use super::dialect::Dialect;
 use super::dotenv::Variables;
 use super::interpolate::interpolate;
+use super::limits::{Budget, check_name};
 use super::merge::merge;
 use super::source::{Source, parse, read};
 use super::{
@@ -56,18 +57,21 @@ pub(crate) struct StackFile {
 
 pub(crate) fn load(options: &LoadOptions) -> Result<StackFile, CliError> {
     let dir = directory(options)?;
+    let budget = Budget::default();
     let mut sources = Vec::new();
     if let Some(text) = &options.text {
-        sources.push(parse(text.as_bytes())?);
+        let source = parse(text.as_bytes())?;
+        budget.spend_on(&source.file)?;
+        sources.push(source);
     }
     for name in &options.files {
-        sources.push(read(name)?);
+        sources.push(read(name, &budget)?);
     }
     let dialect = options.dialect.unwrap_or_else(|| dialect_of(&sources));
     if let Dialect::Docker { .. } = dialect {
         check_same_version(&sources)?;
     }
-    let variables = variables(options, dialect, &dir)?;
+    let variables = variables(options, dialect, &dir, budget)?;
     let loader = Loader {
         dialect,
         interpolates: !options.no_interpolation,
@@ -120,7 +124,7 @@ fn directory(options: &LoadOptions) -> Result<PathBuf, CliError> {
         None if options.text.is_none() => Err(CliError::new(
             "Specify a Compose file (with --compose-file)",
         )),
-        None | Some("-") => Ok(std::env::current_dir()?),
+        None | Some("-") => Ok(caller::working_dir()?),
         Some(first) => Ok(parent_dir(&std::path::absolute(first)?)),
     }
 }
@@ -135,11 +139,16 @@ fn dialect_of(sources: &[Source]) -> Dialect {
 }
 
 /// Only the specification knows `.env`.
-fn variables(options: &LoadOptions, dialect: Dialect, dir: &Path) -> Result<Variables, CliError> {
+fn variables(
+    options: &LoadOptions,
+    dialect: Dialect,
+    dir: &Path,
+    budget: Budget,
+) -> Result<Variables, CliError> {
     if let Dialect::Docker { .. } = dialect {
-        return Variables::for_docker_format().with_given(&options.variables);
+        return Variables::for_docker_format(budget).with_given(&options.variables);
     }
-    let variables = Variables::for_specification(options.stack.clone());
+    let variables = Variables::for_specification(options.stack.clone(), budget);
     let mut variables = variables.with_given(&options.variables)?;
     if !options.variables.trim().is_empty() {
         return Ok(variables);
@@ -147,25 +156,27 @@ fn variables(options: &LoadOptions, dialect: Dialect, dir: &Path) -> Result<Vari
     for file in &options.env_files {
         variables = variables.with_file(&std::path::absolute(file)?, true)?;
     }
-    if options.env_files.is_empty() && caller::check_readable(dir).is_ok() {
+    if options.env_files.is_empty() {
         variables = variables.with_file(&dir.join(".env"), false)?;
     }
     Ok(variables)
 }
 
 /// Fills in the values of `.env` for variables that a service only names.
-fn add_dotenv_values(file: &mut Value, variables: &Variables) {
+fn add_dotenv_values(file: &mut Value, variables: &Variables) -> Result<(), CliError> {
     let services = file.get_mut("services").and_then(Value::as_object_mut);
     for (_, service) in services.into_iter().flatten() {
-        long_forms::replace_value(service, "environment", |mut environment| {
-            for (name, value) in environment.as_object_mut().into_iter().flatten() {
-                if value.is_null() {
-                    *value = variables.get(name).into();
-                }
+        let environment = service
+            .get_mut("environment")
+            .and_then(Value::as_object_mut);
+        for (name, value) in environment.into_iter().flatten() {
+            if value.is_null() {
+                *value = variables.get(name).into();
+                variables.budget.spend_on(value)?;
             }
-            environment
-        });
+        }
     }
+    Ok(())
 }
 
 pub(super) fn parent_dir(path: &Path) -> PathBuf {
@@ -198,7 +209,7 @@ impl Loader {
                     include::include(self, &imports, dir, variables, trail, &mut included)?;
                 }
             }
-            long_forms::expand_short_forms(&mut file, dir, self.dialect)?;
+            long_forms::expand_short_forms(&mut file, dir, self.dialect, &variables.budget)?;
             if self.dialect == Dialect::Compose {
                 extends::resolve(self, &mut file, dir, variables, &tags)?;
                 tags::remove_tagged(&mut merged, &tags);
@@ -213,7 +224,7 @@ impl Loader {
             }
         }
         if self.dialect == Dialect::Compose {
-            add_dotenv_values(&mut merged, variables);
+            add_dotenv_values(&mut merged, variables)?;
         }
         if included.is_object() {
             include::import(&mut merged, included)?;
@@ -223,6 +234,10 @@ impl Loader {
 
     /// Substitutes the variables of a file, and checks its keys. Short forms stay.
     pub(super) fn checked(self, mut file: Value, variables: &Variables) -> Result<Value, CliError> {
+        for section in SECTIONS {
+            let mut names = file[section].as_object().into_iter().flat_map(Map::keys);
+            names.try_for_each(|name| check_name(section, name))?;
+        }
         self.dialect.refuse_forbidden_keys(&file, self.is_shown)?;
         if let (Value::Object(file), Dialect::Compose) = (&mut file, self.dialect) {
             // The specification ignores the version.

@@ -2,6 +2,7 @@
 
 mod refusals;
 mod versions;
+mod wrong_types;
 
 use std::collections::BTreeSet;
 use std::path::Path;
