@@ -64,8 +64,7 @@ pub(crate) fn object_path(path: &str) -> Option<String> {
     let asked = engine_path(path);
     let mut parts = asked.split('/');
     let (kind, id) = (parts.next()?, parts.next()?);
-    let is_named =
-        matches!(id, "create" | "prune" | "load") || matches!(kind, "volumes" | "images");
+    let is_named = matches!(kind, "volumes" | "images");
     let is_known = KINDS.iter().any(|(known, _)| *known == kind);
     let json = if kind == "containers" { "/json" } else { "" };
     let engine = path.strip_suffix(asked).unwrap_or_default();
@@ -86,15 +85,9 @@ pub(crate) fn describe(
     let Some((_, noun)) = KINDS.iter().find(|(known, _)| known == kind) else {
         return other(method, asked);
     };
-    let field = |name: &str| {
-        let mut pairs = query.split('&').filter_map(|pair| pair.split_once('='));
-        let found = pairs.find(|(known, _)| *known == name);
-        found
-            .map_or("", |(_, value)| value)
-            .replace("%2F", "/")
-            .replace("%3A", ":")
-    };
+    let field = |name: &str| parameter(query, name);
     match rest {
+        _ if method == Method::DELETE => format!("removed the {noun} {}", name_of(before, rest)),
         ["create"] if *kind == "images" => {
             let tag = Some(field("tag")).filter(|tag| !tag.is_empty());
             let tag = tag.map_or_else(String::new, |tag| format!(":{tag}"));
@@ -111,13 +104,21 @@ pub(crate) fn describe(
             service_change(&name_of(before, rest), &before["Spec"], body, query)
         }
         [_, "update"] if *kind == "nodes" => node_change(&name_of(before, rest), before, body),
-        _ if method == Method::DELETE => format!("removed the {noun} {}", name_of(before, rest)),
         [.., verb] => match VERBS.iter().find(|(known, _)| known == verb) {
             Some((_, done)) => format!("{done} the {noun} {}", name_of(before, rest)),
             None => other(method, asked),
         },
         [] => other(method, asked),
     }
+}
+
+/// The first value of a query parameter, decoded as the engine does.
+fn parameter(query: &str, name: &str) -> String {
+    let mut pairs = url::form_urlencoded::parse(query.as_bytes());
+    let found = pairs.find(|(known, _)| known == name);
+    found
+        .map(|(_, value)| value.into_owned())
+        .unwrap_or_default()
 }
 
 /// Requests that are about no object.
@@ -150,7 +151,7 @@ fn name_of(object: &Value, rest: &[&str]) -> String {
 }
 
 fn service_change(name: &str, before: &Value, after: &Value, query: &str) -> String {
-    if query.contains("rollback=previous") {
+    if parameter(query, "rollback") == "previous" {
         return format!("rolled back {name}");
     }
     let differs = |place: &str| {
@@ -251,7 +252,7 @@ mod tests {
                 "changed the image of site to nginx:2",
             ),
             (
-                "services/x/update",
+                "services/x/update?x=rollback=previous",
                 site("nginx:1@sha256:0", 4, 0),
                 "scaled site from 2 to 4",
             ),
@@ -261,7 +262,7 @@ mod tests {
                 "restarted site",
             ),
             (
-                "services/x/update?rollback=previous",
+                "services/x/update?%72ollback=previous",
                 site("a", 2, 1),
                 "rolled back site",
             ),
@@ -311,6 +312,6 @@ mod tests {
             "drained the node h1"
         );
         assert_eq!(object_path("nodes/n/update").as_deref(), Some("/nodes/n"));
-        assert_eq!(object_path("services/create"), None);
+        assert_eq!(object_path("volumes/v"), None);
     }
 }

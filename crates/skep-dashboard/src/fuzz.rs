@@ -2,16 +2,21 @@
 
 use http::{HeaderMap, HeaderValue, Method, Uri, header};
 
+use crate::engine_routes::EngineRoute;
+use crate::request_path::RequestPath;
+use crate::same_site;
 use crate::team::SESSION_COOKIE;
 use crate::terminal::ShellPid;
 use crate::visitor::cookie;
-use crate::{roles, same_site};
 
 /// A request's path and headers, and the first words of a terminal.
 pub fn dashboard_request(bytes: &[u8]) {
     let text = String::from_utf8_lossy(bytes);
-    for method in [Method::GET, Method::POST] {
-        let _ = roles::needed(&method, &text);
+    if let Some(path) = RequestPath::parse(&text) {
+        for method in [Method::GET, Method::POST] {
+            let _ = EngineRoute::find(&method, &path);
+        }
+        assert_eq!(RequestPath::parse(&path.to_string()), Some(path));
     }
     let half = bytes.len() / 2;
     let mut number = ShellPid::Awaited(Vec::new());

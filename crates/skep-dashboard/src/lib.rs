@@ -6,7 +6,7 @@
 //! - [`command`]: `skep dashboard`, the page of one person on this machine, and its users' commands.
 //! - [`Dashboard`]: what is served, whoever accepts the connections. `server` says where a request goes.
 //! - [`access`]: who a request is from: the holder of a link, or one of a team's people.
-//! - [`roles`]: what a person may do, by method and path.
+//! - [`roles`]: what a user may do. `routes` and `engine_routes` have the role of every route.
 
 pub mod access;
 mod answers;
@@ -17,10 +17,12 @@ mod client_address;
 pub mod command;
 mod dashboard;
 mod deeds;
+mod engine_routes;
 mod failed_passwords;
 mod forward;
 #[doc(hidden)]
 pub mod fuzz;
+mod info;
 mod keys;
 mod machine_keys;
 mod messages;
@@ -36,6 +38,7 @@ mod people_page;
 mod programs;
 mod registries;
 mod registry_auth;
+mod request_path;
 pub mod roles;
 mod routes;
 mod same_site;
@@ -46,6 +49,8 @@ mod stack;
 mod stream;
 mod team;
 mod terminal;
+#[cfg(test)]
+mod tests;
 mod visitor;
 mod web;
 

@@ -2,7 +2,8 @@
 //!
 //! A person is an object of the swarm: a config whose label [`KIND_LABEL`] says so, with the record in another
 //! label, since labels of configs can be changed and their contents cannot. So every manager knows
-//! everybody, a dockerd keeps them too, and a backup has them.
+//! everybody, a dockerd keeps them too, and a backup has them. skep's engine keeps these configs out of `/configs`,
+//! and serves them at [`OWN_ROUTE`].
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -18,6 +19,7 @@ pub const KIND_LABEL: &str = "skep.dashboard";
 pub(crate) const RECORD_LABEL: &str = "skep.dashboard.record";
 /// What names of the dashboard's objects begin with.
 pub(crate) const NAME_PREFIX: &str = "skep-dashboard-";
+const OWN_ROUTE: &str = "/dashboard/configs";
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Person {
@@ -34,7 +36,8 @@ pub struct Person {
 /// A person with the object that holds the record.
 #[derive(Debug, Clone)]
 struct Stored {
-    id: String,
+    /// Where the API has the object.
+    path: String,
     version: String,
     person: Person,
 }
@@ -61,12 +64,27 @@ pub(crate) fn is_own_spec(spec: &Value) -> bool {
     })
 }
 
-pub(crate) async fn objects(client: &Client, kind: &str) -> Result<Vec<Value>, CliError> {
+/// The route at which the engine has the dashboard's objects, and those of a kind.
+pub(crate) async fn objects(
+    client: &Client,
+    kind: &str,
+) -> Result<(&'static str, Vec<Value>), CliError> {
     let filter = filters(&[format!("label={KIND_LABEL}={kind}")])?;
-    let path = skep_client::url("/configs", &[("filters", &filter)]);
-    match client.get(&path).await? {
-        Value::Array(objects) => Ok(objects),
-        _ => Ok(Vec::new()),
+    let list = async |route| {
+        client
+            .get(&skep_client::url(route, &[("filters", &filter)]))
+            .await
+    };
+    let (route, answer) = match list(OWN_ROUTE).await {
+        // A dockerd, or an older skep.
+        Err(error) if error.status == Some(404) => ("/configs", list("/configs").await?),
+        answer => (OWN_ROUTE, answer?),
+    };
+    match answer {
+        Value::Array(objects) => Ok((route, objects)),
+        _ => Err(CliError::new(format!(
+            "the answer to GET {route} is not a list"
+        ))),
     }
 }
 
@@ -76,20 +94,35 @@ fn object_name(person: &str) -> String {
     format!("{NAME_PREFIX}person-{}", hex::encode(&hash.as_ref()[..12]))
 }
 
+fn decode(object: &Value) -> Option<Person> {
+    serde_json::from_str(object["Spec"]["Labels"][RECORD_LABEL].as_str()?).ok()
+}
+
+fn path_of(route: &str, object: &Value) -> String {
+    format!("{route}/{}", object["ID"].as_str().unwrap_or_default())
+}
+
+/// The names and paths of objects whose record cannot be decoded. They let nobody in, and lock nobody else out.
+pub(crate) async fn unreadable(client: &Client) -> Result<Vec<(String, String)>, CliError> {
+    let (route, objects) = objects(client, "person").await?;
+    let unreadable = objects.iter().filter(|object| decode(object).is_none());
+    let named = |object: &Value| {
+        let name = object["Spec"]["Name"].as_str().unwrap_or_default();
+        (name.to_owned(), path_of(route, object))
+    };
+    Ok(unreadable.map(named).collect())
+}
+
 async fn stored(client: &Client) -> Result<Vec<Stored>, CliError> {
-    let decode = |object: &Value| {
-        let record = object["Spec"]["Labels"][RECORD_LABEL].as_str()?;
+    let (route, objects) = objects(client, "person").await?;
+    let stored = |object: &Value| {
         Some(Stored {
-            id: object["ID"].as_str()?.to_owned(),
+            path: path_of(route, object),
             version: object["Version"]["Index"].to_string(),
-            person: serde_json::from_str(record).ok()?,
+            person: decode(object)?,
         })
     };
-    let mut all: Vec<Stored> = objects(client, "person")
-        .await?
-        .iter()
-        .filter_map(decode)
-        .collect();
+    let mut all: Vec<Stored> = objects.iter().filter_map(stored).collect();
     all.sort_by(|a, b| a.person.name.cmp(&b.person.name));
     Ok(all)
 }
@@ -127,7 +160,8 @@ pub async fn add(client: &Client, person: &Person) -> Result<(), CliError> {
     }
     let record = encode(person)?;
     let body = spec(&object_name(name), "person", &record);
-    match client.post("/configs/create", &body).await {
+    let (route, _) = objects(client, "person").await?;
+    match client.post(&format!("{route}/create"), &body).await {
         Ok(_) => Ok(()),
         Err(error) if error.status == Some(409) => {
             Err(CliError::new(format!("{name} is there already")))
@@ -145,14 +179,18 @@ pub async fn change(
     change(&mut stored.person);
     let record = encode(&stored.person)?;
     let body = spec(&object_name(&stored.person.name), "person", &record);
-    let path = format!("/configs/{}/update?version={}", stored.id, stored.version);
+    let path = format!("{}/update?version={}", stored.path, stored.version);
     client.post(&path, &body).await.map(drop)
 }
 
-/// Removes somebody, whose sign-ins end with it.
+/// Removes somebody, whose sign-ins end with it. An unreadable record goes by the name of its object.
 pub async fn remove(client: &Client, name: &str) -> Result<(), CliError> {
-    let stored = find(client, name).await?;
-    client.delete(&format!("/configs/{}", stored.id)).await?;
+    let mut unreadable = unreadable(client).await?.into_iter();
+    let path = match unreadable.find(|(object, _)| object == name) {
+        Some((_, path)) => path,
+        None => find(client, name).await?.path,
+    };
+    client.delete(&path).await?;
     Ok(())
 }
 

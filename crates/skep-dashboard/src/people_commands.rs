@@ -45,7 +45,12 @@ pub(crate) async fn ls(context: &Context, _: &Matches) -> Result<(), CliError> {
         ]);
     }
     print!("{}", table(&rows));
-    Ok(())
+    match people::unreadable(&context.client).await?.first() {
+        Some((name, _)) => Err(CliError::new(format!(
+            "user record {name} cannot be decoded: remove it with 'skep dashboard user rm {name}'"
+        ))),
+        None => Ok(()),
+    }
 }
 
 pub(crate) async fn rm(context: &Context, matches: &Matches) -> Result<(), CliError> {

@@ -2,6 +2,7 @@
 //! the managers hand them to nodes with the pulls that need them.
 
 use serde_json::Value;
+use skep_client::{CliError, Client, filters, url};
 
 /// The label with the registry's address. Others begin with it too.
 const LABEL: &str = "skep.registry";
@@ -19,6 +20,29 @@ pub(crate) fn is_credentials_spec(spec: &Value) -> bool {
     };
     let mut fields = spec.as_object().into_iter().flatten();
     fields.any(|(key, value)| key.eq_ignore_ascii_case("labels") && has_label(value))
+}
+
+/// Whether deploying or removing a stack could change or remove credentials: they have its label, or are a version
+/// of one of its `secrets`.
+pub(crate) async fn belong_to_stack(
+    client: &Client,
+    stack: &str,
+    secrets: &[Value],
+) -> Result<bool, CliError> {
+    let filter = filters(&[format!("label={LABEL}")])?;
+    let all = client
+        .get(&url("/secrets", &[("filters", &filter)]))
+        .await?;
+    Ok(all.as_array().into_iter().flatten().any(|credentials| {
+        let spec = &credentials["Spec"];
+        let names = [&spec["Name"], &spec["Labels"]["skep.version.of"]];
+        // Filters for the label of a stack ignore spaces at the end of its name.
+        let owner = spec["Labels"]["com.docker.stack.namespace"].as_str();
+        owner.is_some_and(|owner| owner.trim() == stack.trim())
+            || secrets
+                .iter()
+                .any(|secret| names.contains(&&secret["Name"]))
+    }))
 }
 
 #[cfg(test)]

@@ -7,17 +7,21 @@ use axum::response::{IntoResponse as _, Response};
 use http::request::Parts;
 use http::{Method, Request, StatusCode, header};
 use serde_json::{Value, json};
-use skep_client::Client;
+use skep_client::CliError;
 
 use crate::answers::{Refusal, body, data};
 use crate::dashboard::{Session, State};
+use crate::engine_routes::EngineRoute;
 use crate::overview::overview;
 use crate::page_request::PageRequest;
 use crate::people::{is_own, is_own_spec};
-use crate::registries::{is_credentials, is_credentials_spec};
-use crate::roles::{self, Role};
+use crate::registries::{self, is_credentials, is_credentials_spec};
+use crate::request_path::RequestPath;
+use crate::roles::{Role, engine_path};
 use crate::stack::{self, StackRequest};
-use crate::{answers, audit_page, deeds, forward, people_page, registry_auth, stream, terminal};
+use crate::{
+    answers, audit_page, deeds, forward, info, people_page, registry_auth, stream, terminal,
+};
 
 /// What a refusal to change them names, whichever way was tried.
 const PEOPLE: &str = "people";
@@ -36,45 +40,81 @@ fn result_of(status: StatusCode) -> String {
     }
 }
 
-/// Whether the engine may read a part of a path in another way than the rules of roles do.
-fn is_ambiguous(part: &str) -> bool {
-    matches!(part, "" | "." | "..") || part.to_lowercase().contains("%2e")
-}
-
 /// A refusal on the way is an answer too.
 pub(crate) type RouteResult = Result<Response, Refusal>;
 
+#[derive(Debug, Clone, Copy)]
+enum Handler {
+    Engine,
+    Stream,
+    Terminal,
+    Overview,
+    Newest,
+    CheckStack,
+    PlanStack,
+    DeployStack,
+    RemoveStack,
+    People,
+    Audit,
+}
+
+/// A route in the notation of [`RequestPath::matches`], the least role that may use it, and what answers it.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct PageRoute(pub(crate) &'static str, Role, Handler);
+
+/// The only way to a handler. Below `api` and `stream`, the route of the engine needs a role of its own.
+pub(crate) const PAGE_ROUTES: &[PageRoute] = &[
+    PageRoute("* api/**", Role::Looks, Handler::Engine),
+    PageRoute("GET stream/**", Role::Looks, Handler::Stream),
+    PageRoute("GET overview", Role::Looks, Handler::Overview),
+    PageRoute("GET newest/**", Role::Looks, Handler::Newest),
+    PageRoute("POST stack/check", Role::Looks, Handler::CheckStack),
+    PageRoute("POST stack/plan", Role::Looks, Handler::PlanStack),
+    PageRoute("POST stack/deploy", Role::Operates, Handler::DeployStack),
+    PageRoute("POST stack/remove", Role::Operates, Handler::RemoveStack),
+    PageRoute("GET terminal", Role::Operates, Handler::Terminal),
+    PageRoute("GET people", Role::Administers, Handler::People),
+    PageRoute("POST people", Role::Administers, Handler::People),
+    PageRoute("DELETE people", Role::Administers, Handler::People),
+    PageRoute("GET audit", Role::Administers, Handler::Audit),
+];
+
+impl PageRoute {
+    pub(crate) fn find(method: &Method, path: &RequestPath) -> Option<Self> {
+        let mut all = PAGE_ROUTES.iter().copied();
+        all.find(|route| path.matches(method, route.0))
+    }
+}
+
 impl PageRequest {
-    pub(crate) async fn route(self, path: &str, request: Request<Body>) -> RouteResult {
-        let (first, rest) = path.split_once('/').unwrap_or((path, ""));
-        let method = request.method().clone();
-        match (first, rest) {
-            ("api", rest) => self.engine(rest, request).await,
-            ("stream", rest) => self.stream(rest, request).await,
-            ("terminal", _) => self.terminal(request).await,
-            ("overview", "") => Ok(match overview(&self.dashboard.0.client).await {
-                Ok(swarm) => data(axum::Json(swarm).into_response()),
-                Err(error) => answers::failure(&error),
-            }),
-            ("newest", image) if method == Method::GET => self.newest(image).await,
-            ("stack", verb) if method == Method::POST => self.stack(verb, request).await,
-            ("people", _) => {
-                self.require(Role::Administers, PEOPLE)?;
-                Ok(people_page::route(&self, request).await)
-            }
-            ("audit", "") => {
-                self.require(Role::Administers, "the audit log")?;
-                Ok(audit_page::of_all_managers(&self.dashboard.0.client).await)
-            }
-            _ => Err(Refusal::new(StatusCode::NOT_FOUND, "page not found")),
+    pub(crate) async fn route(
+        self,
+        PageRoute(_, role, handler): PageRoute,
+        path: &RequestPath,
+        request: Request<Body>,
+    ) -> RouteResult {
+        self.require(role, &format!("{} {path}", request.method()))?;
+        let (client, config) = (
+            self.dashboard.0.client.another(),
+            self.dashboard.0.config.clone(),
+        );
+        match handler {
+            Handler::Engine => self.engine(&path.skip(1), request).await,
+            Handler::Stream => self.stream(&path.skip(1), request).await,
+            Handler::Terminal => self.terminal(request).await,
+            Handler::Overview => Ok(json_answer(overview(&client).await)),
+            Handler::Newest => self.newest(&path.skip(1).to_string()).await,
+            Handler::CheckStack => Ok(stack::check(&body(request).await?, &config).await),
+            Handler::PlanStack => Ok(stack::plan(client, body(request).await?, config).await),
+            Handler::DeployStack => self.deploy_stack(body(request).await?).await,
+            Handler::RemoveStack => self.remove_stack(body(request).await?).await,
+            Handler::People => Ok(people_page::route(&self, request).await),
+            Handler::Audit => Ok(audit_page::of_all_managers(&client).await),
         }
     }
 
     /// Which digest an image has at its registry.
     async fn newest(&self, image: &str) -> RouteResult {
-        if image.split('/').any(is_ambiguous) {
-            return Err(Refusal::new(StatusCode::BAD_REQUEST, "no such image"));
-        }
         let State {
             newest,
             client,
@@ -87,29 +127,46 @@ impl PageRequest {
         ))
     }
 
-    /// The path that the engine is to be asked for, if the visitor may ask it.
-    fn allowed(&self, method: &Method, path: &str, request: &Parts) -> Result<String, Refusal> {
-        if path.split('/').any(is_ambiguous) {
-            return Err(Refusal::new(StatusCode::BAD_REQUEST, "page not found"));
-        }
-        self.require(roles::needed(method, path), &format!("{method} {path}"))?;
-        Ok(match request.uri.query() {
+    /// The route of a request and the target to send to the engine, if the visitor may use it.
+    fn allowed(
+        &self,
+        path: &RequestPath,
+        request: &Parts,
+    ) -> Result<(EngineRoute, String), Refusal> {
+        let route = EngineRoute::find(&request.method, path)
+            .ok_or_else(|| Refusal::new(StatusCode::NOT_FOUND, "page not found"))?;
+        self.require(route.role, &format!("{} {path}", request.method))?;
+        let target = match request.uri.query() {
             Some(query) => format!("/{path}?{query}"),
             None => format!("/{path}"),
-        })
+        };
+        Ok((route, target))
     }
 
-    async fn engine(self, path: &str, request: Request<Body>) -> RouteResult {
+    /// What must be removed from an answer before the visitor gets it.
+    fn filter(&self, route: &EngineRoute) -> Option<fn(&mut Value)> {
+        match route.name {
+            "GET configs" => Some(remove_own_configs),
+            "GET info" if self.visitor.role < Role::Administers => Some(info::remove_credentials),
+            _ => None,
+        }
+    }
+
+    async fn engine(self, path: &RequestPath, request: Request<Body>) -> RouteResult {
         let (mut parts, content) = request.into_parts();
         let method = parts.method.clone();
-        let target = self.allowed(&method, path, &parts)?;
+        let (route, target) = self.allowed(path, &parts)?;
+        let path = &path.to_string();
         let client = &self.dashboard.0.client;
         registry_auth::add(&self.dashboard.0.config, client, &mut parts.headers).await;
-        if path == "configs" && method == Method::GET {
-            return Ok(configs(client, &target).await);
+        if let Some(filter) = self.filter(&route) {
+            let mut answer = client.get(&target).await;
+            answer.iter_mut().for_each(filter);
+            return Ok(json_answer(answer));
         }
+        let is_config = route.kind() == "configs";
         let object = deeds::object_path(path);
-        let object = object.filter(|_| is_change(&method) || path.starts_with("configs/"));
+        let object = object.filter(|_| route.has_object() && (is_change(&method) || is_config));
         let before = match object {
             Some(object) => match client.get(&object).await {
                 Ok(before) => before,
@@ -118,8 +175,8 @@ impl PageRequest {
             },
             None => Value::Null,
         };
-        if path.starts_with("configs/") && is_own(&before) {
-            let id = path.split('/').nth(1).unwrap_or_default();
+        if is_config && is_own(&before) {
+            let id = engine_path(path).split('/').nth(1).unwrap_or_default();
             let message = format!("config {id} not found");
             return Err(Refusal::new(StatusCode::NOT_FOUND, message));
         }
@@ -130,12 +187,12 @@ impl PageRequest {
         if is_credentials(&before) {
             self.require(Role::Administers, CREDENTIALS)?;
         }
-        let (request, sent) = self.looked_at(path, parts, content).await?;
+        let (request, sent) = self.looked_at(&route, parts, content).await?;
         let query = target.split_once('?').map_or("", |(_, query)| query);
         let deed = deeds::describe(&method, path, query, &before, &sent);
         let response = forward::forward(client, &target, request).await;
         // Making the command was noted, which says what it is.
-        if !path.contains("exec/") {
+        if route.kind() != "exec" {
             self.note(&deed, &result_of(response.status()));
         }
         Ok(response)
@@ -145,19 +202,18 @@ impl PageRequest {
     /// What goes on to the engine is what was looked at.
     async fn looked_at(
         &self,
-        path: &str,
+        route: &EngineRoute,
         mut parts: Parts,
         content: Body,
     ) -> Result<(Request<Body>, Value), Refusal> {
-        let is_spec = path.ends_with("/create") && !path.contains("images/");
-        if !is_spec && !path.ends_with("/update") {
+        if !route.has_spec() {
             return Ok((Request::from_parts(parts, content), Value::Null));
         }
         let spec: Value = body(Request::new(content)).await?;
-        if path.starts_with("configs/") && is_own_spec(&spec) {
+        if route.kind() == "configs" && is_own_spec(&spec) {
             self.require(Role::Administers, PEOPLE)?;
         }
-        if path.starts_with("secrets/") && is_credentials_spec(&spec) {
+        if route.kind() == "secrets" && is_credentials_spec(&spec) {
             self.require(Role::Administers, CREDENTIALS)?;
         }
         let text = spec.to_string();
@@ -168,12 +224,12 @@ impl PageRequest {
         Ok((Request::from_parts(parts, Body::from(text)), spec))
     }
 
-    async fn stream(self, path: &str, request: Request<Body>) -> RouteResult {
+    async fn stream(self, path: &RequestPath, request: Request<Body>) -> RouteResult {
         let (mut parts, _) = request.into_parts();
-        let target = self.allowed(&Method::GET, path, &parts)?;
-        if path.starts_with("configs") {
-            // People of this page are configs, which only `engine` leaves out.
-            self.require(Role::Administers, "a stream of configs")?;
+        let (route, target) = self.allowed(path, &parts)?;
+        // A stream passes the answer on unchanged.
+        if route.kind() == "configs" || self.filter(&route).is_some() {
+            self.require(Role::Administers, &format!("a stream of {path}"))?;
         }
         let upgrade = upgrade(&mut parts).await?;
         let session = self.session(&parts, None);
@@ -187,7 +243,6 @@ impl PageRequest {
         let asked = axum::extract::Query::<terminal::TerminalRequest>::try_from_uri(&parts.uri)
             .map_err(|error| Refusal::new(StatusCode::BAD_REQUEST, error.to_string()))?
             .0;
-        self.require(Role::Operates, &format!("terminal in {}", asked.place()))?;
         let upgrade = upgrade(&mut parts).await?;
         self.note(&asked.deed(&self.dashboard.0.client).await, DONE);
         let session = self.session(&parts, Some(Role::Operates));
@@ -195,28 +250,30 @@ impl PageRequest {
         Ok(upgrade.on_upgrade(move |socket| terminal::run(client, asked, socket, session)))
     }
 
-    async fn stack(self, verb: &str, request: Request<Body>) -> RouteResult {
-        let stack: StackRequest = body(request).await?;
-        let client = self.dashboard.0.client.another();
-        let config = self.dashboard.0.config.clone();
-        match verb {
-            "check" => Ok(stack::check(&stack, &config)),
-            "plan" => Ok(stack::plan(client, stack, config).await),
-            "remove" => {
-                self.require(Role::Operates, &format!("remove stack {}", stack.name))?;
-                self.note(&format!("removed the stack {}", stack.name), DONE);
-                Ok(stack::remove(client, stack, config).await)
-            }
-            "deploy" => {
-                self.require(Role::Operates, &format!("deploy stack {}", stack.name))?;
-                if stack::needs_administrator(&stack, &config) {
-                    self.require(Role::Administers, PEOPLE)?;
+    async fn deploy_stack(self, stack: StackRequest) -> RouteResult {
+        let State { client, config, .. } = &*self.dashboard.0;
+        if self.visitor.role < Role::Administers {
+            match stack::deploy_needs_administrator(client, &stack, config).await {
+                Ok(true) => {
+                    self.require(Role::Administers, &format!("{PEOPLE} or {CREDENTIALS}"))?
                 }
-                self.note(&format!("deployed the stack {}", stack.name), DONE);
-                Ok(stack::deploy(client, stack, config))
+                Ok(false) => {}
+                Err(error) => return Ok(stack::failed_deployment(&error)),
             }
-            _ => Err(Refusal::new(StatusCode::NOT_FOUND, "page not found")),
         }
+        self.note(&format!("deployed the stack {}", stack.name), DONE);
+        Ok(stack::deploy(client.another(), stack, config.clone()))
+    }
+
+    async fn remove_stack(self, stack: StackRequest) -> RouteResult {
+        let State { client, config, .. } = &*self.dashboard.0;
+        match registries::belong_to_stack(client, &stack.name, &[]).await {
+            Ok(true) => self.require(Role::Administers, CREDENTIALS)?,
+            Ok(false) => {}
+            Err(error) => return Ok(answers::failure(&error)),
+        }
+        self.note(&format!("removed the stack {}", stack.name), DONE);
+        Ok(stack::remove(client.another(), stack, config.clone()).await)
     }
 
     fn session(&self, parts: &Parts, needed: Option<Role>) -> Session {
@@ -229,15 +286,16 @@ impl PageRequest {
     }
 }
 
-/// The swarm's configs, without the dashboard's own.
-async fn configs(client: &Client, target: &str) -> Response {
-    match client.get(target).await {
-        Ok(mut all) => {
-            if let Some(all) = all.as_array_mut() {
-                all.retain(|config| !is_own(config));
-            }
-            data(axum::Json(all).into_response())
-        }
+/// A dockerd, or an older skep, lists the dashboard's users among its configs.
+fn remove_own_configs(configs: &mut Value) {
+    if let Some(all) = configs.as_array_mut() {
+        all.retain(|config| !is_own(config));
+    }
+}
+
+fn json_answer(answer: Result<Value, CliError>) -> Response {
+    match answer {
+        Ok(value) => data(axum::Json(value).into_response()),
         Err(error) => answers::failure(&error),
     }
 }

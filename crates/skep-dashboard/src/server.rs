@@ -1,7 +1,7 @@
 //! The dashboard's server: who may come in, and where a request goes.
 //!
 //! `/` and its files are for everybody: there is nothing in them. All that asks the engine needs a
-//! session, and the role that [`crate::roles`] says.
+//! session, and the role that `routes` lists.
 
 use std::net::IpAddr;
 use std::time::Duration;
@@ -16,6 +16,8 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use crate::access::Access;
 use crate::dashboard::Dashboard;
 use crate::page_request::PageRequest;
+use crate::request_path::RequestPath;
+use crate::routes::PageRoute;
 use crate::visitor::bearer;
 use crate::{answers, assets, same_site, session};
 
@@ -48,7 +50,7 @@ impl Dashboard {
         }
     }
 
-    async fn answer(self, from: IpAddr, request: Request<Body>) -> Response {
+    pub(crate) async fn answer(self, from: IpAddr, request: Request<Body>) -> Response {
         let from = self.0.proxies.client(from, request.headers());
         let is_local = matches!(self.0.access, Access::Link(_));
         // No other site can have a browser send a key.
@@ -60,35 +62,34 @@ impl Dashboard {
         {
             return answers::refusal(StatusCode::FORBIDDEN, &foreign.to_string());
         }
-        let path = request.uri().path().trim_start_matches('/').to_owned();
-        // Docker's command line knows no other place for the API.
-        let path = match is_machine.then(|| versioned_path(&path)).flatten() {
-            Some(asked) => format!("api/{asked}"),
-            None => path,
+        let Some(mut path) = RequestPath::parse(request.uri().path()) else {
+            return answers::refusal(StatusCode::BAD_REQUEST, "page not found");
         };
-        let first = path.split('/').next().unwrap_or_default();
-        match first {
+        if is_machine {
+            // Docker's command line knows no other place for the API.
+            path = path.below_api();
+        }
+        if let Some(route) = PageRoute::find(request.method(), &path) {
+            let Some(visitor) = self.0.access.visitor(request.headers()).await else {
+                return answers::refusal(StatusCode::UNAUTHORIZED, "sign in first");
+            };
+            let page_request = PageRequest {
+                dashboard: self,
+                from,
+                visitor,
+            };
+            return page_request
+                .route(route, &path, request)
+                .await
+                .into_response();
+        }
+        match path.first() {
             "" => match key_of(&request) {
                 Some(key) => self.enter(&key),
                 None => assets::file(""),
             },
             "session" | "oidc" => session::route(self, from, request).await,
-            "api" | "stream" | "terminal" | "overview" | "newest" | "stack" | "people"
-            | "audit" => {
-                let Some(visitor) = self.0.access.visitor(request.headers()).await else {
-                    return answers::refusal(StatusCode::UNAUTHORIZED, "sign in first");
-                };
-                let page_request = PageRequest {
-                    dashboard: self,
-                    from,
-                    visitor,
-                };
-                match page_request.route(&path, request).await {
-                    Ok(response) => response,
-                    Err(refusal) => refusal.into_response(),
-                }
-            }
-            _ if *request.method() == Method::GET => assets::file(&path),
+            _ if *request.method() == Method::GET => assets::file(&path.to_string()),
             _ => answers::refusal(StatusCode::NOT_FOUND, "page not found"),
         }
     }
@@ -109,18 +110,6 @@ impl Dashboard {
         answers::guard_data(headers);
         response
     }
-}
-
-/// What a path asks of the engine that begins with a version, as those of Docker's clients do.
-fn versioned_path(path: &str) -> Option<&str> {
-    let (version, asked) = path.split_once('/').unwrap_or(("", path));
-    let is_version = |text: &str| {
-        let numbers = text.strip_prefix('v').and_then(|text| text.split_once('.'));
-        numbers.is_some_and(|(major, minor)| {
-            major.parse::<u16>().is_ok() && minor.parse::<u16>().is_ok()
-        })
-    };
-    (is_version(version) || path == "_ping").then_some(asked)
 }
 
 fn key_of(request: &Request<Body>) -> Option<String> {

@@ -6,7 +6,7 @@ use axum::body::Body;
 use axum::response::{IntoResponse as _, Response};
 use base64::Engine as _;
 use bytes::Bytes;
-use futures::{StreamExt as _, stream};
+use futures::{Stream, StreamExt as _, stream};
 use http::{HeaderValue, header};
 use serde::Deserialize;
 use serde_json::json;
@@ -17,7 +17,7 @@ use tokio::sync::mpsc::unbounded_channel;
 
 use crate::answers;
 use crate::people::is_own_spec;
-use crate::registries::is_credentials_spec;
+use crate::registries::{self, is_credentials_spec};
 
 /// The labels of configs that hold a stack's file, and the variables beside it.
 const STACK_FILE_LABEL: &str = "skep.dashboard.stack";
@@ -51,15 +51,20 @@ impl StackRequest {
 }
 
 /// What is wrong with the file, or what it describes.
-pub(crate) fn check(request: &StackRequest, config: &CallersConfig) -> Response {
-    answer(request.text(config).check())
+pub(crate) async fn check(request: &StackRequest, config: &CallersConfig) -> Response {
+    answer(request.text(config).check().await)
 }
 
-/// Whether a deployment would make or change people of the dashboard, or credentials for registries. A file
-/// with mistakes makes nothing.
-pub(crate) fn needs_administrator(request: &StackRequest, config: &CallersConfig) -> bool {
-    let (configs, secrets) = request.text(config).files().unwrap_or_default();
-    configs.iter().any(is_own_spec) || secrets.iter().any(is_credentials_spec)
+/// Whether a deployment would make or change people of the dashboard, or credentials for registries.
+pub(crate) async fn deploy_needs_administrator(
+    client: &Client,
+    request: &StackRequest,
+    config: &CallersConfig,
+) -> Result<bool, CliError> {
+    let (configs, secrets) = request.text(config).files().await?;
+    Ok(configs.iter().any(is_own_spec)
+        || secrets.iter().any(is_credentials_spec)
+        || registries::belong_to_stack(client, &request.name, &secrets).await?)
 }
 
 pub(crate) async fn plan(client: Client, request: StackRequest, config: CallersConfig) -> Response {
@@ -148,9 +153,19 @@ pub(crate) fn deploy(client: Client, request: StackRequest, config: CallersConfi
             Err(error) => json!({ "error": error.to_string() }),
         }
     });
-    let lines = said
-        .chain(end)
-        .map(|line| Ok::<_, std::convert::Infallible>(Bytes::from(format!("{line}\n"))));
+    json_lines(said.chain(end))
+}
+
+/// The answer of a deployment that has failed before its first step.
+pub(crate) fn failed_deployment(error: &CliError) -> Response {
+    json_lines(stream::iter([
+        json!({ "error": explain::refusal(&error.message) }),
+    ]))
+}
+
+fn json_lines(lines: impl Stream<Item = serde_json::Value> + Send + 'static) -> Response {
+    let lines =
+        lines.map(|line| Ok::<_, std::convert::Infallible>(Bytes::from(format!("{line}\n"))));
     let mut response = Response::new(Body::from_stream(lines));
     let headers = response.headers_mut();
     let kind = HeaderValue::from_static("application/x-ndjson");

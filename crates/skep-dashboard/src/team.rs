@@ -69,7 +69,7 @@ impl Team {
     /// never.
     pub async fn follow_changes(&self) {
         let follow = async || {
-            let filter = filters(&["type=config".to_owned()])?;
+            let filter = filters(&["type=dashboard".to_owned()])?;
             let path = skep_client::url("/events", &[("filters", &filter)]);
             let mut events = self.client.stream(Method::GET, &path, &[], None).await?;
             self.forget();
@@ -136,12 +136,13 @@ impl Team {
             let record = objects.first()?["Spec"]["Labels"][RECORD_LABEL].as_str()?;
             hex::decode(record).ok().filter(|key| key.len() == 32)
         };
-        let mut key = record(&people::objects(&self.client, "key").await?);
+        let (route, objects) = people::objects(&self.client, "key").await?;
+        let mut key = record(&objects);
         if key.is_none() {
             let body = people::spec(&format!("{NAME_PREFIX}key"), "key", &random_key());
             // Another manager may have been faster: then its key counts.
-            let made = self.client.post("/configs/create", &body).await;
-            key = record(&people::objects(&self.client, "key").await?);
+            let made = self.client.post(&format!("{route}/create"), &body).await;
+            key = record(&people::objects(&self.client, "key").await?.1);
             if key.is_none() {
                 made?;
             }

@@ -32,14 +32,6 @@ pub(crate) struct TerminalRequest {
 }
 
 impl TerminalRequest {
-    /// The container, for people.
-    pub(crate) fn place(&self) -> String {
-        match self.node.as_str() {
-            "" => format!("container {}", self.container),
-            node => format!("container {} of node {node}", self.container),
-        }
-    }
-
     /// What is done with it, for the audit log.
     pub(crate) async fn deed(&self, client: &Client) -> String {
         let path = format!(

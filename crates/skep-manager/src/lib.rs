@@ -10,6 +10,7 @@ mod clock;
 mod control;
 mod copies;
 mod csi;
+pub mod dashboard_configs;
 mod defaults;
 mod dispatcher;
 mod endpoints;

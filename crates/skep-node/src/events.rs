@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::SystemTime;
 
 use proto::service_spec::Mode;
+use skep_manager::dashboard_configs::is_dashboard_config;
 use skep_objects::api::events::{Actor, Event};
 use skep_objects::convert::node::{availability, reachability, role, state};
 use skep_objects::convert::service::from_service;
@@ -37,6 +38,7 @@ pub fn event(change: &Change) -> Option<Event> {
                 .and_then(|spec| spec.annotations.as_ref());
             ("secret", named(spec))
         }
+        Object::Config(config) if is_dashboard_config(config) => ("dashboard", Attributes::new()),
         Object::Config(config) => {
             let spec = config
                 .spec

@@ -1,6 +1,7 @@
 //! Lists the swarm's objects in the API's form, for a dump.
 
 use serde_json::{Value, json};
+use skep_manager::dashboard_configs::is_dashboard_config;
 use skep_objects::convert::{network, node, secret, service, task};
 use skep_objects::swarmkit::StoreSnapshot;
 
@@ -12,6 +13,8 @@ pub(super) fn readable(snapshot: &StoreSnapshot) -> Value {
         let shown = all.iter().map(|one| serde_json::to_value(show(one)));
         shown.filter_map(Result::ok).collect()
     }
+    let mut configs = snapshot.configs.clone();
+    configs.retain(|config| !is_dashboard_config(config));
     json!({
         "Cluster": list(&snapshot.clusters, cluster_info),
         "Nodes": list(&snapshot.nodes, node::from_node),
@@ -19,6 +22,6 @@ pub(super) fn readable(snapshot: &StoreSnapshot) -> Value {
         "Tasks": list(&snapshot.tasks, task::from_task),
         "Networks": list(&snapshot.networks, network::from_network),
         "Secrets": list(&snapshot.secrets, secret::from_secret),
-        "Configs": list(&snapshot.configs, secret::from_config),
+        "Configs": list(&configs, secret::from_config),
     })
 }

@@ -69,6 +69,12 @@ impl Records {
         };
         let called = tokio::time::timeout(SET, called).await;
         let called = called.unwrap_or_else(|_| Err("no answer within three minutes".to_owned()));
+        // Everybody who may see a service sees this error, and an address can have a password or a token.
+        let setter = if setter.starts_with('/') {
+            setter
+        } else {
+            "the --acme-dns endpoint"
+        };
         called.map_err(|error| format!("{setter} does not set the record {name}: {error}"))
     }
 }
@@ -136,4 +142,20 @@ async fn ask(server: std::net::IpAddr, name: &str) -> Option<Vec<String>> {
         });
     let texts = texts.filter_map(|text| String::from_utf8(text).ok());
     (answer.metadata.id == id).then(|| texts.collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn an_error_does_not_show_the_address_of_the_endpoint() {
+        // The port is invalid, so nothing is sent.
+        let mut records = Records::new("https://ann:hush@dns.example:99999/hush");
+        let error = records.set("shop.example", "x").await.unwrap_err();
+        assert!(
+            error.contains("--acme-dns") && !error.contains("hush"),
+            "{error}"
+        );
+    }
 }

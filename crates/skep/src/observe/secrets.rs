@@ -3,7 +3,7 @@
 use serde_json::Value;
 
 /// Parts of names of fields, and of environment variables, whose values are left out.
-const SECRET: [&str; 9] = [
+const SECRET: [&str; 10] = [
     "token",
     "secret",
     "password",
@@ -13,6 +13,8 @@ const SECRET: [&str; 9] = [
     "auth",
     "data",
     "webhook",
+    // `skep.acme.dns`: a last `s` is not compared.
+    "acme.dn",
 ];
 
 /// Replaces every value whose field, or whose environment variable, is named like a secret.

@@ -3,6 +3,7 @@
 
 #![allow(clippy::unwrap_used)] // helpers of tests panic as tests do
 
+mod access;
 mod browser;
 mod files;
 mod forms;
@@ -67,6 +68,7 @@ fn site(builder: ClusterBuilder) -> Site {
 
 #[test]
 fn a_dockerd_is_looked_after_as_well() {
+    // Not the standard cluster: the engine is a dockerd, so no skep manager forwards anything.
     let site = site(Cluster::managers(1).dockerd());
     let host = &site.cluster.hosts[0];
     let browser = Browser::start(&site.client);
@@ -76,11 +78,16 @@ fn a_dockerd_is_looked_after_as_well() {
     service(&browser, &site);
     terminal(&browser, host);
     logs::scroll_with_docker(&browser, &site);
+    // A dockerd has no route for the dashboard's configs, so users are stored through `/configs`.
+    team::add_person(host, "ann", "looks");
+    assert!(host.skep(&["dashboard", "user", "ls"]).ok().contains("ann"));
+    host.skep(&["dashboard", "user", "rm", "ann"]).ok();
 }
 
 #[test]
 fn a_person_runs_a_swarm_in_a_browser() {
     let site = site(
+        // Not the standard cluster: the steps need tasks on a known node, which two nodes guarantee.
         Cluster::managers(1)
             .workers(1)
             .daemon_flag("--dashboard=:8443"),
@@ -105,6 +112,7 @@ fn a_person_runs_a_swarm_in_a_browser() {
 #[test]
 fn what_is_wrong_is_said_in_a_browser() {
     let site = site(
+        // Not the standard cluster: it stops the only manager, and reads what the worker's page says then.
         Cluster::managers(1)
             .workers(1)
             .daemon_flag("--dashboard=:8443"),
@@ -126,6 +134,7 @@ fn what_is_wrong_is_said_in_a_browser() {
 
 #[test]
 fn thousands_of_lines_are_read_in_a_browser() {
+    // Not the standard cluster: it tests how the browser scrolls and searches a long log.
     let site = site(Cluster::managers(1));
     let host = &site.cluster.hosts[0];
     let browser = Browser::start(&site.client);
@@ -137,16 +146,12 @@ fn thousands_of_lines_are_read_in_a_browser() {
 
 #[test]
 fn a_team_shares_a_page() {
-    let site = site(
-        Cluster::managers(1)
-            .workers(1)
-            .daemon_flag("--dashboard=:8443"),
-    );
-    let [manager, worker] = &site.cluster.hosts[..] else {
-        panic!("two hosts");
-    };
+    let site = site(Cluster::standard().daemon_flag("--dashboard=:8443"));
+    let (manager, worker) = (&site.cluster.hosts[0], &site.cluster.hosts[3]);
     let create = ["service", "create", "--quiet", "--detach", "--name", "web"];
-    let web = ["--replicas", "4", &site.image, "sleep", "1000"];
+    // A terminal is opened in a task of this node.
+    let here = format!("--constraint=node.hostname=={}", manager.name);
+    let web = ["--replicas", "4", &here, &site.image, "sleep", "1000"];
     manager.docker(&[&create[..], &web].concat()).ok();
     let browser = Browser::start(&site.client);
     let page = OwnPage::start(manager, &browser);
@@ -157,6 +162,7 @@ fn a_team_shares_a_page() {
 
 #[test]
 fn the_page_serves_keys_phones_and_people_who_see_little() {
+    // Not the standard cluster: it tests layout and keyboard use, with a known number of rows.
     let site = site(Cluster::managers(1).workers(1));
     let [manager, worker] = &site.cluster.hosts[..] else {
         panic!("two hosts");

@@ -8,6 +8,7 @@ use skep_store::{StoreObject, View};
 
 use super::Answer;
 use crate::control::{error::ControlError, network::ingress_network};
+use crate::dashboard_configs::is_dashboard_config;
 use crate::endpoints::is_ingress;
 use crate::registries::registry_of;
 
@@ -151,8 +152,9 @@ fn secrets(view: &View, container: &ContainerSpec) -> Answer<()> {
 
 fn configs(view: &View, container: &ContainerSpec) -> Answer<()> {
     let missing = container.configs.iter().filter(|reference| {
-        view.config(&reference.config_id)
-            .is_none_or(|config| config.name() != reference.config_name)
+        view.config(&reference.config_id).is_none_or(|config| {
+            config.name() != reference.config_name || is_dashboard_config(config)
+        })
     });
     refuse_missing(
         "config",

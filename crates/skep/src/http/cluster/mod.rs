@@ -51,7 +51,7 @@ pub async fn route(call: Call, path: &[&str]) -> Result<Response> {
         "services" => services::route(call, path).await,
         "tasks" => tasks::route(call, path).await,
         "secrets" => secrets::route(call, path).await,
-        "configs" => configs::route(call, path).await,
+        "configs" | "dashboard" => configs::route(call, path).await,
         _ => Err(ApiError::no_route()),
     }
 }

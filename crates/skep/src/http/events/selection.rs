@@ -73,6 +73,8 @@ impl EventSelection {
         ];
         filters.exact("scope", &event.scope)
             && filters.exact("type", &event.kind)
+            // Dashboards follow these to notice changes of their users. Others get them only by asking for the type.
+            && (event.kind != "dashboard" || filters.get("type").any(|kind| kind == "dashboard"))
             && event_matches(filters, &event.action)
             && filters.labels("label", &event.actor.attributes)
             && names.iter().all(|name| names_match(filters, name, event))

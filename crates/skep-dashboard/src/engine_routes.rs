@@ -1,0 +1,252 @@
+//! The routes of the Engine API, and the role that each needs. A route that is not listed is refused to everybody.
+//!
+//! The notation is that of [`RequestPath::matches`]. Names of images, plugins and links have slashes, so they are `**`.
+
+use http::Method;
+
+use crate::request_path::RequestPath;
+use crate::roles::Role;
+
+const VIEWER: &[&str] = &[
+    "GET _ping",
+    "HEAD _ping",
+    "GET version",
+    "GET info",
+    "GET events",
+    "GET system/df",
+    "GET system/figures",
+    "GET swarm/tasks",
+    "GET swarm/doctor",
+    "GET nodes",
+    "GET nodes/*",
+    "GET services",
+    "GET services/*",
+    "GET services/*/logs",
+    "GET services/*/names",
+    "GET tasks",
+    "GET tasks/*",
+    "GET tasks/*/logs",
+    "GET networks",
+    "GET networks/*",
+    "GET volumes",
+    "GET volumes/*",
+    "GET secrets",
+    "GET secrets/*",
+    "GET configs",
+    "GET configs/*",
+    "GET images/json",
+    "GET images/**/json",
+    "GET images/**/history",
+    "GET distribution/**/json",
+    "GET containers/json",
+    "GET containers/**/json",
+    "GET containers/**/top",
+    "GET containers/**/stats",
+    "GET containers/**/logs",
+    "GET containers/**/changes",
+];
+
+const OPERATOR: &[&str] = &[
+    "POST services/create",
+    "POST services/*/update",
+    "POST services/*/rebalance",
+    "DELETE services/*",
+    "POST containers/create",
+    "POST containers/prune",
+    "DELETE containers/**",
+    "GET containers/**/archive",
+    "GET containers/**/export",
+    "GET containers/**/files",
+    "GET containers/**/attach/ws",
+    "HEAD containers/**/archive",
+    "PUT containers/**/archive",
+    "POST containers/**/start",
+    "POST containers/**/stop",
+    "POST containers/**/restart",
+    "POST containers/**/kill",
+    "POST containers/**/pause",
+    "POST containers/**/unpause",
+    "POST containers/**/rename",
+    "POST containers/**/resize",
+    "POST containers/**/update",
+    "POST containers/**/wait",
+    "POST containers/**/attach",
+    "POST containers/**/exec",
+    "* containers/*/checkpoints",
+    "GET exec/*/json",
+    "POST exec/*/start",
+    "POST exec/*/resize",
+    "POST images/create",
+    "POST images/load",
+    "POST images/prune",
+    "POST images/**/push",
+    "POST images/**/tag",
+    "DELETE images/**",
+    "POST networks/create",
+    "POST networks/prune",
+    "POST networks/*/connect",
+    "POST networks/*/disconnect",
+    "DELETE networks/*",
+    "POST volumes/create",
+    "POST volumes/prune",
+    "POST volumes/*/backup",
+    "POST volumes/*/restore",
+    "PUT volumes/*",
+    "DELETE volumes/*",
+    "GET backups",
+    "POST secrets/create",
+    "POST secrets/*/update",
+    "DELETE secrets/*",
+    "POST configs/create",
+    "POST configs/*/update",
+    "DELETE configs/*",
+];
+
+const ADMINISTRATOR: &[&str] = &[
+    "POST auth",
+    "GET system/audit",
+    "POST system/dump",
+    "GET swarm",
+    "GET swarm/firewall",
+    "GET swarm/unlockkey",
+    "POST swarm/init",
+    "POST swarm/join",
+    "POST swarm/leave",
+    "POST swarm/move",
+    "POST swarm/update",
+    "POST swarm/backup",
+    "POST swarm/restore",
+    "POST swarm/unlock",
+    "POST nodes/*/update",
+    "DELETE nodes/*",
+    "GET images/search",
+    "GET images/get",
+    "GET images/**/get",
+    "GET images/**/attestations",
+    "POST commit",
+    "POST build",
+    "POST build/prune",
+    "POST build/cancel",
+    "POST session",
+    "POST grpc",
+    "GET plugins",
+    "GET plugins/privileges",
+    "GET plugins/**/json",
+    "POST plugins/pull",
+    "POST plugins/create",
+    "POST plugins/**/enable",
+    "POST plugins/**/disable",
+    "POST plugins/**/set",
+    "POST plugins/**/upgrade",
+    "POST plugins/**/push",
+    "DELETE plugins/**",
+    "GET csi/*",
+    "* v2",
+    "* v2/**",
+];
+
+/// These have password hashes and the signing key. Administrators manage users at `/people`.
+const NOBODY: &[&str] = &[
+    "GET dashboard/configs",
+    "POST dashboard/configs/create",
+    "POST dashboard/configs/*/update",
+    "DELETE dashboard/configs/*",
+];
+
+/// Leads to the engine of another node. The route behind it decides.
+pub(crate) const OTHER_NODE: &str = "* nodes/*/engine/**";
+
+/// All routes with their roles, the strictest first: of two that match a path, that one counts.
+pub(crate) fn all() -> impl Iterator<Item = (&'static str, Option<Role>)> {
+    let lists = [
+        (NOBODY, None),
+        (ADMINISTRATOR, Some(Role::Administers)),
+        (OPERATOR, Some(Role::Operates)),
+        (VIEWER, Some(Role::Looks)),
+    ];
+    let routes =
+        |(routes, role): (&'static [&str], _)| routes.iter().map(move |route| (*route, role));
+    lists.into_iter().flat_map(routes)
+}
+
+/// A request that some role may send to the engine.
+#[derive(Debug)]
+pub(crate) struct EngineRoute {
+    /// As the lists have it, such as `POST configs/*/update`.
+    pub(crate) name: &'static str,
+    pub(crate) role: Role,
+}
+
+impl EngineRoute {
+    pub(crate) fn find(method: &Method, path: &RequestPath) -> Option<Self> {
+        let is_remote = path.matches(method, OTHER_NODE);
+        let path = path.skip(if is_remote { 3 } else { 0 });
+        let (name, role) = all().find(|(route, _)| path.matches(method, route))?;
+        let mut route = Self { name, role: role? };
+        // The other node may run a version that shows the dashboard's users among its configs.
+        if is_remote && matches!(route.kind(), "configs" | "secrets") {
+            route.role = Role::Administers;
+        }
+        Some(route)
+    }
+
+    /// The first segment, such as `configs`.
+    pub(crate) fn kind(&self) -> &'static str {
+        self.name.split([' ', '/']).nth(1).unwrap_or_default()
+    }
+
+    /// Whether the path names an object.
+    pub(crate) fn has_object(&self) -> bool {
+        self.name.contains("/*")
+    }
+
+    /// Whether the body is the JSON of an object to create or update.
+    pub(crate) fn has_spec(&self) -> bool {
+        let is_write = self.name.ends_with("/create") || self.name.ends_with("/update");
+        is_write && !matches!(self.kind(), "images" | "plugins")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::roles::Role::{Administers, Looks, Operates};
+
+    #[test]
+    fn each_role_may_do_what_its_name_says() {
+        for (method, path, role) in [
+            (Method::GET, "services", Some(Looks)),
+            (Method::GET, "services/web/logs", Some(Looks)),
+            (Method::GET, "containers/c/json", Some(Looks)),
+            (Method::GET, "containers/c/archive", Some(Operates)),
+            (Method::GET, "containers/c/json/archive", Some(Operates)),
+            (Method::GET, "containers/c/attach/ws", Some(Operates)),
+            (Method::GET, "images/a/b:1/json", Some(Looks)),
+            (Method::GET, "images/x/get", Some(Administers)),
+            (Method::GET, "images/x/json/get", Some(Administers)),
+            (Method::GET, "swarm", Some(Administers)),
+            (Method::GET, "swarm/unlockkey", Some(Administers)),
+            (Method::POST, "swarm/backup", Some(Administers)),
+            (Method::POST, "services/web/update", Some(Operates)),
+            (Method::POST, "nodes/n/update", Some(Administers)),
+            (Method::DELETE, "nodes/n", Some(Administers)),
+            (Method::POST, "swarm/leave", Some(Administers)),
+            (Method::POST, "system/dump", Some(Administers)),
+            (Method::DELETE, "volumes/v", Some(Operates)),
+            (Method::POST, "//services//create", Some(Operates)),
+            (Method::GET, "nodes/n/engine/containers/json", Some(Looks)),
+            (Method::GET, "nodes/n/engine/%63onfigs", Some(Administers)),
+            (Method::GET, "nodes/n/engine/nodes/m/engine/configs", None),
+            (Method::GET, "nodes/n/engine/v1.43/configs", None),
+            (Method::GET, "nodes/n/engine/dashboard/configs", None),
+            (Method::GET, "services/web/new", None),
+            (Method::GET, "somewhere/new", None),
+            (Method::PATCH, "services/web", None),
+        ] {
+            let route = EngineRoute::find(&method, &RequestPath::parse(path).unwrap());
+            assert_eq!(route.map(|route| route.role), role, "{method} {path}");
+        }
+        let reads = |route: &&str| route.starts_with("GET ") || route.starts_with("HEAD ");
+        assert!(VIEWER.iter().all(reads));
+    }
+}

@@ -1,0 +1,283 @@
+//! Every route for every role, against an engine that records what reaches it.
+
+mod engine_source;
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use axum::body::Body;
+use axum::response::IntoResponse as _;
+use http::{Request, header};
+use hyper::body::Incoming;
+use hyper_util::rt::TokioIo;
+use parking_lot::Mutex;
+use serde_json::{Value, json};
+use skep_client::{Client, Dialer, Endpoint};
+
+use crate::people::{self, Person};
+use crate::roles::Role::{self, Administers, Looks, Operates};
+use crate::routes::PAGE_ROUTES;
+use crate::{Dashboard, SignIn, Team, TrustedProxies, engine_routes, machine_keys};
+
+const ROLES: [Role; 3] = [Looks, Operates, Administers];
+
+/// A dashboard with a machine for each role, whose key is the name of the role.
+struct Fixture {
+    dashboard: Dashboard,
+    /// The requests that had the query `probe`, as `METHOD path`.
+    received: Arc<Mutex<Vec<String>>>,
+}
+
+fn engine_answer(path: &str) -> Value {
+    let machine = |role: Role| {
+        let machine = Person {
+            name: role.to_string(),
+            role,
+            password: None,
+            key: Some(machine_keys::hash(&role.to_string())),
+        };
+        json!({"ID": "x", "Spec": people::spec("x", "person", &json!(machine).to_string())})
+    };
+    let labels = json!({"skep.registry": "registry.example", "com.docker.stack.namespace": "base"});
+    let account = json!({"Spec": {"Name": "create", "Labels": labels}});
+    match path {
+        "dashboard/configs" => ROLES.map(machine).into_iter().collect(),
+        "secrets" => json!([account]),
+        "secrets/create" => account,
+        _ => json!({}),
+    }
+}
+
+impl Fixture {
+    fn new() -> Self {
+        let received: Arc<Mutex<Vec<String>>> = Arc::default();
+        let log = received.clone();
+        let engine = hyper::service::service_fn(move |request: Request<Incoming>| {
+            let path = request
+                .uri()
+                .path()
+                .strip_prefix("/v1.43/")
+                .unwrap()
+                .to_owned();
+            if request.uri().query() == Some("probe") {
+                log.lock().push(format!("{} {path}", request.method()));
+            }
+            async move {
+                axum::body::to_bytes(Body::new(request.into_body()), usize::MAX).await?;
+                Ok::<_, axum::Error>(axum::Json(engine_answer(&path)).into_response())
+            }
+        });
+        let dialer = Dialer::new(move || {
+            let (ours, theirs) = tokio::io::duplex(64 << 10);
+            let server = hyper::server::conn::http1::Builder::new();
+            tokio::spawn(server.serve_connection(TokioIo::new(theirs), engine.clone()));
+            ours
+        });
+        let client = Client::new(
+            Ok(Endpoint::Inside(dialer)),
+            Some("1.43".to_owned()),
+            Vec::new(),
+        );
+        let team = Arc::new(Team::new(client));
+        let dashboard =
+            Dashboard::of_team(team, SignIn::default(), None, TrustedProxies::default());
+        Self {
+            dashboard,
+            received,
+        }
+    }
+
+    /// The status of the answer, and what has reached the engine.
+    async fn send(&self, key: &str, method: &str, path: &str, body: &Value) -> (u16, Vec<String>) {
+        let request = Request::builder()
+            .method(method)
+            .uri(format!("{path}?probe"))
+            .header(header::AUTHORIZATION, format!("Bearer {key}"))
+            .body(Body::from(body.to_string()));
+        let answer = self
+            .dashboard
+            .clone()
+            .answer([127, 0, 0, 1].into(), request.unwrap());
+        let status = answer.await.status().as_u16();
+        (status, std::mem::take(&mut *self.received.lock()))
+    }
+}
+
+/// Spellings of a path that the engine takes for the same.
+fn spellings(path: &str) -> [String; 5] {
+    let encode = |is_chosen: fn(usize) -> bool| {
+        let letters = path.chars().enumerate();
+        let letter = |(at, letter): (usize, char)| match letter != '/' && is_chosen(at) {
+            true => format!("%{:02x}", u32::from(letter)),
+            false => letter.to_string(),
+        };
+        letters.map(letter).collect()
+    };
+    [
+        path.to_owned(),
+        encode(|_| true),
+        encode(|at| at % 2 == 0),
+        path.replace('/', "//"),
+        format!("{path}/"),
+    ]
+}
+
+/// A method and a path that match a route.
+fn example(route: &str) -> (&str, String) {
+    let (method, path) = route.split_once(' ').unwrap();
+    let method = if method == "*" { "POST" } else { method };
+    (method, path.replace("**", "a/b").replace('*', "a"))
+}
+
+#[test]
+fn every_route_of_the_engine_has_a_role() {
+    let (routes, first_segments) = engine_source::routes();
+    let listed = engine_routes::all()
+        .map(|(route, _)| route)
+        .chain([engine_routes::OTHER_NODE]);
+    let listed: BTreeSet<String> = listed.map(|route| route.replace("**", "*")).collect();
+    let missing: Vec<_> = routes.difference(&listed).collect();
+    assert!(missing.is_empty(), "add to engine_routes.rs: {missing:?}");
+    let stale: Vec<_> = listed.difference(&routes).collect();
+    assert!(stale.is_empty(), "the engine does not have: {stale:?}");
+    assert!(first_segments.len() > 20, "{first_segments:?}");
+    for segment in first_segments {
+        let begins = |route: &String| route.split([' ', '/']).nth(1) == Some(&segment);
+        assert!(
+            listed.iter().any(begins),
+            "add to engine_routes.rs: {segment}"
+        );
+    }
+}
+
+#[tokio::test]
+async fn a_request_reaches_the_engine_only_with_its_role_and_in_one_spelling() {
+    let fixture = Fixture::new();
+    let unknown = [("GET new", None), ("POST services/*/new", None)];
+    for (route, needed) in engine_routes::all().chain(unknown) {
+        let (method, path) = example(route);
+        let is_guarded = path.starts_with("configs") || path.starts_with("secrets");
+        let remote = needed.map(|role| if is_guarded { Administers } else { role });
+        for (prefix, path, needed) in [
+            ("api", path.clone(), needed),
+            ("v1.43", path.clone(), needed),
+            ("api", format!("nodes/n/engine/{path}"), remote),
+        ] {
+            for sent in spellings(&format!("/{prefix}/{path}")) {
+                for role in ROLES {
+                    let expected = match needed {
+                        None => (404, vec![]),
+                        Some(needed) if role < needed => (403, vec![]),
+                        Some(_) => (200, vec![format!("{method} {path}")]),
+                    };
+                    let got = fixture
+                        .send(&role.to_string(), method, &sent, &json!({}))
+                        .await;
+                    assert_eq!(got, expected, "{role}: {method} {sent}");
+                }
+                let got = fixture.send("nobody", method, &sent, &json!({})).await;
+                assert_eq!(got, (401, vec![]), "{method} {sent}");
+            }
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_stream_needs_the_role_of_its_route_and_skips_no_filter() {
+    let fixture = Fixture::new();
+    for (route, needed) in engine_routes::all().filter(|(route, _)| route.starts_with("GET ")) {
+        let (_, path) = example(route);
+        let is_filtered = path == "info" || path.starts_with("configs");
+        for sent in spellings(&format!("/stream/{path}")) {
+            for role in ROLES {
+                let expected = match needed.map(|role| if is_filtered { Administers } else { role })
+                {
+                    None => 404,
+                    Some(needed) if role < needed => 403,
+                    // The request is allowed, but is no websocket.
+                    Some(_) => 400,
+                };
+                let (status, _) = fixture
+                    .send(&role.to_string(), "GET", &sent, &json!({}))
+                    .await;
+                assert_eq!(status, expected, "{role}: {sent}");
+            }
+        }
+    }
+}
+
+#[tokio::test]
+async fn every_route_of_the_dashboard_needs_its_role() {
+    let expected = [
+        ("GET overview", Looks),
+        ("GET newest/**", Looks),
+        ("POST stack/check", Looks),
+        ("POST stack/plan", Looks),
+        ("POST stack/deploy", Operates),
+        ("POST stack/remove", Operates),
+        ("GET terminal", Operates),
+        ("GET people", Administers),
+        ("POST people", Administers),
+        ("DELETE people", Administers),
+        ("GET audit", Administers),
+    ];
+    let walked = ["* api/**", "GET stream/**"]
+        .into_iter()
+        .chain(expected.map(|(route, _)| route));
+    let routes: Vec<_> = PAGE_ROUTES.iter().map(|route| route.0).collect();
+    assert_eq!(routes, walked.collect::<Vec<_>>());
+    let fixture = Fixture::new();
+    for (route, needed) in expected {
+        let (method, path) = example(route);
+        for sent in spellings(&format!("/{path}")) {
+            assert_eq!(
+                fixture.send("nobody", method, &sent, &json!({})).await.0,
+                401
+            );
+            for role in ROLES {
+                let (status, _) = fixture
+                    .send(&role.to_string(), method, &sent, &json!({}))
+                    .await;
+                assert_eq!(status == 403, role < needed, "{role}: {method} {sent}");
+                assert!(status != 401 && status != 404, "{role}: {method} {sent}");
+            }
+        }
+    }
+}
+
+#[tokio::test]
+async fn an_operator_changes_neither_users_nor_registry_accounts() {
+    let user = json!({"skep.dashboard": "person"});
+    let account = json!({"skep.registry": "registry.example"});
+    let replacing = "secrets: {a: {name: create, content: x}}";
+    let fixture = Fixture::new();
+    for (method, path, body) in [
+        ("POST", "/api/configs/create", json!({"Labels": user})),
+        (
+            "POST",
+            "/v1.43/configs/create",
+            json!({"Labels": {}, "lABELS": user}),
+        ),
+        ("POST", "/api/configs/a/update", json!({"labels": user})),
+        ("POST", "/api/secrets/create", json!({"LABELS": account})),
+        // An account whose name is also the last word of a route.
+        ("POST", "/api/secrets/create/update", json!({})),
+        ("DELETE", "/api/secrets/create", json!({})),
+        ("POST", "/stack/remove", json!({"name": "base", "text": ""})),
+        (
+            "POST",
+            "/stack/deploy",
+            json!({"name": "base", "text": "{}", "prune": true}),
+        ),
+        (
+            "POST",
+            "/stack/deploy",
+            json!({"name": "other", "text": replacing}),
+        ),
+    ] {
+        for sent in spellings(path) {
+            let got = fixture.send("operates", method, &sent, &body).await;
+            assert_eq!(got, (403, vec![]), "{method} {sent} {body}");
+        }
+    }
+}
