@@ -14,17 +14,18 @@ pub(super) fn long_ports(
 ) -> Result<Vec<Value>, CliError> {
     let mut all = Vec::new();
     for (number, port) in ports.iter().enumerate() {
+        let invalid = || CliError::new(format!("ports.{number} Does not match format 'ports'"));
         let text = match port {
             Value::String(text) => text.clone(),
             Value::Number(number) => number.to_string(),
+            Value::Bool(_) | Value::Array(_) => return Err(invalid()),
             long => {
                 all.extend(expand_published_range(long, dialect, budget)?);
                 continue;
             }
         };
         let (ip, text) = split_address(&text);
-        let specs = port_spec(&text)
-            .map_err(|_| CliError::new(format!("ports.{number} Does not match format 'ports'")))?;
+        let specs = port_spec(&text).map_err(|_| invalid())?;
         for spec in specs {
             let mut port = json!({"mode": "ingress", "target": spec["TargetPort"], "protocol": spec["Protocol"]});
             if let Some(published) = spec.get("PublishedPort") {

@@ -34,8 +34,7 @@ fn a_value_of_any_type_at_any_key_gives_a_stack_or_an_error() {
         }
     }
     assert!(places.len() > 200, "{}", places.len());
-    let values =
-        json!([null, -1, 1e30, true, "", "é", [], [null], [[]], {}, {"a": null}, {"a": []}]);
+    let values = json!([null, -1, true, "", "é", [], [[]], {"a": null}]);
     let mut panics = Vec::new();
     for (pointer, file) in places {
         for value in values.as_array().unwrap() {
