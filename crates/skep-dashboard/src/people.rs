@@ -3,7 +3,7 @@
 //! A person is an object of the swarm: a config whose label [`KIND_LABEL`] says so, with the record in another
 //! label, since labels of configs can be changed and their contents cannot. So every manager knows
 //! everybody, a dockerd keeps them too, and a backup has them. skep's engine keeps these configs out of `/configs`,
-//! and serves them at [`OWN_ROUTE`].
+//! and serves them at `/dashboard/configs`.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
