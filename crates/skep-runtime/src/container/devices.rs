@@ -4,13 +4,14 @@ use std::io;
 use std::os::fd::{AsFd, OwnedFd};
 use std::path::{Path, PathBuf};
 
-use oci_spec::runtime::{LinuxDevice, LinuxDeviceType};
+use oci_spec::runtime::{LinuxDevice, LinuxDeviceType, Mount};
 use rustix::fs::{AtFlags, FileType, Gid, Mode, OFlags, Uid};
 use rustix::io::Errno;
 
 use super::error::{Context, CreateError};
+use super::idmap::is_bind;
 use super::mounts::{attach, clone_tree};
-use super::paths::{PathKind, Root, host_path};
+use super::paths::{PathKind, Root, host_path, is_same_file};
 
 /// Name, major, minor: what the OCI specification gives every container.
 const DEFAULTS: [(&str, u32, u32); 6] = [
@@ -40,14 +41,35 @@ struct Node<'a> {
 
 /// Fills `/dev`. With `binds` (in a user namespace, where nodes cannot be made) the host's nodes are
 /// bound instead.
-pub(crate) fn create(root: &Root, devices: &[LinuxDevice], binds: bool) -> Result<(), CreateError> {
+///
+/// As with runc, a `/dev` that is itself a bind mount is left unchanged, and so is every file that a bind
+/// mount below it provides: they belong to the host.
+pub(crate) fn create(
+    root: &Root,
+    devices: &[LinuxDevice],
+    mounts: &[Mount],
+    binds: bool,
+) -> Result<(), CreateError> {
     let dev = root
         .ensure(Path::new("/dev"), PathKind::Directory)
         .context(|| "open /dev".into())?;
+    let bound = mounts.iter().filter(|mount| is_bind(mount));
+    let bound: Vec<&PathBuf> = bound.map(Mount::destination).collect();
+    for target in &bound {
+        // Compared by inode: `/dev/` and a symbolic link name the same directory.
+        if let Ok(mounted) = root.find(target)
+            && is_same_file(&mounted, &dev).context(|| "stat /dev".into())?
+        {
+            return Ok(());
+        }
+    }
+    let is_provided = |path: &Path| {
+        bound.iter().any(|target| path.starts_with(target)) && root.find(path).is_ok()
+    };
     let listed: Vec<PathBuf> = devices.iter().map(|d| d.path().clone()).collect();
     for (name, major, minor) in DEFAULTS {
         let path = Path::new("/dev").join(name);
-        if !listed.contains(&path) {
+        if !listed.contains(&path) && !is_provided(&path) {
             let node = Node {
                 path: &path,
                 kind: FileType::CharacterDevice,
@@ -58,7 +80,7 @@ pub(crate) fn create(root: &Root, devices: &[LinuxDevice], binds: bool) -> Resul
             make_node((root, &dev), &node, binds)?;
         }
     }
-    for device in devices {
+    for device in devices.iter().filter(|device| !is_provided(device.path())) {
         make_node((root, &dev), &node_of(device)?, binds)?;
     }
     for (path, target) in LINKS {

@@ -185,7 +185,8 @@ fn build_root(
             .filter(|label| !label.is_empty()),
     };
     let mut deferred = Vec::new();
-    for mount in creation.spec.mounts().iter().flatten() {
+    let all_mounts = creation.spec.mounts().as_deref().unwrap_or_default();
+    for mount in all_mounts {
         let tree = match creation.passes_source(mount) {
             true => mapped.pop_front(),
             false => None,
@@ -194,7 +195,7 @@ fn build_root(
     }
     let listed = init.linux.devices().as_deref().unwrap_or_default();
     let binds = init.namespaces.user.is_some() || skep_files::in_user_namespace();
-    devices::create(&root, listed, binds)?;
+    devices::create(&root, listed, all_mounts, binds)?;
     if hooks_before_pivot(creation.spec) {
         socket::send(init.creator.as_fd(), b"mounted", None)
             .context(|| "tell the creator".into())?;

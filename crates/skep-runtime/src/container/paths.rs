@@ -132,6 +132,12 @@ pub(crate) fn is_directory(fd: impl AsFd) -> io::Result<bool> {
     Ok(rustix::fs::FileType::from_raw_mode(stat.st_mode).is_dir())
 }
 
+/// Whether two handles are of one file.
+pub(crate) fn is_same_file(one: impl AsFd, other: impl AsFd) -> io::Result<bool> {
+    let (one, other) = (rustix::fs::fstat(one)?, rustix::fs::fstat(other)?);
+    Ok((one.st_dev, one.st_ino) == (other.st_dev, other.st_ino))
+}
+
 /// Whether a handle is of the character device with these numbers.
 pub(crate) fn is_device(fd: impl AsFd, major: u32, minor: u32) -> io::Result<bool> {
     let stat = rustix::fs::fstat(fd)?;

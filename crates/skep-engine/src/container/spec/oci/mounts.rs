@@ -28,6 +28,15 @@ pub(super) fn list(inputs: &SpecInputs<'_>) -> Result<Vec<Value>> {
     };
     list.retain(|mount| !mount["destination"].as_str().is_some_and(taken));
     let mut own: Vec<(String, Value)> = Vec::new();
+    if taken("/dev") {
+        // Matches moby: the user's /dev brings its own pts, mqueue and shm, unless shared memory is shared with
+        // another container.
+        let shm = list.iter().find(|mount| mount["destination"] == "/dev/shm");
+        let shared =
+            shm.filter(|_| inputs.joined.shm.is_some() && record.host_config.ipc_mode != "host");
+        own.extend(shared.map(|mount| ("/dev/shm".to_owned(), mount.clone())));
+        list.retain(|mount| !is_below_dev(mount));
+    }
     for file in &inputs.files {
         if !taken(&file.target) {
             let access = if file.read_only { "ro" } else { "rw" };
@@ -45,6 +54,11 @@ pub(super) fn list(inputs: &SpecInputs<'_>) -> Result<Vec<Value>> {
     own.sort_by_key(|(target, _)| Path::new(target).components().count());
     list.extend(own.into_iter().map(|(_, mount)| mount));
     Ok(list)
+}
+
+fn is_below_dev(mount: &Value) -> bool {
+    let target = mount["destination"].as_str();
+    target.is_some_and(|target| target.starts_with("/dev/"))
 }
 
 fn basic(inputs: &SpecInputs<'_>) -> Vec<Value> {
