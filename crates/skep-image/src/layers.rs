@@ -41,7 +41,7 @@ impl Layers {
             let made = fs::read_to_string(path.join(UNSYNCED)).ok();
             let is_lost = made.is_some_and(|run| run != this_run());
             if is_lost || name.starts_with("new-") || name.starts_with("old-") {
-                fs::remove_dir_all(&path).map_err(ImageError::io("remove", path))?;
+                crate::tree::remove_all(&path).map_err(ImageError::io("remove", path))?;
             }
             if is_lost {
                 lost.push(name);
@@ -79,9 +79,7 @@ impl Layers {
         expected: Option<&str>,
         blob: impl Read,
     ) -> Result<(String, u64), ImageError> {
-        let new = tempfile::Builder::new()
-            .prefix("new-")
-            .tempdir_in(&self.root)
+        let new = crate::tree::TempTree::create(&self.root, "new-")
             .map_err(ImageError::io("create a directory in", &self.root))?;
         let diff = new.path().join("diff");
         fs::create_dir(&diff).map_err(ImageError::io("create", &diff))?;
@@ -166,9 +164,7 @@ impl Layers {
         diff_id: &str,
         fill: impl FnOnce(&Path) -> Result<u64, E>,
     ) -> Result<u64, E> {
-        let new = tempfile::Builder::new()
-            .prefix("new-")
-            .tempdir_in(&self.root)
+        let new = crate::tree::TempTree::create(&self.root, "new-")
             .map_err(ImageError::io("create a directory in", &self.root))?;
         let size_bytes = fill(new.path())?;
         let size = new.path().join("size");
@@ -283,6 +279,6 @@ pub(super) struct RemovedLayer(PathBuf);
 
 impl RemovedLayer {
     pub fn remove(self) -> Result<(), ImageError> {
-        fs::remove_dir_all(&self.0).map_err(ImageError::io("remove", self.0))
+        crate::tree::remove_all(&self.0).map_err(ImageError::io("remove", self.0))
     }
 }

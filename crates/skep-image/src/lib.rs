@@ -68,6 +68,7 @@ mod swarm;
 mod sweep;
 mod tag;
 pub mod timings;
+pub mod tree;
 mod uploads;
 
 pub use adoption::{Adoption, ForeignArchive, ForeignImage, ForeignLayer};

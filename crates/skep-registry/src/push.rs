@@ -42,7 +42,7 @@ impl Registry {
                     is_copy: self.takes_copies,
                     ..document.record(content.len() as u64)
                 };
-                self.bring_parts(&whole, &record).await?;
+                self.bring_parts(&whole, &record, 0).await?;
                 let lacks = |it: &Repository| missing_part(it, &record);
                 let lacking = self.images.with_repository(&repository, lacks);
                 let lacking =

@@ -12,6 +12,9 @@ use crate::manifest::PushedDocument;
 use crate::registry::Registry;
 use crate::shared_tags::{is_tag, referrer};
 
+/// How many levels of nested indexes one push fetches from other hosts. Each level takes stack space.
+const MAX_INDEX_DEPTH: usize = 32;
+
 impl Registry {
     /// What a tag or a digest of a repository leads to.
     pub(crate) fn pushed_manifest<'a>(
@@ -63,6 +66,7 @@ impl Registry {
         &'a self,
         repository: &'a Reference,
         manifest: &'a PushedManifest,
+        depth: usize,
     ) -> BoxFuture<'a, Result<(), RegistryError>> {
         async move {
             if self.tags.is_none() {
@@ -81,7 +85,7 @@ impl Registry {
             for digest in &manifest.manifests {
                 let has_it = |it: &Repository| it.manifests.contains_key(digest);
                 if self.images.with_repository(&name, has_it) != Some(true) {
-                    self.bring_manifest(repository, digest).await?;
+                    self.bring_manifest(repository, digest, depth + 1).await?;
                 }
             }
             Ok(())
@@ -93,7 +97,12 @@ impl Registry {
         &self,
         repository: &Reference,
         digest: &str,
+        depth: usize,
     ) -> Result<(), RegistryError> {
+        if depth > MAX_INDEX_DEPTH {
+            let why = format!("indexes are nested more than {MAX_INDEX_DEPTH} levels deep");
+            return Err(RegistryError::new(ErrorCode::ManifestInvalid, why));
+        }
         let Some(found) = self.images.manifest_elsewhere(repository, digest).await else {
             return Ok(());
         };
@@ -102,7 +111,7 @@ impl Registry {
             is_copy: true,
             ..document.record(found.content.len() as u64)
         };
-        self.bring_parts(repository, &record).await?;
+        self.bring_parts(repository, &record, depth).await?;
         let name = repository.canonical_name();
         let kept = self
             .images

@@ -44,7 +44,7 @@ impl Mounts {
         {
             let dir = entry.path();
             if Record::load(&dir.join("record.json")).is_none() {
-                fs::remove_dir_all(&dir).map_err(BuildError::io("remove", dir))?;
+                skep_image::tree::remove_all(&dir).map_err(BuildError::io("remove", dir))?;
             }
         }
         let locks = Mutex::default();

@@ -7,8 +7,8 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 use skep_image::Images;
+use skep_image::tree::TempTree;
 use skep_objects::ids::new_hex_id;
-use tempfile::TempDir;
 
 use super::folders::Folders;
 use super::mounts::Mounts;
@@ -56,7 +56,7 @@ impl Cache {
     /// Reads what is there, and removes what nobody can use. Blocks.
     pub fn open(root: &Path, images: Images) -> Result<Self, BuildError> {
         let scratch = root.join("scratch");
-        match fs::remove_dir_all(&scratch) {
+        match skep_image::tree::remove_all(&scratch) {
             Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
                 return Err(BuildError::io("remove", scratch)(error));
             }
@@ -105,9 +105,9 @@ impl Cache {
     }
 
     /// A directory for a step; it goes when it is dropped.
-    pub fn scratch(&self) -> Result<TempDir, BuildError> {
+    pub fn scratch(&self) -> Result<TempTree, BuildError> {
         let dir = self.root.join("scratch");
-        let made = tempfile::Builder::new().prefix("step-").tempdir_in(&dir);
+        let made = TempTree::create(&dir, "step-");
         made.map_err(BuildError::io("create a directory in", dir))
     }
 
@@ -121,14 +121,14 @@ impl Cache {
     /// Keeps the directory `diff` below a step's scratch directory.
     pub fn keep(
         &self,
-        scratch: TempDir,
+        scratch: TempTree,
         (key, description, parent): (&str, &str, &str),
     ) -> Result<Arc<Snapshot>, BuildError> {
         for entry in fs::read_dir(scratch.path()).into_iter().flatten().flatten() {
             if entry.file_name() != "diff" {
                 let path = entry.path();
                 let removed = match entry.file_type().is_ok_and(|kind| kind.is_dir()) {
-                    true => fs::remove_dir_all(&path),
+                    true => skep_image::tree::remove_all(&path),
                     false => fs::remove_file(&path),
                 };
                 removed.map_err(BuildError::io("remove", path))?;
@@ -234,7 +234,7 @@ impl Cache {
             .join("scratch")
             .join(format!("old-{}", new_hex_id()));
         fs::rename(dir, &trash).map_err(BuildError::io("rename", dir))?;
-        fs::remove_dir_all(&trash).map_err(BuildError::io("remove", trash))
+        skep_image::tree::remove_all(&trash).map_err(BuildError::io("remove", trash))
     }
 
     /// Brings new snapshots to the disk and notes that they are there. Blocks.

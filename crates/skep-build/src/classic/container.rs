@@ -3,9 +3,9 @@
 use futures::StreamExt as _;
 use skep_engine::{AttachOptions, CreateContainer, Engine, StreamKind, WaitCondition};
 use skep_image::Progress;
+use skep_image::tree::TempTree;
 use skep_objects::api::container::{Config, HealthConfig, HostConfig};
 use skep_objects::ids::short_id;
-use tempfile::TempDir;
 
 use super::ContainerRemoval;
 use super::output::write_bytes;
@@ -31,7 +31,7 @@ struct RunningStep {
     engine: Engine,
     id: String,
     /// The step's directory; none once the program has ended.
-    scratch: Option<TempDir>,
+    scratch: Option<TempTree>,
 }
 
 impl Drop for RunningStep {
@@ -40,7 +40,7 @@ impl Drop for RunningStep {
             let (engine, id, scratch) = (self.engine.clone(), self.id.clone(), scratch.keep());
             tokio::spawn(async move {
                 remove(&engine, &id).await;
-                if let Err(error) = std::fs::remove_dir_all(&scratch) {
+                if let Err(error) = skep_image::tree::remove_all(&scratch) {
                     tracing::debug!(%error, "directory of a build step cannot be removed before the next start");
                 }
             });
@@ -81,7 +81,7 @@ impl StepContainer<'_> {
     }
 
     /// Runs it, and puts what it wrote into the new directory `diff` in `scratch`, which is given back.
-    pub async fn run(self, scratch: TempDir) -> Result<TempDir, BuildError> {
+    pub async fn run(self, scratch: TempTree) -> Result<TempTree, BuildError> {
         let created = self.engine.create_container(self.request()).await?;
         let (id, shown) = (created.id.as_str(), short_id(&created.id));
         let step = scratch.path().to_owned();

@@ -5,7 +5,7 @@ mod remote;
 
 use std::path::{Path, PathBuf};
 
-use tempfile::TempDir;
+use skep_image::tree::TempTree;
 
 use crate::BuildError;
 pub(crate) use archive::unpack_archive;
@@ -15,11 +15,11 @@ pub(crate) use remote::{KEEP_GIT_DIR, fetch_context};
 #[derive(Debug)]
 pub(crate) struct ContextFolder {
     pub root: PathBuf,
-    _folder: TempDir,
+    _folder: TempTree,
 }
 
-impl From<TempDir> for ContextFolder {
-    fn from(folder: TempDir) -> Self {
+impl From<TempTree> for ContextFolder {
+    fn from(folder: TempTree) -> Self {
         Self {
             root: folder.path().to_owned(),
             _folder: folder,
@@ -28,8 +28,8 @@ impl From<TempDir> for ContextFolder {
 }
 
 /// A new folder in `uploads`.
-fn new_folder(uploads: &Path) -> Result<TempDir, BuildError> {
+fn new_folder(uploads: &Path) -> Result<TempTree, BuildError> {
     std::fs::create_dir_all(uploads).map_err(BuildError::io("create", uploads))?;
-    let created = TempDir::with_prefix_in("context-", uploads);
+    let created = TempTree::create(uploads, "context-");
     created.map_err(BuildError::io("create a folder in", uploads))
 }

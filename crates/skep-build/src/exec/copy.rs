@@ -151,7 +151,7 @@ impl CopyWork<'_> {
             unpacking_since,
             self.is_cancelled,
         )?;
-        fs::remove_dir_all(&into).map_err(BuildError::io("remove", into))?;
+        skep_image::tree::remove_all(&into).map_err(BuildError::io("remove", into))?;
         Ok(true)
     }
 }

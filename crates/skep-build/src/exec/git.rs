@@ -175,7 +175,7 @@ impl Checkout<'_> {
         }
         let git = self.dir.join(".git");
         if !repository.keeps_git_dir.unwrap_or_default() {
-            return std::fs::remove_dir_all(&git).map_err(BuildError::io("remove", git));
+            return skep_image::tree::remove_all(&git).map_err(BuildError::io("remove", git));
         }
         let (scheme, path) = remote.split_once("://").unwrap_or(("", remote));
         let origin = match path.split_once('@') {

@@ -6,8 +6,8 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use skep_image::layered_root::LayeredRoot;
+use skep_image::tree::TempTree;
 use skep_image::{LayerRecord, once_each};
-use tempfile::TempDir;
 
 use super::HeldImage;
 use crate::cache::Snapshot;
@@ -25,7 +25,7 @@ pub(crate) enum TreeLayer {
 pub(crate) struct Tree {
     pub layers: Vec<TreeLayer>,
     /// An empty directory to look for files in where there is no layer.
-    empty_dir: Option<Arc<TempDir>>,
+    empty_dir: Option<Arc<TempTree>>,
     _leases: Vec<Arc<dyn Any + Send + Sync>>,
 }
 
@@ -39,7 +39,7 @@ impl fmt::Debug for Tree {
 
 impl Tree {
     /// No files. The directory is empty.
-    pub fn scratch(dir: TempDir) -> Self {
+    pub fn scratch(dir: TempTree) -> Self {
         Self {
             empty_dir: Some(Arc::new(dir)),
             ..Self::default()

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use skep_image::archive::Writer;
 use skep_image::pipe;
-use tempfile::TempDir;
+use skep_image::tree::TempTree;
 use tokio::io::AsyncWriteExt;
 
 use super::{Attributes, Exporter};
@@ -60,7 +60,7 @@ impl Exporter<'_> {
 
     /// All files in one directory; of several platforms, a directory each. A build with a time of its own
     /// (`SOURCE_DATE_EPOCH`) gives it to all of them.
-    async fn files(&self) -> Result<TempDir, BuildError> {
+    async fn files(&self) -> Result<TempTree, BuildError> {
         let scratch = self.build.cache.scratch()?;
         for target in &self.targets {
             let dir: PathBuf = match self.targets.len() {

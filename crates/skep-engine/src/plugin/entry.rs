@@ -88,6 +88,6 @@ impl Entry {
 
     pub fn remove_sockets(&self) {
         // Nothing else is in it, and the next start removes what stays.
-        let _ = std::fs::remove_dir_all(&self.sockets);
+        let _ = skep_image::tree::remove_all(&self.sockets);
     }
 }

@@ -5,13 +5,13 @@ use std::path::Path;
 
 use skep_image::archive::apply_tree;
 use skep_image::compression::decompressed;
+use skep_image::tree::TempTree;
 use skep_image::{PLUGIN_ROOT, PluginImage, Progress, RegistryAuth};
 use skep_objects::ErrorKind;
 use skep_objects::api::decode::from_json;
 use skep_objects::api::plugin::{Plugin, PluginConfig, PluginPrivilege, PluginRootfs};
 use skep_objects::ids::new_hex_id;
 use skep_objects::reference::Reference;
-use tempfile::TempDir;
 
 use super::record::Record;
 use super::{IMAGE_PREFIX, ManagedPlugins, privileges, settings};
@@ -163,15 +163,15 @@ impl ManagedPlugins {
     }
 
     /// A folder that is removed unless it is kept.
-    fn new_folder(&self) -> Result<TempDir> {
+    fn new_folder(&self) -> Result<TempTree> {
         let root = &self.0.root;
         std::fs::create_dir_all(root).map_err(EngineError::io("create", root))?;
-        let folder = tempfile::Builder::new().prefix("new-").tempdir_in(root);
+        let folder = TempTree::create(root, "new-");
         folder.map_err(EngineError::io("create a folder in", root))
     }
 
     /// Makes a plugin of a folder that has its image.
-    fn keep(&self, folder: TempDir, record: Record) -> Result<()> {
+    fn keep(&self, folder: TempTree, record: Record) -> Result<()> {
         record.save(folder.path())?;
         let place = self.0.root.join(&record.plugin.id);
         std::fs::rename(folder.path(), &place).map_err(EngineError::io("rename", &place))?;
@@ -181,21 +181,19 @@ impl ManagedPlugins {
             .map_err(EngineError::io("sync", &self.0.root))
             .and_then(|()| self.add(record));
         kept.inspect_err(|_| {
-            let _ = std::fs::remove_dir_all(&place);
+            let _ = skep_image::tree::remove_all(&place);
         })
     }
 }
 
 /// A folder for an image, which is removed unless it is kept.
-pub(super) fn new_image(folder: &Path) -> Result<TempDir> {
-    let image = tempfile::Builder::new()
-        .prefix(IMAGE_PREFIX)
-        .tempdir_in(folder);
+pub(super) fn new_image(folder: &Path) -> Result<TempTree> {
+    let image = TempTree::create(folder, IMAGE_PREFIX);
     image.map_err(EngineError::io("create a folder in", folder))
 }
 
 /// Keeps an image's folder; gives its name.
-pub(super) fn kept(image: TempDir) -> String {
+pub(super) fn kept(image: TempTree) -> String {
     let path = image.keep();
     let name = path.file_name().unwrap_or_default();
     name.to_string_lossy().into_owned()
@@ -219,9 +217,7 @@ fn read_context(folder: &Path, archive: impl Read) -> Result<(PluginConfig, Plug
         EngineError::refused(ErrorKind::Internal, why)
     };
     // Whatever else the client has beside the two must not lie among what is made here.
-    let context = tempfile::Builder::new()
-        .prefix("context-")
-        .tempdir_in(folder);
+    let context = TempTree::create(folder, "context-");
     let context = context.map_err(EngineError::io("create a folder in", folder))?;
     let archive = decompressed(archive).map_err(|error| unreadable(&error))?;
     apply_tree(context.path(), archive).map_err(|error| unreadable(&error))?;

@@ -44,7 +44,7 @@ pub(super) fn unmount_below(folder: &Path) -> Result<()> {
 /// Removes a folder with all its files, once nothing is mounted in it.
 pub(super) fn remove_folder(folder: &Path) -> Result<()> {
     unmount_below(folder)?;
-    match std::fs::remove_dir_all(folder) {
+    match skep_image::tree::remove_all(folder) {
         Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
             Err(EngineError::io("remove", folder)(error))
         }

@@ -2,10 +2,10 @@
 //!
 //! **Invariant.** The old version stays until the new one is on the disk.
 
+use skep_image::tree::TempTree;
 use skep_image::{PluginImage, Progress};
 use skep_objects::api::plugin::PluginConfig;
 use skep_objects::reference::Reference;
-use tempfile::TempDir;
 
 use super::entry::Entry;
 use super::install::{PluginRequest, kept, new_image};
@@ -15,7 +15,7 @@ use crate::error::{EngineError, Result};
 
 /// Another version of a plugin, downloaded. It is removed unless the plugin becomes it.
 struct Version {
-    folder: TempDir,
+    folder: TempTree,
     config: PluginConfig,
     image: PluginImage,
 }

@@ -82,7 +82,8 @@ pub(super) fn settle(dir: &Path) -> Result<()> {
             // Somebody has put the content elsewhere, with a link or a mount.
             Err(Errno::XDEV) => copy_tree::copy(&entry.path(), &place).inspect_err(|_| {
                 // Half of it is not to be taken for a container's.
-                let _ = std::fs::remove_dir_all(&place).or_else(|_| std::fs::remove_file(&place));
+                let _ =
+                    skep_image::tree::remove_all(&place).or_else(|_| std::fs::remove_file(&place));
             })?,
             moved => moved.map_err(|error| EngineError::io("rename", place)(error.into()))?,
         }
@@ -107,7 +108,7 @@ fn forget(note: &Path) -> Result<()> {
 }
 
 fn remove(dir: &Path) -> Result<()> {
-    match std::fs::remove_dir_all(dir) {
+    match skep_image::tree::remove_all(dir) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => {
             Err(EngineError::io("remove", dir)(error))
         }

@@ -68,7 +68,7 @@ impl Volumes {
             None => return Err(no_such(name)),
         };
         let doomed = self.take_out(name)?;
-        let removed = std::fs::remove_dir_all(&doomed);
+        let removed = skep_image::tree::remove_all(&doomed);
         let attributes = BTreeMap::from([("driver".to_owned(), driver)]);
         self.event("destroy", name, attributes);
         removed.map_err(EngineError::io("remove", doomed))
@@ -172,7 +172,7 @@ pub(super) fn remove_behind(doomed: Vec<PathBuf>) {
     }
     std::thread::spawn(move || {
         for dir in doomed {
-            if let Err(error) = std::fs::remove_dir_all(&dir) {
+            if let Err(error) = skep_image::tree::remove_all(&dir) {
                 tracing::warn!(volume.dir = %dir.display(), %error, "files of a removed volume cannot be deleted");
             }
         }

@@ -190,7 +190,7 @@ impl LayerWriter {
         }
         let place = self.enter(parent)?.0.join(name);
         let removed = match place.symlink_metadata() {
-            Ok(old) if old.is_dir() => fs::remove_dir_all(&place),
+            Ok(old) if old.is_dir() => skep_image::tree::remove_all(&place),
             Ok(_) => fs::remove_file(&place),
             Err(_) => Ok(()),
         };

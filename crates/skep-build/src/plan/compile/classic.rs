@@ -70,6 +70,7 @@ pub fn classic_stage(
         target: platform,
         names_platform: false,
         states: vec![None; file.stages.len()],
+        open_stages: 0,
         graph: Graph::default(),
         instructions: Vec::new(),
         warnings: Vec::new(),

@@ -23,6 +23,10 @@ use super::sources::Source;
 use super::stage::{HistoryStep, StageState};
 use crate::BuildError;
 
+/// Stages are planned in order, except those that only an `ONBUILD` trigger refers to. Those are planned
+/// recursively, to this depth.
+const MAX_OPEN_STAGES: usize = 100;
+
 /// An image that must be known before the plan can be made.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ImageRequest {
@@ -110,6 +114,7 @@ pub fn compile(
             target: platform.clone(),
             names_platform: targets.len() > 1,
             states: vec![None; file.stages.len()],
+            open_stages: 0,
             graph: std::mem::take(&mut plan.graph),
             instructions: Vec::new(),
             warnings: Vec::new(),
@@ -138,6 +143,8 @@ pub(super) struct Compiler<'a> {
     pub target: Platform,
     names_platform: bool,
     pub states: Vec<Option<StageState>>,
+    /// How many stages are being planned, each for the one before it.
+    open_stages: usize,
     pub graph: Graph,
     instructions: Vec<(String, Option<NodeId>)>,
     pub warnings: Vec<LintWarning>,
@@ -212,6 +219,19 @@ impl Compiler<'_> {
         if let Some(state) = &self.states[number] {
             return Ok(state.clone());
         }
+        if self.open_stages == MAX_OPEN_STAGES {
+            let error = BuildError::invalid(
+                "too many stages depend on each other through ONBUILD triggers",
+            );
+            return Err(PlanError::Failed(self.file.stages[number].lines, error));
+        }
+        self.open_stages += 1;
+        let state = self.plan_stage(number);
+        self.open_stages -= 1;
+        state
+    }
+
+    fn plan_stage(&mut self, number: usize) -> Result<StageState, PlanError> {
         let file = self.file;
         let stage = &file.stages[number];
         let lines = stage.lines;

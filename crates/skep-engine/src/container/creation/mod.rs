@@ -139,7 +139,7 @@ impl Creation {
         })();
         if let Err(error) = made {
             self.mounts.unmake(&record);
-            let _ = std::fs::remove_dir_all(&dir);
+            let _ = skep_image::tree::remove_all(&dir);
             return Err(error);
         }
         // Nobody waits for the disk. A power loss before it has the record takes the container whole.

@@ -230,7 +230,7 @@ fn move_layer(upper: &Path, lower: &LayeredRoot, into: &Path) -> Result<()> {
     for path in untouched {
         let path = upper.join(path);
         let removed = match std::fs::symlink_metadata(&path) {
-            Ok(meta) if meta.is_dir() => std::fs::remove_dir_all(&path),
+            Ok(meta) if meta.is_dir() => skep_image::tree::remove_all(&path),
             _ => std::fs::remove_file(&path),
         };
         removed.map_err(EngineError::io("remove", path))?;

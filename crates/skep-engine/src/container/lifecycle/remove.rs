@@ -198,12 +198,12 @@ fn remove_dirs(dir: &Path, bundle: &Path) -> Result<()> {
             let path = entry.path();
             let is_dir = entry.file_type().is_ok_and(|kind| kind.is_dir());
             let removed = if is_dir {
-                std::fs::remove_dir_all(&path)
+                skep_image::tree::remove_all(&path)
             } else {
                 std::fs::remove_file(&path)
             };
             gone(&path, removed)?;
         }
     }
-    gone(dir, std::fs::remove_dir_all(dir))
+    gone(dir, skep_image::tree::remove_all(dir))
 }

@@ -63,7 +63,7 @@ impl Lifecycle {
         let record = match Record::load(dir) {
             Ok(record) => record,
             Err(error) if error.is_missing_file() || Record::is_unwritten(dir) => {
-                if let Err(error) = std::fs::remove_dir_all(dir) {
+                if let Err(error) = skep_image::tree::remove_all(dir) {
                     tracing::warn!(container.dir = %dir.display(), %error, "incomplete container directory cannot be removed");
                 }
                 return;

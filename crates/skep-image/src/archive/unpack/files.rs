@@ -10,6 +10,7 @@ use tar::EntryType;
 
 use crate::archive::attributes::Attributes;
 use crate::archive::{Entry, Reader};
+use crate::tree;
 
 pub(super) const WHITEOUT: &str = ".wh.";
 
@@ -55,7 +56,7 @@ pub(super) fn hide(dir: &OwnedFd, hidden: &str) -> Result<(), EntryError> {
 /// Removes what a layer hides of those below it, where all of them are one directory.
 pub(super) fn remove_hidden(dir: &OwnedFd, hidden: &str) -> Result<(), EntryError> {
     if OPAQUE.strip_prefix(WHITEOUT) == Some(hidden) {
-        return Ok(remove_content(dir)?);
+        return Ok(tree::remove_content(dir)?);
     }
     match hidden {
         "" | "." | ".." => Err(EntryError::Refused("is no whiteout".to_owned())),
@@ -138,32 +139,7 @@ pub(super) fn write_file<R: Read>(
 pub(super) fn remove_if_there(dir: &OwnedFd, name: &Path) -> Result<(), EntryError> {
     match rfs::unlinkat(dir, name, AtFlags::empty()) {
         Ok(()) | Err(Errno::NOENT) => Ok(()),
-        Err(Errno::ISDIR) => Ok(remove_tree(dir, name)?),
+        Err(Errno::ISDIR) => Ok(tree::remove_at(dir, name)?),
         Err(error) => Err(error.into()),
     }
-}
-
-pub(super) fn remove_tree(dir: &OwnedFd, name: &Path) -> rustix::io::Result<()> {
-    let flags = OFlags::DIRECTORY | OFlags::NOFOLLOW | OFlags::CLOEXEC;
-    let inner = rfs::openat(dir, name, flags, Mode::empty())?;
-    remove_content(&inner)?;
-    rfs::unlinkat(dir, name, AtFlags::REMOVEDIR)
-}
-
-fn remove_content(dir: &OwnedFd) -> rustix::io::Result<()> {
-    for entry in rfs::Dir::read_from(dir)? {
-        let entry = entry?;
-        let child = entry.file_name();
-        if child == c"." || child == c".." {
-            continue;
-        }
-        match rfs::unlinkat(dir, child, AtFlags::empty()) {
-            Err(Errno::ISDIR) => {
-                let name = std::os::unix::ffi::OsStrExt::from_bytes(child.to_bytes());
-                remove_tree(dir, Path::new::<std::ffi::OsStr>(name))?;
-            }
-            result => result?,
-        }
-    }
-    Ok(())
 }

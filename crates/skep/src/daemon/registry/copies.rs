@@ -262,16 +262,18 @@ fn add<'a>(
     order: &mut Vec<&'a String>,
     known: &mut HashSet<&'a String>,
 ) {
-    let Some(manifest) = repository.manifests.get(digest) else {
-        return;
-    };
-    if !known.insert(digest) {
-        return;
+    // No recursion: clients decide how deeply indexes are nested.
+    let mut stack = vec![(digest, false)];
+    while let Some((digest, are_children_added)) = stack.pop() {
+        if are_children_added {
+            order.push(digest);
+        } else if let Some(manifest) = repository.manifests.get(digest)
+            && known.insert(digest)
+        {
+            stack.push((digest, true));
+            stack.extend(manifest.manifests.iter().rev().map(|child| (child, false)));
+        }
     }
-    for child in &manifest.manifests {
-        add(repository, child, order, known);
-    }
-    order.push(digest);
 }
 
 /// Nodes in the order in which they get a repository.
@@ -304,6 +306,21 @@ mod tests {
         let entries = own_entries(&repository);
         let names: Vec<&str> = entries.iter().map(|it| it.tag_or_digest.as_str()).collect();
         assert_eq!(names, ["z", "a", "1"]);
+    }
+
+    #[test]
+    fn indexes_may_be_nested_to_any_depth() {
+        let mut repository = Repository::default();
+        let name = |level: usize| format!("{level:06}");
+        for level in 0..100_000 {
+            let index = PushedManifest {
+                manifests: vec![name(level + 1)],
+                ..PushedManifest::default()
+            };
+            repository.manifests.insert(name(level), index);
+        }
+        let digests = own_entries(&repository).into_iter().map(|it| it.digest);
+        assert!(digests.eq((0..100_000).rev().map(name)));
     }
 
     #[test]

@@ -121,3 +121,19 @@ fn a_scanner_looks_at_what_the_dockerfile_says() {
         .collect();
     assert!(!env.iter().any(|pair| pair.contains("SBOM")), "{env:?}");
 }
+
+#[test]
+fn long_chains_of_stages_are_planned_or_refused_without_deep_recursion() {
+    let chain: String = (0..5000)
+        .map(|stage| format!("FROM s{stage} AS s{}\n", stage + 1))
+        .collect();
+    let chain = format!("FROM scratch AS s0\n{chain}");
+    assert_eq!(plan(&chain).images.len(), 1);
+    // Only the trigger refers to the chain.
+    let text = format!("{chain}FROM scratch AS base\nONBUILD COPY --from=s5000 / /\nFROM base\n");
+    let error = plan_with(&text, &BuildOptions::default(), json!({})).unwrap_err();
+    assert!(
+        error.contains("too many stages depend on each other"),
+        "{error}"
+    );
+}
