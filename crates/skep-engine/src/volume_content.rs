@@ -1,4 +1,4 @@
-//! The content of a volume for who is no container: backups.
+//! The content of a volume for users other than running containers: backups and `docker cp`.
 
 use std::path::{Path, PathBuf};
 

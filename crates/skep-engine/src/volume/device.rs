@@ -30,12 +30,6 @@ pub(super) fn of(options: &BTreeMap<String, String>) -> Option<DeviceMount> {
     })
 }
 
-/// Whether a device is a directory of the host.
-fn is_bind(device: &DeviceMount) -> bool {
-    let binds = |option| matches!(option, "bind" | "rbind");
-    device.fs_type == "none" || device.options.split(',').any(binds)
-}
-
 impl Volumes {
     pub(super) fn device(&self, name: &str) -> Result<(Option<DeviceMount>, VolumeUsers)> {
         let known = self.known();
@@ -131,22 +125,6 @@ impl Volumes {
         {
             tracing::warn!(volume.name = %name, %error, "device of a volume cannot be unmounted");
         }
-    }
-
-    /// The directory of the content while no container runs with the volume, if it is available then.
-    pub(crate) fn at_rest(&self, name: &str) -> Result<Option<PathBuf>> {
-        if let Some(mounts) = self.plugin_mounts(name)? {
-            return Ok(Self::place_by_plugin(&mounts));
-        }
-        let data = self.data_dir(name);
-        if self.is_image(name) {
-            return Ok(Some(data).filter(|data| device_mount::is_mounted(data)));
-        }
-        Ok(match self.device(name)?.0 {
-            None => Some(data),
-            Some(_) if device_mount::is_mounted(&data) => Some(data),
-            Some(device) => is_bind(&device).then(|| device.source.into()),
-        })
     }
 
     /// Whether a volume keeps its content while no container runs with it.

@@ -59,6 +59,8 @@ struct Inner {
     root: PathBuf,
     events: Events,
     plugins: Plugins,
+    /// Volumes are also released by threads outside the runtime.
+    runtime: tokio::runtime::Handle,
     known: Mutex<BTreeMap<String, Entry>>,
     turns: Turns,
     copies: copied::Copies,
@@ -152,6 +154,7 @@ impl Volumes {
             root,
             events,
             plugins,
+            runtime: tokio::runtime::Handle::current(),
             known: Mutex::new(known),
             turns: Turns::default(),
             copies: copied::Copies::default(),

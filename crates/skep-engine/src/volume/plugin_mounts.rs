@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, mpsc};
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -131,17 +131,24 @@ impl Volumes {
         name: &str,
         user: &str,
     ) -> Result<PathBuf> {
-        wait(mounts.mount(&self.0.plugins, name, user))
+        self.0
+            .runtime
+            .block_on(mounts.mount(&self.0.plugins, name, user))
     }
 
     /// Tells a plugin that a container has ended. Blocks, but no longer than others can wait for a plugin that hangs.
+    /// Destructors call this, so it must not panic on any thread, inside the runtime or outside.
     pub(super) fn unmount_by_plugin(&self, mounts: &Arc<PluginMounts>, name: &str, user: &str) {
         mounts.users.lock().remove(user);
         let (plugins, mounts) = (self.0.plugins.clone(), mounts.clone());
         let name = name.to_owned();
         // It ends with the plugin's deadline. If the daemon ends first, the next one does it.
-        let unmounted = tokio::spawn(async move { mounts.unmount_unused(&plugins, &name).await });
-        let _ = wait(tokio::time::timeout(UNMOUNT_PATIENCE, unmounted));
+        let (done, unmounted) = mpsc::channel();
+        self.0.runtime.spawn(async move {
+            mounts.unmount_unused(&plugins, &name).await;
+            let _ = done.send(());
+        });
+        let _ = unmounted.recv_timeout(UNMOUNT_PATIENCE);
     }
 
     /// Counts a container that ran with a plugin's volume before this daemon did.
@@ -161,13 +168,6 @@ impl Volumes {
             async move { mounts.unmount_unused(&plugins, &name).await }
         };
         futures::future::join_all(left.into_iter().map(unmount)).await;
-    }
-
-    /// Where a plugin has a volume for any container that runs.
-    pub(super) fn place_by_plugin(mounts: &PluginMounts) -> Option<PathBuf> {
-        let paths = mounts.paths.try_lock().ok()?;
-        let mut paths = paths.values().filter(|path| !path.as_os_str().is_empty());
-        paths.next().cloned()
     }
 }
 

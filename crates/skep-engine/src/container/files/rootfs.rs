@@ -12,6 +12,7 @@ use nix::mount::{MsFlags, mount};
 use nix::sched::{CloneFlags, setns, unshare};
 use rustix::fs::CWD;
 use rustix::mount::{OpenTreeFlags, open_tree};
+use skep_image::tree::WALK_STACK_BYTES;
 
 use crate::container::Container;
 use crate::container::files::Files;
@@ -120,8 +121,11 @@ pub(crate) fn with_root_as_root<T: Send>(
         RootView::WithMounts(_, bound) => bound.as_slice(),
         _ => &[],
     };
+    // Opened and dropped by the calling thread, which sees the host's files and mounts.
+    let sources = bound.iter().map(BoundPath::open);
+    let sources = sources.collect::<Result<Vec<_>>>()?;
     let confined = |root: &Path| {
-        let mounts = stopped_root::detach(bound)?;
+        let mounts = stopped_root::detach(&sources)?;
         let fail = |doing: &'static str| {
             let root = root.to_owned();
             move |source: nix::Error| EngineError::Io {
@@ -199,7 +203,10 @@ pub(in crate::container) fn with_dir_as_root<T: Send>(
 /// Runs `work` on a thread of its own, which may change its root and namespaces.
 fn own_thread<T: Send>(work: impl FnOnce() -> Result<T> + Send) -> Result<T> {
     std::thread::scope(|scope| {
-        scope.spawn(work).join().unwrap_or_else(|_| {
+        let thread = std::thread::Builder::new().stack_size(WALK_STACK_BYTES);
+        let thread = thread.spawn_scoped(scope, work);
+        let thread = thread.map_err(EngineError::io("start", "a thread"))?;
+        thread.join().unwrap_or_else(|_| {
             Err(EngineError::refused(
                 skep_objects::ErrorKind::Internal,
                 "a thread at work in a root file system ended early",

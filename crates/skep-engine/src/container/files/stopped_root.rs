@@ -2,7 +2,7 @@
 //! the volume that is mounted there, even before the first start.
 //!
 //! The thread that works on the root makes these mounts in its own mount namespace. They disappear with
-//! the thread.
+//! the thread. Volumes of plugins and those with a device are mounted on the host for as long as it works.
 
 use std::os::fd::OwnedFd;
 use std::path::{Path, PathBuf};
@@ -10,6 +10,7 @@ use std::path::{Path, PathBuf};
 use nix::mount::{MsFlags, mount};
 use rustix::fs::CWD;
 use rustix::mount::{MoveMountFlags, OpenTreeFlags, move_mount, open_tree};
+use skep_objects::ids::new_hex_id;
 
 use crate::container::files::Files;
 use crate::container::files::etc_files::NAME_FILES;
@@ -18,17 +19,54 @@ use crate::container::{Container, shared_namespace};
 use crate::error::{EngineError, Result};
 use crate::paths;
 use crate::record::MountRecord;
+use crate::volume::Volumes;
+use crate::volume_content::VolumeContent;
 
-/// A directory or file of the host, and where the container has it mounted.
+/// What a mount shows.
+#[derive(Debug, Clone)]
+enum Source {
+    Path(PathBuf),
+    /// A volume by its name. It has a path only while it is mounted.
+    Volume(Volumes, String),
+}
+
+/// A volume, or a directory or file of the host, and where the container has it mounted.
 #[derive(Debug, Clone)]
 pub(crate) struct BoundPath {
-    source: PathBuf,
+    source: Source,
     /// The path within the source.
     subpath: String,
     target: String,
     is_read_only: bool,
     /// One of the engine's own files, which the image may leave no place for.
     is_own: bool,
+}
+
+/// A mount whose source is available on the host until this is dropped. Dropping may block.
+pub(in crate::container) struct OpenSource<'a> {
+    path: PathBuf,
+    bound: &'a BoundPath,
+    _volume: Option<VolumeContent>,
+}
+
+impl BoundPath {
+    /// Mounts the source if it is a volume that needs it. Blocks. A thread with a mount namespace of its own
+    /// sees only what was mounted before it got that namespace.
+    pub(in crate::container) fn open(&self) -> Result<OpenSource<'_>> {
+        let (path, volume) = match &self.source {
+            Source::Path(path) => (path.clone(), None),
+            Source::Volume(volumes, name) => {
+                // Not the container's id: the container may start or end meanwhile, with a mount of its own.
+                let content = volumes.open_content(name, &new_hex_id())?;
+                (content.path().to_owned(), Some(content))
+            }
+        };
+        Ok(OpenSource {
+            path,
+            bound: self,
+            _volume: volume,
+        })
+    }
 }
 
 impl Files {
@@ -38,7 +76,7 @@ impl Files {
         container: &Container,
     ) -> Result<RootView> {
         let root = RootView::ReadOnly(self.images.root_layers(container)?);
-        self.with_bound(container, root)
+        Ok(self.with_bound(container, root))
     }
 
     /// `root` with what is mounted in it.
@@ -46,19 +84,19 @@ impl Files {
         &self,
         container: &Container,
         root: RootView,
-    ) -> Result<RootView> {
+    ) -> RootView {
         let mounts = container.with(|record, _| record.mounts.clone());
-        let mut bound = mounts
+        let mut bound: Vec<_> = mounts
             .iter()
-            .filter_map(|mount| self.bound(mount).transpose())
-            .collect::<Result<Vec<_>>>()?;
+            .filter_map(|mount| self.bound(mount))
+            .collect();
         let own = self.own_files(container).into_iter();
         let is_taken = |own: &BoundPath| mounts.iter().any(|it| it.point.destination == own.target);
         bound.extend(own.filter(|own| !is_taken(own)));
-        Ok(match bound.is_empty() {
+        match bound.is_empty() {
             true => root,
             false => RootView::WithMounts(Box::new(root), bound),
-        })
+        }
     }
 
     /// The files about names that the last run had.
@@ -75,33 +113,33 @@ impl Files {
             None => &container.dir,
         };
         let file = |name: &str| BoundPath {
-            source: dir.join(name),
+            source: Source::Path(dir.join(name)),
             subpath: String::new(),
             target: format!("/etc/{name}"),
             is_read_only,
             is_own: true,
         };
-        let files = NAME_FILES.map(file).into_iter();
-        files.filter(|file| file.source.exists()).collect()
+        let names = NAME_FILES.into_iter();
+        names
+            .filter(|name| dir.join(name).exists())
+            .map(file)
+            .collect()
     }
 
     /// Returns the host's side of a mount. A mount in memory has none while the container is stopped.
-    fn bound(&self, mount: &MountRecord) -> Result<Option<BoundPath>> {
+    fn bound(&self, mount: &MountRecord) -> Option<BoundPath> {
         let source = match mount.point.kind.as_str() {
-            "bind" => mount.source.clone(),
-            "volume" => match self.volumes.at_rest(&mount.point.name)? {
-                Some(data) => data,
-                None => return Ok(None),
-            },
-            _ => return Ok(None),
+            "bind" if mount.source.exists() => Source::Path(mount.source.clone()),
+            "volume" => Source::Volume(self.volumes.clone(), mount.point.name.clone()),
+            _ => return None,
         };
-        Ok(source.exists().then(|| BoundPath {
+        Some(BoundPath {
             source,
             subpath: mount.subpath.clone(),
             target: mount.point.destination.clone(),
             is_read_only: !mount.point.rw,
             is_own: false,
-        }))
+        })
     }
 }
 
@@ -112,17 +150,19 @@ pub(in crate::container) struct DetachedMount<'a> {
 }
 
 /// Takes hold of the sources, while they are still to be seen.
-pub(in crate::container) fn detach(bound: &[BoundPath]) -> Result<Vec<DetachedMount<'_>>> {
+pub(in crate::container) fn detach<'a>(
+    sources: &[OpenSource<'a>],
+) -> Result<Vec<DetachedMount<'a>>> {
     let flags = OpenTreeFlags::OPEN_TREE_CLONE
         | OpenTreeFlags::OPEN_TREE_CLOEXEC
         | OpenTreeFlags::AT_EMPTY_PATH
         | OpenTreeFlags::AT_RECURSIVE;
-    let mut mounts = Vec::with_capacity(bound.len());
-    for bound in bound {
-        let source = paths::open(&bound.source, &bound.subpath)?;
+    let mut mounts = Vec::with_capacity(sources.len());
+    for OpenSource { path, bound, .. } in sources {
+        let source = paths::open(path, &bound.subpath)?;
         let tree = open_tree(&source, "", flags).map_err(|error| EngineError::Io {
             doing: "bind",
-            path: bound.source.clone(),
+            path: path.clone(),
             source: error.into(),
         })?;
         mounts.push(DetachedMount { tree, bound });

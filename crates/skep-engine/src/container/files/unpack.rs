@@ -94,7 +94,7 @@ impl Files {
             lower,
             dir: container.dir.clone(),
         };
-        self.with_bound(container, root)
+        Ok(self.with_bound(container, root))
     }
 }
 

@@ -90,9 +90,11 @@ impl Mounts {
                     "invalid volume specification: '/': invalid mount config for type \"volume\": invalid specification: destination can't be '/'",
                 ));
             }
-            planned
-                .entry(target.clone())
-                .or_insert_with(|| volume("", &target, true, ""));
+            let mut anonymous = volume("", &target, true, "");
+            if let Some(request) = &mut anonymous.volume {
+                request.driver.clone_from(&host.volume_driver);
+            }
+            planned.entry(target).or_insert(anonymous);
         }
         Ok(planned.into_values().collect())
     }

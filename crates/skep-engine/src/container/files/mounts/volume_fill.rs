@@ -41,8 +41,9 @@ impl Mounts {
             .join("containers")
             .join(&record.id)
             .join("rootfs");
+        // The thread only borrows the targets: dropped in its mount namespace, they would stay mounted on the host.
         with_root(&RootView::ReadOnly(lower), &scratch, |root| {
-            for target in targets {
+            for target in &targets {
                 // The image's links lead to places of the image, never to the host's.
                 let place = paths::clean(&target.mount.point.destination);
                 let dir = paths::open_place(root, &place)?;
@@ -112,6 +113,8 @@ impl<'a> VolumeFill<'a> {
 
 impl Drop for VolumeFill<'_> {
     fn drop(&mut self) {
+        // An open directory keeps the file system busy.
+        self.device = None;
         self.volumes
             .unmount(&self.mount.point.name, &self.record.id);
     }
