@@ -30,15 +30,17 @@ NOTE
     fi
 }
 
-# skep has Docker's names: the service does, and the daemon takes /run/docker.sock when it starts.
+# skep has Docker's names: the service does, and skep.socket listens on /run/docker.sock once it is restarted.
 be_docker() {
     command -v systemctl >/dev/null 2>&1 || return 0
     systemctl enable --quiet docker.service || true
     lives || return 0
     systemctl daemon-reload
     if systemctl is-active --quiet skep.service; then
-        invoke restart skep.service || true
+        invoke restart skep.socket skep.service || true
         invoke start docker.service || true
+    elif systemctl is-active --quiet skep.socket; then
+        invoke restart skep.socket || true
     fi
 }
 

@@ -71,6 +71,10 @@ pub fn docker(program: &Program, family: Family) -> Result<Vec<Item>> {
             format!("{UNITS}/docker.service.d/skep-docker.conf"),
             file("skep-docker.conf")?,
         ),
+        text(
+            format!("{UNITS}/skep.socket.d/skep-docker.conf"),
+            file("skep-docker.socket.conf")?,
+        ),
     ];
     items.extend(manual::pages(program, "docker")?);
     items.extend(completions(program, "docker", family)?);

@@ -96,6 +96,14 @@ fn stands_in_for_docker(deb: &Path) {
     assert!(fields.contains("Conflicts: docker.io"), "{fields}");
     let files = said(Command::new("dpkg-deb").arg("-c").arg(deb));
     assert!(files.contains("usr/bin/docker -> skep"), "{files}");
+    let root = deb.with_extension("unpacked");
+    said(Command::new("dpkg-deb").arg("-x").arg(deb).arg(&root));
+    let unit = root.join("usr/lib/systemd/system/skep.socket.d/skep-docker.conf");
+    let unit = std::fs::read_to_string(unit).unwrap();
+    assert!(
+        unit.contains("[Socket]\nListenStream=/run/docker.sock\n"),
+        "{unit}"
+    );
 }
 
 /// The same program and the same units are in the other package.

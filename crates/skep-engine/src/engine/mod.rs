@@ -7,6 +7,7 @@ mod directories;
 mod image_users;
 mod open;
 mod plugins;
+mod sockets;
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -380,8 +381,7 @@ impl Engine {
         self.steps.run_step(step, output).await
     }
 
-    /// Marks the container of a task that is over, so that nothing starts it again, not even a pending
-    /// restart.
+    /// Marks the container of a task that is over, so that nothing starts it again, not even a pending restart.
     pub fn retire(&self, reference: &str) {
         if let Ok(container) = self.containers.find(reference) {
             container.live().retired = true;

@@ -1,6 +1,6 @@
 //! Takes up the plugins that are on the disk when the daemon starts.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use super::entry::Entry;
@@ -24,6 +24,13 @@ impl ManagedPlugins {
         let enabled = all.iter().filter(|entry| entry.is_enabled());
         futures::future::join_all(enabled.map(|entry| self.take_up(entry))).await;
         Ok(())
+    }
+
+    /// The bundle directories of the plugins' programs; only those that run have one.
+    pub(crate) fn bundles(&self) -> Vec<PathBuf> {
+        let all = self.0.all.lock();
+        let bundle = |entry: &Arc<Entry>| self.0.programs.bundle(&entry.id);
+        all.values().map(bundle).collect()
     }
 
     async fn take_up(&self, entry: &Arc<Entry>) {

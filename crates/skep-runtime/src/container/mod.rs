@@ -37,6 +37,7 @@ mod program;
 mod refusal;
 pub(crate) mod report;
 mod rootfs;
+mod socket_mounts;
 mod state;
 
 pub(crate) use console::resize;
@@ -50,6 +51,7 @@ pub(crate) use hooks::run_all as run_all_hooks;
 pub(crate) use mount_options::{FLAG_WORDS, MountOptions, PROPAGATION_WORDS};
 pub use overlay::OverlaySpec;
 pub use refusal::{Refusal, RefusalKind};
+pub use socket_mounts::remount_sockets;
 pub(crate) use state::state_of;
 
 /// Mounts a root file system in this process's mount namespace, which must be its own.

@@ -190,7 +190,7 @@ fn attach_at(root: &Root, target: &Path, tree: &OwnedFd) -> io::Result<()> {
     attach(tree, &at)
 }
 
-fn propagate(mounted: &OwnedFd, kinds: &[u64]) -> io::Result<()> {
+pub(super) fn propagate(mounted: &OwnedFd, kinds: &[u64]) -> io::Result<()> {
     for kind in kinds {
         let attr = attributes(0, 0, kind & !libc::MS_REC);
         set_attributes(mounted.as_fd(), kind & libc::MS_REC != 0, &attr)?;
@@ -209,15 +209,21 @@ fn mount_bind(
         Some(tree) => tree,
         None => source_tree(entry, options, context.bundle)?,
     };
+    set_bind_attributes(&tree, options)?;
+    attach_at(root, entry.destination(), &tree)?;
+    // Only an attached mount belongs to a peer group that can be left.
+    propagate(&tree, &options.propagation)
+}
+
+/// Applies `ro`, `nosuid` and the like to a detached bind mount.
+pub(super) fn set_bind_attributes(tree: &OwnedFd, options: &MountOptions) -> io::Result<()> {
     if let Some(attr) = options.tree_attributes() {
         set_attributes(tree.as_fd(), true, &attr)?;
     }
     if let Some(attr) = options.bind_attributes() {
         set_attributes(tree.as_fd(), false, &attr)?;
     }
-    attach_at(root, entry.destination(), &tree)?;
-    // Only an attached mount belongs to a peer group that can be left.
-    propagate(&tree, &options.propagation)
+    Ok(())
 }
 
 /// A detached copy of a bind's source.

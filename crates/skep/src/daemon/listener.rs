@@ -72,16 +72,21 @@ pub(super) fn io(address: impl Into<String>) -> impl FnOnce(std::io::Error) -> L
 }
 
 impl Listener {
+    /// The file of a unix socket.
+    pub fn path(&self) -> Option<PathBuf> {
+        match self {
+            Self::Unix(_, Some(path)) => Some(path.clone()),
+            Self::Unix(socket, None) => Some(socket.local_addr().ok()?.as_pathname()?.to_owned()),
+            Self::Tcp(..) => None,
+        }
+    }
+
     /// Whether it is served at a path.
     fn is_at(&self, path: &Path) -> bool {
-        let Self::Unix(socket, _) = self else {
-            return false;
-        };
-        let address = socket.local_addr().ok();
-        let own = address.as_ref().and_then(|address| address.as_pathname());
         // /var/run is a link.
         let real = |path: &Path| std::fs::canonicalize(path).ok();
-        own.is_some_and(|own| own == path || real(own).is_some_and(|own| Some(own) == real(path)))
+        self.path()
+            .is_some_and(|own| own == path || real(&own).is_some_and(|own| Some(own) == real(path)))
     }
 }
 
@@ -93,6 +98,11 @@ pub async fn bind_all(config: &Config) -> Result<Vec<Listener>, ListenError> {
         true => Vec::new(),
         false => activation::activated_listeners(&config.tls)?,
     };
+    // The socket unit of `skep-docker` opens it for the group `docker`; the daemon's setting overrides that.
+    if group.is_some() && listeners.iter().any(|it| it.is_at(DOCKER_SOCKET.as_ref())) {
+        let changed = std::os::unix::fs::chown(DOCKER_SOCKET, None, gid_of(group)?);
+        changed.map_err(io(format!("unix://{DOCKER_SOCKET}")))?;
+    }
     if config.hosts.is_empty() {
         bind_defaults(group, &mut listeners).await?;
         return Ok(listeners);

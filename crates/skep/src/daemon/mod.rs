@@ -137,6 +137,7 @@ fn run(flags: &FlagValues) -> Result<(), StartError> {
     let _pid = PidFile::write(&config.pidfile)?;
     skep_adopt::settle(&config.engine.data_root)?;
     let mut runtime = tokio::runtime::Builder::new_multi_thread();
+    runtime.thread_stack_size(skep_image::tree::WALK_STACK_BYTES);
     let runtime = runtime.enable_all().thread_name("skep").build();
     let runtime = runtime.map_err(|err| StartError::System("start threads", err))?;
     let ended = match flags.flag("tear-down") {
@@ -168,6 +169,8 @@ async fn daemon(config: Config, flags: &FlagValues, logging: &LogHandle) -> Resu
     // Sockets first: what cannot be served must not be started.
     let listeners = log_phase("sockets", listener::bind_all(&config)).await?;
     let engine = log_phase("engine", Engine::open(config.engine.clone())).await?;
+    let sockets = listeners.iter().filter_map(listener::Listener::path);
+    engine.remount_sockets(sockets.collect()).await;
     let facts = Arc::new(Facts::gather(&config));
     let local_engine = LocalEngine::new(&config.engine.data_root);
     let assembly = Assembly {

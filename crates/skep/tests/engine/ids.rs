@@ -1,6 +1,7 @@
 //! Containers that have ids of their own: their root is nobody on the host.
 
 use std::os::unix::fs::{MetadataExt, PermissionsExt, chown};
+use std::os::unix::net::UnixListener;
 
 use futures::StreamExt;
 use skep_engine::{ArchivePutOptions, Phase};
@@ -115,6 +116,30 @@ async fn copies_and_execs_know_who_is_who() {
     let entry = archive.entries().unwrap().next().unwrap().unwrap();
     let owner = (entry.header().uid().unwrap(), entry.header().gid().unwrap());
     assert_eq!(owner, (33, 44));
+    bench.end().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_replaced_socket_is_mounted_again_in_a_user_namespace() {
+    let bench = remapped().await;
+    let socket = bench.dir.path().join("api.sock");
+    drop(UnixListener::bind(&socket).unwrap());
+    let host = HostConfig {
+        binds: Some(vec![format!("{}:/api.sock:ro", socket.display())]),
+        ..none()
+    };
+    let id = bench.start("client", "sleep 100", host).await;
+    std::fs::remove_file(&socket).unwrap();
+    let _listener = UnixListener::bind(&socket).unwrap();
+    let links = "stat -c %h /api.sock";
+    assert_eq!(exec(&bench, &id, links).await, "0\n");
+    bench.engine.remount_sockets(vec![socket]).await;
+    assert_eq!(exec(&bench, &id, links).await, "1\n");
+    let mounts = exec(&bench, &id, "grep /api.sock /proc/mounts").await;
+    assert!(
+        mounts.lines().count() == 1 && mounts.contains(" ro,"),
+        "{mounts}"
+    );
     bench.end().await;
 }
 

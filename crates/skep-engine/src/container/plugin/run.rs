@@ -30,7 +30,7 @@ pub(crate) struct PluginRun {
 }
 
 impl PluginPrograms {
-    fn bundle(&self, id: &str) -> PathBuf {
+    pub(crate) fn bundle(&self, id: &str) -> PathBuf {
         let programs = self.bundles.config.exec_root.join("plugin-programs");
         programs.join(id)
     }
