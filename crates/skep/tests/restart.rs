@@ -9,6 +9,9 @@ use std::process::Command;
 use skep_testkit::{Cluster, Host, Registry, eventually, get_in, images};
 
 const PORT: u16 = 8080;
+const FOLLOWER: usize = 0;
+const FIRST_LEADER: usize = 2;
+const WORKER: usize = 3;
 
 struct Site {
     cluster: Cluster,
@@ -16,10 +19,9 @@ struct Site {
     _registry: Registry,
 }
 
-/// A manager and a worker with a task each, which see each other on an overlay network.
+/// A follower, the leader and a worker with a task each, which see each other on an overlay network.
 fn site() -> Site {
-    let cluster = Cluster::managers(1)
-        .workers(1)
+    let cluster = Cluster::standard()
         .daemon_flag("--insecure-registry")
         .daemon_flag("198.18.0.0/24");
     let cluster = cluster.start(env!("CARGO_BIN_EXE_skep")).unwrap();
@@ -35,6 +37,12 @@ fn site() -> Site {
     manager
         .docker(&["network", "create", "-d", "overlay", "inner"])
         .ok();
+    for at in [FOLLOWER, FIRST_LEADER, WORKER] {
+        let name = &cluster.hosts[at].name;
+        manager
+            .docker(&["node", "update", "--label-add", "web=yes", name])
+            .ok();
+    }
     let publish = format!("{PORT}:80");
     let create = [
         "service",
@@ -44,7 +52,9 @@ fn site() -> Site {
         "--network",
         "inner",
         "--replicas",
-        "2",
+        "3",
+        "--constraint",
+        "node.labels.web==yes",
     ];
     manager
         .docker(
@@ -102,10 +112,13 @@ impl Site {
         Ok(())
     }
 
-    /// The published port on both hosts, the service's address and name from within a task.
+    fn pages_everywhere(&self) -> Result<(), String> {
+        (0..self.cluster.hosts.len()).try_for_each(|host| self.pages(host))
+    }
+
+    /// The published port on all hosts, the service's address and name from within a task.
     fn works(&self, on: usize, container: &str) -> Result<(), String> {
-        self.pages(0)?;
-        self.pages(1)?;
+        self.pages_everywhere()?;
         let page = |name: &str| {
             let said =
                 self.cluster.hosts[on].docker(&["exec", container, "wget", "-q", "-O-", name]);
@@ -136,8 +149,7 @@ impl Site {
 }
 
 /// A daemon ends, is missed by nobody, and comes back.
-fn no_task_notices(on: usize, end: fn(&mut Host)) {
-    let mut site = site();
+fn no_task_notices(site: &mut Site, on: usize, end: fn(&mut Host)) {
     let host = &site.cluster.hosts[on];
     let before = eventually("a task runs on the host", || {
         let ids = running(host);
@@ -154,12 +166,9 @@ fn no_task_notices(on: usize, end: fn(&mut Host)) {
     let joined = interfaces(&pid);
     end(&mut site.cluster.hosts[on]);
     assert_eq!(interfaces(&pid), joined, "without a daemon");
-    site.pages(0)
-        .and(site.pages(1))
-        .expect("pages without a daemon");
+    site.pages_everywhere().expect("pages without a daemon");
     site.cluster.hosts[on].start().unwrap();
-    site.pages(0)
-        .and(site.pages(1))
+    site.pages_everywhere()
         .expect("pages once the daemon answers");
     eventually("the service works as before", || site.works(on, &before[0]));
     assert_eq!(interfaces(&pid), joined, "with the next daemon");
@@ -168,9 +177,9 @@ fn no_task_notices(on: usize, end: fn(&mut Host)) {
         before,
         "the task is the same"
     );
-    eventually("the managers count both tasks", || {
+    eventually("the managers count all tasks", || {
         let listed = site.cluster.hosts[0].docker(&["service", "ls", "--format", "{{.Replicas}}"]);
-        if listed.stdout.starts_with("2/2") {
+        if listed.stdout.starts_with("3/3") {
             Ok(())
         } else {
             Err(listed.stdout + &listed.stderr)
@@ -184,20 +193,18 @@ fn no_task_notices(on: usize, end: fn(&mut Host)) {
 }
 
 #[test]
-fn no_task_notices_that_its_worker_crashes() {
-    no_task_notices(1, Host::kill);
-}
-
-#[test]
-fn no_task_notices_that_its_manager_restarts() {
-    no_task_notices(0, Host::stop);
+fn no_task_notices_that_its_daemon_crashes_or_restarts() {
+    let mut site = site();
+    no_task_notices(&mut site, WORKER, Host::kill);
+    no_task_notices(&mut site, FOLLOWER, Host::stop);
+    no_task_notices(&mut site, FIRST_LEADER, Host::stop);
 }
 
 #[test]
 fn the_mesh_reaches_nodes_whose_last_task_is_gone() {
     let site = site();
     let manager = &site.cluster.hosts[0];
-    eventually("both hosts answer", || site.pages(0).and(site.pages(1)));
+    eventually("all hosts answer", || site.pages_everywhere());
     let image = manager
         .docker(&[
             "service",
@@ -230,8 +237,8 @@ fn the_mesh_reaches_nodes_whose_last_task_is_gone() {
             &image,
         ])
         .ok();
-    eventually("both hosts answer for the one task", || {
-        site.pages(0).and(site.pages(1))
+    eventually("all hosts answer for the one task", || {
+        site.pages_everywhere()
     });
 }
 
@@ -250,7 +257,7 @@ fn named_and_served(site: &Site, on: usize, container: &str) -> Result<(), Strin
 #[test]
 fn a_worker_that_crashes_knows_names_and_ports_without_any_manager() {
     let mut site = site();
-    let host = &site.cluster.hosts[1];
+    let host = &site.cluster.hosts[WORKER];
     let before = eventually("a task runs on the worker", || {
         let ids = running(host);
         if ids.len() == 1 {
@@ -259,15 +266,19 @@ fn a_worker_that_crashes_knows_names_and_ports_without_any_manager() {
             Err(format!("{ids:?}"))
         }
     });
-    eventually("the service works", || site.works(1, &before[0]));
-    site.cluster.hosts[0].kill();
-    site.cluster.hosts[1].kill();
-    site.cluster.hosts[1].start().unwrap();
+    eventually("the service works", || site.works(WORKER, &before[0]));
+    site.cluster.hosts[..3].iter_mut().for_each(Host::kill);
+    site.cluster.hosts[WORKER].kill();
+    site.cluster.hosts[WORKER].start().unwrap();
     eventually("the service works without a manager", || {
-        named_and_served(&site, 1, &before[0])
+        named_and_served(&site, WORKER, &before[0])
     });
-    assert_eq!(running(&site.cluster.hosts[1]), before);
-    site.cluster.hosts[0].start().unwrap();
-    eventually("the service works as before", || site.works(1, &before[0]));
-    assert_eq!(running(&site.cluster.hosts[1]), before);
+    assert_eq!(running(&site.cluster.hosts[WORKER]), before);
+    for manager in &mut site.cluster.hosts[..3] {
+        manager.start().unwrap();
+    }
+    eventually("the service works as before", || {
+        site.works(WORKER, &before[0])
+    });
+    assert_eq!(running(&site.cluster.hosts[WORKER]), before);
 }

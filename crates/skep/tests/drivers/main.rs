@@ -9,11 +9,12 @@ mod metrics;
 mod networks;
 mod secrets;
 mod swarm_networks;
+mod volume_content;
 mod volumes;
 
 use std::path::PathBuf;
 
-use skep_testkit::{ChildGuard, Host, Lab, LabSpec, eventually, images};
+use skep_testkit::{ChildGuard, Cluster, Host, Lab, LabSpec, Output, eventually, images};
 
 /// One host with a daemon and a small image.
 fn one_host() -> Lab {
@@ -23,6 +24,23 @@ fn one_host() -> Lab {
     let small = images::busybox().unwrap();
     lab.hosts[0].docker_with_input(&import, &small).ok();
     lab
+}
+
+/// The standard cluster, with a small image on every host.
+fn standard_cluster() -> Cluster {
+    let cluster = Cluster::standard()
+        .start(env!("CARGO_BIN_EXE_skep"))
+        .unwrap();
+    let small = images::busybox().unwrap();
+    for host in &cluster.hosts {
+        host.docker_with_input(&["import", "-", "small:1"], &small)
+            .ok();
+    }
+    cluster
+}
+
+fn docker(host: &Host, line: &str) -> Output {
+    host.docker(&line.split_whitespace().collect::<Vec<_>>())
 }
 
 /// A program of `plugin.py` on a host, which ends with the test.

@@ -2,15 +2,14 @@
 
 use skep_testkit::eventually;
 
-use super::{TestPlugin, one_host};
+use super::{TestPlugin, standard_cluster};
 
 #[test]
 fn each_task_gets_its_own_secret_from_the_driver_and_no_store_has_it() {
-    let lab = one_host();
-    let host = &lab.hosts[0];
-    let plugin = TestPlugin::start(host, "secrets", "vault");
-    let init = ["swarm", "init", "--advertise-addr", "127.0.0.1"];
-    host.docker(&init).ok();
+    let cluster = standard_cluster();
+    let host = &cluster.hosts[0];
+    let start = |manager| TestPlugin::start(manager, "secrets", "vault");
+    let plugins: Vec<_> = cluster.hosts[..3].iter().map(start).collect();
     host.docker(&["secret", "create", "--driver", "vault", "pass"])
         .ok();
     let shows = "cat /run/secrets/pass; echo; sleep 100000";
@@ -37,5 +36,7 @@ fn each_task_gets_its_own_secret_from_the_driver_and_no_store_has_it() {
             false => Err(format!("{tasks}\n{logs}")),
         }
     });
-    assert_eq!(plugin.calls()[1..], ["SecretProvider.GetSecret"; 2]);
+    let mut calls: Vec<_> = plugins.iter().flat_map(TestPlugin::calls).collect();
+    calls.retain(|call| call != "Plugin.Activate");
+    assert_eq!(calls, ["SecretProvider.GetSecret"; 2]);
 }

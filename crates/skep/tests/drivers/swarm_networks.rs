@@ -1,25 +1,10 @@
 //! Networks of the swarm that plugins make, or give out the addresses of.
 
-use skep_testkit::{Cluster, Host, Output, eventually, images};
+use skep_testkit::{Cluster, Host, eventually, images};
 
-use super::TestPlugin;
+use super::{TestPlugin, docker, standard_cluster};
 
 const SERVE: &str = "small:1 httpd -f -p 80 -h /etc";
-
-fn docker(host: &Host, line: &str) -> Output {
-    host.docker(&line.split_whitespace().collect::<Vec<_>>())
-}
-
-fn start(managers: usize, workers: usize) -> Cluster {
-    let cluster = Cluster::managers(managers).workers(workers);
-    let cluster = cluster.start(env!("CARGO_BIN_EXE_skep")).unwrap();
-    let small = images::busybox().unwrap();
-    for host in &cluster.hosts {
-        host.docker_with_input(&["import", "-", "small:1"], &small)
-            .ok();
-    }
-    cluster
-}
 
 /// Starts a plugin, and has its node tell the managers of it.
 fn plug(host: &Host, kind: &str, name: &str) -> TestPlugin {
@@ -80,15 +65,16 @@ fn wait_for_files(plugin: &TestPlugin, folder: &str, count: usize) {
 
 #[test]
 fn a_plugins_network_spans_the_nodes_that_have_the_plugin() {
-    let mut cluster = start(1, 2);
+    let mut cluster = standard_cluster();
     let known = cluster.hosts[0].dir.join("../wide-nodes");
     std::fs::create_dir_all(&known).unwrap();
-    let mut plugins = [0, 1].map(|at| {
+    // The client's node, a worker, and the other managers: the leader allocates the network.
+    let mut plugins = [0, 3, 1, 2].map(|at| {
         let host = &cluster.hosts[at];
         std::fs::write(known.join(host.address.to_string()), "").unwrap();
         plug(host, "wide", "wide")
     });
-    let [manager, worker, bare] = &mut cluster.hosts[..] else {
+    let [manager, _, _, worker, bare] = &mut cluster.hosts[..] else {
         unreachable!()
     };
     let id = docker(manager, "network create -d wide --attachable -o a=b n1").ok();
@@ -110,7 +96,8 @@ fn a_plugins_network_spans_the_nodes_that_have_the_plugin() {
     )
     .ok();
     assert_eq!(shown, "swarm,wide,map[a:b number:7]");
-    assert_eq!(plugins[0].files("allocated"), [id.as_str()]);
+    let allocated = plugins.iter().flat_map(|plugin| plugin.files("allocated"));
+    assert_eq!(allocated.collect::<Vec<_>>(), [id.as_str()]);
     assert_eq!(plugins[1].files("made"), [id]);
     assert!(plugins[0].files("made").is_empty());
     // The plugin names no gateway, so the way out is that of overlay networks.
@@ -150,8 +137,10 @@ fn a_plugins_network_spans_the_nodes_that_have_the_plugin() {
             .then_some(())
             .ok_or(removed.stderr)
     });
-    wait_for_files(&plugins[0], "allocated", 0);
-    each_node_has_its_own_network_of_a_local_plugin(manager);
+    for plugin in &plugins {
+        wait_for_files(plugin, "allocated", 0);
+    }
+    each_node_has_its_own_network_of_a_local_plugin(&cluster.hosts[..3]);
 }
 
 fn the_network_is_made_anew_only_after_a_boot(worker: &mut Host, plugin: &mut TestPlugin) {
@@ -174,23 +163,38 @@ fn the_network_is_made_anew_only_after_a_boot(worker: &mut Host, plugin: &mut Te
     assert!(creations(plugin) > 1);
 }
 
-fn each_node_has_its_own_network_of_a_local_plugin(manager: &Host) {
-    let wires = plug(manager, "networks", "wires");
+fn each_node_has_its_own_network_of_a_local_plugin(managers: &[Host]) {
+    // The leader asks its own plugin for the network's scope.
+    let wires = managers.iter().map(|host| plug(host, "networks", "wires"));
+    let wires: Vec<_> = wires.collect();
+    let manager = &managers[0];
     docker(manager, "network create -d wires --scope swarm n2").ok();
-    create_service(manager, "near", "--network n2");
+    create_service(
+        manager,
+        "near",
+        &format!("--network n2 --constraint node.hostname=={}", manager.name),
+    );
     let near = container(manager, "near");
     wait_until_reached(manager, &near, &near);
     assert!(
         !wires
-            .calls()
             .iter()
+            .flat_map(TestPlugin::calls)
             .any(|call| call.ends_with("AllocateNetwork"))
     );
 }
 
 #[test]
 fn a_plugin_of_the_managers_gives_out_the_addresses_of_an_overlay_network() {
-    let mut cluster = start(1, 1);
+    // Not the standard cluster: the plugin keeps its addresses on its own host, and the test needs that host to
+    // be the leader again after a restart.
+    let cluster = Cluster::managers(1).workers(1);
+    let mut cluster = cluster.start(env!("CARGO_BIN_EXE_skep")).unwrap();
+    let small = images::busybox().unwrap();
+    for host in &cluster.hosts {
+        host.docker_with_input(&["import", "-", "small:1"], &small)
+            .ok();
+    }
     let [manager, worker] = &mut cluster.hosts[..] else {
         unreachable!()
     };

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use serde_json::{Value, json};
 use skep_testkit::{Host, eventually};
 
-use super::{TestPlugin, one_host};
+use super::{TestPlugin, one_host, standard_cluster};
 
 /// A container that stays until it is told to stop.
 const STAYS: [&str; 4] = [
@@ -157,14 +157,13 @@ fn what_is_wrong_with_a_volume_plugin_is_told_and_holds_up_nobody_else() {
 
 #[test]
 fn services_have_volumes_of_plugins() {
-    let lab = one_host();
-    let host = &lab.hosts[0];
-    let plugin = TestPlugin::start(host, "volumes", "fs");
-    host.docker(&["volume", "ls"]).ok();
-    let init = ["swarm", "init", "--advertise-addr", "127.0.0.1"];
-    host.docker(&init).ok();
+    let cluster = standard_cluster();
+    let (host, worker) = (&cluster.hosts[0], &cluster.hosts[3]);
+    let plugin = TestPlugin::start(worker, "volumes", "fs");
+    worker.docker(&["volume", "ls"]).ok();
     let create = |name: &str, driver: &str| {
-        let mount = format!("type=volume,source=data,target=/data,volume-driver={driver}");
+        // The image has this directory, so the empty volume is filled from it.
+        let mount = format!("type=volume,source=data,target=/tmp,volume-driver={driver}");
         let create = ["service", "create", "-d", "--name", name, "--mount", &mount];
         host.docker(&[&create[..], &STAYS].concat()).ok();
     };
@@ -174,15 +173,16 @@ fn services_have_volumes_of_plugins() {
     };
     create("with", "fs");
     eventually("task has its volume", || {
-        match plugin.files("mounts/data").len() {
-            1 => Ok(()),
-            _ => Err(error("with")),
+        let running = worker.docker(&["ps", "-q", "--no-trunc"]).ok();
+        match plugin.files("mounts/data") == [running] {
+            true => Ok(()),
+            false => Err(error("with")),
         }
     });
     create("without", "none");
     eventually("nodes without the plugin are passed over", || {
         match error("without") {
-            error if error.contains("missing plugin on 1 node") => Ok(()),
+            error if error.contains("missing plugin on 5 nodes") => Ok(()),
             error => Err(error),
         }
     });

@@ -9,7 +9,7 @@ mod services;
 use std::path::PathBuf;
 
 use serde_json::{Value, json};
-use skep_testkit::{Cluster, Host, Output, Registry, eventually, images, request};
+use skep_testkit::{Cluster, ClusterBuilder, Host, Output, Registry, eventually, images, request};
 
 /// A swarm, a registry, and the plugin in it.
 struct Site {
@@ -19,9 +19,13 @@ struct Site {
     remote: String,
 }
 
-fn site(workers: usize) -> Site {
-    let cluster = Cluster::managers(1)
-        .workers(workers)
+fn single_host_site() -> Site {
+    // Not the standard cluster: these plugins belong to one engine, and the swarm takes no part.
+    site(Cluster::managers(1))
+}
+
+fn site(cluster: ClusterBuilder) -> Site {
+    let cluster = cluster
         .daemon_flag("--insecure-registry")
         .daemon_flag("198.18.0.0/24");
     let cluster = cluster.start(env!("CARGO_BIN_EXE_skep")).unwrap();
@@ -87,7 +91,7 @@ fn pid(host: &Host) -> Option<i64> {
 
 #[test]
 fn a_plugin_goes_through_all_of_docker_s_commands() {
-    let site = site(0);
+    let site = single_host_site();
     let (host, remote) = (&site.cluster.hosts[0], site.remote.as_str());
     is_installed_with_the_rights_that_are_granted(host, remote);
     shares_what_it_mounts(host);
@@ -248,7 +252,7 @@ fn is_upgraded_with_its_settings(host: &Host, remote: &str) {
 
 #[test]
 fn a_plugin_outlives_the_daemon_and_comes_back_when_it_ends() {
-    let mut site = site(0);
+    let mut site = single_host_site();
     let install = ["plugin", "install", "--grant-all-permissions", &site.remote];
     site.cluster.hosts[0].skep(&install).ok();
     let before = pid(&site.cluster.hosts[0]);

@@ -1,7 +1,7 @@
 //! Services whose tasks are plugins.
 
 use serde_json::{Value, json};
-use skep_testkit::{Host, eventually};
+use skep_testkit::{Cluster, Host, eventually};
 
 use super::{Site, plugin, site};
 
@@ -12,7 +12,7 @@ fn names(host: &Host) -> String {
 
 #[test]
 fn a_service_installs_its_plugin_on_every_node_and_takes_it_away() {
-    let site = site(1);
+    let site = site(Cluster::standard());
     let hosts = &site.cluster.hosts;
     let spec = json!({
         "Name": "volumes",
@@ -46,14 +46,14 @@ fn a_service_installs_its_plugin_on_every_node_and_takes_it_away() {
         let tasks = tasks.as_array().cloned().unwrap_or_default();
         let states = tasks.iter().map(|task| task["Status"]["State"].clone());
         match states.filter(|state| *state == "running").count() {
-            2 => Ok(()),
+            5 => Ok(()),
             _ => Err(json!(tasks).to_string()),
         }
     };
     eventually("a task runs on each node", running);
     let told = "{{range .Description.Engine.Plugins}}{{.Type}}={{.Name}} {{end}}";
     eventually("the nodes tell of the plugin", || {
-        let inspect = ["node", "inspect", "--format", told, "host1", "host2"];
+        let inspect = ["node", "inspect", "--format", told, "host1", "host4"];
         let shown = hosts[0].docker(&inspect).ok();
         match shown.matches("Volume=volumes:latest").count() {
             2 => Ok(()),
