@@ -20,6 +20,14 @@ pub enum BackupError {
         "the backups in {0} are gone: is it mounted, and the right place? To begin anew there, make a backup by hand"
     )]
     Gone(String),
+    #[error(
+        "the repository in {0} has backups but no config file: put that file back, or use another destination"
+    )]
+    ConfigLost(String),
+    #[error(
+        "the repository in {0} has keys but no config file: another backup is creating it, or was interrupted. If none is running, remove the files in its folder keys"
+    )]
+    CreationUnfinished(String),
     #[error("{0:?} does not say how long backups are kept: write it as in 7d,4w,12m")]
     Keep(String),
     #[error(
@@ -34,6 +42,13 @@ pub enum BackupError {
     NotInBackup(String, String),
     #[error("the backups in {place} are locked by {by}")]
     Locked { place: String, by: String },
+    #[error("the lock on the repository in {0} has expired or was removed")]
+    LockLost(String),
+    #[error("{0}; if no backup is running, remove this lock file")]
+    UnreadableLock(Box<BackupError>),
+    /// A listing lacks a file that is known to exist, so it may lack others.
+    #[error("the listing of {place} is incomplete: it lacks {name}")]
+    NotListed { name: String, place: String },
     #[error("{action} {name} in {place}: {source}")]
     Store {
         action: &'static str,
@@ -67,6 +82,11 @@ pub enum FailureKind {
 }
 
 impl BackupError {
+    /// Whether the store says that a file does not exist.
+    pub(crate) fn is_not_found(&self) -> bool {
+        matches!(self, Self::Store { source, .. } if source.kind() == io::ErrorKind::NotFound)
+    }
+
     #[must_use]
     pub fn kind(&self) -> FailureKind {
         match self {
@@ -79,8 +99,12 @@ impl BackupError {
             Self::NoRepository(_) | Self::NoBackup(_) | Self::NotInBackup(..) => {
                 FailureKind::NotFound
             }
-            Self::Locked { .. } => FailureKind::Conflict,
+            Self::Locked { .. } | Self::CreationUnfinished(_) => FailureKind::Conflict,
             Self::Gone(_)
+            | Self::ConfigLost(_)
+            | Self::LockLost(_)
+            | Self::UnreadableLock(_)
+            | Self::NotListed { .. }
             | Self::Store { .. }
             | Self::Damaged { .. }
             | Self::File(_)

@@ -32,7 +32,7 @@ pub fn seeds() -> Vec<Vec<u8>> {
     let texts: [&[u8]; 6] = [
         br#"{"nodes":[{"name":"a\\xff","type":"file","mode":420,"mtime":"2026-05-01T03:00:00Z","content":[]}]}"#,
         br#"{"packs":[{"id":"4f2a91c34f2a91c34f2a91c34f2a91c34f2a91c34f2a91c34f2a91c34f2a91c3","blobs":[]}]}"#,
-        b"<Contents><Key>a&amp;b</Key><Size>7</Size></Contents><IsTruncated>true</IsTruncated>",
+        b"<ListBucketResult><Contents><Key>a&amp;b</Key><Size>7</Size></Contents><IsTruncated>false</IsTruncated></ListBucketResult>",
         b"\x68\0\0\0\x07\0\0\0\x01\0\0\0\x01a\0\0\0\0\0\0\0\x01\0\0\0\0\0\0\0\x05",
         b"sftp://u@[::1]:22//srv/b",
         b"*/15 10-20/2 1,15 jan-mar mon",

@@ -8,7 +8,8 @@ use serde::{Deserialize, Serialize};
 use crate::error::{BackupError, FailureKind, Result};
 use crate::ids::IdMap;
 use crate::place::{Credentials, Place};
-use crate::repository::{Choice, Repository, Snapshot};
+use crate::repository::{Choice, Replicas, Repository, Snapshot};
+use crate::retention::Retention;
 use crate::write::{Progress, Source};
 use crate::{host_name, prune, read, write};
 
@@ -26,6 +27,7 @@ pub struct Job {
 pub enum Task {
     Backup {
         volume: String,
+        replicas: Option<Replicas>,
         folder: PathBuf,
         ids: IdMap,
         /// The repository that was there the last time. Without one, a new one is made where there is none.
@@ -42,8 +44,10 @@ pub enum Task {
     List,
     /// Removes the backups of a volume that are not kept.
     Forget {
-        volume: String,
+        /// The id of the volume's backup that was just made.
+        made: String,
         keep: String,
+        retention: Retention,
         /// Whether to free the room of what nobody needs.
         prune: bool,
     },
@@ -73,6 +77,8 @@ pub enum Outcome {
         is_first: bool,
         /// Names files that could not be read, with the reasons.
         missing: Option<String>,
+        /// How many packs the index names that the repository lacks. Older backups may need them.
+        missing_packs: usize,
     },
     Restored(Backup),
     /// Of all volumes, the oldest first.
@@ -98,6 +104,9 @@ pub struct Backup {
     pub size: u64,
     /// Bytes that the place for backups got.
     pub added: u64,
+    /// It lacks files that could not be read.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub incomplete: bool,
 }
 
 impl Backup {
@@ -113,6 +122,7 @@ impl Backup {
             files: summary.total_files_processed,
             size: summary.total_bytes_processed,
             added: summary.data_added_packed,
+            incomplete: snapshot.is_incomplete(),
         }
     }
 }
@@ -124,6 +134,7 @@ impl Job {
         match &self.task {
             Task::Backup {
                 volume,
+                replicas,
                 folder,
                 ids,
                 repository,
@@ -132,6 +143,7 @@ impl Job {
                     folder,
                     name: volume,
                     host: &host_name(),
+                    replicas: replicas.as_ref(),
                     ids,
                 };
                 self.back_up(&place, &source, repository.as_deref(), progress)
@@ -148,14 +160,14 @@ impl Job {
                 Ok(Outcome::List(all.iter().map(Backup::of).collect()))
             }
             Task::Forget {
-                volume,
+                made,
                 keep,
+                retention,
                 prune,
             } => {
                 let repository = Arc::new(Repository::open(&place, &self.credentials)?);
-                let of = (volume.as_str(), host_name());
-                let backups = prune::forget(&repository, (of.0, &of.1), &keep.parse()?)?;
-                let is_pruned = *prune && prune::prune(&repository, progress)?;
+                let backups = prune::forget(&repository, made, &keep.parse()?, retention)?;
+                let is_pruned = *prune && prune::prune(&repository, made, progress)?;
                 Ok(Outcome::Forgot { backups, is_pruned })
             }
         }
@@ -183,6 +195,7 @@ impl Job {
             repository: repository.id().to_string(),
             is_first,
             missing: made.missing,
+            missing_packs: made.missing_packs,
         })
     }
 

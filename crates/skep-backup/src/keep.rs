@@ -69,7 +69,8 @@ impl Unit {
 }
 
 impl Keep {
-    /// Which of these backups are kept, the newest first.
+    /// Which of these backups are kept, the newest first. As in restic, a rule that has not reached its count keeps the
+    /// oldest backup too.
     pub(crate) fn of(&self, newest_first: &[Moment]) -> Vec<bool> {
         let mut kept = vec![false; newest_first.len()];
         for (unit, count) in &self.0 {
@@ -78,7 +79,8 @@ impl Keep {
                 if seen.len() == *count {
                     break;
                 }
-                if seen.insert(unit.of(moment.time(), number)) {
+                let is_oldest = number + 1 == newest_first.len();
+                if seen.insert(unit.of(moment.time(), number)) || is_oldest {
                     kept[number] = true;
                 }
             }
@@ -117,6 +119,9 @@ mod tests {
         check("1d, 2m", &[0, 5]);
         check("9y", &[0, 7]);
         check("3h", &[0, 1, 2]);
+        let one_day = &moments[..2];
+        assert_eq!("7d".parse::<Keep>().unwrap().of(one_day), [true, true]);
+        assert_eq!("1d".parse::<Keep>().unwrap().of(one_day), [true, false]);
         for wrong in ["", "0d", "7x", "d", "-1d", "7d,,", "1.5d"] {
             assert!(wrong.parse::<Keep>().is_err(), "{wrong}");
         }

@@ -7,7 +7,7 @@
 //!
 //! - `client`, `worker` - the daemon's side of a job, and the process that does it.
 //! - `job` - what can be asked for.
-//! - `prune` - removes old backups; `keep` - which these are; `schedule` - when new ones are due.
+//! - `prune` - removes old backups; `retention`, `keep` - which these are; `schedule` - when new ones are due.
 //! - `read`, `write` - restores, and makes backups.
 //! - `repository` - keys, packs, indexes, locks and snapshots.
 //! - `store` - folders and servers that keep files; `place` - how people name them.
@@ -27,6 +27,7 @@ mod place;
 mod prune;
 mod read;
 mod repository;
+mod retention;
 mod schedule;
 mod store;
 pub mod worker;
@@ -40,7 +41,8 @@ pub use job::{Backup, Event, Job, Outcome, Task};
 pub use keep::Keep;
 pub use place::{Credentials, Place, VARIABLES};
 pub use read::put_in_place;
-pub use repository::Choice;
+pub use repository::{Choice, Replicas};
+pub use retention::Retention;
 pub use schedule::Schedule;
 pub use write::Progress;
 
@@ -49,5 +51,9 @@ fn host_name() -> String {
     name.nodename().to_string_lossy().into_owned()
 }
 
+#[cfg(test)]
+mod fault_tests;
+#[cfg(test)]
+mod history_tests;
 #[cfg(test)]
 mod tests;

@@ -9,8 +9,9 @@ use crate::keep::Keep;
 use crate::parallel;
 use crate::repository::{
     BlobKind, BlobReader, Index, IndexFile, IndexedPack, Lock, LockKind, PackEntry, Repository,
-    SealedBlob, Snapshot, index_files,
+    SealedBlob, Snapshot, StoredPacks, index_files,
 };
+use crate::retention::Retention;
 use crate::store::FileKind;
 use crate::write::{Packer, Progress};
 
@@ -22,35 +23,43 @@ const INDEX_PIECES: usize = 40_000;
 
 type Piece = (BlobKind, Id);
 
-/// Removes the backups of a volume that are not kept, and returns how many these were.
+/// Removes the backups that are not kept after the one with the id `made`, and returns how many these were.
 pub(crate) fn forget(
-    repository: &Arc<Repository>,
-    (volume, host): (&str, &str),
+    repository: &Repository,
+    made: &str,
     keep: &Keep,
+    retention: &Retention,
 ) -> Result<usize> {
-    let all = Snapshot::all(repository)?;
-    let is_own = |it: &&Snapshot| it.volume() == Some(volume) && it.hostname == host;
-    let own: Vec<&Snapshot> = all.iter().rev().filter(is_own).collect();
-    let moments: Vec<_> = own.iter().map(|snapshot| snapshot.time).collect();
-    let kept = keep.of(&moments);
-    let old: Vec<_> = own.iter().zip(kept).filter(|(_, kept)| !kept).collect();
-    for (snapshot, _) in &old {
-        repository.remove(FileKind::Snapshot, &snapshot.id.to_string())?;
+    let (all, made) = Snapshot::all_with(repository, made)?;
+    let expired = retention.expired(keep, &made, &all);
+    for id in &expired {
+        repository.remove(FileKind::Snapshot, &id.to_string())?;
     }
-    Ok(old.len())
+    Ok(expired.len())
 }
 
 /// Frees the room of what no backup has any more. Does nothing while others work on the repository.
-pub(crate) fn prune(repository: &Arc<Repository>, progress: &Progress) -> Result<bool> {
-    let _lock = match Lock::take(repository, LockKind::Alone) {
+///
+/// The listings are checked against each other before anything is removed: the snapshots include `made`, a second listing
+/// has no others, and all that they use is in the index and in a listed pack.
+pub(crate) fn prune(repository: &Arc<Repository>, made: &str, progress: &Progress) -> Result<bool> {
+    let lock = match Lock::take(repository, LockKind::Alone) {
         Err(BackupError::Locked { .. }) => return Ok(false),
         lock => lock?,
     };
+    let (snapshots, _) = Snapshot::all_with(repository, made)?;
     let files = index_files(repository)?;
-    let index = Index::of(files.iter().map(|(_, file)| file));
-    let used = used(repository, &index, progress)?;
+    let stored = StoredPacks::list(repository)?;
     let packs = files.iter().flat_map(|(_, file)| &file.packs);
-    let packs: BTreeMap<Id, &IndexedPack> = packs.map(|pack| (pack.id, pack)).collect();
+    let (packs, missing): (Vec<_>, Vec<_>) = packs.partition(|pack| stored.has(pack));
+    let packs: BTreeMap<Id, &IndexedPack> = packs.into_iter().map(|it| (it.id, it)).collect();
+    let index = Index::of(packs.values().copied());
+    let used = used(repository, &snapshots, &index, progress)?;
+    let seen: HashSet<String> = snapshots.iter().map(|it| it.id.to_string()).collect();
+    let again = repository.list(FileKind::Snapshot)?;
+    if let Some((name, _)) = again.iter().find(|(name, _)| !seen.contains(name)) {
+        return Err(repository.not_listed(FileKind::Snapshot, name));
+    }
     let sorted = Sorted::of(packs.into_values(), |pack, entry| {
         let piece = (entry.kind, entry.id);
         // The same piece may be in another pack, too.
@@ -58,43 +67,58 @@ pub(crate) fn prune(repository: &Arc<Repository>, progress: &Progress) -> Result
         let is_here = place.is_some_and(|place| index.pack_id(place.pack) == Some(pack.id));
         is_here && used.contains(&piece)
     });
-    if sorted.changes {
+    let kept: HashSet<Id> = sorted.kept.iter().map(|pack| pack.id).collect();
+    if sorted.changes || !missing.is_empty() {
         // At each moment, an index has all that is used.
-        pack_anew(repository, &sorted.anew, progress)?;
+        pack_anew(repository, &lock, &sorted.anew, progress)?;
         for packs in in_files(sorted.kept) {
+            lock.verify()?;
             repository.write_json(FileKind::Index, &IndexFile { packs })?;
         }
         for (name, _) in &files {
+            lock.verify()?;
             repository.remove(FileKind::Index, name)?;
         }
     }
-    // Also what killed backups left.
-    let files = index_files(repository)?;
-    let packs = files.iter().flat_map(|(_, file)| &file.packs);
-    let known: HashSet<String> = packs.map(|pack| pack.id.to_string()).collect();
-    let all = repository.list(FileKind::Pack)?.into_iter();
-    let unknown = all.filter(|(name, _)| !known.contains(name)).collect();
-    parallel::map(unknown, |(name, _)| {
-        repository.remove(FileKind::Pack, &name)
+    // Also what killed backups left. Packs that were written since the listing are not in it.
+    let unused = stored.0.keys().filter(|id| !kept.contains(id)).collect();
+    lock.verify()?;
+    parallel::map(unused, |id: &Id| {
+        lock.check()?;
+        repository.remove(FileKind::Pack, &id.to_string())
     })?;
     Ok(true)
 }
 
-/// The pieces of all files and folders that a backup has.
-fn used(repository: &Repository, index: &Index, progress: &Progress) -> Result<HashSet<Piece>> {
+/// The pieces of all files and folders that a backup has. It is an error if `index` lacks one.
+fn used(
+    repository: &Repository,
+    snapshots: &[Snapshot],
+    index: &Index,
+    progress: &Progress,
+) -> Result<HashSet<Piece>> {
     let reader = BlobReader::new(repository, index);
-    let snapshots = Snapshot::all(repository)?;
-    let mut open: Vec<Id> = snapshots.iter().map(|snapshot| snapshot.tree).collect();
     let mut used = HashSet::new();
-    while let Some(tree) = open.pop() {
-        progress.check()?;
-        if !used.insert((BlobKind::Tree, tree)) {
-            continue;
-        }
-        for node in reader.tree(tree)?.nodes {
-            open.extend(node.subtree);
-            let pieces = node.content.into_iter().flatten();
-            used.extend(pieces.map(|id| (BlobKind::Data, id)));
+    for snapshot in snapshots {
+        let mut add = |kind, id| match index.contains(kind, id) {
+            true => Ok(used.insert((kind, id))),
+            false => {
+                let name = FileKind::Snapshot.path(&snapshot.id.to_string());
+                Err(repository.damaged(&name, "some of its data is missing"))
+            }
+        };
+        let mut open = vec![snapshot.tree];
+        while let Some(tree) = open.pop() {
+            progress.check()?;
+            if !add(BlobKind::Tree, tree)? {
+                continue;
+            }
+            for node in reader.tree(tree)?.nodes {
+                open.extend(node.subtree);
+                for id in node.content.into_iter().flatten() {
+                    add(BlobKind::Data, id)?;
+                }
+            }
         }
     }
     Ok(used)
@@ -150,11 +174,12 @@ impl Sorted {
 /// Puts pieces into new packs, sealed as they are.
 fn pack_anew(
     repository: &Repository,
+    lock: &Lock,
     packs: &[(Id, Vec<PackEntry>)],
     progress: &Progress,
 ) -> Result<()> {
     let nothing = Index::default();
-    let packer = Packer::new(repository, &nothing);
+    let packer = Packer::new(repository, lock, &nothing);
     parallel::map(packs.iter().collect(), |(id, entries)| {
         progress.check()?;
         let name = id.to_string();

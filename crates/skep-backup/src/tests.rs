@@ -40,6 +40,7 @@ impl Fixture {
     fn back_up(&self) -> Backup {
         let task = Task::Backup {
             volume: "data".to_owned(),
+            replicas: None,
             folder: self.path("data"),
             ids: IdMap::default(),
             repository: None,
@@ -265,6 +266,7 @@ fn who_has_no_password_or_finds_nothing_is_told() {
     fs::remove_dir_all(&repo).unwrap();
     let again = fixture.run(Task::Backup {
         volume: "data".to_owned(),
+        replicas: None,
         folder: fixture.path("data"),
         ids: IdMap::default(),
         repository: Some("some".to_owned()),
@@ -310,11 +312,13 @@ fn what_is_not_kept_frees_its_room() {
     let packs = || walk_files(&fixture.path("repo/data"));
     let before = packs();
     let forget = |prune| {
-        let volume = "data".to_owned();
-        let keep = "2".to_owned();
         fixture.run(Task::Forget {
-            volume,
-            keep,
+            made: made[19].id.clone(),
+            keep: "2".to_owned(),
+            retention: Retention {
+                is_known_repository: true,
+                ..Retention::default()
+            },
             prune,
         })
     };

@@ -1,8 +1,9 @@
-"""A server that speaks S3, with one bucket in memory. It checks signatures."""
+"""A server that speaks S3, with one bucket in memory. It checks signatures, and ignores If-None-Match as some servers do."""
 
 import hashlib
 import hmac
 import sys
+import threading
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from urllib.parse import parse_qsl, quote, unquote, urlsplit
 from xml.sax.saxutils import escape
@@ -10,10 +11,22 @@ from xml.sax.saxutils import escape
 BUCKET, SECRET = "backups", "secret"
 files = {}
 is_there = True
+# The next upload to a folder waits until the test releases it.
+hold = {}
+is_holding, is_released = threading.Event(), threading.Event()
+# The answer to listings of a prefix during a prune.
+bad_listings = {}
+# The folders of all uploads, in order.
+uploads = []
 
 
 def mac(key, text):
     return hmac.new(key, text.encode(), hashlib.sha256).digest()
+
+
+def is_pruning():
+    """A prune takes its lock after the backup has written its snapshot and released its own."""
+    return uploads[-2:] == ["snapshots", "locks"]
 
 
 class Handler(BaseHTTPRequestHandler):
@@ -60,7 +73,9 @@ class Handler(BaseHTTPRequestHandler):
 
     def list(self, query):
         prefix, after = query.get("prefix", ""), query.get("continuation-token", "")
-        found = sorted(name for name in files if name.startswith(prefix) and name > after)
+        if prefix in bad_listings and is_pruning():
+            return self.answer(200, bad_listings[prefix].encode())
+        found = sorted(name for name in list(files) if name.startswith(prefix) and name > after)
         # Short pages, so that there are several.
         page, more = found[:50], len(found) > 50
         rows = "".join(
@@ -83,13 +98,44 @@ class Handler(BaseHTTPRequestHandler):
         headers.append(("Content-Range", f"bytes {start}-{end}/{len(content)}"))
         self.answer(206, content[int(start) : end + 1], headers)
 
-    def handle_request(self):
+    def control(self, action, query):
+        """Requests of the test itself."""
         global is_there
+        prefix = query.get("prefix", "")
+        found = [name for name in list(files) if name.startswith(prefix)]
+        if action == "remove":
+            is_there = False
+        elif action == "delete":
+            for name in found:
+                del files[name]
+        elif action == "hold":
+            is_holding.clear()
+            is_released.clear()
+            hold[prefix] = True
+        elif action == "holding":
+            return self.answer(200, str(is_holding.is_set()).encode())
+        elif action == "release":
+            is_released.set()
+        elif action == "listing":
+            uploads.clear()
+            bad_listings.clear()
+            bad_listings[prefix] = bytes.fromhex(query["answer"]).decode()
+        self.answer(200, "\n".join(sorted(found)).encode())
+
+    def put(self, name, content):
+        folder = name.partition("/")[0]
+        if hold.pop(folder + "/", False):
+            is_holding.set()
+            is_released.wait()
+        uploads.append(folder)
+        files[name] = content
+        self.answer(200, headers=[("ETag", '"x"')])
+
+    def handle_request(self):
         content = self.rfile.read(int(self.headers.get("Content-Length", 0)))
         url = urlsplit(self.path)
-        if url.path == "/remove":
-            is_there = False
-            return self.answer(200)
+        if url.path.startswith("/test/"):
+            return self.control(url.path.removeprefix("/test/"), dict(parse_qsl(url.query, True)))
         if not self.is_signed(url, content):
             return self.refuse(403, "SignatureDoesNotMatch")
         bucket, _, name = unquote(url.path).lstrip("/").partition("/")
@@ -99,8 +145,7 @@ class Handler(BaseHTTPRequestHandler):
         if "location" in query:
             self.answer(200, b"<LocationConstraint></LocationConstraint>")
         elif self.command == "PUT":
-            files[name] = content
-            self.answer(200, headers=[("ETag", '"x"')])
+            self.put(name, content)
         elif self.command == "DELETE":
             files.pop(name, None)
             self.answer(204)

@@ -37,17 +37,57 @@ impl Bucket {
             address: format!("{address}:{PORT}").parse()?,
             place: format!("s3:http://{address}:{PORT}/backups"),
         };
-        eventually("the server answers", || bucket.ask("/"));
+        bucket.control("names");
         Ok(bucket)
     }
 
     /// Removes the bucket with all that is in it.
     pub fn remove(&self) {
-        eventually("the server removes its bucket", || self.ask("/remove"));
+        self.control("remove");
     }
 
-    fn ask(&self, path: &str) -> Result<(), String> {
-        let answer = get_in(&self.namespace, self.address, path);
-        answer.map(drop).map_err(|error| error.to_string())
+    /// The names of the objects that begin with `prefix`, sorted.
+    pub fn names(&self, prefix: &str) -> Vec<String> {
+        let names = self.control(&format!("names?prefix={prefix}"));
+        names.lines().map(str::to_owned).collect()
+    }
+
+    /// Deletes the objects that begin with `prefix`.
+    pub fn delete(&self, prefix: &str) {
+        self.control(&format!("delete?prefix={prefix}"));
+    }
+
+    /// Runs `work`, and `meanwhile` while the first upload of `work` to a folder such as `data/` hangs.
+    pub fn holding_upload<T: Send>(
+        &self,
+        folder: &str,
+        work: impl FnOnce() -> T + Send,
+        meanwhile: impl FnOnce(),
+    ) -> T {
+        self.control(&format!("hold?prefix={folder}"));
+        std::thread::scope(|scope| {
+            let working = scope.spawn(work);
+            eventually("the upload has begun", || {
+                let is_holding = self.control("holding");
+                (is_holding == "True").then_some(()).ok_or(is_holding)
+            });
+            meanwhile();
+            self.control("release");
+            let ended = working.join();
+            ended.unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+        })
+    }
+
+    /// From now on, a prune that lists `folder` gets status 200 and `answer`.
+    pub fn break_listing(&self, folder: &str, answer: &str) {
+        let answer: String = answer.bytes().map(|byte| format!("{byte:02x}")).collect();
+        self.control(&format!("listing?prefix={folder}&answer={answer}"));
+    }
+
+    fn control(&self, request: &str) -> String {
+        eventually("the server answers", || {
+            let answer = get_in(&self.namespace, self.address, &format!("/test/{request}"));
+            answer.map(|it| it.text()).map_err(|it| it.to_string())
+        })
     }
 }

@@ -136,6 +136,12 @@ impl Place {
             kind,
         })
     }
+
+    /// Whether both name the same place, however it is written.
+    #[must_use]
+    pub fn is_same(one: &str, other: &str) -> bool {
+        matches!((parse(one), parse(other)), (Ok(one), Ok(other)) if one == other)
+    }
 }
 
 fn parse(text: &str) -> std::result::Result<PlaceKind, &'static str> {

@@ -40,15 +40,43 @@ pub(crate) struct Index {
     blobs: HashMap<(BlobKind, Id), BlobPlace>,
 }
 
-impl Index {
-    pub(crate) fn load(repository: &Repository) -> Result<Self> {
-        let files = files(repository)?;
-        Ok(Self::of(files.iter().map(|(_, file)| file)))
+/// The packs that the store has, with their sizes. An index may name others: packs get lost, or are pruned while a
+/// backup that lost its lock goes on.
+#[derive(Debug)]
+pub(crate) struct StoredPacks(pub HashMap<Id, u64>);
+
+impl StoredPacks {
+    /// To be called after the index is read: a pack is written before the index that names it.
+    pub(crate) fn list(repository: &Repository) -> Result<Self> {
+        let files = repository.list(FileKind::Pack)?.into_iter();
+        let packs = files.filter_map(|(name, size)| Some((Id::parse(&name)?, size)));
+        Ok(Self(packs.collect()))
     }
 
-    pub(crate) fn of<'a>(files: impl Iterator<Item = &'a IndexFile>) -> Self {
+    /// Whether the pack exists, and is long enough for its pieces.
+    pub(crate) fn has(&self, pack: &IndexedPack) -> bool {
+        let end = |entry: &PackEntry| u64::from(entry.offset) + u64::from(entry.length);
+        let size = self.0.get(&pack.id);
+        size.is_some_and(|size| pack.blobs.iter().all(|entry| end(entry) <= *size))
+    }
+}
+
+impl Index {
+    /// For a restore. A piece is looked for in a missing pack only if no other pack has it.
+    pub(crate) fn load(repository: &Repository) -> Result<Self> {
+        let (stored, missing) = stored_and_missing(repository)?;
+        Ok(Self::of(missing.iter().chain(&stored)))
+    }
+
+    /// For a backup, which has to store again what was in missing packs. Also returns the number of those.
+    pub(crate) fn load_stored(repository: &Repository) -> Result<(Self, usize)> {
+        let (stored, missing) = stored_and_missing(repository)?;
+        Ok((Self::of(stored.iter()), missing.len()))
+    }
+
+    /// Of the packs that have the same piece, the last one counts.
+    pub(crate) fn of<'a>(packs: impl Iterator<Item = &'a IndexedPack>) -> Self {
         let mut index = Self::default();
-        let packs = files.flat_map(|file| &file.packs);
         packs.for_each(|pack| index.add(pack));
         index
     }
@@ -84,6 +112,13 @@ impl Index {
         let pack = self.pack_id(number);
         pack.as_ref().map(Id::to_string).unwrap_or_default()
     }
+}
+
+fn stored_and_missing(repository: &Repository) -> Result<(Vec<IndexedPack>, Vec<IndexedPack>)> {
+    let files = files(repository)?;
+    let stored = StoredPacks::list(repository)?;
+    let packs = files.into_iter().flat_map(|(_, file)| file.packs);
+    Ok(packs.partition(|pack| stored.has(pack)))
 }
 
 /// All files of the folder `index`, with their names.

@@ -1,13 +1,17 @@
 //! Who works on a repository. What is old may only be removed while nobody else reads or writes.
 //!
 //! Locks are restic's, so that both respect each other. One that a killed process left counts as none: whoever comes next
-//! removes it.
+//! removes it. So the holder of a lock can lose it, after a pause or by a wrong clock, and has to verify it before each
+//! step that depends on it.
 
+use std::collections::HashSet;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicI64, Ordering};
 use std::sync::mpsc::{RecvTimeoutError, Sender, channel};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
 use super::Repository;
@@ -19,6 +23,8 @@ use crate::store::FileKind;
 const REFRESH: Duration = Duration::from_secs(5 * 60);
 /// A lock that said nothing for so long is left over.
 const STALE_SECONDS: i64 = 30 * 60;
+/// The holder gives up a lock that was not renewed for so long: before others take it for stale, with a margin for clocks.
+const EXPIRY_SECONDS: i64 = 22 * 60;
 /// How long the one who has a repository alone is waited for.
 const PATIENCE: Duration = Duration::from_secs(10 * 60);
 /// A place for backups tells nobody when a file goes.
@@ -72,23 +78,74 @@ impl LockFile {
 /// A lock that is held until it is dropped.
 #[derive(Debug)]
 pub(crate) struct Lock {
+    held: Arc<Held>,
     end: Option<Sender<()>>,
     keeper: Option<JoinHandle<()>>,
+}
+
+/// What the holder shares with the thread that renews the lock.
+#[derive(Debug)]
+struct Held {
+    repository: Arc<Repository>,
+    kind: LockKind,
+    /// The name of the lock file. Locked while a renewal replaces the file.
+    name: Mutex<String>,
+    /// Unix time of the last renewal; zero once the lock is lost. Not monotonic time, which stops while a host sleeps.
+    renewed: AtomicI64,
+}
+
+impl Held {
+    fn check(&self, now: Moment) -> Result<()> {
+        match now.seconds() - self.renewed.load(Ordering::Relaxed) > EXPIRY_SECONDS {
+            true => Err(self.lose()),
+            false => Ok(()),
+        }
+    }
+
+    fn verify(&self, name: &str) -> Result<()> {
+        match self.repository.read_json::<LockFile>(FileKind::Lock, name) {
+            Err(error) if error.is_not_found() => Err(self.lose()),
+            read => read.and_then(|_| self.check(Moment::now())),
+        }
+    }
+
+    fn lose(&self) -> BackupError {
+        self.renewed.store(0, Ordering::Relaxed);
+        BackupError::LockLost(self.repository.place().to_string())
+    }
+
+    /// Replaces the lock file. The old one must still exist after the new one is written: otherwise somebody may have
+    /// had the repository in between.
+    fn renew(&self) -> Result<()> {
+        let mut name = self.name.lock();
+        let file = LockFile::own(self.kind);
+        self.check(file.time)?;
+        let next = self.repository.write_json(FileKind::Lock, &file)?;
+        let mut spare = next.to_string();
+        let verified = self.verify(&name);
+        if verified.is_ok() {
+            let renew = |before| (before != 0).then_some(file.time.seconds());
+            let order = Ordering::Relaxed;
+            let _ = self.renewed.fetch_update(order, order, renew);
+            std::mem::swap(&mut *name, &mut spare);
+        }
+        verified.and(self.repository.remove(FileKind::Lock, &spare))
+    }
 }
 
 impl Lock {
     /// Waits for whoever has the repository alone. To have it alone, nobody is waited for.
     pub(crate) fn take(repository: &Arc<Repository>, kind: LockKind) -> Result<Self> {
         let start = Instant::now();
-        let name = loop {
+        let (name, time) = loop {
             let refused = match others(repository, kind, "")? {
                 Some(by) => by,
                 None => {
-                    let name = repository.write_json(FileKind::Lock, &LockFile::own(kind))?;
-                    let name = name.to_string();
+                    let file = LockFile::own(kind);
+                    let name = repository.write_json(FileKind::Lock, &file)?.to_string();
                     std::thread::sleep(PAUSE);
                     match others(repository, kind, &name) {
-                        Ok(None) => break name,
+                        Ok(None) => break (name, file.time),
                         seen => {
                             repository.remove(FileKind::Lock, &name)?;
                             match seen? {
@@ -108,23 +165,38 @@ impl Lock {
             std::thread::sleep(RETRY);
         };
         let (end, ended) = channel();
-        let repository = repository.clone();
+        let held = Arc::new(Held {
+            repository: repository.clone(),
+            kind,
+            name: Mutex::new(name),
+            renewed: AtomicI64::new(time.seconds()),
+        });
+        let shared = held.clone();
         let keep = move || {
-            let mut name = name;
             while ended.recv_timeout(REFRESH) == Err(RecvTimeoutError::Timeout) {
-                // A lock that cannot be renewed is tried again before it is old.
-                if let Ok(next) = repository.write_json(FileKind::Lock, &LockFile::own(kind)) {
-                    let _ = repository.remove(FileKind::Lock, &name);
-                    name = next.to_string();
-                }
+                // It is tried again until the lock expires, which fails the holder's next check.
+                let _ = shared.renew();
             }
             // One that stays is old soon.
-            let _ = repository.remove(FileKind::Lock, &name);
+            let _ = shared
+                .repository
+                .remove(FileKind::Lock, &shared.name.lock());
         };
         Ok(Self {
+            held,
             end: Some(end),
             keeper: Some(std::thread::spawn(keep)),
         })
+    }
+
+    /// Fails if the lock has expired, or is known to be gone. Sends no request.
+    pub(crate) fn check(&self) -> Result<()> {
+        self.held.check(Moment::now())
+    }
+
+    /// Fails unless the lock has been held without a gap until now.
+    pub(crate) fn verify(&self) -> Result<()> {
+        self.held.verify(&self.held.name.lock())
     }
 }
 
@@ -139,25 +211,69 @@ impl Drop for Lock {
 
 /// Who is in the way of a lock. Removes what is left over.
 fn others(repository: &Repository, kind: LockKind, own: &str) -> Result<Option<String>> {
-    for (name, _) in repository.list(FileKind::Lock)? {
-        if name == own {
-            continue;
+    let (start, mut gone) = (Instant::now(), HashSet::new());
+    'listing: loop {
+        let listed = repository.list(FileKind::Lock)?;
+        if !own.is_empty() && !listed.iter().any(|(name, _)| name == own) {
+            return Err(repository.not_listed(FileKind::Lock, own));
         }
-        // It may have gone meanwhile, or be half of one.
-        let Ok(lock) = repository.read_json::<LockFile>(FileKind::Lock, &name) else {
-            continue;
-        };
-        if lock.is_left_over() {
-            repository.remove(FileKind::Lock, &name)?;
-        } else if lock.exclusive || kind == LockKind::Alone {
-            let LockFile {
-                hostname,
-                pid,
-                time,
-                ..
-            } = lock;
-            return Ok(Some(format!("process {pid} on {hostname} since {time}")));
+        for (name, size) in listed.into_iter().filter(|(name, _)| name != own) {
+            let lock = match repository.read_json::<LockFile>(FileKind::Lock, &name) {
+                // Released, or renewed under a name that this listing lacks.
+                Err(error)
+                    if error.is_not_found()
+                        && start.elapsed() < PATIENCE
+                        && gone.insert(name.clone()) =>
+                {
+                    continue 'listing;
+                }
+                // An upload that has not finished. Its writer has yet to look for other locks.
+                Err(BackupError::Damaged { .. }) if size == 0 => continue,
+                read => read.map_err(|error| BackupError::UnreadableLock(Box::new(error)))?,
+            };
+            if lock.is_left_over() {
+                repository.remove(FileKind::Lock, &name)?;
+            } else if lock.exclusive || kind == LockKind::Alone {
+                let LockFile {
+                    hostname,
+                    pid,
+                    time,
+                    ..
+                } = lock;
+                return Ok(Some(format!("process {pid} on {hostname} since {time}")));
+            }
         }
+        return Ok(None);
     }
-    Ok(None)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::place::{Credentials, Place};
+
+    #[test]
+    fn a_lock_that_has_expired_or_is_gone_is_not_renewed() {
+        let dir = tempfile::tempdir().unwrap();
+        let place = Place::parse(&dir.path().display().to_string()).unwrap();
+        let credentials = Credentials::of([("RESTIC_PASSWORD".to_owned(), "secret".to_owned())]);
+        let repository = Arc::new(Repository::open_or_create(&place, &credentials).unwrap().0);
+        let files = || repository.list(FileKind::Lock).unwrap();
+        let is_lost = |result| matches!(result, Err(BackupError::LockLost(_)));
+
+        let lock = Lock::take(&repository, LockKind::Shared).unwrap();
+        let first = files();
+        lock.held.renew().unwrap();
+        lock.verify().unwrap();
+        assert!(files().len() == 1 && files() != first);
+        repository.remove(FileKind::Lock, &files()[0].0).unwrap();
+        assert!(is_lost(lock.held.renew()) && is_lost(lock.check()) && is_lost(lock.verify()));
+        assert_eq!(files(), []);
+
+        let lock = Lock::take(&repository, LockKind::Alone).unwrap();
+        let later = |seconds| Moment::of(Moment::now().seconds() + seconds, 0);
+        lock.held.check(later(EXPIRY_SECONDS / 2)).unwrap();
+        assert!(is_lost(lock.held.check(later(STALE_SECONDS))));
+        assert!(is_lost(lock.held.renew()) && is_lost(lock.verify()));
+    }
 }

@@ -10,6 +10,8 @@
 //! ```
 
 mod blobs;
+mod create;
+mod history;
 mod index;
 mod key_file;
 mod lock;
@@ -23,16 +25,21 @@ use std::ops::Range;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
+use self::create::{CREATE_TIMEOUT, Creation};
 use crate::chunker::Polynomial;
 use crate::error::{BackupError, Result};
 use crate::format::id::Id;
-use crate::format::seal::{SealKey, random};
+use crate::format::seal::SealKey;
 use crate::format::zstd;
 use crate::place::{Credentials, Place};
 use crate::store::{self, FileKind, Store};
 
 pub(crate) use blobs::BlobReader;
-pub(crate) use index::{BlobPlace, Index, IndexFile, IndexedPack, files as index_files};
+pub use history::Replicas;
+pub(crate) use history::{History, Origin};
+pub(crate) use index::{
+    BlobPlace, Index, IndexFile, IndexedPack, StoredPacks, files as index_files,
+};
 pub(crate) use lock::{Lock, LockKind};
 pub(crate) use pack::{BlobKind, OpenPack, PackEntry, SealedBlob};
 pub use snapshot::{Choice, Snapshot, Summary};
@@ -81,31 +88,23 @@ impl Repository {
             Err(BackupError::NoRepository(_)) => {}
             opened => return opened.map(|repository| (repository, false)),
         }
-        let store = store::open(place, credentials)?;
-        let failed = |source| failure(place, "make", "the first files", source);
-        store.prepare().map_err(failed)?;
-        let key = SealKey::random();
-        let sealed = key_file::seal(&key, password);
-        let key_id = Id::of(&sealed).to_string();
-        let config = Config {
-            version: 2,
-            id: Id::from_bytes(random()),
-            chunker_polynomial: format!("{:x}", Polynomial::random().0),
+        Self::create_in(store::open(place, credentials)?, place, password)
+    }
+
+    /// Also tells whether this call created it, and not somebody else at the same time.
+    pub(crate) fn create_in(
+        store: Box<dyn Store>,
+        place: &Place,
+        password: &str,
+    ) -> Result<(Self, bool)> {
+        let creation = Creation {
+            store: &*store,
+            place,
         };
-        let text = serde_json::to_vec(&config).unwrap_or_default();
-        store
-            .write(FileKind::Key, &key_id, &sealed)
-            .map_err(failed)?;
-        store
-            .write(FileKind::Config, "", &key.seal(&text))
-            .map_err(failed)?;
-        // Somebody else may have done the same at this moment. The last one to write it has made the repository.
-        std::thread::sleep(CREATION_PAUSE);
+        let created = creation.run(password, CREATE_TIMEOUT)?;
         let opened = Self::open_in(store, place, password)?;
-        if opened.config.id != config.id {
-            opened.remove(FileKind::Key, &key_id)?;
-        }
-        Ok((opened, true))
+        let is_own = created == Some(opened.id());
+        Ok((opened, is_own))
     }
 
     fn open_in(store: Box<dyn Store>, place: &Place, password: &str) -> Result<Self> {
@@ -122,8 +121,11 @@ impl Repository {
         };
         let keys = store.list(FileKind::Key);
         for (name, _) in keys.map_err(|source| failure(place, "list", "keys", source))? {
-            let file = store.read(FileKind::Key, &name, None);
-            let file = file.map_err(|source| failure(place, "read", "a key", source))?;
+            let file = match store.read(FileKind::Key, &name, None) {
+                // Withdrawn by a host that lost the race to create the repository.
+                Err(error) if error.kind() == std::io::ErrorKind::NotFound => continue,
+                file => file.map_err(|source| failure(place, "read", "a key", source))?,
+            };
             // A key of another password, or of one who lost the race to make the repository.
             let Some(key) = key_file::open(&file, password) else {
                 continue;
@@ -228,13 +230,17 @@ impl Repository {
         }
     }
 
+    pub(crate) fn not_listed(&self, kind: FileKind, name: &str) -> BackupError {
+        BackupError::NotListed {
+            name: kind.path(name),
+            place: self.place.to_string(),
+        }
+    }
+
     pub(crate) fn place(&self) -> &Place {
         &self.place
     }
 }
-
-/// How long another one's files may take to be seen.
-const CREATION_PAUSE: std::time::Duration = std::time::Duration::from_millis(200);
 
 fn failure(place: &Place, action: &'static str, name: &str, source: std::io::Error) -> BackupError {
     BackupError::Store {

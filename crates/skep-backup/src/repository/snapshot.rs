@@ -6,6 +6,7 @@ use std::io::ErrorKind;
 use serde::{Deserialize, Serialize};
 
 use super::Repository;
+use super::history::{History, Origin, Replicas};
 use crate::error::{BackupError, Result};
 use crate::format::id::Id;
 use crate::format::moment::Moment;
@@ -94,6 +95,15 @@ impl Snapshot {
         }
     }
 
+    /// Like [`Self::all`], for those who delete: a listing that lacks the snapshot just made is an error. Also returns
+    /// that snapshot.
+    pub(crate) fn all_with(repository: &Repository, made: &str) -> Result<(Vec<Self>, Self)> {
+        let all = Self::all(repository)?;
+        let found = all.iter().find(|it| it.id.to_string() == made).cloned();
+        let found = found.ok_or_else(|| repository.not_listed(FileKind::Snapshot, made))?;
+        Ok((all, found))
+    }
+
     fn read(repository: &Repository, name: &str) -> Result<Self> {
         let snapshot: Self = repository.read_json(FileKind::Snapshot, name)?;
         let is_none = || repository.damaged(&FileKind::Snapshot.path(name), "its name is none");
@@ -105,8 +115,10 @@ impl Snapshot {
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct Choice {
     pub volume: String,
-    /// Empty: this host's, or those of the only host that made some.
+    /// Empty: the backups of this host's volume, wherever they were made, or those of the only volume of the name.
     pub host: String,
+    /// Set if this host has a replicated volume of the name.
+    pub replicas: Option<Replicas>,
     /// The first digits of its id, or a time: then the last one that was made until then. Empty: the last one.
     pub moment: String,
 }
@@ -129,18 +141,29 @@ impl Choice {
                 (None, _) => self.none("has the id"),
             };
         }
-        let host = self.host_of(&of_volume, own_host)?;
-        let mut of_host = of_volume.into_iter().filter(|it| it.hostname == host);
-        if self.moment.is_empty() {
-            let last = of_host.next_back();
-            return last.ok_or_else(|| BackupError::NoBackup(format!("of {volume} was found")));
-        }
-        let Some(time) = Moment::parse(&self.moment) else {
+        let until = Moment::parse(&self.moment);
+        if until.is_none() && !self.moment.is_empty() {
             return self.none("has the id");
+        }
+        let is_old_enough = |it: &&Snapshot| until.is_none_or(|until| it.time <= until);
+        let mut candidates = of_volume.iter().copied().filter(is_old_enough);
+        let found = match self.host.as_str() {
+            "" => {
+                let history = self.history(&of_volume, own_host)?;
+                let found = candidates.clone().rfind(|it| history.contains(it));
+                if let Some(found) = found
+                    && candidates.any(|it| !history.contains(it) && self.may_supersede(it, found))
+                {
+                    return Err(self.ambiguous(&of_volume));
+                }
+                found
+            }
+            host => candidates.rfind(|it| it.hostname == host),
         };
-        match of_host.rfind(|it| it.time <= time) {
-            Some(found) => Ok(found),
-            None => self.none(&format!("of {volume} is as old as")),
+        match (found, until) {
+            (Some(found), _) => Ok(found),
+            (None, Some(_)) => self.none(&format!("of {volume} is as old as")),
+            (None, None) => Err(BackupError::NoBackup(format!("of {volume} was found"))),
         }
     }
 
@@ -148,21 +171,45 @@ impl Choice {
         Err(BackupError::NoBackup(format!("{why} {}", self.moment)))
     }
 
-    fn host_of<'a>(&'a self, all: &[&'a Snapshot], own: &'a str) -> Result<&'a str> {
-        if !self.host.is_empty() {
-            return Ok(&self.host);
+    /// The history to restore from. `all` are the snapshots of the volume's name.
+    fn history<'a>(&'a self, all: &[&'a Snapshot], own_host: &'a str) -> Result<History<'a>> {
+        let own = History::of(own_host, self.replicas.as_ref(), all);
+        let Some(last) = all.last() else {
+            return Ok(own);
+        };
+        if self.replicas.is_some() && all.iter().any(|it| own.contains(it)) {
+            return Ok(own);
         }
+        if let Some(last_here) = all.iter().rfind(|it| it.hostname == own_host) {
+            return Ok(History::around(last_here, all));
+        }
+        let other = History::around(last, all);
+        let is_covered = |it: &&Snapshot| other.contains(it) || it.hostname == last.hostname;
+        match all.iter().all(is_covered) {
+            true => Ok(other),
+            false => Err(self.ambiguous(all)),
+        }
+    }
+
+    /// Whether `other`, which is not known to be of the same volume as `found`, may be a newer backup of it all the same.
+    fn may_supersede(&self, other: &Snapshot, found: &Snapshot) -> bool {
+        let own = self.replicas.as_ref();
+        let own = own.map_or(Origin::Local, |it| Origin::Replicated(&it.id));
+        let is_replicated = |origin| matches!(origin, Origin::Replicated(_));
+        let may_be_same = match other.origin() {
+            Origin::Local => false,
+            Origin::Replicated(_) => found.origin() != own,
+            Origin::Untagged => is_replicated(own) || is_replicated(found.origin()),
+        };
+        may_be_same && other.is_made_by_skep() && other.time > found.time
+    }
+
+    fn ambiguous(&self, all: &[&Snapshot]) -> BackupError {
         let mut hosts: Vec<&str> = all.iter().map(|it| &*it.hostname).collect();
         hosts.sort_unstable();
         hosts.dedup();
-        match hosts.as_slice() {
-            [only] => Ok(only),
-            hosts if hosts.is_empty() || hosts.contains(&own) => Ok(own),
-            hosts => {
-                let (volume, hosts) = (self.volume.clone(), hosts.join(", "));
-                Err(BackupError::SeveralHosts { volume, hosts })
-            }
-        }
+        let (volume, hosts) = (self.volume.clone(), hosts.join(", "));
+        BackupError::SeveralHosts { volume, hosts }
     }
 }
 
@@ -199,6 +246,7 @@ mod tests {
                 volume: volume.to_owned(),
                 host: host.to_owned(),
                 moment: moment.to_owned(),
+                replicas: None,
             };
             let found = choice.find(&all, own);
             found

@@ -50,6 +50,10 @@ impl Store for Overtaken {
         self.other.store.write(kind, name, content)
     }
 
+    fn create_config(&self, content: &[u8]) -> io::Result<()> {
+        self.other.store.create_config(content)
+    }
+
     fn remove(&self, kind: FileKind, name: &str) -> io::Result<()> {
         self.other.store.remove(kind, name)
     }
@@ -84,4 +88,25 @@ fn a_backup_that_stays_listed_and_cannot_be_read_is_an_error() {
     let (old, all) = read_overtaken(true);
     let error = all.unwrap_err().to_string();
     assert!(error.contains(&format!("read snapshots/{old}")), "{error}");
+}
+
+#[test]
+fn no_repository_is_created_beside_a_key_without_a_config() {
+    let dir = tempfile::tempdir().unwrap();
+    let place = Place::parse(&dir.path().display().to_string()).unwrap();
+    let store = store::open(&place, &Credentials::default()).unwrap();
+    store.prepare().unwrap();
+    store.write(FileKind::Key, "other", b"key").unwrap();
+    let creation = Creation {
+        store: &*store,
+        place: &place,
+    };
+    let created = creation.run("secret", std::time::Duration::ZERO);
+    assert!(matches!(created, Err(BackupError::CreationUnfinished(_))));
+    assert_eq!(store.list(FileKind::Key).unwrap(), [("other".into(), 3)]);
+    assert!(!dir.path().join("config").exists());
+
+    store.create_config(b"first").unwrap();
+    store.create_config(b"second").unwrap_err();
+    assert_eq!(store.read(FileKind::Config, "", None).unwrap(), b"first");
 }

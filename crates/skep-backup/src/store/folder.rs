@@ -1,5 +1,6 @@
 //! A folder of the host, which may be a share of a file server.
 
+use std::ffi::OsString;
 use std::fs::{self, File};
 use std::io::{self, Read as _, Write as _};
 use std::ops::Range;
@@ -9,6 +10,7 @@ use std::path::{Path, PathBuf};
 use skep_files::{Durability, NewFile};
 
 use super::{FileKind, Store};
+use crate::format::seal::random;
 
 #[derive(Debug)]
 pub(crate) struct Folder(PathBuf);
@@ -40,19 +42,17 @@ impl Store for Folder {
         let root = self.0.join(kind.folder());
         let mut folders = vec![root.clone()];
         if kind == FileKind::Pack {
-            folders = entries(&root)?.map(|entry| entry.path()).collect();
+            let below = entries(&root)?.into_iter();
+            let below = below.filter(|(_, meta)| meta.is_dir());
+            folders = below.map(|(name, _)| root.join(name)).collect();
         }
         let mut files = Vec::new();
         for folder in folders {
-            for entry in entries(&folder)? {
-                let name = entry.file_name().to_string_lossy().into_owned();
-                match entry.metadata() {
-                    // Others have their temporary files here.
-                    Ok(meta) if meta.is_file() && !name.contains('.') => {
-                        files.push((name, meta.len()));
-                    }
-                    // It was removed meanwhile.
-                    _ => {}
+            for (name, meta) in entries(&folder)? {
+                let name = name.to_string_lossy().into_owned();
+                // Others have their temporary files here.
+                if meta.is_file() && !name.contains('.') {
+                    files.push((name, meta.len()));
                 }
             }
         }
@@ -82,16 +82,37 @@ impl Store for Folder {
         file.commit(Durability::Full)
     }
 
+    /// By a hard link, which never replaces a file, also on NFS.
+    fn create_config(&self, content: &[u8]) -> io::Result<()> {
+        let temporary = format!("config.{}.tmp", hex::encode(random::<8>()));
+        let temporary = self.0.join(temporary);
+        skep_files::replace(&temporary, content, 0o600, Durability::Content)?;
+        let linked = fs::hard_link(&temporary, self.0.join(FileKind::Config.path("")));
+        // Nothing reads one that stays.
+        let _ = fs::remove_file(&temporary);
+        linked.and_then(|()| skep_files::sync_folder(&self.0))
+    }
+
     fn remove(&self, kind: FileKind, name: &str) -> io::Result<()> {
         fs::remove_file(self.0.join(kind.path(name)))
     }
 }
 
 /// The entries of a folder; none if it is not there.
-fn entries(folder: &Path) -> io::Result<impl Iterator<Item = fs::DirEntry>> {
+fn entries(folder: &Path) -> io::Result<Vec<(OsString, fs::Metadata)>> {
     let entries = match fs::read_dir(folder) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => None,
-        entries => Some(entries?),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
+        entries => entries?,
     };
-    Ok(entries.into_iter().flatten().flatten())
+    let mut all = Vec::new();
+    for entry in entries {
+        let entry = entry?;
+        match fs::metadata(entry.path()) {
+            // It was removed meanwhile.
+            Err(error) if error.kind() == io::ErrorKind::NotFound && !entry.path().is_symlink() => {
+            }
+            meta => all.push((entry.file_name(), meta?)),
+        }
+    }
+    Ok(all)
 }

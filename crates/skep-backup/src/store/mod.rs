@@ -57,12 +57,14 @@ impl FileKind {
 pub(crate) trait Store: Send + Sync + std::fmt::Debug {
     /// Makes the place ready for its first file.
     fn prepare(&self) -> io::Result<()>;
-    /// Names and sizes of all files of a kind.
+    /// Names and sizes of all files of a kind. A listing that may be incomplete is an error.
     fn list(&self, kind: FileKind) -> io::Result<Vec<(String, u64)>>;
     /// A file, or a part of it.
     fn read(&self, kind: FileKind, name: &str, part: Option<Range<u64>>) -> io::Result<Vec<u8>>;
     /// Writes a file as a whole: others see all of it, or nothing.
     fn write(&self, kind: FileKind, name: &str, content: &[u8]) -> io::Result<()>;
+    /// Writes `config` as a whole, and fails if it exists. Some servers refuse this, and some overwrite the file.
+    fn create_config(&self, content: &[u8]) -> io::Result<()>;
     fn remove(&self, kind: FileKind, name: &str) -> io::Result<()>;
 }
 

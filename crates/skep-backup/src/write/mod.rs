@@ -27,7 +27,7 @@ use crate::format::tree::Node;
 use crate::ids::IdMap;
 use crate::parallel::THREADS;
 use crate::repository::{
-    BlobKind, BlobReader, Index, Lock, LockKind, Repository, Snapshot, Summary,
+    BlobKind, BlobReader, Index, Lock, LockKind, Replicas, Repository, Snapshot, Summary,
 };
 use crate::store::FileKind;
 
@@ -40,6 +40,7 @@ pub(crate) struct Source<'a> {
     /// The volume's name.
     pub name: &'a str,
     pub host: &'a str,
+    pub replicas: Option<&'a Replicas>,
     pub ids: &'a IdMap,
 }
 
@@ -48,6 +49,7 @@ pub(crate) struct Source<'a> {
 pub(crate) struct Made {
     pub snapshot: Snapshot,
     pub missing: Option<String>,
+    pub missing_packs: usize,
 }
 
 /// Stores a folder as it is now.
@@ -56,14 +58,14 @@ pub(crate) fn backup(
     source: &Source<'_>,
     progress: &Progress,
 ) -> Result<Made> {
-    let _lock = Lock::take(repository, LockKind::Shared)?;
+    let lock = Lock::take(repository, LockKind::Shared)?;
     let path = format!("/{}", source.name);
     let all = Snapshot::all(repository)?;
     let is_before = |it: &&Snapshot| it.hostname == source.host && it.paths == [path.as_str()];
     let before = all.iter().rfind(is_before);
-    let index = Index::load(repository)?;
+    let (index, missing_packs) = Index::load_stored(repository)?;
     let (packer, reader) = (
-        Packer::new(repository, &index),
+        Packer::new(repository, &lock, &index),
         BlobReader::new(repository, &index),
     );
     let flags = OFlags::RDONLY | OFlags::DIRECTORY | OFlags::CLOEXEC;
@@ -81,6 +83,7 @@ pub(crate) fn backup(
     let tree = storing.run(&reader, folder, source.name, before.map(|it| it.tree))?;
     packer.finish()?;
     progress.check()?;
+    let missing = progress.missing();
     let mut snapshot = Snapshot {
         time,
         parent: before.map(|it| it.id),
@@ -88,7 +91,7 @@ pub(crate) fn backup(
         paths: vec![path],
         hostname: source.host.to_owned(),
         username: "root".to_owned(),
-        tags: Vec::new(),
+        tags: Snapshot::tags_of(source.replicas, missing.is_some()),
         program_version: format!("skep {}", env!("CARGO_PKG_VERSION")),
         summary: Some(Summary {
             data_added: packer.added.load(Ordering::Relaxed),
@@ -98,10 +101,18 @@ pub(crate) fn backup(
         }),
         id: tree,
     };
+    lock.verify()?;
     snapshot.id = repository.write_json(FileKind::Snapshot, &snapshot)?;
+    // The write may have hung. Only a prune that starts from now on is sure to see the snapshot.
+    if let Err(error) = lock.verify() {
+        // If it stays, the error still says that this backup failed.
+        let _ = repository.remove(FileKind::Snapshot, &snapshot.id.to_string());
+        return Err(error);
+    }
     Ok(Made {
         snapshot,
-        missing: progress.missing(),
+        missing,
+        missing_packs,
     })
 }
 

@@ -9,7 +9,7 @@ use parking_lot::Mutex;
 use crate::error::Result;
 use crate::format::id::Id;
 use crate::repository::{
-    BlobKind, Index, IndexFile, IndexedPack, OpenPack, PackEntry, Repository, SealedBlob,
+    BlobKind, Index, IndexFile, IndexedPack, Lock, OpenPack, PackEntry, Repository, SealedBlob,
 };
 use crate::store::FileKind;
 
@@ -21,6 +21,7 @@ const INDEX_INTERVAL: Duration = Duration::from_secs(60);
 #[derive(Debug)]
 pub(crate) struct Packer<'a> {
     repository: &'a Repository,
+    lock: &'a Lock,
     index: &'a Index,
     /// Pieces that came since the index was read.
     new: Mutex<HashSet<(BlobKind, Id)>>,
@@ -50,9 +51,10 @@ impl Sent {
 }
 
 impl<'a> Packer<'a> {
-    pub(crate) fn new(repository: &'a Repository, index: &'a Index) -> Self {
+    pub(crate) fn new(repository: &'a Repository, lock: &'a Lock, index: &'a Index) -> Self {
         Self {
             repository,
+            lock,
             index,
             new: Mutex::default(),
             open: <[Mutex<OpenPack>; 2]>::default(),
@@ -93,6 +95,7 @@ impl<'a> Packer<'a> {
         if pack.entries.is_empty() {
             return Ok(());
         }
+        self.lock.check()?;
         let (content, blobs) = pack.finish(self.repository.key());
         let id = self.repository.write(FileKind::Pack, &content)?;
         drop(content);
@@ -114,6 +117,8 @@ impl<'a> Packer<'a> {
 
     fn write_index(&self, sent: Sent) -> Result<()> {
         if !sent.packs.is_empty() {
+            // Without the lock, a prune may have removed these packs.
+            self.lock.verify()?;
             let file = IndexFile { packs: sent.packs };
             self.repository.write_json(FileKind::Index, &file)?;
         }

@@ -88,7 +88,8 @@ impl<'a> Walk<'a> {
         let node = stat.and_then(|stat| node::of(&source, OsStr::new("."), &stat, self.ids));
         let mut node = node.map_err(|error| read_failed("/", error))?;
         name.clone_into(&mut node.name);
-        let before = before.map(|id| self.before.tree(id)).transpose()?;
+        // The last backup only saves reading, and its packs may be missing.
+        let before = before.and_then(|id| self.before.tree(id).ok());
         let before = before.and_then(|tree| tree.nodes.into_iter().find(|it| it.name == name));
         let number = self.folder(Arc::new(source), "/", before.and_then(|node| node.subtree))?;
         while !self.waiting.is_empty() {

@@ -1,6 +1,6 @@
 //! Makes a backup of a volume: what runs in its container around that, and what is written down of it.
 
-use skep_backup::{Moment, Outcome, Task};
+use skep_backup::{Moment, Outcome, Place, Replicas, Retention, Task};
 use skep_engine::{Filters, ListOptions};
 use skep_image::Progress;
 use tokio_util::sync::CancellationToken;
@@ -34,60 +34,87 @@ impl Backups {
     ) -> Result<Made> {
         let wish = self.0.wishes.lock().get(volume).cloned();
         let wish = wish.unwrap_or_default();
-        self.make_by(By::Hand, volume, &wish, target, progress, cancelled)
+        self.make_by(By::Hand, volume, &wish, Ok(target), progress, cancelled)
             .await
     }
 
+    /// Records every attempt on a volume that exists and is not busy, also one without a `target`: the schedule retries
+    /// by the record, and would otherwise do so at once.
     pub(super) async fn make_by(
         &self,
         by: By,
         volume: &str,
         wish: &Wish,
-        target: Target,
+        target: Result<Target>,
         progress: &Progress,
         cancelled: CancellationToken,
     ) -> Result<Made> {
         let _turn = self.turn(volume)?;
-        let created = self.0.engine.volumes().inspect(volume).await?.created_at;
-        let before = self.0.records.get(volume, &created);
+        let before = self.record_of(volume).await?;
         let mut record = Record {
             begun: Some(Moment::now()),
-            place: target.place.clone(),
             ..before.clone()
         };
-        let is_known = by == By::Schedule && before.place == target.place;
-        let repository = is_known.then_some(before.repository);
-        let repository = repository.filter(|repository| !repository.is_empty());
-        let made = self
-            .with_commands(volume, wish, &mut record, async {
-                self.store(volume, &target, repository, progress, cancelled)
-                    .await
-            })
-            .await;
-        match &made {
-            Ok((made, repository)) => {
-                record.failures = 0;
-                record.error.clone_from(&made.missing);
-                record.backup = Some(made.backup.clone());
-                record.repository.clone_from(repository);
-                if let Err(error) = self.forget(volume, wish, target, &mut record).await {
+        // The schedule and the status are about the labels' destination only.
+        let is_elsewhere = by == By::Hand
+            && Place::parse(&wish.place).is_ok()
+            && (target.as_ref()).is_ok_and(|it| !Place::is_same(&it.place, &wish.place));
+        let attempt = async {
+            let target = target?;
+            if !Place::is_same(&record.place, &target.place) {
+                (record.repository, record.pruned) = (String::new(), None);
+            }
+            record.place.clone_from(&target.place);
+            let known = record.repository.clone();
+            let expected = Some(known.clone()).filter(|it| by == By::Schedule && !it.is_empty());
+            let replicas = self.replicas(volume).await?;
+            let store = self.store(
+                volume,
+                replicas.clone(),
+                &target,
+                expected,
+                progress,
+                cancelled,
+            );
+            let (mut made, repository) = self.with_commands(volume, wish, &before, store).await?;
+            let retention = Retention {
+                replicas,
+                created: Moment::parse(&record.volume_created),
+                is_known_repository: known == repository,
+            };
+            record.repository = repository;
+            if Place::is_same(&target.place, &wish.place) && made.missing.is_none() {
+                let forgot = self.forget(&made, wish, retention, target, &mut record);
+                if let Err(error) = forgot.await {
                     tracing::error!(volume.name = %volume, %error, "old backups of a volume are not removed");
-                    record.error = Some(format!("old backups are not removed: {error}"));
+                    made.retention_error = Some(format!("old backups are not removed: {error}"));
                 }
             }
+            Ok::<_, BackupFailure>(made)
+        };
+        let made = attempt.await;
+        match &made {
+            Ok(made) => {
+                record.failures = 0;
+                record.error = made.missing.clone().or(made.retention_error.clone());
+                record.backup = Some(made.backup.clone());
+            }
             Err(error) => {
-                record.failures += 1;
+                record.failures = record.failures.saturating_add(1);
                 record.error = Some(error.to_string());
             }
         }
+        // Setting the old record clears the command that was pending.
+        let record = if is_elsewhere { before } else { record };
         self.0.records.set(volume, record);
         self.tell();
-        made.map(|(made, _)| made)
+        made
     }
 
     async fn store(
         &self,
         volume: &str,
+        replicas: Option<Replicas>,
         target: &Target,
         repository: Option<String>,
         progress: &Progress,
@@ -96,6 +123,7 @@ impl Backups {
         let content = self.open(volume).await?;
         let task = Task::Backup {
             volume: volume.to_owned(),
+            replicas,
             folder: content.path().to_owned(),
             ids: self.ids(),
             repository,
@@ -108,12 +136,18 @@ impl Backups {
                 backup,
                 is_first,
                 missing,
+                missing_packs,
                 repository,
             } => {
+                if missing_packs > 0 {
+                    tracing::warn!(volume.name = %volume, "backup repository lacks pack files, restoring older backups may fail");
+                }
                 let made = Made {
                     backup,
                     is_first,
                     missing,
+                    missing_packs,
+                    retention_error: None,
                 };
                 Ok((made, repository))
             }
@@ -127,7 +161,7 @@ impl Backups {
         &self,
         volume: &str,
         wish: &Wish,
-        record: &mut Record,
+        record: &Record,
         work: impl Future<Output = Result<T>>,
     ) -> Result<T> {
         let has_any = !wish.before.is_empty() || !wish.after.is_empty();
@@ -140,6 +174,7 @@ impl Backups {
             return work.await;
         };
         let failed = |which, why| BackupFailure::Command { which, why };
+        let mut record = record.clone();
         if !wish.after.is_empty() {
             record.owed = Some(OwedCommand {
                 container: container.clone(),
@@ -155,7 +190,7 @@ impl Backups {
             Ok(()) => work.await,
             Err(why) => Err(failed("before", why)),
         };
-        let after = self.run_owed(record).await;
+        let after = self.run_owed(&mut record).await;
         done.and_then(|done| after.map(|()| done).map_err(|why| failed("after", why)))
     }
 
@@ -180,19 +215,22 @@ impl Backups {
     /// Removes backups that are not kept.
     async fn forget(
         &self,
-        volume: &str,
+        made: &Made,
         wish: &Wish,
+        retention: Retention,
         target: Target,
         record: &mut Record,
     ) -> Result<()> {
-        if wish.keep.is_empty() {
+        let may_remove = retention.is_known_repository || retention.replicas.is_some();
+        if wish.keep.is_empty() || !may_remove {
             return Ok(());
         }
         let now = Moment::now();
         let age = record.pruned.map(|then| now.seconds() - then.seconds());
         let task = Task::Forget {
-            volume: volume.to_owned(),
+            made: made.backup.id.clone(),
             keep: wish.keep.clone(),
+            retention,
             prune: age.is_none_or(|age| age > PRUNE_SECONDS),
         };
         let cancelled = CancellationToken::new();

@@ -17,14 +17,14 @@ use std::io;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use skep_backup::{Backup, Credentials, FailureKind, IdMap, IdRange, Job, Outcome, Task};
+use skep_backup::{Backup, Credentials, FailureKind, IdMap, IdRange, Job, Outcome, Replicas, Task};
 use skep_engine::{Engine, EngineError, VolumeContent};
 use skep_image::Progress;
 use skep_objects::ErrorKind;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
-use self::records::Records;
+use self::records::{Record, Records};
 use self::wish::Wish;
 use crate::observe::Facts;
 
@@ -59,6 +59,9 @@ pub enum BackupFailure {
     NoPlace,
     #[error("backup-credentials of daemon.json: {0}")]
     Credentials(String),
+    /// There is a new backup, but it lacks files or the retention failed.
+    #[error("backup {id} was made, but {problem}")]
+    Partial { id: String, problem: String },
     #[error("the backup's thread broke")]
     Broken,
 }
@@ -81,6 +84,7 @@ impl BackupFailure {
             | Self::Credentials(_)
             | Self::Start(_)
             | Self::Files { .. }
+            | Self::Partial { .. }
             | Self::Broken => ErrorKind::Internal,
         }
     }
@@ -101,6 +105,10 @@ pub struct Made {
     pub is_first: bool,
     /// Names files that could not be read, with the reasons.
     pub missing: Option<String>,
+    /// How many pack files the repository has lost. This backup needs none of them.
+    pub missing_packs: usize,
+    /// Why old backups were not removed.
+    pub retention_error: Option<String>,
 }
 
 /// A cheap clone.
@@ -191,6 +199,30 @@ impl Backups {
             Outcome::List(all) => Ok(all),
             _ => Err(BackupFailure::Broken),
         }
+    }
+
+    /// The record of a volume. While its plugin fails, this is the last one of that name.
+    async fn record_of(&self, volume: &str) -> std::result::Result<Record, EngineError> {
+        match self.0.engine.volumes().inspect(volume).await {
+            Ok(found) => Ok(self.0.records.get(volume, &found.created_at)),
+            Err(error) if error.kind() == ErrorKind::NotFound => Err(error),
+            Err(_) => Ok(self.0.records.last(volume)),
+        }
+    }
+
+    /// `None` unless this node has a replicated volume of this name.
+    async fn replicas(&self, volume: &str) -> Result<Option<Replicas>> {
+        let volumes = self.0.engine.volumes();
+        let ids: Vec<String> = volumes.gates().borrow().keys().cloned().collect();
+        let is_its = |id: &String| volumes.copied(id, volume).is_ok_and(|it| it.is_placed());
+        let Some(id) = ids.into_iter().find(is_its) else {
+            return Ok(None);
+        };
+        let status = volumes.inspect(volume).await?.status.unwrap_or_default();
+        let copies = status["Copies"].as_array().into_iter().flatten();
+        let hosts = copies.filter_map(|copy| Some(copy["Node"].as_str()?.to_owned()));
+        let hosts = hosts.collect();
+        Ok(Some(Replicas { id, hosts }))
     }
 
     async fn open(&self, volume: &str) -> Result<VolumeContent> {

@@ -77,6 +77,11 @@ impl Records {
         })
     }
 
+    /// The record of whichever volume had this name last.
+    pub(super) fn last(&self, volume: &str) -> Record {
+        self.all.lock().get(volume).cloned().unwrap_or_default()
+    }
+
     pub(super) fn set(&self, volume: &str, record: Record) {
         let mut all = self.all.lock();
         all.insert(volume.to_owned(), record);

@@ -116,8 +116,12 @@ impl Backups {
     ) -> Result<Backup> {
         // What a killed daemon left.
         remove(staged.to_owned()).await?;
+        let choice = Choice {
+            replicas: self.replicas(&request.choice.volume).await?,
+            ..request.choice.clone()
+        };
         let task = Task::Restore {
-            choice: request.choice.clone(),
+            choice,
             part: request.part.clone(),
             into: staged.to_owned(),
             ids: self.ids(),

@@ -143,9 +143,8 @@ impl Backups {
         let Some(schedule) = &wish.due else {
             return Ok(None);
         };
-        let created = self.0.engine.volumes().inspect(volume).await?.created_at;
-        let record = self.0.records.get(volume, &created);
-        let made = OffsetDateTime::parse(&created, &Rfc3339).unwrap_or(started);
+        let record = self.record_of(volume).await?;
+        let made = OffsetDateTime::parse(&record.volume_created, &Rfc3339).unwrap_or(started);
         let last = record.begun.map_or(made, Moment::time);
         let name = format!("{}/{volume}", self.0.facts.host_name());
         let delay = schedule.delay_of(&name);
@@ -167,12 +166,9 @@ impl Backups {
     async fn run_due(self, volume: String, stop: CancellationToken) -> String {
         let wish = self.0.wishes.lock().get(&volume).cloned();
         let Some(wish) = wish else { return volume };
-        let made = async {
-            let target = self.target(Some(&volume), "", skep_backup::Credentials::default())?;
-            let progress = Progress::none();
-            self.make_by(By::Schedule, &volume, &wish, target, &progress, stop)
-                .await
-        };
+        let target = self.target(Some(&volume), "", skep_backup::Credentials::default());
+        let progress = Progress::none();
+        let made = self.make_by(By::Schedule, &volume, &wish, target, &progress, stop);
         match made.await {
             Ok(made) => match &made.missing {
                 None => tracing::info!(volume.name = %volume, "volume is backed up"),

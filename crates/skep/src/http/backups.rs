@@ -49,7 +49,8 @@ where
     operation.respond().await
 }
 
-/// `POST /volumes/NAME/backup?to=PLACE`. The last line has the backup.
+/// `POST /volumes/NAME/backup?to=PLACE`. The last line has the backup. An error follows it if the backup lacks files, or
+/// old ones could not be removed.
 pub async fn make(call: Call, volume: &str) -> Result<Response> {
     let target = target(&call, Some(volume), call.query.get("to"))?;
     let (backups, volume) = (call.api.backups.clone(), volume.to_owned());
@@ -60,11 +61,18 @@ pub async fn make(call: Call, volume: &str) -> Result<Response> {
                 "These are the first backups there. Without the password, nobody can read them",
             );
         }
-        if let Some(missing) = made.missing {
-            progress.status(format!("WARNING: {missing}"));
+        if made.missing_packs > 0 {
+            progress.status(format!(
+                "WARNING: the repository lacks {} pack files. This backup does not need them, but older ones may",
+                made.missing_packs
+            ));
         }
+        let id = made.backup.id.clone();
         progress.aux(serde_json::to_value(made.backup).unwrap_or_default());
-        Ok(())
+        match made.missing.or(made.retention_error) {
+            Some(problem) => Err(BackupFailure::Partial { id, problem }),
+            None => Ok(()),
+        }
     })
     .await
 }
@@ -80,6 +88,7 @@ pub async fn restore(call: Call, volume: &str) -> Result<Response> {
             volume: source.unwrap_or(volume).to_owned(),
             host: query.get("host").to_owned(),
             moment: query.get("moment").to_owned(),
+            replicas: None,
         },
         part: query.get("path").into(),
         force: query.flag("force"),
@@ -88,6 +97,10 @@ pub async fn restore(call: Call, volume: &str) -> Result<Response> {
     answer(|progress, cancelled| async move {
         let restored = backups.restore(&request, target, &progress, cancelled);
         let backup = restored.await?;
+        if backup.incomplete {
+            progress
+                .status("WARNING: this backup lacks files that could not be read when it was made");
+        }
         progress.aux(serde_json::to_value(backup).unwrap_or_default());
         Ok(())
     })

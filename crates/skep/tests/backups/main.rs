@@ -2,12 +2,16 @@
 
 #![allow(clippy::unwrap_used)] // helpers of tests panic as tests do
 
+mod damage;
+mod replicated;
+mod retention;
+
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::PathBuf;
 
 use serde_json::Value;
-use skep_testkit::{Bucket, Host, Lab, LabSpec, eventually, images};
+use skep_testkit::{Bucket, Host, Lab, LabSpec, Output, eventually, images};
 
 struct Site {
     lab: Lab,
@@ -51,6 +55,47 @@ fn status(host: &Host, volume: &str) -> Value {
     let shown = host.docker(&["volume", "inspect", volume]).ok();
     let shown: Value = serde_json::from_str(&shown).unwrap();
     shown[0]["Status"]["Backup"].clone()
+}
+
+/// Runs a command line of skep whose words have no blanks.
+fn skep(host: &Host, line: &str) -> Output {
+    host.skep(&line.split_ascii_whitespace().collect::<Vec<_>>())
+}
+
+/// Creates a volume with a retention, whose schedule is not due during a test.
+fn create_with_keep(host: &Host, volume: &str, keep: &str) {
+    let keep = format!("--label=skep.backup.keep={keep}");
+    let schedule = "--label=skep.backup=@every 8760h";
+    host.skep(&["volume", "create", schedule, &keep, volume])
+        .ok();
+    await_schedule(host, volume);
+}
+
+fn await_schedule(host: &Host, volume: &str) {
+    eventually("the daemon has read the labels", || {
+        let status = status(host, volume);
+        let is_read = status["Next"].is_string();
+        is_read.then_some(()).ok_or(status.to_string())
+    });
+}
+
+/// Writes the volume's file `file`, and returns the id of a backup with it.
+fn back_up(host: &Host, volume: &str, text: &str) -> String {
+    fs::write(content(host, volume).join("file"), text).unwrap();
+    skep(host, &format!("volume backup -q {volume}")).ok()
+}
+
+/// The ids of a volume's backups, the oldest first. `more` are further arguments.
+fn backups(host: &Host, volume: &str, more: &str) -> Vec<String> {
+    let line = format!("volume backups -q --no-trunc --volume {volume} {more}");
+    let ids = skep(host, &line).ok();
+    ids.lines().rev().map(str::to_owned).collect()
+}
+
+/// The text of `file` in the backup that these arguments of `volume restore` choose.
+fn restored(host: &Host, arguments: &str) -> String {
+    skep(host, &format!("volume restore {arguments} restored")).ok();
+    fs::read_to_string(content(host, "restored").join("file")).unwrap()
 }
 
 fn busybox(host: &Host) {

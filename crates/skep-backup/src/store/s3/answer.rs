@@ -35,23 +35,37 @@ fn plain(text: &str) -> String {
 }
 
 impl Listing {
-    pub(crate) fn read(text: &[u8]) -> Self {
+    /// Refuses all but a complete page: a file that is missing from a listing is taken to be gone.
+    pub(crate) fn read(text: &[u8]) -> io::Result<Self> {
         let text = String::from_utf8_lossy(text);
+        let body = text.trim_end().strip_suffix("</ListBucketResult>");
+        let body = body.and_then(|body| body.split_once("<ListBucketResult"));
+        let (_, body) = body.ok_or_else(|| bad_listing("it is not a ListBucketResult"))?;
         let mut page = Self::default();
-        let mut rest = &*text;
-        while let Some((file, after)) = element(rest, "Contents") {
-            rest = after;
-            let Some((key, _)) = element(file, "Key") else {
-                continue;
-            };
-            let size = element(file, "Size").and_then(|(size, _)| size.trim().parse().ok());
-            page.files.push((plain(key), size.unwrap_or(0)));
+        for entry in body.split("<Contents").skip(1) {
+            let file = entry.split_once("</Contents>").and_then(|(file, _)| {
+                let size = element(file, "Size")?.0.trim().parse().ok()?;
+                Some((plain(element(file, "Key")?.0), size))
+            });
+            let file = file.ok_or_else(|| bad_listing("an entry has no key or no size"))?;
+            page.files.push(file);
         }
-        let has_more = element(&text, "IsTruncated").is_some_and(|(is, _)| is.trim() == "true");
-        let next = element(&text, "NextContinuationToken").filter(|_| has_more);
-        page.next = next.map(|(token, _)| plain(token));
-        page
+        let token = element(body, "NextContinuationToken").map(|(token, _)| plain(token));
+        page.next = match element(body, "IsTruncated").map(|(is, _)| is.trim()) {
+            Some("false") => None,
+            Some("true") if token.as_ref().is_some_and(|token| !token.is_empty()) => token,
+            Some("true") => {
+                return Err(bad_listing("it is truncated without a continuation token"));
+            }
+            _ => return Err(bad_listing("it does not say whether it is truncated")),
+        };
+        Ok(page)
     }
+}
+
+pub(super) fn bad_listing(why: &str) -> io::Error {
+    let text = format!("invalid listing from the server: {why}");
+    io::Error::new(io::ErrorKind::InvalidData, text)
 }
 
 /// Why a server did not do what it was asked for.
@@ -80,7 +94,7 @@ impl Refusal {
                 false => io::ErrorKind::Other,
             },
             text,
-            may_pass: status.is_server_error()
+            may_pass: status.is_server_error() && status != StatusCode::NOT_IMPLEMENTED
                 || matches!(
                     status,
                     StatusCode::TOO_MANY_REQUESTS | StatusCode::REQUEST_TIMEOUT
@@ -109,16 +123,29 @@ mod tests {
 
     #[test]
     fn pages_and_refusals_are_read() {
-        let page = b"<?xml version=\"1.0\"?><ListBucketResult><IsTruncated>true</IsTruncated>\
-            <Contents><Key>a/keys/1&amp;2</Key><Size>7</Size></Contents><Contents><Key>b</Key></Contents>\
+        let text = "<?xml version=\"1.0\"?><ListBucketResult xmlns=\"s3\"><IsTruncated>true</IsTruncated>\
+            <Contents><Key>a/keys/1&amp;2</Key><Size>7</Size></Contents><Contents><Key>b</Key><Size>0</Size></Contents>\
             <NextContinuationToken>t&lt;</NextContinuationToken></ListBucketResult>";
-        let page = Listing::read(page);
+        let page = Listing::read(text.as_bytes()).unwrap();
         assert_eq!(
             page.files,
             [("a/keys/1&2".to_owned(), 7), ("b".to_owned(), 0)]
         );
         assert_eq!(page.next.as_deref(), Some("t<"));
-        assert_eq!(Listing::read(b"\xff<Contents><Key>"), Listing::default());
+        for end in 0..text.len() {
+            assert!(Listing::read(&text.as_bytes()[..end]).is_err(), "{end}");
+        }
+        for part in [
+            "t&lt;",
+            "<NextContinuationToken>",
+            "<IsTruncated>true</IsTruncated>",
+            "<Key>b</Key>",
+            "<Size>7</Size>",
+            "</Contents>",
+        ] {
+            let page = Listing::read(text.replacen(part, "", 1).as_bytes());
+            assert!(page.is_err(), "without {part}");
+        }
 
         let gone = b"<Error><Code>NoSuchBucket</Code><Message>It is gone</Message></Error>";
         let refusal = Refusal::read(StatusCode::NOT_FOUND, gone);

@@ -3,6 +3,7 @@
 mod answer;
 mod sign;
 
+use std::collections::HashSet;
 use std::fmt;
 use std::io;
 use std::ops::Range;
@@ -14,7 +15,7 @@ use parking_lot::Mutex;
 use reqwest::{Client, Url};
 use skep_backoff::Backoff;
 
-use self::answer::{Listing, Refusal};
+use self::answer::{Listing, Refusal, bad_listing};
 use self::sign::Keys;
 use super::{FileKind, Store};
 use crate::error::{BackupError, Result};
@@ -53,6 +54,8 @@ struct Request<'a> {
     query: &'a [(&'a str, &'a str)],
     part: Option<Range<u64>>,
     content: &'a [u8],
+    /// The object must not exist yet.
+    is_create: bool,
 }
 
 impl S3 {
@@ -123,6 +126,9 @@ impl S3 {
             let last = part.end.saturating_sub(1);
             builder = builder.header("range", format!("bytes={}-{last}", part.start));
         }
+        if request.is_create {
+            builder = builder.header("if-none-match", "*");
+        }
         if request.method == Method::PUT {
             builder = builder.body(request.content.to_vec());
         }
@@ -190,6 +196,7 @@ impl Store for S3 {
     fn list(&self, kind: FileKind) -> io::Result<Vec<(String, u64)>> {
         let prefix = format!("{}{}/", self.prefix, kind.folder());
         let (mut files, mut next) = (Vec::new(), None::<String>);
+        let mut tokens = HashSet::new();
         loop {
             let mut query = vec![("list-type", "2"), ("prefix", prefix.as_str())];
             if let Some(next) = &next {
@@ -201,16 +208,22 @@ impl Store for S3 {
                 query: &query,
                 part: None,
                 content: &[],
+                is_create: false,
             })?;
-            let page = Listing::read(&page);
+            let page = Listing::read(&page)?;
             for (key, size) in page.files {
+                if !key.starts_with(&prefix) {
+                    return Err(bad_listing("it has keys of another prefix"));
+                }
                 let name = key.rsplit('/').next().unwrap_or_default();
-                if !name.is_empty() {
+                // Deeper keys may be those of another repository.
+                if !name.is_empty() && key == self.path(kind, name) {
                     files.push((name.to_owned(), size));
                 }
             }
             match page.next {
-                Some(token) => next = Some(token),
+                Some(token) if tokens.insert(token.clone()) => next = Some(token),
+                Some(_) => return Err(bad_listing("it repeats a page")),
                 None => return Ok(files),
             }
         }
@@ -223,6 +236,7 @@ impl Store for S3 {
             query: &[],
             part,
             content: &[],
+            is_create: false,
         })
     }
 
@@ -233,6 +247,19 @@ impl Store for S3 {
             query: &[],
             part: None,
             content,
+            is_create: false,
+        });
+        written.map(drop)
+    }
+
+    fn create_config(&self, content: &[u8]) -> io::Result<()> {
+        let written = self.send(&Request {
+            method: Method::PUT,
+            path: &self.path(FileKind::Config, ""),
+            query: &[],
+            part: None,
+            content,
+            is_create: true,
         });
         written.map(drop)
     }
@@ -244,6 +271,7 @@ impl Store for S3 {
             query: &[],
             part: None,
             content: &[],
+            is_create: false,
         });
         removed.map(drop)
     }

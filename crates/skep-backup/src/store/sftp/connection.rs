@@ -199,11 +199,13 @@ impl Connection {
             handle => handle?,
         };
         let mut all = Vec::new();
-        while let Answer::Names(entries) =
-            self.call(packet::READDIR, |packet| packet.text(&handle))?
-        {
-            let is_inside = |entry: &Entry| entry.name != "." && entry.name != "..";
-            all.extend(entries.into_iter().filter(is_inside));
+        let is_inside = |entry: &Entry| entry.name != "." && entry.name != "..";
+        loop {
+            match self.call(packet::READDIR, |packet| packet.text(&handle))? {
+                Answer::Names(entries) => all.extend(entries.into_iter().filter(is_inside)),
+                Answer::End => break,
+                _ => return Err(lost(io::Error::other("an answer that makes no sense"))),
+            }
         }
         self.close(&handle)?;
         Ok(all)
@@ -262,6 +264,33 @@ impl Connection {
 
     /// The file gets its name when it is whole.
     pub(super) fn write(&mut self, path: &str, content: &[u8]) -> io::Result<()> {
+        let beside = self.write_temporary(path, content)?;
+        let replaces = "posix-rename@openssh.com";
+        if self.extensions.iter().any(|name| name == replaces) {
+            let fields = |packet: Outgoing| packet.text(replaces).text(&beside).text(path);
+            return self.call(packet::EXTENDED, fields).map(drop);
+        }
+        self.rename_new(&beside, path)
+    }
+
+    /// Like [`Self::write`], but fails if the file exists.
+    pub(super) fn create(&mut self, path: &str, content: &[u8]) -> io::Result<()> {
+        let beside = self.write_temporary(path, content)?;
+        self.rename_new(&beside, path)
+    }
+
+    /// The protocol's own rename does not replace a file.
+    fn rename_new(&mut self, temporary: &str, path: &str) -> io::Result<()> {
+        let renamed = self.call(packet::RENAME, |packet| packet.text(temporary).text(path));
+        if renamed.as_ref().is_err_and(|error| !is_lost(error)) {
+            // Nothing reads one that stays.
+            let _ = self.remove(temporary);
+        }
+        renamed.map(drop)
+    }
+
+    /// Writes a file beside `path`, and returns its path.
+    fn write_temporary(&mut self, path: &str, content: &[u8]) -> io::Result<String> {
         let beside = format!("{path}.{}.tmp", std::process::id());
         // To be written, made and emptied; for its owner alone.
         let open = |packet: Outgoing| {
@@ -281,13 +310,7 @@ impl Connection {
             }
             return Err(error);
         }
-        let replaces = "posix-rename@openssh.com";
-        if self.extensions.iter().any(|name| name == replaces) {
-            let fields = |packet: Outgoing| packet.text(replaces).text(&beside).text(path);
-            return self.call(packet::EXTENDED, fields).map(drop);
-        }
-        let renamed = self.call(packet::RENAME, |packet| packet.text(&beside).text(path));
-        renamed.map(drop)
+        Ok(beside)
     }
 
     fn write_handle(&mut self, handle: &[u8], content: &[u8]) -> io::Result<()> {

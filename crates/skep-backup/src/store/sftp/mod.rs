@@ -125,6 +125,11 @@ impl Store for Sftp {
         self.with(|connection| connection.write(&path, content))
     }
 
+    fn create_config(&self, content: &[u8]) -> io::Result<()> {
+        let path = self.path(&FileKind::Config.path(""));
+        self.with(|connection| connection.create(&path, content))
+    }
+
     fn remove(&self, kind: FileKind, name: &str) -> io::Result<()> {
         let path = self.path(&kind.path(name));
         self.with(|connection| connection.remove(&path))
@@ -179,6 +184,10 @@ mod tests {
             store.list(FileKind::Pack).unwrap(),
             [(name.clone(), 5_000_001)]
         );
+        store.create_config(b"first").unwrap();
+        store.create_config(b"second").unwrap_err();
+        assert_eq!(store.read(FileKind::Config, "", None).unwrap(), b"first");
+        assert_eq!(fs::read_dir(&folder.path).unwrap().count(), 6);
         store.remove(FileKind::Pack, &name).unwrap();
         let gone = store.read(FileKind::Pack, &name, None).unwrap_err();
         assert_eq!(gone.kind(), io::ErrorKind::NotFound);

@@ -1,0 +1,125 @@
+//! Which backups are restored and removed, when hosts, releases and kinds of volume share one name.
+
+use serde_json::json;
+
+use crate::format::id::Id;
+use crate::repository::{Choice, Origin, Replicas, Snapshot};
+use crate::{Keep, Moment, Retention};
+
+/// Snapshots of `/db` an hour apart, from words such as `a:local`, `b:X` (replicated, with the id X), `a:old` (untagged)
+/// and `a:restic`. A `!` at the end marks an incomplete one.
+fn snapshots(words: &str) -> Vec<Snapshot> {
+    let snapshot = |(number, word): (u8, &str)| {
+        let (host, kind) = word.trim_end_matches('!').split_once(':').unwrap();
+        let replicas = replicas(kind, "");
+        let replicas = Some(&replicas).filter(|_| kind != "local");
+        let mut tags = Snapshot::tags_of(replicas, word.ends_with('!'));
+        if matches!(kind, "old" | "restic") {
+            tags.clear();
+        }
+        let program = if kind == "restic" { kind } else { "skep" };
+        let fields = json!({
+            "time": Moment::of(i64::from(number) * 3600, 0), "tree": Id::of(b""), "paths": ["/db"],
+            "hostname": host, "tags": tags, "program_version": format!("{program} 0.1.0"),
+        });
+        Snapshot {
+            id: Id::from_bytes([number; 32]),
+            ..serde_json::from_value(fields).unwrap()
+        }
+    };
+    (0..).zip(words.split(' ')).map(snapshot).collect()
+}
+
+fn replicas(id: &str, hosts: &str) -> Replicas {
+    Replicas {
+        id: id.to_owned(),
+        hosts: hosts.chars().map(String::from).collect(),
+    }
+}
+
+#[test]
+fn a_restore_takes_the_newest_backup_of_the_volume_or_refuses_to_guess() {
+    // On host a. `None` is the refusal that asks for --host.
+    let check = |words, replicas: Option<Replicas>, expect: Option<u8>| {
+        let choice = Choice {
+            volume: "db".to_owned(),
+            replicas,
+            ..Choice::default()
+        };
+        let all = snapshots(words);
+        let found = choice.find(&all, "a").map(|it| it.id.bytes()[0]);
+        let found = found.map_err(|error| error.to_string().contains("--host"));
+        assert_eq!(found, expect.ok_or(true), "{words}");
+    };
+    let own = || Some(replicas("X", "ab"));
+    check("a:X c:X", own(), Some(1));
+    check("a:old b:old", own(), Some(1));
+    check("a:X b:old", own(), Some(1));
+    check("c:X a:X c:old", own(), Some(2));
+    check("a:X b:Y c:local c:restic", own(), Some(0));
+    check("a:old c:old", own(), None);
+    check("a:old b:Y", own(), None);
+    // The swarm or the volume was created anew.
+    check("c:old c:Y d:Y", own(), Some(2));
+    check("a:Y b:Y", own(), Some(1));
+    check("c:Y d:Z", own(), None);
+    check("a:local", own(), Some(0));
+    // This host has a local volume, or none.
+    check("a:X b:X", None, Some(1));
+    check("b:X c:X", None, Some(1));
+    check("a:old b:old", None, Some(0));
+    check("a:old a:local b:local c:X", None, Some(1));
+    check("a:old b:X", None, None);
+    check("b:local c:local", None, None);
+}
+
+/// The numbers of the snapshots that are removed after the last one.
+fn expired(all: &[Snapshot], keep: &str, retention: &Retention) -> Vec<u8> {
+    let keep: Keep = keep.parse().unwrap();
+    let ids = retention.expired(&keep, all.last().unwrap(), all);
+    ids.iter().rev().map(|id| id.bytes()[0]).collect()
+}
+
+#[test]
+fn retention_counts_the_backups_of_one_volume() {
+    let check = |words, keep, retention: &Retention, expect: &[u8]| {
+        let found = expired(&snapshots(words), keep, retention);
+        assert_eq!(found, expect, "{words}");
+    };
+    let mut it = Retention::default();
+    check("a:old a:local a:local", "1", &it, &[]);
+    it.is_known_repository = true;
+    check("a:old b:local a:restic a:X a:local", "1", &it, &[0]);
+    check("a:local a:local a:local", "7d", &it, &[1]);
+    check("a:local a:local a:local!", "1", &it, &[]);
+    check("a:local! a:local a:local! a:local", "2", &it, &[0]);
+    it.replicas = Some(replicas("X", "ab"));
+    let mixed = "b:old c:old d:old c:X b:Y b:local a:X";
+    check(mixed, "1", &it, &[0, 1, 3]);
+    it.is_known_repository = false;
+    check(mixed, "1", &it, &[3]);
+}
+
+#[test]
+fn no_foreign_or_incomplete_snapshot_changes_which_complete_ones_are_kept() {
+    let retention = Retention {
+        replicas: Some(replicas("X", "ab")),
+        created: None,
+        is_known_repository: true,
+    };
+    let kinds = ["a:X", "b:X", "a:X!", "a:Y", "a:restic", "b:local", "c:old"];
+    for seed in 0..300_u32 {
+        let random = |at: usize| {
+            let digest = Id::of(format!("{seed} {at}").as_bytes());
+            usize::from(digest.bytes()[0])
+        };
+        let words = (2..random(0) % 100 + 2).map(|at| kinds[random(at) % kinds.len()]);
+        let all = snapshots(&words.chain(["a:X"]).collect::<Vec<_>>().join(" "));
+        let keep = ["1", "3", "2d", "4h,7d"][random(1) % 4];
+        let mut complete = all.clone();
+        complete.retain(|it| it.origin() == Origin::Replicated("X") && !it.is_incomplete());
+        let mut removed = expired(&all, keep, &retention);
+        removed.retain(|number| !all[usize::from(*number)].is_incomplete());
+        assert_eq!(removed, expired(&complete, keep, &retention), "seed {seed}");
+    }
+}

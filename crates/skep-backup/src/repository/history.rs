@@ -1,0 +1,103 @@
+//! Which snapshots of one volume name are backups of the same volume.
+//!
+//! A local volume is identified by its name and host. A replicated volume moves between hosts, and is identified by its
+//! id in the swarm. Tags of a snapshot say which kind it is of; snapshots of earlier releases have none.
+
+use serde::{Deserialize, Serialize};
+
+use super::Snapshot;
+
+const LOCAL_TAG: &str = "skep.local";
+/// Followed by the volume's id.
+const REPLICATED_TAG: &str = "skep.replicated=";
+const INCOMPLETE_TAG: &str = "skep.incomplete";
+
+/// A replicated volume.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct Replicas {
+    /// The volume's id in the swarm.
+    pub id: String,
+    /// Names of the hosts that have a replica.
+    pub hosts: Vec<String>,
+}
+
+/// The kind of volume that a snapshot was made of.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Origin<'a> {
+    Local,
+    Replicated(&'a str),
+    Untagged,
+}
+
+/// Selects the snapshots of one volume among those of its name.
+#[derive(Debug)]
+pub(crate) struct History<'a> {
+    /// Set for a replicated volume.
+    id: Option<&'a str>,
+    /// Hosts that have or had the volume.
+    hosts: Vec<&'a str>,
+}
+
+impl Snapshot {
+    /// The tags of a new snapshot.
+    pub(crate) fn tags_of(replicas: Option<&Replicas>, is_incomplete: bool) -> Vec<String> {
+        let origin = replicas.map(|it| format!("{REPLICATED_TAG}{}", it.id));
+        let mut tags = vec![origin.unwrap_or_else(|| LOCAL_TAG.to_owned())];
+        tags.extend(is_incomplete.then(|| INCOMPLETE_TAG.to_owned()));
+        tags
+    }
+
+    pub(crate) fn origin(&self) -> Origin<'_> {
+        let origin = self.tags.iter().find_map(|tag| match tag.as_str() {
+            LOCAL_TAG => Some(Origin::Local),
+            tag => tag.strip_prefix(REPLICATED_TAG).map(Origin::Replicated),
+        });
+        origin.unwrap_or(Origin::Untagged)
+    }
+
+    /// Whether it lacks files that could not be read.
+    pub(crate) fn is_incomplete(&self) -> bool {
+        self.tags.iter().any(|tag| tag == INCOMPLETE_TAG)
+    }
+
+    pub(crate) fn is_made_by_skep(&self) -> bool {
+        self.program_version.starts_with("skep ")
+    }
+}
+
+impl<'a> History<'a> {
+    /// The history of a volume on `host`. `all` are the snapshots of its name.
+    pub(crate) fn of(host: &'a str, replicas: Option<&'a Replicas>, all: &[&'a Snapshot]) -> Self {
+        let mut history = Self::new(host, replicas.map(|it| it.id.as_str()), all);
+        let hosts = replicas.into_iter().flat_map(|it| &it.hosts);
+        history.hosts.extend(hosts.map(String::as_str));
+        history
+    }
+
+    /// The history that a snapshot is a part of.
+    pub(crate) fn around(snapshot: &'a Snapshot, all: &[&'a Snapshot]) -> Self {
+        let id = match snapshot.origin() {
+            Origin::Replicated(id) => Some(id),
+            Origin::Local | Origin::Untagged => None,
+        };
+        Self::new(&snapshot.hostname, id, all)
+    }
+
+    fn new(host: &'a str, id: Option<&'a str>, all: &[&'a Snapshot]) -> Self {
+        let is_tagged = |it: &&&Snapshot| Some(it.origin()) == id.map(Origin::Replicated);
+        let writers = all.iter().filter(is_tagged).map(|it| it.hostname.as_str());
+        let mut hosts: Vec<&str> = writers.chain([host]).collect();
+        hosts.sort_unstable();
+        hosts.dedup();
+        Self { id, hosts }
+    }
+
+    pub(crate) fn contains(&self, snapshot: &Snapshot) -> bool {
+        let is_of_host = self.hosts.contains(&snapshot.hostname.as_str());
+        match snapshot.origin() {
+            Origin::Replicated(id) => self.id == Some(id),
+            Origin::Local => self.id.is_none() && is_of_host,
+            Origin::Untagged => is_of_host,
+        }
+    }
+}

@@ -1,0 +1,54 @@
+//! Decides which backups of a volume are removed after a new one.
+
+use std::collections::HashSet;
+
+use serde::{Deserialize, Serialize};
+
+use crate::format::id::Id;
+use crate::format::moment::Moment;
+use crate::keep::Keep;
+use crate::repository::{History, Origin, Replicas, Snapshot};
+
+/// What the daemon knows about the volume whose old backups are removed.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub struct Retention {
+    pub replicas: Option<Replicas>,
+    /// When the volume was created on this host.
+    pub created: Option<Moment>,
+    /// This host has backed the volume up to this repository before. If not, the backups there with its host name may be
+    /// all that is left of a host that was set up anew.
+    pub is_known_repository: bool,
+}
+
+impl Retention {
+    /// The snapshots to remove after `made`. `all` are those of the repository, the oldest first.
+    pub(crate) fn expired(&self, keep: &Keep, made: &Snapshot, all: &[Snapshot]) -> Vec<Id> {
+        if made.is_incomplete() {
+            return Vec::new();
+        }
+        let is_of_name = |it: &&Snapshot| it.paths == made.paths && it.is_made_by_skep();
+        let mut own: Vec<&Snapshot> = all.iter().rev().filter(is_of_name).collect();
+        let history = History::of(&made.hostname, self.replicas.as_ref(), &own);
+        own.retain(|it| history.contains(it));
+        let mut complete = own.clone();
+        complete.retain(|it| !it.is_incomplete());
+
+        // Also if others are newer, by a clock that was wrong.
+        let mut kept = HashSet::from([made.id]);
+        // An incomplete backup never takes the place of a complete one.
+        for snapshots in [&own, &complete] {
+            let times: Vec<Moment> = snapshots.iter().map(|it| it.time).collect();
+            let verdicts = snapshots.iter().zip(keep.of(&times));
+            kept.extend(verdicts.filter_map(|(it, is_kept)| is_kept.then_some(it.id)));
+        }
+        // Without the volume's id, a snapshot may be of an earlier volume of this name. The last of these stays: the new
+        // volume may be empty because nobody has restored it yet.
+        let has_id = |it: &Snapshot| matches!(it.origin(), Origin::Replicated(_));
+        let is_earlier = |it: &Snapshot| self.created.is_some_and(|created| it.time < created);
+        let earlier = complete.iter().find(|it| !has_id(it) && is_earlier(it));
+        kept.extend(earlier.map(|it| it.id));
+
+        own.retain(|it| !kept.contains(&it.id) && (self.is_known_repository || has_id(it)));
+        own.iter().map(|it| it.id).collect()
+    }
+}

@@ -1,0 +1,133 @@
+//! Races, lost files and bad answers: none of them destroys a backup, and no failure stays unseen.
+
+use std::fs;
+use std::net::SocketAddr;
+use std::os::unix::fs::PermissionsExt as _;
+
+use skep_testkit::{eventually, get_in};
+
+use crate::{Site, back_up, backups, content, create_with_keep, restored, skep, status};
+
+#[test]
+fn a_repository_is_created_once_and_never_over_its_backups() {
+    let site = Site::new(1);
+    let (host, bucket) = (site.host(0), &site.bucket);
+    skep(host, "volume create slow").ok();
+    skep(host, "volume create fast").ok();
+    let (slow, fast) = (
+        || back_up(host, "slow", "slow"),
+        || drop(back_up(host, "fast", "fast")),
+    );
+    bucket.holding_upload("keys/", slow, fast);
+    assert_eq!(restored(host, "--from slow"), "slow");
+    assert_eq!(restored(host, "--from fast"), "fast");
+    assert_eq!(bucket.names("keys/").len(), 1);
+
+    bucket.delete("config");
+    let before = bucket.names("");
+    let refused = skep(host, "volume backup fast").refused();
+    assert!(refused.contains("has backups but no config"), "{refused}");
+    assert_eq!(bucket.names(""), before);
+}
+
+#[test]
+fn a_bad_listing_fails_the_prune_and_removes_no_data() {
+    let site = Site::new(1);
+    let (host, bucket) = (site.host(0), &site.bucket);
+    skep(host, "volume create other").ok();
+    back_up(host, "other", "other");
+    create_with_keep(host, "data", "1");
+    let page = |truncated| {
+        format!("<ListBucketResult><IsTruncated>{truncated}</IsTruncated></ListBucketResult>")
+    };
+    let html = "<html>Maintenance</html>".to_owned();
+    // The first backup to a repository is followed by no prune.
+    bucket.break_listing("snapshots/", &html);
+    back_up(host, "data", "data");
+    bucket.break_listing("none/", "");
+    assert_eq!(restored(host, "--from other"), "other");
+    for (folder, answer, why) in [
+        ("snapshots/", html, "it is not a ListBucketResult"),
+        ("snapshots/", page(true), "without a continuation token"),
+        ("snapshots/", page(false), "is incomplete: it lacks"),
+        ("index/", page(false), "some of its data is missing"),
+    ] {
+        bucket.break_listing(folder, &answer);
+        let before = bucket.names("data/");
+        let refused = skep(host, "volume backup data").refused();
+        assert!(refused.contains(why), "{refused}");
+        let error = status(host, "data")["Error"].to_string();
+        assert!(error.contains(why), "{error}");
+        let after = bucket.names("data/");
+        assert!(before.iter().all(|pack| after.contains(pack)), "{why}");
+    }
+    bucket.break_listing("none/", "");
+    assert_eq!(restored(host, "--from other"), "other");
+}
+
+#[test]
+fn a_backup_that_loses_its_lock_fails() {
+    let site = Site::new(1);
+    let (host, bucket) = (site.host(0), &site.bucket);
+    skep(host, "volume create data").ok();
+    fs::write(content(host, "data").join("file"), "text").unwrap();
+    for folder in ["data/", "snapshots/"] {
+        let backup = || skep(host, "volume backup data");
+        let ended = bucket.holding_upload(folder, backup, || bucket.delete("locks/"));
+        let refused = ended.refused();
+        assert!(refused.contains("has expired or was removed"), "{refused}");
+        assert_eq!(backups(host, "data", ""), [""; 0]);
+        assert_eq!(bucket.names("index/").is_empty(), folder == "data/");
+    }
+}
+
+#[test]
+fn the_backup_after_a_loss_of_packs_can_be_restored() {
+    let site = Site::new(1);
+    let (host, bucket) = (site.host(0), &site.bucket);
+    skep(host, "volume create data").ok();
+    back_up(host, "data", "text");
+    bucket.delete("data/");
+    let printed = skep(host, "volume backup data");
+    let printed = format!("{}{}", printed.stderr.clone(), printed.ok());
+    assert_eq!(restored(host, "--from data"), "text");
+    assert!(printed.contains("lacks 2 pack files"), "{printed}");
+}
+
+#[test]
+fn a_scheduled_backup_without_usable_credentials_shows_why_and_waits() {
+    let mut site = Site::new(1);
+    let credentials = site.lab.dir().join("backup.env");
+    fs::set_permissions(&credentials, fs::Permissions::from_mode(0o644)).unwrap();
+    let host = &mut site.lab.hosts[0];
+    host.stop();
+    host.start_with(&[
+        "--metrics-addr=0.0.0.0:9323",
+        &format!("--backup-to={}", site.bucket.place),
+        &format!("--backup-credentials={}", credentials.display()),
+    ])
+    .unwrap();
+    let schedule = "--label=skep.backup=@every 2s";
+    host.skep(&["volume", "create", schedule, "data"]).ok();
+    let mut attempts = std::collections::BTreeSet::new();
+    eventually("two attempts have failed", || {
+        let status = status(host, "data");
+        if status["Error"].to_string().contains("chmod 600") {
+            attempts.insert(status["LastTry"].to_string());
+        }
+        (attempts.len() > 1).then_some(()).ok_or(status.to_string())
+    });
+    let address = SocketAddr::from((host.address, 9323));
+    let metrics = get_in(&host.namespace, address, "/metrics").unwrap().text();
+    assert!(metrics.contains("skep_volume_backup_failed{volume=\"data\"} 1"));
+    let log = host.log_tail();
+    let failures = log.matches("volume is not backed up").count();
+    assert!((1..20).contains(&failures), "{log}");
+
+    fs::set_permissions(&credentials, fs::Permissions::from_mode(0o600)).unwrap();
+    eventually("the next attempt succeeds", || {
+        let status = status(host, "data");
+        let is_made = status["Error"].is_null() && status["Last"].is_object();
+        is_made.then_some(()).ok_or(status.to_string())
+    });
+}

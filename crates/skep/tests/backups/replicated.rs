@@ -1,0 +1,73 @@
+//! A replicated volume has one backup history, whichever node made the backups.
+
+use std::fs;
+use std::os::unix::fs::PermissionsExt as _;
+
+use skep_testkit::database::{copy_in, status};
+use skep_testkit::{Cluster, eventually};
+
+use crate::{await_schedule, back_up, backups, busybox, content, restored, skep};
+
+#[test]
+fn restore_and_retention_follow_a_replicated_volume_between_nodes() {
+    let dir = tempfile::tempdir().unwrap();
+    let (credentials, place) = (dir.path().join("backup.env"), dir.path().join("backups"));
+    fs::write(&credentials, "RESTIC_PASSWORD=secret\n").unwrap();
+    fs::set_permissions(&credentials, fs::Permissions::from_mode(0o600)).unwrap();
+    let cluster = Cluster::standard()
+        .daemon_flag(&format!("--backup-to={}", place.display()))
+        .daemon_flag(&format!("--backup-credentials={}", credentials.display()))
+        .start(env!("CARGO_BIN_EXE_skep"))
+        .unwrap();
+    cluster.hosts.iter().for_each(busybox);
+    let client = &cluster.hosts[0];
+    let create = "volume create -d skep -o copies=2 -o size=32m --label=skep.backup.keep=2 data";
+    let mut create: Vec<&str> = create.split(' ').collect();
+    create.push("--label=skep.backup=@every 8760h");
+    client.skep(&create).ok();
+    let service = "service create -d --no-resolve-image --stop-grace-period 1ms --name db";
+    let mount = "--mount source=data,target=/data";
+    skep(client, &format!("{service} {mount} busybox sleep 1000")).ok();
+    let in_state = |state| {
+        let found = eventually(state, || copy_in(&cluster, &status(client, "data"), state));
+        &cluster.hosts[found.0]
+    };
+    let (second, first) = (in_state("can take over"), in_state("writes"));
+    let await_task = |host: &skep_testkit::Host| {
+        eventually("the task runs on the node", || {
+            let running = skep(host, "ps -q").ok();
+            (!running.is_empty()).then_some(()).ok_or(running)
+        });
+        await_schedule(host, "data");
+    };
+    await_task(first);
+    back_up(first, "data", "one");
+    let two = back_up(first, "data", "two");
+
+    let constraint = format!("--constraint-add node.hostname=={}", second.name);
+    skep(client, &format!("service update -d {constraint} db")).ok();
+    await_task(second);
+    let three = back_up(second, "data", "three");
+    assert_eq!(restored(first, "--from data"), "three");
+    assert_eq!(backups(client, "data", ""), [two, three]);
+
+    let before = skep_backup::Moment::now();
+    back_up(second, "data", "four");
+    assert_eq!(
+        restored(first, &format!("--from data --to {before}")),
+        "three"
+    );
+    // A node without a replica finds the one history too.
+    let is_other = |host: &&skep_testkit::Host| host.name != first.name && host.name != second.name;
+    let other = cluster.hosts.iter().find(is_other).unwrap();
+    assert_eq!(restored(other, "--from data"), "four");
+
+    let back = format!("--constraint-rm node.hostname=={}", second.name);
+    let back = format!("{back} --constraint-add node.hostname=={}", first.name);
+    skep(client, &format!("service update -d {back} db")).ok();
+    await_task(first);
+    let file = content(first, "data").join("file");
+    fs::write(&file, "damaged").unwrap();
+    skep(first, "volume restore --force data").ok();
+    assert_eq!(fs::read_to_string(file).unwrap(), "four");
+}
