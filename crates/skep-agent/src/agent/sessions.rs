@@ -126,7 +126,12 @@ impl Sessions {
         };
         let describe = || self.describe();
         let (session_channel, session_id) = (session.channel(), session.id().to_owned());
-        let probes = prober::attend(session.channel(), session.id().to_owned(), &*self.prober);
+        let probes = prober::attend(
+            session.channel(),
+            session.id().to_owned(),
+            &*self.prober,
+            &self.state,
+        );
         let engines =
             host_engine::attend(session.channel(), session.id().to_owned(), &*self.engine);
         let images = async {

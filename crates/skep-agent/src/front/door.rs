@@ -14,6 +14,7 @@ use std::sync::mpsc::{self, Receiver, RecvTimeoutError};
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
+use skep_engine::network::PROXY_UID;
 use skep_front::table::{Certificate, Table};
 use skep_front::{Command, Control, ControlError, Reply, SOCKET};
 use socket2::{Domain, Socket, Type};
@@ -26,8 +27,6 @@ use super::supervision::{ExitWatch, Restarts};
 const RETRY: Duration = Duration::from_secs(5);
 /// How often the size of the access log is looked at.
 const LOG_LOOK: Duration = Duration::from_secs(60);
-/// `nobody` and `nogroup`: the process opens no file and no port.
-const NOBODY: u32 = 65_534;
 const BACKLOG: i32 = 4_096;
 
 #[derive(Debug)]
@@ -360,8 +359,9 @@ fn start(socket: &Path) -> io::Result<()> {
         .current_dir("/")
         .stdin(Stdio::from(OwnedFd::from(listener)))
         .stdout(Stdio::null())
-        .uid(NOBODY)
-        .gid(NOBODY)
+        // This user has no rights, and its connections are routed into the ingress network.
+        .uid(PROXY_UID)
+        .gid(PROXY_UID)
         .process_group(0)
         .spawn()?;
     // It ends with its last connection. The kernel keeps its number until somebody has waited.

@@ -71,6 +71,8 @@ impl Prober for NodeProber {
             certificate_until: certificate.not_after().unix_timestamp(),
             failures: outcome.failures,
             lacks_memory_limits: !skep_engine::limits_memory(),
+            // The agent adds them.
+            proxy_problems: Vec::new(),
         }
     }
 }

@@ -464,6 +464,9 @@ pub struct ProbeReport {
     /// The kernel cannot limit the memory of containers.
     #[prost(bool, tag = "14")]
     pub lacks_memory_limits: bool,
+    /// Why the node's reverse proxy does not serve.
+    #[prost(string, repeated, tag = "15")]
+    pub proxy_problems: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Attendance {

@@ -296,6 +296,8 @@ fn port_443_is_served_while_another_program_has_port_80(host: &Host) {
     let warnings = proxy_warnings(host);
     let is_port = |warning: &String| warning.contains("listen on port 80");
     assert!(warnings.iter().any(is_port), "{warnings:?}");
+    let doctor = host.skep(&["swarm", "doctor"]).stdout;
+    assert!(doctor.contains("listen on port 80"), "{doctor}");
     drop(other);
     is_served("http", format!("301 https://{NAME}/"));
     says("the service has no trouble", "");

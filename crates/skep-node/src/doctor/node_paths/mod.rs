@@ -7,7 +7,7 @@ use time::OffsetDateTime;
 
 use super::finding::Finding;
 use super::node_facts::{
-    TRANSLATE, certificate, clock, disk, foreign_address, no_interface_has, no_memory_limits,
+    TRANSLATE, certificate, clock, disk, foreign_address, no_interface_has, no_memory_limits, proxy,
 };
 
 /// Single ways that are told, before the rest is only counted.
@@ -54,6 +54,7 @@ fn examine_node(name: &str, node: &ExaminedNode, report: &ProbeReport) -> Vec<Fi
     ];
     found.extend(holders(name, report));
     found.extend(report.lacks_memory_limits.then(|| no_memory_limits(name)));
+    found.extend(report.proxy_problems.iter().map(|text| proxy(name, text)));
     let time = |seconds| OffsetDateTime::from_unix_timestamp(seconds).ok();
     if let (Some(from), Some(until)) = (
         time(report.certificate_from),
