@@ -70,9 +70,9 @@ purge() {
         systemctl disable --quiet skep.socket skep.service 2>/dev/null || true
     fi
     # After `skep adopt` the files of Docker's containers are here and nowhere else, until it is finished.
-    if [ -e /var/lib/skep/adopt/moved/journal ] &&
-        ! grep -q '"stage":"Finished"' /var/lib/skep/adopt/move.json; then
-        echo "/var/lib/skep stays, because it has what Docker ran. Install skep again, and call 'skep adopt --undo'" >&2
+    root=$(cat /var/lib/skep/data-root 2>/dev/null) || root=/var/lib/skep
+    if [ -e "$root/adopt/moved/journal" ] && ! grep -q '"stage":"Finished"' "$root/adopt/move.json"; then
+        echo "$root stays, because it has what Docker ran. Install skep again, and call 'skep adopt --undo'" >&2
         return 0
     fi
     rm -rf /etc/skep /run/skep
