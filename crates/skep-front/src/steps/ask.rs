@@ -3,7 +3,7 @@
 use http::request::Parts;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Request, Uri, header};
 
-use super::{StepError, header_name};
+use super::{StepError, header_name, with_dashes};
 use crate::pattern::Pattern;
 use crate::request_body::Question;
 use crate::table::Step;
@@ -89,22 +89,72 @@ impl Ask {
     /// Takes headers over from an answer that lets the request pass. The client cannot bring them itself: what it sent
     /// under their names is gone either way.
     pub fn copy(&self, from: &HeaderMap, to: &mut HeaderMap) {
-        for name in &self.copied {
-            to.remove(name);
-            for value in from.get_all(name) {
-                to.append(name, value.clone());
-            }
-        }
-        let Some(pattern) = &self.copied_pattern else {
-            return;
-        };
-        let is_meant = |name: &HeaderName| pattern.matches(name.as_str());
-        let stale: Vec<HeaderName> = to.keys().filter(|name| is_meant(name)).cloned().collect();
-        for name in stale {
+        let stale = to.keys().filter(|name| self.is_copied(name));
+        for name in stale.cloned().collect::<Vec<_>>() {
             to.remove(name);
         }
-        for (name, value) in from.iter().filter(|(name, _)| is_meant(name)) {
+        for (name, value) in from.iter().filter(|(name, _)| self.is_copied(name)) {
             to.append(name, value.clone());
         }
+    }
+
+    fn is_copied(&self, name: &HeaderName) -> bool {
+        let dashed = with_dashes(name);
+        self.copied
+            .iter()
+            .any(|copied| with_dashes(copied) == dashed)
+            || self.copied_pattern.as_ref().is_some_and(|pattern| {
+                let spellings = [name.as_str(), &dashed];
+                let matches = |it: &str| pattern.matches(it) || pattern.matches(&capitalized(it));
+                spellings.into_iter().any(matches)
+            })
+    }
+}
+
+/// `X-Auth-User`: the spelling that Traefik's patterns are written for.
+fn capitalized(name: &str) -> String {
+    let mut previous = '-';
+    let letter = |letter: char| match std::mem::replace(&mut previous, letter) {
+        '-' => letter.to_ascii_uppercase(),
+        _ => letter,
+    };
+    name.chars().map(letter).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_client_cannot_send_a_header_that_is_copied_from_the_answer() {
+        let headers = |pairs: &[(&'static str, &'static str)]| -> HeaderMap {
+            let pair = |(name, value): &(&'static str, &'static str)| {
+                (
+                    HeaderName::from_static(name),
+                    HeaderValue::from_static(value),
+                )
+            };
+            pairs.iter().map(pair).collect()
+        };
+        let ask = Ask::new(&Step::AskAbout {
+            address: "http://auth/".to_owned(),
+            copied: vec!["Remote-User".to_owned()],
+            copied_pattern: Some("^X-Auth-".to_owned()),
+            shown: Vec::new(),
+            trusts_forwarded: false,
+        });
+        let mut request = headers(&[
+            ("accept", "*/*"),
+            ("remote-user", "root"),
+            ("remote_user", "root"),
+            ("x-auth-role", "admin"),
+            ("x_auth_name", "root"),
+        ]);
+        let answer = headers(&[("x-auth-name", "ann"), ("server", "auth")]);
+        ask.unwrap().copy(&answer, &mut request);
+        assert_eq!(
+            request,
+            headers(&[("accept", "*/*"), ("x-auth-name", "ann")])
+        );
     }
 }

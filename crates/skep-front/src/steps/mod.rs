@@ -246,6 +246,11 @@ impl Action {
     }
 }
 
+/// Programs behind CGI cannot tell `X_User` from `X-User`, so a client must not send either for a trusted header.
+fn with_dashes(name: &HeaderName) -> String {
+    name.as_str().replace('_', "-")
+}
+
 fn header_name(name: &str) -> Result<HeaderName, StepError> {
     HeaderName::from_bytes(name.as_bytes()).map_err(|_| StepError::Header(name.to_owned()))
 }

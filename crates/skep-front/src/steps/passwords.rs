@@ -73,6 +73,11 @@ impl Passwords {
             parts.headers.remove(header::AUTHORIZATION);
         }
         if let (Some(name), Ok(value)) = (&this.user_header, HeaderValue::from_str(&user)) {
+            let sent = parts.headers.keys();
+            let sent = sent.filter(|it| super::with_dashes(it) == super::with_dashes(name));
+            for alias in sent.cloned().collect::<Vec<_>>() {
+                parts.headers.remove(alias);
+            }
             parts.headers.insert(name, value);
         }
         visit.user = Some(user);

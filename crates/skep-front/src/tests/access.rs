@@ -87,10 +87,12 @@ async fn a_client_cannot_remove_a_header_that_a_middleware_sets() {
     };
     let steps = |table: &mut Table, _: u16| table.routes[0].steps = vec![password(), team];
     let door = Door::open(&[echo().await], steps).await;
-    let headers = format!("{CREDENTIALS}Connection: X-User, X-Team, X-Hop, Host\r\nX-Hop: 1\r\n");
+    let headers = format!(
+        "{CREDENTIALS}Connection: X-User, X-Team, X-Hop, Host\r\nX-Hop: 1\r\nX_User: root\r\n"
+    );
     let seen = door.get(NAME, &headers).await;
     for header in ["x-user: eve", "x-team: guests", "host: a.test"] {
         assert!(seen.contains(&format!("\n{header}\r")), "{seen}");
     }
-    assert!(!seen.contains("x-hop"), "{seen}");
+    assert!(!seen.contains("x-hop") && !seen.contains("root"), "{seen}");
 }
