@@ -4,8 +4,8 @@
 pub const VERSION: &str = env!("CARGO_PKG_VERSION");
 /// The licence as an SPDX expression.
 pub const LICENCE: &str = env!("CARGO_PKG_LICENSE");
-pub const HOME: &str = env!("CARGO_PKG_REPOSITORY");
-pub const MAINTAINER: &str = "skep <skep@users.noreply.github.com>";
+/// Debian's formats need an address. The project has none, and `.invalid` is reserved for that case.
+pub const MAINTAINER: &str = "skep <skep@skep.invalid>";
 /// The version of Docker that the packages replace. The program tells its clients the same.
 const DOCKER: &str = "28.2.2";
 

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, Result};
 use md5::{Digest, Md5};
 
-use crate::about::{About, HOME, MAINTAINER};
+use crate::about::{About, MAINTAINER};
 use crate::archive::{Tree, time};
 use crate::content::{Content, Item};
 use crate::program::Machine;
@@ -77,7 +77,7 @@ fn control(about: &About, machine: &str, items: &[Item], level: u32) -> Result<V
 fn fields(about: &About, machine: &str, items: &[Item]) -> String {
     let mut text = format!(
         "Package: {}\nVersion: {}\nArchitecture: {machine}\nMaintainer: {MAINTAINER}\n\
-         Installed-Size: {}\nSection: admin\nPriority: optional\nHomepage: {HOME}\n",
+         Installed-Size: {}\nSection: admin\nPriority: optional\n",
         about.name,
         about.version,
         kibibytes(items)

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, Result};
 use rpm::{BuildConfig, CompressionWithLevel, Dependency, FileOptions, PackageBuilder};
 
-use crate::about::{About, HOME, LICENCE, MAINTAINER};
+use crate::about::{About, LICENCE, MAINTAINER};
 use crate::archive::time;
 use crate::content::{Content, Item};
 use crate::program::Machine;
@@ -31,7 +31,6 @@ pub fn write(
     builder
         .using_config(config.source_date(time))
         .description(about.description)
-        .url(HOME)
         .packager(MAINTAINER);
     for item in items {
         add(&mut builder, item)?;

@@ -84,7 +84,7 @@ fn names(site: &Site) {
         0,
         "network create -d overlay --attachable --subnet 10.99.0.0/24 net",
     );
-    let asker = "service create --quiet --name asker --network name=net,alias=sal --replicas 3 \
+    let asker = "service create --quiet --name asker --network name=net,alias=sal --replicas 5 \
                  --replicas-max-per-node 1 IMAGE sleep 10000";
     ok(site, 0, asker);
     let short = ok(

@@ -18,7 +18,10 @@ pub const LISTS: [(&str, Choice); 9] = [
     ("networks", |_| true),
     ("services", |_| true),
     ("secrets", |_| true),
-    ("configs", |_| true),
+    // The dashboard's users are listed by `skep dashboard user ls`.
+    ("configs", |config| {
+        config["Spec"]["Labels"]["skep.dashboard"].is_null()
+    }),
     ("nodes", |_| true),
     ("swarm", |_| true),
 ];
