@@ -29,7 +29,7 @@ impl Engine {
 }
 
 fn remount(bundle: &Path, sockets: &[PathBuf]) {
-    match skep_runtime::remount_sockets(bundle, sockets) {
+    match skep_runtime::shim::remount_sockets(bundle, sockets) {
         Ok(replaced) => {
             for path in replaced {
                 tracing::info!(bundle = %bundle.display(), path = %path.display(), "API socket is mounted again in a running container");

@@ -51,7 +51,7 @@ pub(crate) use hooks::run_all as run_all_hooks;
 pub(crate) use mount_options::{FLAG_WORDS, MountOptions, PROPAGATION_WORDS};
 pub use overlay::OverlaySpec;
 pub use refusal::{Refusal, RefusalKind};
-pub use socket_mounts::remount_sockets;
+pub(crate) use socket_mounts::remount_sockets;
 pub(crate) use state::state_of;
 
 /// Mounts a root file system in this process's mount namespace, which must be its own.

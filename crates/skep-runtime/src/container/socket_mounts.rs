@@ -18,18 +18,16 @@ use super::idmap::is_bind;
 use super::mount_options::MountOptions;
 use super::mounts::{attach, clone_tree, propagate, set_bind_attributes};
 use super::paths::{Root, host_path, is_same_file};
-use crate::shim::{ShimError, ShimState, files, load_json};
 use crate::sys::privilege;
 
-/// Gives the container of `bundle` the current file of each of `sockets` that it bind-mounts, with the mount's
-/// original options. Returns the paths in the container that were replaced. Blocks.
-pub fn remount_sockets(bundle: &Path, sockets: &[PathBuf]) -> Result<Vec<PathBuf>, CreateError> {
-    let unreadable = |error: ShimError| CreateError::Config(error.to_string());
-    let state = ShimState::load(bundle).map_err(unreadable)?;
-    let Some(state) = state.filter(|state| state.started_at.is_some() && state.is_alive()) else {
-        return Ok(Vec::new());
-    };
-    let spec: Spec = load_json(&bundle.join(files::CONFIG)).map_err(unreadable)?;
+/// Gives the container whose init is `pid` the current file of each of `sockets` that it bind-mounts, with the
+/// mount's original options. Returns the paths in the container that were replaced. Blocks.
+pub(crate) fn remount_sockets(
+    spec: &Spec,
+    pid: i32,
+    is_alive: impl Fn() -> bool,
+    sockets: &[PathBuf],
+) -> Result<Vec<PathBuf>, CreateError> {
     let open = |path: &PathBuf| host_path(path).context(on("open", path));
     let sockets = sockets.iter().map(open).collect::<Result<Vec<_>, _>>()?;
     let mut replaced = Vec::new();
@@ -43,9 +41,14 @@ pub fn remount_sockets(bundle: &Path, sockets: &[PathBuf]) -> Result<Vec<PathBuf
             continue;
         }
         let target = mount.destination();
-        match remount(&state, mount, &source) {
+        let namespace = std::fs::File::open(format!("/proc/{pid}/ns/mnt"));
+        // Checked after the open, so that the namespace is not that of a process which reuses the pid.
+        if !is_alive() {
+            break;
+        }
+        match namespace.and_then(|namespace| remount(&namespace.into(), mount, &source)) {
             Ok(true) => replaced.push(target.clone()),
-            Err(error) if state.is_alive() => return Err(error).context(on("remount", target)),
+            Err(error) if is_alive() => return Err(error).context(on("remount", target)),
             Ok(false) | Err(_) => {}
         }
     }
@@ -53,12 +56,7 @@ pub fn remount_sockets(bundle: &Path, sockets: &[PathBuf]) -> Result<Vec<PathBuf
 }
 
 /// Returns whether the mount was stale and has been replaced.
-fn remount(state: &ShimState, mount: &Mount, source: &OwnedFd) -> io::Result<bool> {
-    let namespace = std::fs::File::open(format!("/proc/{}/ns/mnt", state.pid))?;
-    // Checked after the open, so that the namespace is not that of a process which reuses the pid.
-    if !state.is_alive() {
-        return Ok(false);
-    }
+fn remount(namespace: &OwnedFd, mount: &Mount, source: &OwnedFd) -> io::Result<bool> {
     let options = MountOptions::parse(mount.options().iter().flatten().map(String::as_str));
     let tree = clone_tree(source.as_fd(), false)?;
     set_bind_attributes(&tree, &options)?;

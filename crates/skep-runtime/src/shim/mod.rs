@@ -14,6 +14,7 @@ mod peer;
 mod program;
 pub mod protocol;
 mod recover;
+mod remount;
 mod requests;
 mod run;
 mod serve;
@@ -31,6 +32,7 @@ use skep_files::FileError;
 pub(crate) use crate::container::resize as container_resize;
 pub use client::{ShimStatus, SpawnedShim, connect, connect_now, find, spawn, wake};
 pub use recover::recover;
+pub use remount::remount_sockets;
 pub use spec::{
     Endpoint, ExternalRuntime, FluentdSink, GelfCompression, GelfSink, JournaldSink, LogFile,
     LogSpec, OverlaySpec, PluginSink, RemoteLog, ShimSpec, Sink, SyslogFormat, SyslogSink, files,

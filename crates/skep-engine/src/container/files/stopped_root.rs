@@ -22,7 +22,6 @@ use crate::record::MountRecord;
 use crate::volume::Volumes;
 use crate::volume_content::VolumeContent;
 
-/// What a mount shows.
 #[derive(Debug, Clone)]
 enum Source {
     Path(PathBuf),
