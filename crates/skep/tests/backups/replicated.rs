@@ -2,6 +2,8 @@
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
+use std::path::Path;
+use std::process::Command;
 
 use skep_testkit::database::{copy_in, status};
 use skep_testkit::{Cluster, eventually};
@@ -26,8 +28,8 @@ fn restore_and_retention_follow_a_replicated_volume_between_nodes() {
     create.push("--label=skep.backup=@every 8760h");
     client.skep(&create).ok();
     let service = "service create -d --no-resolve-image --stop-grace-period 1ms --name db";
-    let mount = "--mount source=data,target=/data";
-    skep(client, &format!("{service} {mount} busybox sleep 1000")).ok();
+    let flags = "--update-monitor 1s --mount source=data,target=/data";
+    skep(client, &format!("{service} {flags} busybox sleep 1000")).ok();
     let in_state = |state| {
         let found = eventually(state, || copy_in(&cluster, &status(client, "data"), state));
         &cluster.hosts[found.0]
@@ -62,6 +64,11 @@ fn restore_and_retention_follow_a_replicated_volume_between_nodes() {
     let other = cluster.hosts.iter().find(is_other).unwrap();
     assert_eq!(restored(other, "--from data"), "four");
 
+    // The end of an update changes the service's version, which would fail another update at that moment.
+    eventually("the update is complete", || {
+        let state = skep(client, "service inspect -f {{.UpdateStatus.State}} db").ok();
+        (state == "completed").then_some(()).ok_or(state)
+    });
     let back = format!("--constraint-rm node.hostname=={}", second.name);
     let back = format!("{back} --constraint-add node.hostname=={}", first.name);
     skep(client, &format!("service update -d {back} db")).ok();
@@ -70,4 +77,23 @@ fn restore_and_retention_follow_a_replicated_volume_between_nodes() {
     fs::write(&file, "damaged").unwrap();
     skep(first, "volume restore --force data").ok();
     assert_eq!(fs::read_to_string(file).unwrap(), "four");
+
+    // Snapshots of earlier releases lack the volume's id: those of all nodes with a replica count.
+    back_up(first, "data", "five");
+    replace_tags(&place);
+    assert_eq!(restored(second, "--from data"), "five");
+}
+
+fn replace_tags(repository: &Path) {
+    let restic = |args: &[&str]| {
+        let mut restic = Command::new("restic");
+        restic.arg("-r").arg(repository).arg("--no-cache");
+        let output = restic.args(args).env("RESTIC_PASSWORD", "secret").output();
+        let output = output.unwrap();
+        assert!(output.status.success(), "{output:?}");
+        String::from_utf8(output.stdout).unwrap()
+    };
+    restic(&["tag", "--set", "other"]);
+    let listed = restic(&["snapshots", "--json", "--no-lock"]);
+    assert!(!listed.contains("skep.replicated"), "{listed}");
 }
