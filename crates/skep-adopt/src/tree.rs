@@ -30,7 +30,7 @@ pub(crate) fn remove(path: &Path) -> Result<()> {
                     path.display()
                 )));
             }
-            fs::remove_dir_all(path)
+            skep_image::tree::remove_all(path)
         }
         Ok(_) => fs::remove_file(path),
         Err(error) => Err(error),

@@ -187,7 +187,7 @@ impl Host {
     pub(super) fn forget_volumes(&self, task_id: &str) {
         self.volume_tasks.tasks.lock().remove(task_id);
         // Only its socket is in it, and most tasks have none.
-        let _ = std::fs::remove_dir_all(self.driver_folder(task_id));
+        let _ = skep_image::tree::remove_all(self.driver_folder(task_id));
     }
 }
 

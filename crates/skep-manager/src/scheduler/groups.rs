@@ -208,6 +208,9 @@ pub fn requirements(task: &Task) -> Requirements {
     Requirements::of(task.spec.as_deref().unwrap_or(&default), ports, drivers)
 }
 
+/// The scheduler recurses once for each preference. A spec with more is refused; of a stored one the first count.
+pub const MAX_PREFERENCES: usize = 64;
+
 /// The spread preferences of a spec, outermost first.
 #[must_use]
 pub fn preferences(spec: &TaskSpec) -> Vec<String> {
@@ -219,5 +222,6 @@ pub fn preferences(spec: &TaskSpec) -> Vec<String> {
         .filter_map(|preference| match preference.preference.as_ref()? {
             Preference::Spread(spread) => Some(spread.spread_descriptor.clone()),
         })
+        .take(MAX_PREFERENCES)
         .collect()
 }

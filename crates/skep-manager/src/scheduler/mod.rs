@@ -28,7 +28,7 @@ use skep_store::{Event, Object, TxError, View};
 
 use self::blocked_groups::BlockedGroups;
 pub use self::eligible_nodes::EligibilityCache;
-pub use self::groups::{preferences, requirements};
+pub use self::groups::{MAX_PREFERENCES, preferences, requirements};
 use self::nodes::Cluster;
 use self::volume_groups::VolumeGroups;
 use crate::clock::Moment;

@@ -167,7 +167,7 @@ async fn place(staged: PathBuf, volume: PathBuf, part: PathBuf) -> Result<()> {
 async fn remove(path: PathBuf) -> Result<()> {
     let work = move || match std::fs::symlink_metadata(&path) {
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(()),
-        Ok(meta) if meta.is_dir() => std::fs::remove_dir_all(&path),
+        Ok(meta) if meta.is_dir() => skep_image::tree::remove_all(&path),
         _ => std::fs::remove_file(&path),
     };
     let removed = tokio::task::spawn_blocking(work).await;

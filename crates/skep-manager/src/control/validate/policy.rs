@@ -6,6 +6,7 @@ use skep_objects::{
 };
 
 use super::{Validation, refuse};
+use crate::scheduler::MAX_PREFERENCES;
 use crate::scheduler::constraint::Constraint;
 
 pub(super) fn validate_restart(policy: Option<&RestartPolicy>) -> Validation {
@@ -37,6 +38,11 @@ pub(super) fn validate_placement(placement: Option<&Placement>) -> Validation {
     let Some(placement) = placement else {
         return Ok(());
     };
+    if placement.preferences.len() > MAX_PREFERENCES {
+        return refuse(format!(
+            "a service can have at most {MAX_PREFERENCES} placement preferences"
+        ));
+    }
     match Constraint::parse_all(&placement.constraints) {
         Ok(_) => Ok(()),
         Err(error) => refuse(error.to_string()),

@@ -7,6 +7,26 @@ use skep_objects::swarmkit::{GenericRuntimeSpec, NetworkAttachmentSpec, Placemen
 use super::{check, check_task};
 
 #[test]
+fn placement_preferences_are_limited() {
+    use skep_objects::swarmkit::placement_preference::Preference;
+    use skep_objects::swarmkit::{PlacementPreference, SpreadOver};
+    let preferences = |count: usize| {
+        let preference = Some(Preference::Spread(SpreadOver::default()));
+        let placement = Placement {
+            preferences: vec![PlacementPreference { preference }; count],
+            ..Placement::default()
+        };
+        move |task: &mut TaskSpec| task.placement = Some(placement)
+    };
+    check_task("", preferences(64));
+    let refusal = "a service can have at most 64 placement preferences";
+    check_task(refusal, preferences(65));
+    let mut stored = TaskSpec::default();
+    preferences(100_000)(&mut stored);
+    assert_eq!(crate::scheduler::preferences(&stored).len(), 64);
+}
+
+#[test]
 fn constraints_are_comparisons() {
     let constraint = |text: &str| {
         let placement = Placement {
