@@ -106,7 +106,8 @@ docker start plain
 skep adopt
 skep adopt --finish --force >said
 says "Docker does not start" cat said
-[ -z "$(ls /var/lib/docker)" ]
+[ "$(ls /var/lib/docker)" = volumes ]
+says kept cat /var/lib/docker/volumes/data/_data/file
 systemctl restart docker.socket docker.service
 fails pidof dockerd
 [ "$(bash all)" = "$BEFORE" ]
@@ -115,6 +116,7 @@ for port in 8080 8081 8082; do eventually page 127.0.0.1:$port; done
 ### when Docker's package goes, nothing of the move stays
 apt-get purge -y docker.io
 eventually page
+says kept docker run --rm -v data:/data web cat /data/file
 [ ! -e /etc/systemd/system/docker.service.d ]
 [ ! -e /etc/systemd/system/docker.socket.d ]
 [ ! -e /var/lib/skep/adopt ]

@@ -39,6 +39,18 @@ eventually says ours /usr/bin/docker -H unix:///run/docker.sock ps
 systemctl restart docker
 eventually page 127.0.0.1:8081
 
+### containers that mount a socket reach the daemon after its restart, its crash and an upgrade
+for socket in /var/run/docker.sock /run/skep/skep.sock; do
+  skep run -d --name "${socket##*/}" -v "$socket:/api.sock" web
+done
+for restart in 'systemctl restart skep' 'systemctl kill --kill-whom=main -s KILL skep' \
+  'systemctl restart skep.socket skep.service' 'apt-get install -y --reinstall /packages/skep_[0-9]*.deb'; do
+  $restart
+  for name in docker.sock skep.sock; do
+    eventually says OK skep exec "$name" curl -sS --max-time 5 --unix-socket /api.sock http://x/_ping
+  done
+done
+
 ### reboot
 
 ### it is Docker for everybody
