@@ -107,7 +107,7 @@ impl Lease {
         Self::get(view, &Self::new(network, owner).id())
     }
 
-    /// All leases of a network.
+    /// Fails if one of them cannot be decoded: its address would seem free.
     pub fn of_network(view: &View, network: &str) -> Result<Vec<Self>, UnreadableRecord> {
         let prefix = Self::new(network, "").id();
         let all = view.resources_by_kind(Self::KIND);

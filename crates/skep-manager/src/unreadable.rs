@@ -6,7 +6,7 @@ use skep_store::{StoreObject as _, View};
 use crate::plugin_records::{Grant, Lease};
 use crate::records::Record as _;
 
-/// One sentence for each record.
+/// The messages that `swarm doctor` prints.
 #[must_use]
 pub fn unreadable_records(view: &View) -> Vec<String> {
     let volumes = view.volumes().filter_map(|volume| {

@@ -90,6 +90,7 @@ fn a_terminal_covers_no_other_file_than_a_console() {
         let mut bundle = Bundle::new(&["tty"]).terminal();
         let dev = bundle.dir.join("dev");
         std::fs::create_dir(&dev).unwrap();
+        std::os::unix::fs::symlink("pts/ptmx", dev.join("ptmx")).unwrap();
         let console = dev.join("console");
         match kind {
             "link" => std::os::unix::fs::symlink("/etc/passwd", &console).unwrap(),

@@ -11,12 +11,15 @@ use skep_testkit::{Cluster, Output, Site, TestCluster as _, eventually};
 
 use tutorials::{tutorial_for_containers, tutorial_for_services};
 
+/// The cluster's hosts by their numbers in these tests: a follower, the two workers, the other managers.
+const HOSTS: [usize; 5] = [0, 3, 4, 1, 2];
+
 /// A command line on a host; `IMAGE` is the image of the registry, `~` a blank within a word.
 fn run(site: &Site, host: usize, line: &str) -> Output {
     let line = line.replace("IMAGE", &site.image);
     let words = line.split_ascii_whitespace();
     let words: Vec<String> = words.map(|word| word.replace('~', " ")).collect();
-    site.cluster.hosts[host].docker(&words.iter().map(String::as_str).collect::<Vec<_>>())
+    site.cluster.hosts[HOSTS[host]].docker(&words.iter().map(String::as_str).collect::<Vec<_>>())
 }
 
 /// The same where it is to succeed.
@@ -139,8 +142,8 @@ fn restarts(site: &mut Site) {
         address(site, 2, "web", "net"),
     ];
     for host in [1, 2] {
-        site.cluster.hosts[host].stop();
-        site.cluster.hosts[host].start().unwrap();
+        site.cluster.hosts[HOSTS[host]].stop();
+        site.cluster.hosts[HOSTS[host]].start().unwrap();
         // Whoever asks at once is not told that the node is in no swarm yet.
         let state = ok(site, host, "info --format {{.Swarm.LocalNodeState}}");
         assert_eq!(state, "active");

@@ -3,7 +3,7 @@
 use serde_json::Value;
 use skep_testkit::{Site, eventually};
 
-use crate::{networks, ok, run, soon};
+use crate::{HOSTS, networks, ok, run, soon};
 
 /// "Use a user-defined overlay network" and what comes before it: a service on five hosts is moved
 /// from one network to another.
@@ -130,7 +130,7 @@ pub fn tutorial_for_containers(site: &Site) {
 
 /// A project on a network of the swarm that its host has no part in yet.
 fn compose(site: &Site, network: &str) {
-    let host = &site.cluster.hosts[1];
+    let host = &site.cluster.hosts[HOSTS[1]];
     let file = site.cluster.dir().join("compose.yml");
     let text = format!(
         "version: '3.8'\nservices: {{web: {{image: '{}', networks: [shared]}}}}\n\

@@ -6,7 +6,7 @@ use skep_testkit::{Host, eventually};
 use crate::{call, filters, get, made, refused, service};
 
 pub fn tasks(host: &Host) {
-    let why = "no suitable node (scheduling constraints not satisfied on 1 node)";
+    let why = "no suitable node (scheduling constraints not satisfied on 5 nodes)";
     let of_web = format!(
         "/tasks?{}",
         filters(&json!({"service": ["web"], "desired-state": ["running"]}))
