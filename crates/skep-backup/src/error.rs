@@ -38,6 +38,8 @@ pub enum BackupError {
     NoBackup(String),
     #[error("{hosts} have backups of {volume}: say which with --host")]
     SeveralHosts { volume: String, hosts: String },
+    #[error("{0}: choose a backup with --to ID")]
+    NoSafeDefault(String),
     #[error("{0} is not in the backup of {1}")]
     NotInBackup(String, String),
     #[error("the backups in {place} are locked by {by}")]
@@ -95,6 +97,7 @@ impl BackupError {
             | Self::Schedule(_)
             | Self::Credentials(_)
             | Self::WrongPassword(_)
+            | Self::NoSafeDefault(_)
             | Self::SeveralHosts { .. } => FailureKind::Invalid,
             Self::NoRepository(_) | Self::NoBackup(_) | Self::NotInBackup(..) => {
                 FailureKind::NotFound

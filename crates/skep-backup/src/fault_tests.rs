@@ -106,6 +106,7 @@ fn back_up(repository: &Arc<Repository>, dir: &Path, name: &str, texts: &[&str])
     let source = Source {
         folder: &folder,
         name,
+        local_id: "1",
         host: "host",
         replicas: None,
         ids: &IdMap::default(),

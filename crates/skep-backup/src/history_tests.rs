@@ -7,13 +7,13 @@ use crate::repository::{Choice, Origin, Replicas, Snapshot};
 use crate::{Keep, Moment, Retention};
 
 /// Snapshots of `/db` an hour apart, from words such as `a:local`, `b:X` (replicated, with the id X), `a:old` (untagged)
-/// and `a:restic`. A `!` at the end marks an incomplete one.
+/// and `a:restic`. `a:local2` is of another local volume. A `!` at the end marks an incomplete one.
 fn snapshots(words: &str) -> Vec<Snapshot> {
     let snapshot = |(number, word): (u8, &str)| {
         let (host, kind) = word.trim_end_matches('!').split_once(':').unwrap();
         let replicas = replicas(kind, "");
-        let replicas = Some(&replicas).filter(|_| kind != "local");
-        let mut tags = Snapshot::tags_of(replicas, word.ends_with('!'));
+        let replicas = Some(&replicas).filter(|_| !kind.starts_with("local"));
+        let mut tags = Snapshot::tags_of(replicas, kind, word.ends_with('!'));
         if matches!(kind, "old" | "restic") {
             tags.clear();
         }
@@ -93,6 +93,10 @@ fn retention_counts_the_backups_of_one_volume() {
     check("a:local a:local a:local", "7d", &it, &[1]);
     check("a:local a:local a:local!", "1", &it, &[]);
     check("a:local! a:local a:local! a:local", "2", &it, &[0]);
+    let recreated = "a:old a:old a:local1 a:local1 a:local1! a:local2 a:local2 a:local a:local";
+    it.created = Some(Moment::of(3600, 0));
+    check(recreated, "1", &it, &[0, 2, 4, 5, 7]);
+    it.created = None;
     it.replicas = Some(replicas("X", "ab"));
     let mixed = "b:old c:old d:old c:X b:Y b:local a:X";
     check(mixed, "1", &it, &[0, 1, 3]);

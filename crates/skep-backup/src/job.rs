@@ -27,6 +27,8 @@ pub struct Job {
 pub enum Task {
     Backup {
         volume: String,
+        /// Tells a local volume from earlier ones of its name.
+        local_id: String,
         replicas: Option<Replicas>,
         folder: PathBuf,
         ids: IdMap,
@@ -134,6 +136,7 @@ impl Job {
         match &self.task {
             Task::Backup {
                 volume,
+                local_id,
                 replicas,
                 folder,
                 ids,
@@ -142,6 +145,7 @@ impl Job {
                 let source = Source {
                     folder,
                     name: volume,
+                    local_id,
                     host: &host_name(),
                     replicas: replicas.as_ref(),
                     ids,

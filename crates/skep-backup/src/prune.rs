@@ -104,7 +104,10 @@ fn used(
             true => Ok(used.insert((kind, id))),
             false => {
                 let name = FileKind::Snapshot.path(&snapshot.id.to_string());
-                Err(repository.damaged(&name, "some of its data is missing"))
+                Err(repository.damaged(
+                    &name,
+                    "some of its data is missing, or the server does not list it",
+                ))
             }
         };
         let mut open = vec![snapshot.tree];

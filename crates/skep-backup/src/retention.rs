@@ -41,12 +41,19 @@ impl Retention {
             let verdicts = snapshots.iter().zip(keep.of(&times));
             kept.extend(verdicts.filter_map(|(it, is_kept)| is_kept.then_some(it.id)));
         }
-        // Without the volume's id, a snapshot may be of an earlier volume of this name. The last of these stays: the new
-        // volume may be empty because nobody has restored it yet.
+        // The last backup of each earlier volume of this name stays: the new volume may be empty because nobody has
+        // restored it yet. Snapshots of earlier releases have no id, and a volume's creation time has whole seconds.
         let has_id = |it: &Snapshot| matches!(it.origin(), Origin::Replicated(_));
-        let is_earlier = |it: &Snapshot| self.created.is_some_and(|created| it.time < created);
-        let earlier = complete.iter().find(|it| !has_id(it) && is_earlier(it));
-        kept.extend(earlier.map(|it| it.id));
+        let mut earlier = HashSet::new();
+        for it in complete.iter().filter(|it| !has_id(it)) {
+            let is_earlier = match (it.local_id(), self.created) {
+                (None, created) => created.is_some_and(|at| it.time.seconds() <= at.seconds()),
+                (id, _) => id != made.local_id(),
+            };
+            if is_earlier && earlier.insert(it.local_id()) {
+                kept.insert(it.id);
+            }
+        }
 
         own.retain(|it| !kept.contains(&it.id) && (self.is_known_repository || has_id(it)));
         own.iter().map(|it| it.id).collect()

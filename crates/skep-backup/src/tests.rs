@@ -40,6 +40,7 @@ impl Fixture {
     fn back_up(&self) -> Backup {
         let task = Task::Backup {
             volume: "data".to_owned(),
+            local_id: "1".to_owned(),
             replicas: None,
             folder: self.path("data"),
             ids: IdMap::default(),
@@ -266,6 +267,7 @@ fn who_has_no_password_or_finds_nothing_is_told() {
     fs::remove_dir_all(&repo).unwrap();
     let again = fixture.run(Task::Backup {
         volume: "data".to_owned(),
+        local_id: "1".to_owned(),
         replicas: None,
         folder: fixture.path("data"),
         ids: IdMap::default(),

@@ -7,7 +7,8 @@ use serde::{Deserialize, Serialize};
 
 use super::Snapshot;
 
-const LOCAL_TAG: &str = "skep.local";
+/// Followed by an id that the host gives the volume at its first backup.
+const LOCAL_TAG: &str = "skep.local=";
 /// Followed by the volume's id.
 const REPLICATED_TAG: &str = "skep.replicated=";
 const INCOMPLETE_TAG: &str = "skep.incomplete";
@@ -40,19 +41,28 @@ pub(crate) struct History<'a> {
 
 impl Snapshot {
     /// The tags of a new snapshot.
-    pub(crate) fn tags_of(replicas: Option<&Replicas>, is_incomplete: bool) -> Vec<String> {
+    pub(crate) fn tags_of(
+        replicas: Option<&Replicas>,
+        local_id: &str,
+        is_incomplete: bool,
+    ) -> Vec<String> {
         let origin = replicas.map(|it| format!("{REPLICATED_TAG}{}", it.id));
-        let mut tags = vec![origin.unwrap_or_else(|| LOCAL_TAG.to_owned())];
+        let mut tags = vec![origin.unwrap_or_else(|| format!("{LOCAL_TAG}{local_id}"))];
         tags.extend(is_incomplete.then(|| INCOMPLETE_TAG.to_owned()));
         tags
     }
 
     pub(crate) fn origin(&self) -> Origin<'_> {
         let origin = self.tags.iter().find_map(|tag| match tag.as_str() {
-            LOCAL_TAG => Some(Origin::Local),
+            tag if tag.starts_with(LOCAL_TAG) => Some(Origin::Local),
             tag => tag.strip_prefix(REPLICATED_TAG).map(Origin::Replicated),
         });
         origin.unwrap_or(Origin::Untagged)
+    }
+
+    /// Differs between local volumes that had the same name one after the other.
+    pub(crate) fn local_id(&self) -> Option<&str> {
+        self.tags.iter().find_map(|tag| tag.strip_prefix(LOCAL_TAG))
     }
 
     /// Whether it lacks files that could not be read.

@@ -104,6 +104,10 @@ impl Snapshot {
         Ok((all, found))
     }
 
+    fn short_id(&self) -> String {
+        format!("{:.8}", self.id.to_string())
+    }
+
     fn read(repository: &Repository, name: &str) -> Result<Self> {
         let snapshot: Self = repository.read_json(FileKind::Snapshot, name)?;
         let is_none = || repository.damaged(&FileKind::Snapshot.path(name), "its name is none");
@@ -146,25 +150,63 @@ impl Choice {
             return self.none("has the id");
         }
         let is_old_enough = |it: &&Snapshot| until.is_none_or(|until| it.time <= until);
-        let mut candidates = of_volume.iter().copied().filter(is_old_enough);
-        let found = match self.host.as_str() {
+        let candidates = of_volume.iter().copied().filter(is_old_enough);
+        let own: Vec<&Snapshot> = match self.host.as_str() {
             "" => {
                 let history = self.history(&of_volume, own_host)?;
-                let found = candidates.clone().rfind(|it| history.contains(it));
-                if let Some(found) = found
-                    && candidates.any(|it| !history.contains(it) && self.may_supersede(it, found))
+                let (own, others): (Vec<_>, Vec<_>) =
+                    candidates.partition(|it| history.contains(it));
+                if let Some(found) = own.last()
+                    && others.iter().any(|it| self.may_supersede(it, found))
                 {
                     return Err(self.ambiguous(&of_volume));
                 }
-                found
+                if until.is_none() {
+                    self.refuse_after_replacement(&own, &others)?;
+                }
+                own
             }
-            host => candidates.rfind(|it| it.hostname == host),
+            host => candidates.filter(|it| it.hostname == host).collect(),
         };
-        match (found, until) {
+        match (own.last().copied(), until) {
+            (Some(found), _) if found.is_incomplete() => Err(self.incomplete(found, &own)),
             (Some(found), _) => Ok(found),
             (None, Some(_)) => self.none(&format!("of {volume} is as old as")),
             (None, None) => Err(BackupError::NoBackup(format!("of {volume} was found"))),
         }
+    }
+
+    /// A replicated volume that was created again is usually restored to get the old content back, but its own backups
+    /// are of the new one. Backups of a volume that still exists in another swarm go on after the first of `own`.
+    fn refuse_after_replacement(&self, own: &[&Snapshot], others: &[&Snapshot]) -> Result<()> {
+        let is_replicated = |it: &&&Snapshot| matches!(it.origin(), Origin::Replicated(_));
+        match (others.iter().rfind(is_replicated), own.first(), own.last()) {
+            (Some(earlier), Some(first), Some(last))
+                if is_replicated(&last) && earlier.time <= first.time =>
+            {
+                Err(BackupError::NoSafeDefault(format!(
+                    "{} was created again: its last backup is {}, and that of the earlier volume is {}",
+                    self.volume,
+                    last.short_id(),
+                    earlier.short_id()
+                )))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Restoring an incomplete backup deletes the files that it lacks, so it has to be named by its id.
+    fn incomplete(&self, found: &Snapshot, own: &[&Snapshot]) -> BackupError {
+        let complete = own.iter().rfind(|it| !it.is_incomplete());
+        let complete = complete.map_or_else(
+            || "there is no complete one".to_owned(),
+            |it| format!("the last complete one is {}", it.short_id()),
+        );
+        BackupError::NoSafeDefault(format!(
+            "backup {} of {} lacks files that could not be read, and {complete}",
+            found.short_id(),
+            self.volume
+        ))
     }
 
     fn none<T>(&self, why: &str) -> Result<T> {
@@ -217,24 +259,55 @@ impl Choice {
 mod tests {
     use super::*;
 
+    fn snapshot(first: u8, seconds: i64, host: &str, path: &str) -> Snapshot {
+        let mut id = [0; 32];
+        id[0] = first;
+        Snapshot {
+            time: Moment::of(seconds, 0),
+            parent: None,
+            tree: no_id(),
+            paths: vec![path.to_owned()],
+            hostname: host.to_owned(),
+            username: String::new(),
+            tags: Vec::new(),
+            program_version: String::new(),
+            summary: None,
+            id: Id::from_bytes(id),
+        }
+    }
+
+    #[test]
+    fn a_replicated_volume_that_was_created_again_is_restored_by_id_or_time() {
+        let replicas = |id: &str| Replicas {
+            id: id.to_owned(),
+            hosts: Vec::new(),
+        };
+        let of = |number: u8, volume: &str| Snapshot {
+            tags: Snapshot::tags_of(Some(&replicas(volume)), "", false),
+            ..snapshot(number, number.into(), volume, "/db")
+        };
+        let find = |all: &[Snapshot], moment: &str| {
+            let choice = Choice {
+                volume: "db".to_owned(),
+                replicas: Some(replicas("new")),
+                moment: moment.to_owned(),
+                ..Choice::default()
+            };
+            let found = choice.find(all, "new").map(|it| it.id.bytes()[0]);
+            found.map_err(|it| it.to_string())
+        };
+        let all = [of(1, "old"), of(2, "new")];
+        let refusal = "db was created again: its last backup is 02000000, and that of the earlier volume is \
+                       01000000: choose a backup with --to ID";
+        assert_eq!(find(&all, ""), Err(refusal.to_owned()));
+        assert_eq!(find(&all, "0100"), Ok(1));
+        assert_eq!(find(&all, "1970-01-02T00:00:00Z"), Ok(2));
+        let side_by_side = [of(1, "new"), of(2, "other"), of(3, "new")];
+        assert_eq!(find(&side_by_side, ""), Ok(3));
+    }
+
     #[test]
     fn a_backup_is_chosen_by_time_id_and_host() {
-        let snapshot = |first: u8, seconds, host: &str, path: &str| {
-            let mut id = [0; 32];
-            id[0] = first;
-            Snapshot {
-                time: Moment::of(seconds, 0),
-                parent: None,
-                tree: no_id(),
-                paths: vec![path.to_owned()],
-                hostname: host.to_owned(),
-                username: String::new(),
-                tags: Vec::new(),
-                program_version: String::new(),
-                summary: None,
-                id: Id::from_bytes(id),
-            }
-        };
         let all = [
             snapshot(1, 100, "a", "/db"),
             snapshot(2, 200, "b", "/db"),

@@ -39,6 +39,7 @@ pub(crate) struct Source<'a> {
     pub folder: &'a Path,
     /// The volume's name.
     pub name: &'a str,
+    pub local_id: &'a str,
     pub host: &'a str,
     pub replicas: Option<&'a Replicas>,
     pub ids: &'a IdMap,
@@ -91,7 +92,7 @@ pub(crate) fn backup(
         paths: vec![path],
         hostname: source.host.to_owned(),
         username: "root".to_owned(),
-        tags: Snapshot::tags_of(source.replicas, missing.is_some()),
+        tags: Snapshot::tags_of(source.replicas, source.local_id, missing.is_some()),
         program_version: format!("skep {}", env!("CARGO_PKG_VERSION")),
         summary: Some(Summary {
             data_added: packer.added.load(Ordering::Relaxed),

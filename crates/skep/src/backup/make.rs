@@ -50,7 +50,10 @@ impl Backups {
         cancelled: CancellationToken,
     ) -> Result<Made> {
         let _turn = self.turn(volume)?;
-        let before = self.record_of(volume).await?;
+        let mut before = self.record_of(volume).await?;
+        if before.local_id.is_empty() {
+            before.local_id = Moment::now().to_string();
+        }
         let mut record = Record {
             begun: Some(Moment::now()),
             ..before.clone()
@@ -69,7 +72,7 @@ impl Backups {
             let expected = Some(known.clone()).filter(|it| by == By::Schedule && !it.is_empty());
             let replicas = self.replicas(volume).await?;
             let store = self.store(
-                volume,
+                (volume, &before.local_id),
                 replicas.clone(),
                 &target,
                 expected,
@@ -113,7 +116,7 @@ impl Backups {
 
     async fn store(
         &self,
-        volume: &str,
+        (volume, local_id): (&str, &str),
         replicas: Option<Replicas>,
         target: &Target,
         repository: Option<String>,
@@ -123,6 +126,7 @@ impl Backups {
         let content = self.open(volume).await?;
         let task = Task::Backup {
             volume: volume.to_owned(),
+            local_id: local_id.to_owned(),
             replicas,
             folder: content.path().to_owned(),
             ids: self.ids(),

@@ -12,12 +12,14 @@ mod status;
 mod wish;
 mod wishes;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use skep_backup::{Backup, Credentials, FailureKind, IdMap, IdRange, Job, Outcome, Replicas, Task};
+use skep_backup::{
+    Backup, Credentials, FailureKind, IdMap, IdRange, Job, Moment, Outcome, Replicas, Task,
+};
 use skep_engine::{Engine, EngineError, VolumeContent};
 use skep_image::Progress;
 use skep_objects::ErrorKind;
@@ -120,7 +122,7 @@ struct Inner {
     engine: Engine,
     facts: Arc<Facts>,
     /// Volumes that are backed up or restored.
-    busy: Mutex<BTreeSet<String>>,
+    busy: Mutex<BTreeMap<String, Moment>>,
     /// What labels ask for, by volume.
     wishes: Mutex<BTreeMap<String, Wish>>,
     records: Records,
@@ -154,10 +156,12 @@ impl Backups {
     }
 
     fn turn(&self, volume: &str) -> Result<Turn> {
-        match self.0.busy.lock().insert(volume.to_owned()) {
-            true => Ok(Turn(self.clone(), volume.to_owned())),
-            false => Err(BackupFailure::Busy(volume.to_owned())),
+        let mut busy = self.0.busy.lock();
+        if busy.contains_key(volume) {
+            return Err(BackupFailure::Busy(volume.to_owned()));
         }
+        busy.insert(volume.to_owned(), Moment::now());
+        Ok(Turn(self.clone(), volume.to_owned()))
     }
 
     /// Where a backup goes or comes from: as somebody says, or as labels and daemon.json do. What opens it is what they

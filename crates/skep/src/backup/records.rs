@@ -21,6 +21,8 @@ pub struct OwedCommand {
 pub struct Record {
     /// When the volume was made: another one of its name has other backups.
     pub volume_created: String,
+    /// Tags the snapshots of a local volume: the time of its first attempt.
+    pub local_id: String,
     /// When the last one was begun.
     pub begun: Option<Moment>,
     /// Why there is none of that time, or what it lacks.

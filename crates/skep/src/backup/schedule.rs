@@ -2,8 +2,8 @@
 //!
 //! What was missed while the host was off, and what failed, comes as soon as it can.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
 
 use skep_backup::Moment;
 use skep_engine::EngineError;
@@ -21,6 +21,8 @@ use super::{BackupFailure, Backups};
 
 /// Backups at a time. More would only be in each other's way.
 const AT_ONCE: usize = 2;
+/// A backup that takes longer no longer counts, so that a command or a server that hangs does not stop the others.
+const SLOT_TIME: Duration = Duration::from_secs(5 * 60);
 /// The host's clock may be set, or sleep: what is due is looked at again after so long.
 const MAX_SLEEP: Duration = Duration::from_secs(60 * 60);
 /// After a failure, the next try comes after so long, and then after three times as long each.
@@ -36,7 +38,7 @@ pub(super) async fn run(backups: Backups, stop: CancellationToken) {
     let mut gates = engine.volumes().gates();
     let started = OffsetDateTime::now_utc();
     let mut running = JoinSet::new();
-    let mut busy = BTreeSet::new();
+    let mut busy = BTreeMap::new();
     backups.pay_debts().await;
     backups.read(&wishes);
     loop {
@@ -44,18 +46,17 @@ pub(super) async fn run(backups: Backups, stop: CancellationToken) {
         let now = OffsetDateTime::now_utc();
         let next = due.first().map(|(moment, _)| *moment);
         for (moment, volume) in due {
-            if moment > now || running.len() == AT_ONCE {
+            if moment > now || !until_free_slot(&busy, Instant::now()).is_zero() {
                 break;
             }
-            busy.insert(volume.clone());
+            busy.insert(volume.clone(), Instant::now());
             running.spawn(backups.clone().run_due(volume, stop.clone()));
         }
         let pause = match next {
-            // One that ends makes room.
-            Some(_) if running.len() == AT_ONCE => MAX_SLEEP,
             Some(next) => Duration::try_from(next - now).unwrap_or_default(),
             None => MAX_SLEEP,
         };
+        let pause = pause.max(until_free_slot(&busy, Instant::now()));
         // What has just been started is still the first one.
         let pause = pause.clamp(Duration::from_millis(200), MAX_SLEEP);
         tokio::select! {
@@ -89,6 +90,18 @@ pub(super) async fn run(backups: Backups, stop: CancellationToken) {
     let _ = tokio::time::timeout(END_TIMEOUT, ended).await;
 }
 
+/// Zero if another backup may start. `busy` has the starts of those that run; one that ends frees its slot sooner.
+fn until_free_slot(busy: &BTreeMap<String, Instant>, now: Instant) -> Duration {
+    let left = busy
+        .values()
+        .map(|begun| (*begun + SLOT_TIME).saturating_duration_since(now));
+    let left: Vec<Duration> = left.filter(|left| !left.is_zero()).collect();
+    match left.len() < AT_ONCE {
+        true => Duration::ZERO,
+        false => left.into_iter().min().unwrap_or_default(),
+    }
+}
+
 impl Backups {
     /// Takes over what labels ask for.
     fn read(&self, wishes: &Wishes) {
@@ -116,13 +129,13 @@ impl Backups {
     async fn due(
         &self,
         started: OffsetDateTime,
-        busy: &BTreeSet<String>,
+        busy: &BTreeMap<String, Instant>,
     ) -> Vec<(OffsetDateTime, String)> {
         let wishes = self.0.wishes.lock().clone();
         let mut due = Vec::new();
         for (volume, wish) in wishes {
             // The node that writes to a volume with copies backs it up.
-            if busy.contains(&volume) || self.0.engine.volumes().is_closed(&volume) {
+            if busy.contains_key(&volume) || self.0.engine.volumes().is_closed(&volume) {
                 continue;
             }
             if let Ok(moment) = self.next_run(&volume, &wish, started).await {
@@ -169,7 +182,15 @@ impl Backups {
         let target = self.target(Some(&volume), "", skep_backup::Credentials::default());
         let progress = Progress::none();
         let made = self.make_by(By::Schedule, &volume, &wish, target, &progress, stop);
-        match made.await {
+        let mut made = std::pin::pin!(made);
+        let made = match tokio::time::timeout(SLOT_TIME, &mut made).await {
+            Ok(made) => made,
+            Err(_) => {
+                tracing::warn!(volume.name = %volume, duration = ?SLOT_TIME, "backup of a volume has not ended yet");
+                made.await
+            }
+        };
+        match made {
             Ok(made) => match &made.missing {
                 None => tracing::info!(volume.name = %volume, "volume is backed up"),
                 Some(missing) => {
@@ -182,7 +203,7 @@ impl Backups {
                 tracing::error!(volume.name = %volume, %error, "volume is not backed up, it is tried again");
             }
         }
-        volume
+        volume.clone()
     }
 
     /// Runs the commands that a killed daemon could not run after its backups.
@@ -193,5 +214,21 @@ impl Backups {
             }
             self.0.records.set(&volume, record);
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn backups_that_hang_do_not_keep_their_slots() {
+        let begun = Instant::now();
+        let mut busy = BTreeMap::from([("a".to_owned(), begun)]);
+        assert_eq!(until_free_slot(&busy, begun), Duration::ZERO);
+        let later = begun + SLOT_TIME / 5;
+        busy.insert("b".to_owned(), later);
+        assert_eq!(until_free_slot(&busy, later), SLOT_TIME * 4 / 5);
+        assert_eq!(until_free_slot(&busy, begun + SLOT_TIME), Duration::ZERO);
     }
 }

@@ -27,6 +27,9 @@ struct Status {
     last: Option<Backup>,
     #[serde(skip_serializing_if = "Option::is_none")]
     next: Option<Moment>,
+    /// The start of a backup or restore that has not ended.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    running_since: Option<Moment>,
 }
 
 impl Backups {
@@ -51,6 +54,7 @@ impl Backups {
             last_try: record.begun,
             last: record.backup,
             next: next.ok().flatten().map(Moment::from),
+            running_since: self.0.busy.lock().get(&volume.name).copied(),
         };
         // Plugins say other things there.
         let all = volume.status.get_or_insert_with(|| serde_json::json!({}));

@@ -5,8 +5,7 @@ use std::io::Read as _;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-use skep_backup::Moment;
-use skep_testkit::{ChildGuard, eventually};
+use skep_testkit::ChildGuard;
 
 use crate::{Site, back_up, backups, content, create_with_keep, skep, status};
 
@@ -43,7 +42,12 @@ fn an_incomplete_backup_is_an_error_and_replaces_no_complete_one() {
     drop(lease);
     let all = backups(host, "data", "");
     assert_eq!(all.len(), 3);
-    let printed = skep(host, "volume restore --from data copy");
+    let listed = skep(host, "volume backups --format {{.Status}}").ok();
+    assert_eq!(listed, "incomplete\ncomplete\ncomplete");
+    let refused = skep(host, "volume restore data").refused();
+    let complete = format!("the last complete one is {second:.8}");
+    assert!(refused.contains(&complete), "{refused}");
+    let printed = skep(host, &format!("volume restore --to {} copy", all[2]));
     let printed = format!("{}{}", printed.stderr.clone(), printed.ok());
     assert!(printed.contains("this backup lacks files"), "{printed}");
 
@@ -59,19 +63,16 @@ fn the_last_backup_of_an_earlier_volume_of_the_name_stays() {
     let older = back_up(host, "data", "older");
     let real = back_up(host, "data", "real");
     skep(host, "volume rm data").ok();
-    let removed = Moment::now().seconds();
-    eventually(
-        "a new volume gets a later time, which is in seconds",
-        || {
-            let is_later = Moment::now().seconds() > removed;
-            is_later.then_some(()).ok_or("not yet".to_owned())
-        },
-    );
     create_with_keep(host, "data", "1");
     let empty = back_up(host, "data", "");
     assert_eq!(backups(host, "data", ""), [older, real.clone(), empty]);
     let empty = back_up(host, "data", "");
-    assert_eq!(backups(host, "data", ""), [real, empty]);
+    assert_eq!(backups(host, "data", ""), [real.clone(), empty.clone()]);
+    skep(host, "volume rm data").ok();
+    create_with_keep(host, "data", "1");
+    back_up(host, "data", "");
+    let last = back_up(host, "data", "");
+    assert_eq!(backups(host, "data", ""), [real, empty, last]);
 }
 
 #[test]

@@ -205,6 +205,7 @@ const LIST: List<'_> = List {
         ("FILES", "Files"),
         ("SIZE", "Size"),
         ("ADDED", "Added"),
+        ("STATUS", "Status"),
     ],
     heads: &[("CREATED AT", "CreatedAt")],
     raw: &[("id", "ID"), ("volume", "Volume"), ("created", "CreatedAt")],
@@ -238,6 +239,10 @@ async fn ls(context: &Context, matches: &Matches) -> Result<(), CliError> {
     let item = |one: &&Value| {
         let size = |field| bytes_decimal(one[field].as_f64().unwrap_or_default());
         let time = text(one, "/Time");
+        let status = match one["Incomplete"] == true {
+            true => "incomplete",
+            false => "complete",
+        };
         let row = Row::from([
             ("ID", id(one)),
             ("Volume", text(one, "/Volume").to_owned()),
@@ -247,6 +252,7 @@ async fn ls(context: &Context, matches: &Matches) -> Result<(), CliError> {
             ("Files", one["Files"].to_string()),
             ("Size", size("Size")),
             ("Added", size("Added")),
+            ("Status", status.to_owned()),
         ]);
         Item::new(row, &json!({}))
     };
