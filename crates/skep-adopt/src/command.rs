@@ -229,7 +229,8 @@ fn confirm(cleanup: &Cleanup) -> Result<bool> {
     show_cleanup(cleanup, "Will remove", "Will keep");
     println!("There is no way back to Docker then.");
     let answer = prompt("Are you sure you want to continue? [y/N] ", Echo::On);
-    let answer = answer.map_err(|error| AdoptError::Refused(error.message))?;
+    let unasked = "there is no terminal to confirm at: use --force to finish without a question";
+    let answer = answer.map_err(|_| AdoptError::Refused(unasked.to_owned()))?;
     Ok(answer.eq_ignore_ascii_case("y"))
 }
 

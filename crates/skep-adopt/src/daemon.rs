@@ -97,8 +97,8 @@ impl Daemon {
         given.unwrap_or_else(|| "/var/run/docker".into())
     }
 
-    /// Fails where it is certain that this dockerd would not start. Only its newer releases have `--validate`.
-    pub fn check_dockerd(&self) -> Result<()> {
+    /// Fails where it is certain that this dockerd would not start. `skepd` reads the same file of settings.
+    pub fn check_dockerd(&self, skepd: &Self) -> Result<()> {
         match (self.units.last(), self.command.first()) {
             (Some(unit), _) if !systemd::is_loaded(unit)? => {
                 return Err(self.failed("start", &format!("{unit} is masked or missing")));
@@ -117,7 +117,32 @@ impl Daemon {
         let text = encoding::decode(&bytes).map_err(|why| AdoptError::content(&file, why))?;
         match serde_json::from_str::<serde_json::Value>(&text) {
             Err(why) if !text.trim().is_empty() => Err(AdoptError::content(&file, why)),
-            _ => Ok(()),
+            Err(_) => Ok(()),
+            Ok(settings) => self.check_settings(&file, &settings, skepd),
+        }
+    }
+
+    /// dockerd refuses keys that it does not know. Before release 23 it has no `--validate`: then those are looked for
+    /// that only skep has as flags.
+    fn check_settings(
+        &self,
+        file: &Path,
+        settings: &serde_json::Value,
+        skepd: &Self,
+    ) -> Result<()> {
+        let has = |help: &str, key: &str| help.contains(&format!(" --{key} "));
+        let help = self.output_with("--help")?;
+        if has(&help, "validate") {
+            return self.run_with("--validate");
+        }
+        let skeps_help = skepd.output_with("--help")?;
+        let mut keys = settings.as_object().into_iter().flat_map(|it| it.keys());
+        match keys.find(|key| has(&skeps_help, key) && !has(&help, key)) {
+            None => Ok(()),
+            Some(key) => Err(AdoptError::Refused(format!(
+                "dockerd would not start with {key:?} in {}: move that setting to /etc/skep/daemon.json",
+                file.display()
+            ))),
         }
     }
 
@@ -185,11 +210,15 @@ impl Daemon {
 
     /// Runs the program with the daemon's settings and one more flag, and waits for its end.
     pub fn run_with(&self, flag: &str) -> Result<()> {
+        self.output_with(flag).map(drop)
+    }
+
+    fn output_with(&self, flag: &str) -> Result<String> {
         let mut command = self.as_command()?;
         let output = command.arg(flag).stdin(Stdio::null()).output();
         let output = output.map_err(FileError::on("start", &self.command[0]))?;
         match output.status.success() {
-            true => Ok(()),
+            true => Ok(String::from_utf8_lossy(&output.stdout).into_owned()),
             false => Err(self.failed(flag, &String::from_utf8_lossy(&output.stderr))),
         }
     }
@@ -226,4 +255,32 @@ fn program_of(pid: i32) -> Option<String> {
     let program = fs::read_link(format!("/proc/{pid}/exe")).ok()?;
     let program = program.display().to_string();
     Some(program.trim_end_matches(" (deleted)").to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn settings_that_dockerd_would_refuse_are_found_before_anything_stops() {
+        let dir = tempfile::tempdir().unwrap();
+        let daemon = |flags: &str| {
+            let script = format!("[ $1 = --help ] && echo ' {flags} ' || ! echo invalid >&2");
+            let command = ["/bin/sh", "-c", &script, "--config-file=daemon.json"];
+            Daemon {
+                command: command.map(str::to_owned).into(),
+                folder: dir.path().to_owned(),
+                ..Daemon::default()
+            }
+        };
+        let check = |flags: &str, settings: &str| {
+            fs::write(dir.path().join("daemon.json"), settings).unwrap();
+            let checked = daemon(flags).check_dockerd(&daemon("--debug --dashboard"));
+            checked.err().map(|it| it.to_string()).unwrap_or_default()
+        };
+        assert_eq!(check("--debug", r#"{"debug": true, "log-opts": {}}"#), "");
+        let refusal = check("--debug", r#"{"dashboard": ":8443"}"#);
+        assert!(refusal.contains("with \"dashboard\""), "{refusal}");
+        assert!(check("--validate", "{}").contains("invalid"));
+    }
 }

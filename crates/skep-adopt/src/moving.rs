@@ -275,7 +275,12 @@ pub(crate) fn start_dockerd(site: &mut Site, host: &Host) -> Result<()> {
         }
         site.dockerd.start(&site.log("dockerd"))?;
         site.save()?;
-        start::await_answer(&host.dockerd)?;
+        start::await_answer(&host.dockerd).map_err(|_| {
+            AdoptError::Refused(format!(
+                "dockerd does not answer: see `journalctl -u docker`, or {} without systemd",
+                site.log("dockerd").display()
+            ))
+        })?;
     }
     Ok(())
 }

@@ -38,7 +38,7 @@ pub(crate) fn undo(site: &mut Site, host: &Host, skep: &Api, tell: Tell) -> Resu
     };
     if !site.journal()?.is_empty() {
         site.skepd.run_with("--validate")?;
-        site.dockerd.check_dockerd()?;
+        site.dockerd.check_dockerd(&site.skepd)?;
         Returning::check_records(host)?;
         check_steps(site, host, &returning, true)?;
     }
