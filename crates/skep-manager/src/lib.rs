@@ -44,7 +44,7 @@ mod unreadable;
 mod usage;
 mod volumes;
 
-pub use allocator::hidden_subnet;
+pub use allocator::{hidden_subnet, is_overlay};
 pub use ca::server_certificate::certify_server;
 pub use ca::signer::SignError;
 pub use endpoints::is_dockerd;

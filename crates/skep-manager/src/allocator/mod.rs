@@ -58,7 +58,7 @@ pub struct Allocator {
     /// Tasks that wait for an address of a full network. Each released address goes to one of them.
     address_waiters: AddressWaiters,
     leases: Leases,
-    /// Services that get no address of a plugin, with its words.
+    /// Why services did not get their addresses or ports.
     refused: HashMap<String, String>,
 }
 

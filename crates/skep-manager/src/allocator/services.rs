@@ -66,15 +66,12 @@ impl Allocator {
             Err(AllocateError::Network(networks::NetworkError::Asked)) => {
                 self.blocked.services.insert(id.to_owned());
             }
-            Err(AllocateError::Network(networks::NetworkError::Plugin(why))) => {
-                self.blocked.services.insert(id.to_owned());
-                // Its tasks say so.
-                self.refused.insert(id.to_owned(), why);
-                self.unblock_tasks_of(id, pass.tx);
-            }
             Err(error) => {
                 tracing::warn!(service.id = id, %error, "service cannot get its addresses and ports");
                 self.blocked.services.insert(id.to_owned());
+                // Its tasks show the error.
+                self.refused.insert(id.to_owned(), error.to_string());
+                self.unblock_tasks_of(id, pass.tx);
             }
         }
         Ok(())
@@ -208,6 +205,9 @@ pub(super) enum AllocateError {
     NoIngress,
     #[error("waiting for the service to be allocated")]
     ServicePending,
+    /// The error of the task's service.
+    #[error("{0}")]
+    Service(String),
 }
 
 fn name(service: &Service) -> &str {

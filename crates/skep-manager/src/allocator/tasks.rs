@@ -125,7 +125,7 @@ impl Allocator {
     fn allocate_task(&mut self, task: &mut Task, view: &View) -> Result<(), AllocateError> {
         let service = view.service(&task.service_id);
         if let Some(why) = self.refused.get(task.service_id.as_str()) {
-            return Err(NetworkError::Plugin(why.clone()).into());
+            return Err(AllocateError::Service(why.clone()));
         }
         if self.blocked.services.contains(task.service_id.as_str())
             || (service.is_none() && !task.service_id.is_empty())

@@ -1,6 +1,7 @@
 //! Implements `swarm doctor`: checks everything that a swarm needs, from this node and through all
 //! others, and explains the findings. See `docs/internals/doctor.md`.
 
+mod addresses;
 mod cluster;
 mod finding;
 mod firewall;
@@ -105,6 +106,7 @@ impl SwarmNode {
             found.extend(broken);
             found.extend(store::examine(&*manager, &node.name));
             let snapshot = manager.capture().0;
+            found.extend(addresses::examine(&snapshot.nodes, &snapshot.networks));
             let nodes = info::nodes(&*manager.control()).await;
             let nodes = nodes.unwrap_or(snapshot.nodes);
             found.extend(subnets::examine(&nodes, &snapshot.networks));

@@ -27,7 +27,9 @@ fn hides(network: &Network, subnet: &str, hidden: &str, node: &Node) -> Finding 
     let name = annotations.map_or(network.id.as_str(), |annotations| &annotations.name);
     let text = format!("network {name} has the subnet {subnet}, and this host uses {hidden}");
     let lost = match spec.is_some_and(|spec| spec.ingress) {
-        true => "the host may not reach its neighbours there, and they not its published ports",
+        true => {
+            "tasks with published ports cannot connect to machines there, nor answer one that has their address"
+        }
         false => "tasks on that network do not reach the host's neighbours there",
     };
     let advice = format!(

@@ -21,6 +21,13 @@ fn a_task_waits_again_when_a_service_takes_the_address_that_was_freed() {
         sim.write(|tx| tx.create_service(attached(name, replicas, "a")));
         sim.settle();
     }
+    sim.write(|tx| tx.create_service(attached("silent", 1, "a")));
+    sim.settle();
+    let view = sim.view();
+    let task = view.tasks_by_service("silent").next().unwrap();
+    let error = &task.status.as_ref().unwrap().err;
+    assert!(error.contains("no available IP addresses"), "{error}");
+    sim.write(|tx| tx.remove_service("silent"));
     sim.write(|tx| tx.remove_service("gone"));
     sim.settle();
     assert!(sim.view().service("late").unwrap().endpoint.is_some());
