@@ -176,22 +176,31 @@ impl Choice {
         }
     }
 
-    /// A replicated volume that was created again is usually restored to get the old content back, but its own backups
-    /// are of the new one. Backups of a volume that still exists in another swarm go on after the first of `own`.
+    /// A volume that was created again is usually restored to get the old content back, but its last backup is of the
+    /// new one. Backups of a replicated volume that still exists in another swarm go on after the first of `own`.
     fn refuse_after_replacement(&self, own: &[&Snapshot], others: &[&Snapshot]) -> Result<()> {
+        let (Some(first), Some(last)) = (own.first(), own.last()) else {
+            return Ok(());
+        };
         let is_replicated = |it: &&&Snapshot| matches!(it.origin(), Origin::Replicated(_));
-        match (others.iter().rfind(is_replicated), own.first(), own.last()) {
-            (Some(earlier), Some(first), Some(last))
-                if is_replicated(&last) && earlier.time <= first.time =>
-            {
-                Err(BackupError::NoSafeDefault(format!(
-                    "{} was created again: its last backup is {}, and that of the earlier volume is {}",
-                    self.volume,
-                    last.short_id(),
-                    earlier.short_id()
-                )))
+        let is_other_local =
+            |it: &&&Snapshot| it.local_id().is_some() && it.local_id() != last.local_id();
+        let earlier = match last.origin() {
+            Origin::Replicated(_) => {
+                let other = others.iter().rfind(is_replicated);
+                other.filter(|it| it.time <= first.time)
             }
-            _ => Ok(()),
+            Origin::Local => own.iter().rfind(is_other_local),
+            Origin::Untagged => None,
+        };
+        match earlier {
+            None => Ok(()),
+            Some(earlier) => Err(BackupError::NoSafeDefault(format!(
+                "{} was created again: its last backup is {}, and that of the earlier volume is {}",
+                self.volume,
+                last.short_id(),
+                earlier.short_id()
+            ))),
         }
     }
 

@@ -68,6 +68,9 @@ fn the_last_backup_of_an_earlier_volume_of_the_name_stays() {
     assert_eq!(backups(host, "data", ""), [older, real.clone(), empty]);
     let empty = back_up(host, "data", "");
     assert_eq!(backups(host, "data", ""), [real.clone(), empty.clone()]);
+    let refused = skep(host, "volume restore data").refused();
+    let earlier = format!("that of the earlier volume is {real:.8}");
+    assert!(refused.contains(&earlier), "{refused}");
     skep(host, "volume rm data").ok();
     create_with_keep(host, "data", "1");
     back_up(host, "data", "");
