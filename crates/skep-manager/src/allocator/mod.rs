@@ -55,6 +55,8 @@ pub struct Allocator {
     pending: ObjectIds,
     /// Objects that could not be allocated. The allocator retries them when something is released.
     blocked: ObjectIds,
+    /// Blocked nodes that are retried. One without an ingress address serves no port, so it comes before services.
+    retried_nodes: BTreeSet<String>,
     /// Tasks that wait for an address of a full network. Each released address goes to one of them.
     address_waiters: AddressWaiters,
     leases: Leases,
@@ -83,6 +85,7 @@ impl Default for Allocator {
             blocked: ObjectIds::default(),
             address_waiters: AddressWaiters::default(),
             leases: Leases::default(),
+            retried_nodes: BTreeSet::new(),
             refused: HashMap::new(),
         }
     }
@@ -103,6 +106,7 @@ impl Allocator {
         self.pending.networks.extend(networks);
         self.pending.services.extend(services);
         self.pending.tasks.extend(tasks);
+        self.retried_nodes.extend(nodes.iter().cloned());
         self.pending.nodes.extend(nodes);
     }
 
@@ -276,6 +280,10 @@ impl Stage for Allocator {
             if let Some(id) = self.pending.networks.pop_first() {
                 if !pass.is_oversized(&id) {
                     self.plan_network(&id, pass)?;
+                }
+            } else if let Some(id) = self.retried_nodes.pop_first() {
+                if self.lacks_ingress_address(&id, pass.tx) && !pass.is_oversized(&id) {
+                    self.plan_node(&id, pass)?;
                 }
             } else if let Some(id) = self.pending.services.pop_first() {
                 if !pass.is_oversized(&id) {

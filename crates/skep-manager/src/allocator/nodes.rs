@@ -45,6 +45,11 @@ impl Allocator {
         }
     }
 
+    pub(super) fn lacks_ingress_address(&self, node: &str, view: &View) -> bool {
+        let mut held = self.nodes.get(node).into_iter().flatten();
+        ingress_network(view).is_some_and(|ingress| held.all(|(network, _)| *network != ingress.id))
+    }
+
     pub(super) fn plan_node(&mut self, id: &str, pass: &mut Pass<'_>) -> Result<(), TxError> {
         let Some(node) = pass.tx.node(id).cloned() else {
             return Ok(());

@@ -6,10 +6,10 @@ use std::time::Duration;
 use rand::rngs::StdRng;
 use rand::seq::SliceRandom;
 use rand::{Rng, SeedableRng};
-use skep_objects::swarmkit::NetworkAttachmentConfig;
+use skep_objects::swarmkit::{EndpointSpec, NetworkAttachmentConfig, PortConfig};
 
 use super::{addresses, attached, network};
-use crate::sim::Sim;
+use crate::sim::{Sim, node, service};
 
 const NETWORKS: [&str; 3] = ["a", "b", "c"];
 
@@ -32,6 +32,32 @@ fn a_task_waits_again_when_a_service_takes_the_address_that_was_freed() {
     sim.settle();
     assert!(sim.view().service("late").unwrap().endpoint.is_some());
     assert_eq!(sim.count_running("tasks"), 3);
+}
+
+#[test]
+fn a_node_gets_a_freed_ingress_address_before_waiting_services() {
+    let mut sim = Sim::new(1);
+    sim.settle();
+    for number in 0..300 {
+        let mut service = service(&format!("s{number:03}"), "nginx", 0);
+        let port = PortConfig {
+            target_port: 80,
+            ..Default::default()
+        };
+        let endpoint = EndpointSpec {
+            ports: vec![port],
+            ..Default::default()
+        };
+        service.spec.as_mut().unwrap().endpoint = Some(endpoint);
+        sim.write(|tx| tx.create_service(service));
+    }
+    sim.settle();
+    sim.write(|tx| tx.create_node(node("late")));
+    sim.settle();
+    assert!(sim.view().node("late").unwrap().attachments.is_empty());
+    sim.write(|tx| tx.remove_service("s000"));
+    sim.settle();
+    assert_eq!(sim.view().node("late").unwrap().attachments.len(), 1);
 }
 
 #[test]
