@@ -26,7 +26,7 @@ const STALE_SECONDS: i64 = 30 * 60;
 /// The holder gives up a lock that was not renewed for so long: before others take it for stale, with a margin for clocks.
 const EXPIRY_SECONDS: i64 = 22 * 60;
 /// How long the one who has a repository alone is waited for.
-const PATIENCE: Duration = Duration::from_secs(10 * 60);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(10 * 60);
 /// A place for backups tells nobody when a file goes.
 const RETRY: Duration = Duration::from_secs(2);
 /// How long two that come at one moment may not see each other.
@@ -156,7 +156,7 @@ impl Lock {
                     }
                 }
             };
-            if kind == LockKind::Alone || start.elapsed() > PATIENCE {
+            if kind == LockKind::Alone || start.elapsed() > WAIT_TIMEOUT {
                 return Err(BackupError::Locked {
                     place: repository.place().to_string(),
                     by: refused,
@@ -222,7 +222,7 @@ fn others(repository: &Repository, kind: LockKind, own: &str) -> Result<Option<S
                 // Released, or renewed under a name that this listing lacks.
                 Err(error)
                     if error.is_not_found()
-                        && start.elapsed() < PATIENCE
+                        && start.elapsed() < WAIT_TIMEOUT
                         && gone.insert(name.clone()) =>
                 {
                     continue 'listing;

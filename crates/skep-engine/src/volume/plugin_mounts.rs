@@ -19,7 +19,7 @@ use crate::disk::{load_json, save_json};
 use crate::error::{EngineError, Result};
 
 /// How long the end of a container waits for its volumes to be unmounted. That goes on behind it.
-const UNMOUNT_PATIENCE: Duration = Duration::from_secs(5);
+const UNMOUNT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The plugin's side of a volume on this host.
 #[derive(Debug)]
@@ -148,7 +148,7 @@ impl Volumes {
             mounts.unmount_unused(&plugins, &name).await;
             let _ = done.send(());
         });
-        let _ = unmounted.recv_timeout(UNMOUNT_PATIENCE);
+        let _ = unmounted.recv_timeout(UNMOUNT_TIMEOUT);
     }
 
     /// Counts a container that ran with a plugin's volume before this daemon did.

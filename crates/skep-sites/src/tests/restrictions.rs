@@ -36,7 +36,7 @@ fn app(labels: &[(&str, &str)]) -> Labelled {
     service("a", &[&rule, labels].concat())
 }
 
-/// `open` are the ports at which `app` is served; `reason` is part of what it is told, or empty if nothing is.
+/// `open` are the ports at which `app` is served; `reason` is part of its error, or empty if it has none.
 #[track_caller]
 fn check(proxies: &[Labelled], app: Labelled, open: &[u16], reason: &str) {
     let sites = sites(&[proxies, &[app]].concat());
