@@ -31,6 +31,8 @@ struct Faults {
     collision: Option<Barrier>,
     /// The next listing of this kind lacks the file with this name.
     omitted: Mutex<Option<(FileKind, String)>>,
+    /// Every listing lacks the file with this name.
+    hidden: Mutex<Option<String>>,
 }
 
 #[derive(Debug)]
@@ -50,6 +52,8 @@ impl Store for Faulty {
         if let Some((_, omitted)) = self.faults.omitted.lock().take_if(|it| it.0 == kind) {
             files.retain(|(name, _)| *name != omitted);
         }
+        let hidden = self.faults.hidden.lock();
+        files.retain(|(name, _)| Some(name) != hidden.as_ref());
         Ok(files)
     }
 
@@ -163,7 +167,7 @@ fn a_prune_removes_nothing_if_a_listing_omits_any_one_file() {
     let old = back_up(&repository, dir.path(), "one", &["shared"]);
     let other = back_up(&repository, dir.path(), "two", &["shared", "own"]);
     let made = back_up(&repository, dir.path(), "three", &["third"]);
-    let prune = || prune::prune(&repository, &made.id.to_string(), &Progress::default());
+    let prune = || prune::prune(&repository, &made.id.to_string(), &[], &Progress::default());
     let packs = names(&repository, FileKind::Pack);
     for kind in [FileKind::Snapshot, FileKind::Pack, FileKind::Index] {
         if kind == FileKind::Index {
@@ -182,6 +186,25 @@ fn a_prune_removes_nothing_if_a_listing_omits_any_one_file() {
 }
 
 #[test]
+fn a_prune_removes_nothing_while_a_snapshot_that_was_listed_before_is_hidden() {
+    let (dir, faults) = (tempfile::tempdir().unwrap(), Arc::<Faults>::default());
+    let (repository, _) = create(dir.path(), &faults);
+    let other = back_up(&repository, dir.path(), "other", &["own"]);
+    let made = back_up(&repository, dir.path(), "data", &["text"]);
+    let (made, earlier) = (made.id.to_string(), [other.id.to_string()]);
+    let prune = || prune::prune(&repository, &made, &earlier, &Progress::default());
+    let packs = names(&repository, FileKind::Pack);
+    *faults.hidden.lock() = Some(earlier[0].clone());
+    let error = prune().unwrap_err().to_string();
+    assert!(error.contains("is incomplete: it lacks"), "{error}");
+    assert_eq!(restored(&repository, &other), "own");
+    // One that is really gone does not stop the prune.
+    repository.remove(FileKind::Snapshot, &earlier[0]).unwrap();
+    assert!(prune().unwrap());
+    assert!(names(&repository, FileKind::Pack).len() < packs.len());
+}
+
+#[test]
 fn a_backup_stores_again_what_a_truncated_pack_had() {
     let dir = tempfile::tempdir().unwrap();
     let (repository, _) = create(dir.path(), &Arc::default());
@@ -195,7 +218,7 @@ fn a_backup_stores_again_what_a_truncated_pack_had() {
     // The files are unchanged, so this has repaired the first backup too.
     assert_eq!(restored(&repository, &first), "text");
     let made = second.id.to_string();
-    assert!(prune::prune(&repository, &made, &Progress::default()).unwrap());
+    assert!(prune::prune(&repository, &made, &[], &Progress::default()).unwrap());
     assert_eq!(restored(&repository, &second), "text");
     assert_eq!(names(&repository, FileKind::Pack).len(), 2);
 }

@@ -48,6 +48,8 @@ pub enum Task {
     Forget {
         /// The id of the volume's backup that was just made.
         made: String,
+        /// What [`Outcome::Made`] has.
+        earlier: Vec<String>,
         keep: String,
         retention: Retention,
         /// Whether to free the room of what nobody needs.
@@ -81,6 +83,8 @@ pub enum Outcome {
         missing: Option<String>,
         /// How many packs the index names that the repository lacks. Older backups may need them.
         missing_packs: usize,
+        /// The ids of the snapshots that were listed when the backup began. A prune checks its own listing against them.
+        earlier: Vec<String>,
     },
     Restored(Backup),
     /// Of all volumes, the oldest first.
@@ -165,13 +169,14 @@ impl Job {
             }
             Task::Forget {
                 made,
+                earlier,
                 keep,
                 retention,
                 prune,
             } => {
                 let repository = Arc::new(Repository::open(&place, &self.credentials)?);
                 let backups = prune::forget(&repository, made, &keep.parse()?, retention)?;
-                let is_pruned = *prune && prune::prune(&repository, made, progress)?;
+                let is_pruned = *prune && prune::prune(&repository, made, earlier, progress)?;
                 Ok(Outcome::Forgot { backups, is_pruned })
             }
         }
@@ -200,6 +205,7 @@ impl Job {
             is_first,
             missing: made.missing,
             missing_packs: made.missing_packs,
+            earlier: made.earlier,
         })
     }
 

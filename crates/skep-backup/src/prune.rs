@@ -41,8 +41,13 @@ pub(crate) fn forget(
 /// Frees the room of what no backup has any more. Does nothing while others work on the repository.
 ///
 /// The listings are checked against each other before anything is removed: the snapshots include `made`, a second listing
-/// has no others, and all that they use is in the index and in a listed pack.
-pub(crate) fn prune(repository: &Arc<Repository>, made: &str, progress: &Progress) -> Result<bool> {
+/// has no others, those of `earlier` that are not listed cannot be read either, and all that they use is in the index and in a listed pack.
+pub(crate) fn prune(
+    repository: &Arc<Repository>,
+    made: &str,
+    earlier: &[String],
+    progress: &Progress,
+) -> Result<bool> {
     let lock = match Lock::take(repository, LockKind::Alone) {
         Err(BackupError::Locked { .. }) => return Ok(false),
         lock => lock?,
@@ -59,6 +64,11 @@ pub(crate) fn prune(repository: &Arc<Repository>, made: &str, progress: &Progres
     let again = repository.list(FileKind::Snapshot)?;
     if let Some((name, _)) = again.iter().find(|(name, _)| !seen.contains(name)) {
         return Err(repository.not_listed(FileKind::Snapshot, name));
+    }
+    for name in earlier.iter().filter(|name| !seen.contains(*name)) {
+        if Snapshot::exists(repository, name)? {
+            return Err(repository.not_listed(FileKind::Snapshot, name));
+        }
     }
     let sorted = Sorted::of(packs.into_values(), |pack, entry| {
         let piece = (entry.kind, entry.id);

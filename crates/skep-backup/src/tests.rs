@@ -316,6 +316,7 @@ fn what_is_not_kept_frees_its_room() {
     let forget = |prune| {
         fixture.run(Task::Forget {
             made: made[19].id.clone(),
+            earlier: made.iter().map(|it| it.id.clone()).collect(),
             keep: "2".to_owned(),
             retention: Retention {
                 is_known_repository: true,

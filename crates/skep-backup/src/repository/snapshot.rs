@@ -104,6 +104,14 @@ impl Snapshot {
         Ok((all, found))
     }
 
+    /// Asks for the file itself, since a listing may lack it.
+    pub(crate) fn exists(repository: &Repository, name: &str) -> Result<bool> {
+        match Self::read(repository, name) {
+            Err(error) if error.is_not_found() => Ok(false),
+            read => read.map(|_| true),
+        }
+    }
+
     fn short_id(&self) -> String {
         format!("{:.8}", self.id.to_string())
     }

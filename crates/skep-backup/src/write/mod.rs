@@ -51,6 +51,8 @@ pub(crate) struct Made {
     pub snapshot: Snapshot,
     pub missing: Option<String>,
     pub missing_packs: usize,
+    /// The ids of the snapshots that were listed when it began.
+    pub earlier: Vec<String>,
 }
 
 /// Stores a folder as it is now.
@@ -114,6 +116,7 @@ pub(crate) fn backup(
         snapshot,
         missing,
         missing_packs,
+        earlier: all.iter().map(|it| it.id.to_string()).collect(),
     })
 }
 

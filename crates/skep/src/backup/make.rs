@@ -141,6 +141,7 @@ impl Backups {
                 is_first,
                 missing,
                 missing_packs,
+                earlier,
                 repository,
             } => {
                 if missing_packs > 0 {
@@ -151,6 +152,7 @@ impl Backups {
                     is_first,
                     missing,
                     missing_packs,
+                    earlier,
                     retention_error: None,
                 };
                 Ok((made, repository))
@@ -233,6 +235,7 @@ impl Backups {
         let age = record.pruned.map(|then| now.seconds() - then.seconds());
         let task = Task::Forget {
             made: made.backup.id.clone(),
+            earlier: made.earlier.clone(),
             keep: wish.keep.clone(),
             retention,
             prune: age.is_none_or(|age| age > PRUNE_SECONDS),

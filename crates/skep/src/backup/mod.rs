@@ -109,6 +109,8 @@ pub struct Made {
     pub missing: Option<String>,
     /// How many pack files the repository has lost. This backup needs none of them.
     pub missing_packs: usize,
+    /// The ids of the snapshots that the repository had before.
+    earlier: Vec<String>,
     /// Why old backups were not removed.
     pub retention_error: Option<String>,
 }
