@@ -10,6 +10,7 @@ mod daemon_flags;
 mod damage;
 mod full_disk;
 mod full_manager;
+mod ingress_subnet;
 mod networks;
 mod open_files;
 mod random;
