@@ -1,0 +1,37 @@
+//! An unchanged stack is deployed again at a manager that does not have its image's tag.
+
+use skep_testkit::{Cluster, Host, images};
+
+const FILE: &str = "version: '3.8'
+services:
+  app:
+    image: shop
+    command: busybox sleep 100000
+    stop_signal: KILL
+    deploy: {replicas: 2, placement: {constraints: [node.role == worker]}}
+";
+
+#[test]
+fn an_unchanged_stack_keeps_its_image_and_its_tasks_at_another_follower() {
+    let cluster = Cluster::standard()
+        .start(env!("CARGO_BIN_EXE_skep"))
+        .unwrap();
+    let (first, second) = (&cluster.hosts[0], &cluster.hosts[1]);
+    let image = images::busybox().unwrap();
+    first
+        .docker_with_input(&["import", "-", "shop"], &image)
+        .ok();
+    let deploy = |host: &Host| {
+        let args = ["stack", "deploy", "--detach=false", "-c", "-", "shop"];
+        host.docker_with_input(&args, FILE.as_bytes()).ok();
+        let format = "{{.Spec.TaskTemplate.ContainerSpec.Image}}";
+        let image = host.docker(&["service", "inspect", "-f", format, "shop_app"]);
+        (image.ok(), host.docker(&["stack", "ps", "-q", "shop"]).ok())
+    };
+    let before = deploy(first);
+    assert!(before.0.contains("@sha256:"), "{before:?}");
+    assert_eq!(deploy(second), before);
+    // Now no node has the tag.
+    first.docker(&["rmi", "-f", "shop"]).ok();
+    assert_eq!(deploy(second), before);
+}
