@@ -197,6 +197,7 @@ fn a_prune_removes_nothing_while_a_snapshot_that_was_listed_before_is_hidden() {
     *faults.hidden.lock() = Some(earlier[0].clone());
     let error = prune().unwrap_err().to_string();
     assert!(error.contains("is incomplete: it lacks"), "{error}");
+    *faults.hidden.lock() = None;
     assert_eq!(restored(&repository, &other), "own");
     // One that is really gone does not stop the prune.
     repository.remove(FileKind::Snapshot, &earlier[0]).unwrap();
