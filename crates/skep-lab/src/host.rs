@@ -119,19 +119,12 @@ impl Host {
 
     /// Mounts the exec root, unless it is there from an earlier daemon.
     pub fn prepare_exec_root(&self) -> Result<()> {
-        let exec_root = self.exec_root();
-        fs::create_dir_all(&exec_root)?;
-        if clean::mounts(&exec_root).contains(&exec_root) {
-            return Ok(());
-        }
-        mount(
-            Some("tmpfs"),
-            &exec_root,
-            Some("tmpfs"),
-            MsFlags::MS_NOSUID | MsFlags::MS_NODEV,
-            Some("mode=755"),
-        )
-        .with_context(|| format!("mount a tmpfs at {}", exec_root.display()))
+        mount_tmpfs(&self.exec_root(), MsFlags::MS_NOSUID | MsFlags::MS_NODEV)
+    }
+
+    /// Puts the data root into memory, so that the host's disk usage does not depend on this machine's.
+    pub fn mount_own_disk(&self) -> Result<()> {
+        mount_tmpfs(&self.data_root(), MsFlags::empty())
     }
 
     /// Takes the daemon that was started, and waits until it answers.
@@ -248,6 +241,16 @@ impl Host {
         let lines: Vec<_> = text.lines().collect();
         lines[lines.len().saturating_sub(60)..].join("\n")
     }
+}
+
+/// Does nothing if something is mounted there.
+fn mount_tmpfs(dir: &Path, flags: MsFlags) -> Result<()> {
+    fs::create_dir_all(dir)?;
+    if clean::mounts(dir).iter().any(|mounted| mounted == dir) {
+        return Ok(());
+    }
+    mount(Some("tmpfs"), dir, Some("tmpfs"), flags, Some("mode=755"))
+        .with_context(|| format!("mount a tmpfs at {}", dir.display()))
 }
 
 impl Drop for Host {

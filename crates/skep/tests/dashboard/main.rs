@@ -56,8 +56,16 @@ impl Drop for OwnPage {
     }
 }
 
-/// Hosts whose registry has two versions of an image.
+/// Hosts with empty disks: the first page warns of a full one.
 fn site(builder: ClusterBuilder) -> Site {
+    with_two_versions(builder.started_by(|host, _| {
+        host.mount_own_disk()?;
+        host.start()
+    }))
+}
+
+/// Hosts whose registry has two versions of an image.
+fn with_two_versions(builder: ClusterBuilder) -> Site {
     let site = builder.with_busybox(PROGRAM).unwrap();
     let manager = &site.cluster.hosts[0];
     let next = site.image.replace(":1", ":2");
@@ -69,7 +77,7 @@ fn site(builder: ClusterBuilder) -> Site {
 #[test]
 fn a_dockerd_is_looked_after_as_well() {
     // Not the standard cluster: the engine is a dockerd, so no skep manager forwards anything.
-    let site = site(Cluster::managers(1).dockerd());
+    let site = with_two_versions(Cluster::managers(1).dockerd());
     let host = &site.cluster.hosts[0];
     let browser = Browser::start(&site.client);
     let page = OwnPage::start(host, &browser);
