@@ -197,6 +197,16 @@ impl Networks {
         }
     }
 
+    /// The same for a container. The beginning of a swarm network's id is left to the managers: it may be the name of
+    /// a network that this host does not have yet.
+    pub(crate) fn find_for_container(&self, reference: &str) -> Result<Arc<NetworkRecord>> {
+        let network = self.find(reference)?;
+        match network.is_of_swarm() && network.id != reference {
+            true => self.named(reference),
+            false => Ok(network),
+        }
+    }
+
     /// A network by its name alone.
     pub(crate) fn named(&self, name: &str) -> Result<Arc<NetworkRecord>> {
         self.state().only(name, |network| network.name == name)
@@ -208,7 +218,9 @@ impl Networks {
         &self,
         wanted: BTreeMap<String, api::EndpointSettings>,
     ) -> BTreeMap<String, api::EndpointSettings> {
-        let named = |(name, mut settings): (String, api::EndpointSettings)| match self.find(&name) {
+        let named = |(name, mut settings): (String, api::EndpointSettings)| match self
+            .find_for_container(&name)
+        {
             Ok(network) => {
                 if settings.network_id.is_empty() {
                     settings.network_id.clone_from(&network.id);

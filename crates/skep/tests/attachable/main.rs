@@ -80,8 +80,35 @@ fn means(site: &Site, from: (usize, &str), name: &str, expect: &[&str]) {
     });
 }
 
+/// The node has the ingress network and not yet the other one, whose name is how the ingress network's id begins.
+fn a_name_wins_over_the_beginning_of_an_id(site: &Site) {
+    let ingress = ok(site, 0, "network inspect -f {{.Id}} ingress");
+    let name = &ingress[..4];
+    ok(
+        site,
+        0,
+        &format!("network create -d overlay --attachable {name}"),
+    );
+    ok(
+        site,
+        3,
+        &format!("run -d --name first --network {name} IMAGE"),
+    );
+    ok(site, 4, "run -d --name second IMAGE");
+    ok(site, 4, &format!("network connect {name} second"));
+    means(
+        site,
+        (3, "first"),
+        "second",
+        &[&address(site, 4, "second", name)],
+    );
+    ok(site, 3, "rm -f first");
+    ok(site, 4, "rm -f second");
+}
+
 /// By whatever name the network and the container are called.
 fn names(site: &Site) {
+    a_name_wins_over_the_beginning_of_an_id(site);
     let id = ok(
         site,
         0,

@@ -26,7 +26,7 @@ impl Networking {
         reference: &str,
         wanted: EndpointSettings,
     ) -> Result<()> {
-        let known = self.networks.find(asked);
+        let known = self.networks.find_for_container(asked);
         if !self.is_swarm_network(&known) {
             return self.connect_to(known?, reference, wanted, None).await;
         }
