@@ -123,9 +123,11 @@ fn place(task: &TaskRow) -> (u64, &str) {
 
 /// Whether a running task has run long enough for a place where others have failed.
 fn is_steady(task: &TaskRow, failed: &[&TaskRow], now: i64) -> bool {
+    // A lost host reports its tasks' end when it is back, long after their successors have started.
     let before = failed
         .iter()
-        .filter(|other| place(other) == place(task) && now - other.at < MEMORY_MS);
+        .filter(|other| place(other) == place(task) && other.at <= task.at)
+        .filter(|other| now - other.at < MEMORY_MS);
     let Some(shortest) = before.map(|other| other.at - other.created).min() else {
         return true;
     };

@@ -71,6 +71,12 @@ fn what_failed_just_now_is_not_well_until_it_has_run_for_a_while() {
 }
 
 #[test]
+fn a_failure_that_is_reported_after_the_failover_does_not_count() {
+    let tasks = [task("db", 1, "running", 20), task("db", 1, "failed", 5)];
+    check(&[service("db", 1)], &tasks, &[]);
+}
+
+#[test]
 fn what_ends_after_a_minute_has_to_run_for_two() {
     let web = [service("web", 1)];
     let mut failed = task("web", 1, "failed", 60);
