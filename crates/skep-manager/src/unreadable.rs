@@ -3,6 +3,7 @@
 use skep_loans::Ledger;
 use skep_store::{StoreObject as _, View};
 
+use crate::front::RemovedTraefik;
 use crate::plugin_records::{Grant, Lease};
 use crate::records::Record as _;
 
@@ -15,6 +16,10 @@ pub fn unreadable_records(view: &View) -> Vec<String> {
     });
     let grants = Grant::all(view).filter_map(Result::err);
     let leases = Lease::all(view).filter_map(Result::err);
-    let records = grants.chain(leases).map(|error| error.to_string());
+    let traefiks = RemovedTraefik::all(view).filter_map(Result::err);
+    let records = grants
+        .chain(leases)
+        .chain(traefiks)
+        .map(|error| error.to_string());
     volumes.chain(records).collect()
 }

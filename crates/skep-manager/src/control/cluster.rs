@@ -78,6 +78,9 @@ pub fn update(tx: &mut Tx, request: UpdateClusterRequest) -> Answer<UpdateCluste
         tx.now(),
     )?;
     let cluster = tx.update_cluster(cluster)?;
+    if !crate::named::readers(tx).reads_traefik {
+        crate::front::RemovedTraefik::forget(tx, |_| true)?;
+    }
     Ok(UpdateClusterResponse {
         cluster: Some(redacted(&cluster)),
     })

@@ -1,7 +1,7 @@
 //! Names that services answer by. The leader reads them from labels, and makes or orders their certificates. Every node
 //! gets all: any node can serve any name.
 //!
-//! - `names`: what services' labels ask for; `report` says it to people.
+//! - `names`: what services' labels ask for; `report` says it to people; `removed_traefik`: settings that outlast their service.
 //! - `wanted`: which names need a certificate; `attempts`: orders that failed; `budget`: limits on orders.
 //! - `stored`: certificates in the store; `unreadable`: those that cannot be decoded; `leaf`: what one says of itself.
 //! - `authority`: whom to ask; `acme`: orders certificates there; `proof`, `dns`: shows that names are ours; `web`: the
@@ -17,6 +17,7 @@ mod dns;
 mod leaf;
 mod names;
 mod proof;
+mod removed_traefik;
 mod report;
 mod server;
 mod stored;
@@ -24,6 +25,8 @@ mod unreadable;
 mod wanted;
 mod web;
 
+pub use names::keep_traefik_settings;
+pub use removed_traefik::RemovedTraefik;
 pub use report::{Place, ServiceNames, troubles};
 pub use server::{FrontServer, FrontStates};
 

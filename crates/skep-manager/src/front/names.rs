@@ -10,16 +10,17 @@ use skep_objects::swarmkit::{
 };
 use skep_objects::{HTTP_PAGE_LABEL, MIDDLEWARES_LABEL};
 use skep_sites::{Account, Labelled, OWN_LABELS, Problem, Settings, Sites, Wanted};
-use skep_store::{Event, Object, Store, StoreObject as _, View};
+use skep_store::{Event, Object, Store, StoreObject as _, Tx, TxError, View};
 use tokio_util::sync::CancellationToken;
 
 use super::closed_ports::{self, ClosedPorts};
+use super::removed_traefik::RemovedTraefik;
 use super::server::FrontStates;
 use super::unreadable::Unreadable;
 use super::{attempts, stored};
 use crate::allocator::ingress_network;
 use crate::endpoints::exposed_port;
-use crate::named::{is_served_by_name, labels, labels_of_swarm};
+use crate::named::{is_served_by_name, labels, labels_of_swarm, readers};
 use crate::records::Record as _;
 
 #[derive(Debug, Default)]
@@ -182,7 +183,7 @@ fn no_port(service_id: &str, labels: Option<&BTreeMap<String, String>>) -> Probl
 
 /// The services that have a part in it, with what of them counts.
 pub(super) fn sites(view: &View) -> (Sites, BTreeMap<String, Labelled>) {
-    let settings = settings(view);
+    let mut settings = settings(view);
     let services = view.services().filter_map(|service| {
         let spec = container(service);
         let is_traefik = settings.reads_traefik
@@ -190,12 +191,27 @@ pub(super) fn sites(view: &View) -> (Sites, BTreeMap<String, Labelled>) {
         let is_meant = is_traefik || is_served_by_name(service, &settings);
         is_meant.then(|| labelled(view, service, spec.filter(|_| is_traefik)))
     });
-    let services: Vec<Labelled> = services.collect();
+    let mut services: Vec<Labelled> = services.collect();
+    match RemovedTraefik::in_force(view, &services) {
+        Ok(removed) => services.extend(removed),
+        // Nobody knows which routes it restricts. `swarm doctor` names the record.
+        Err(_) => settings.reads_traefik = false,
+    }
     let sites = skep_sites::read(&services, &settings);
     let by_id = services
         .into_iter()
         .map(|service| (service.id.clone(), service));
     (sites, by_id.collect())
+}
+
+/// Call it in the transaction that removes a service, so that no route is unprotected for a moment.
+pub fn keep_traefik_settings(tx: &mut Tx, service: &Service) -> Result<(), TxError> {
+    let traefik = container(service).filter(|it| skep_sites::is_traefik(&it.image, &it.args));
+    if traefik.is_none() || !readers(tx).reads_traefik {
+        return Ok(());
+    }
+    let traefik = labelled(tx, service, traefik);
+    RemovedTraefik::keep(tx, traefik)
 }
 
 /// Labels that are wrong, certificates that are missing and ports that are in use, in one line for each service.

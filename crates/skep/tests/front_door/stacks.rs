@@ -168,6 +168,45 @@ fn published_stacks_answer_as_behind_their_proxies() {
     alone.iter().for_each(|file| deploy(host, file));
     check(&alone);
     a_configuration_in_a_volume_disables_the_routes(host);
+    the_settings_of_a_removed_traefik_stay_in_force(host);
+}
+
+/// Until another Traefik replaces it, or Traefik's labels are no longer read.
+fn the_settings_of_a_removed_traefik_stay_in_force(host: &Host) {
+    let answers = |url: &str, status: &str| {
+        let line = format!("-\tGET\t{url}\t-\t{status}\t-\t-\t-\t-");
+        eventually(&format!("{url} answers {status}"), || {
+            Row::read(&line).check(host)
+        });
+    };
+    // The routes that follow a later change are those without the service.
+    let remove_traefik = |marker: &str| {
+        host.docker(&["service", "rm", "stack06_proxy"]).ok();
+        let label = format!("--label=skep.http={marker}.example.com:80");
+        let create = [
+            "service",
+            "create",
+            "-d",
+            "--replicas=0",
+            "--name",
+            marker,
+            &label,
+            "nginx:latest",
+        ];
+        host.docker(&create).ok();
+        answers(&format!("https://{marker}.example.com/"), "503");
+    };
+    remove_traefik("first");
+    answers("https://maps.example.com/north", "404");
+    deploy(host, "06-with-its-traefik.yml");
+    answers("https://maps.example.com/north", "200");
+    remove_traefik("second");
+    answers("http://maps.example.com/north", "301");
+    for labels in ["caddy", "traefik"] {
+        host.skep(&["swarm", "update", "--http-labels", labels])
+            .ok();
+    }
+    answers("http://maps.example.com/north", "404");
 }
 
 /// The volume may hold a `traefik.yml` with an allow list.

@@ -84,7 +84,8 @@ pub fn list(view: &View, request: ListServicesRequest) -> Answer<ListServicesRes
 
 /// Removes a service. The orchestrator stops its tasks.
 pub fn remove(tx: &mut Tx, request: &RemoveServiceRequest) -> Answer<RemoveServiceResponse> {
-    find(tx, &request.service_id)?;
+    let service = find(tx, &request.service_id)?.clone();
+    crate::front::keep_traefik_settings(tx, &service)?;
     tx.remove_service(&request.service_id)?;
     Ok(RemoveServiceResponse {})
 }
