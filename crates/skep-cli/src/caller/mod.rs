@@ -63,7 +63,7 @@ pub(crate) fn has_file(path: impl AsRef<Path>) -> bool {
     !is_hidden() && path.as_ref().exists()
 }
 
-/// The base of relative paths. A hidden caller has it too: bind mounts of deployed stacks depend on it.
+/// The base of relative paths.
 pub(crate) fn working_dir() -> io::Result<PathBuf> {
     std::env::current_dir()
 }

@@ -54,6 +54,20 @@ fn a_file_without_a_caller_reads_nothing_of_this_host() {
 }
 
 #[test]
+fn a_file_without_a_caller_has_no_relative_bind_mounts() {
+    let with =
+        |source: &str| without_caller(|| stack(&format!("    volumes: ['{source}:/app']\n")));
+    for source in [".", "./data", "../data", "~/data"] {
+        let error = with(source).unwrap_err();
+        assert!(
+            error.message.contains("use an absolute path"),
+            "{source}: {error}"
+        );
+    }
+    with("/srv/data").unwrap();
+}
+
+#[test]
 fn a_file_that_is_too_large_is_refused() {
     let file = tempfile::NamedTempFile::new().unwrap();
     file.as_file().set_len(MAX_FILE_BYTES + 1).unwrap();

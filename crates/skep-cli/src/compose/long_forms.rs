@@ -149,6 +149,11 @@ fn long_volume(volume: &Value, dir: &Path, dialect: Dialect) -> Result<Value, Cl
         if source.is_empty() {
             return Err(CliError::new(NO_BIND_SOURCE));
         }
+        if caller::is_hidden() && !is_absolute(&source) {
+            return Err(CliError::new(format!(
+                "bind mount {source}: a stack that is deployed here has no directory of its own: use an absolute path"
+            )));
+        }
         long["source"] = absolute(&source, dir).into();
         // In the specification, missing directories are created by default.
         if dialect == Dialect::Compose && long["bind"]["create_host_path"].is_null() {
@@ -158,9 +163,13 @@ fn long_volume(volume: &Value, dir: &Path, dialect: Dialect) -> Result<Value, Cl
     Ok(long)
 }
 
+fn is_absolute(path: &str) -> bool {
+    path.starts_with(['/', '\\']) || has_drive(path)
+}
+
 /// Makes a path absolute. An absolute one is not cleaned: the spec of a deployed service would change.
 pub(super) fn absolute(path: &str, dir: &Path) -> String {
-    if path.starts_with(['/', '\\']) || has_drive(path) {
+    if is_absolute(path) {
         return path.to_owned();
     }
     if let Some(rest) = path.strip_prefix('~') {
