@@ -185,12 +185,17 @@ impl Backups {
             .filter(|it| !it.is_empty());
         let place = Some(place).filter(|place| !place.is_empty()).or(wished);
         let place = place.or(config.backup_to.as_deref());
-        let credentials = match &config.backup_credentials {
-            Some(path) => credentials.or(&credentials::read(path)?),
-            None => credentials,
+        let place = place.ok_or(BackupFailure::NoPlace)?;
+        let has = |name| credentials.get(name).is_some();
+        let needs_no_file =
+            has("RESTIC_PASSWORD") && (!place.starts_with("s3:") || has("AWS_SECRET_ACCESS_KEY"));
+        let credentials = match config.backup_credentials.as_deref().map(credentials::read) {
+            Some(Ok(stored)) => credentials.or(&stored),
+            Some(Err(error)) if !needs_no_file => return Err(error),
+            _ => credentials,
         };
         Ok(Target {
-            place: place.ok_or(BackupFailure::NoPlace)?.to_owned(),
+            place: place.to_owned(),
             credentials,
         })
     }

@@ -123,6 +123,19 @@ fn a_scheduled_backup_without_usable_credentials_shows_why_and_waits() {
     let log = host.log_tail();
     let failures = log.matches("volume is not backed up").count();
     assert!((1..20).contains(&failures), "{log}");
+    // A backup that brings its own credentials does not need the file.
+    let (password, folder) = (host.dir.join("own-password"), host.dir.join("own-backups"));
+    fs::write(&password, "own").unwrap();
+    let password = format!("--password-file={}", password.display());
+    host.skep(&["volume", "create", "other"]).ok();
+    host.skep(&[
+        "volume",
+        "backup",
+        &password,
+        "other",
+        &folder.to_string_lossy(),
+    ])
+    .ok();
 
     fs::set_permissions(&credentials, fs::Permissions::from_mode(0o600)).unwrap();
     eventually("the next attempt succeeds", || {
