@@ -4,8 +4,13 @@
 use std::fs::File;
 use std::io::{Read, Write};
 use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
 
 use rustix::fs::FlockOperation;
+
+/// A daemon that was killed holds its lock until the kernel has ended all of its threads.
+const LOCK_TIMEOUT: Duration = Duration::from_secs(2);
+const LOCK_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Why the daemon cannot have its directories.
 #[derive(Debug, thiserror::Error)]
@@ -41,6 +46,18 @@ fn io(doing: &'static str, path: &Path) -> impl FnOnce(std::io::Error) -> LockEr
     }
 }
 
+/// `flock` has no timeout of its own.
+fn lock(file: &File) -> bool {
+    let deadline = Instant::now() + LOCK_TIMEOUT;
+    while rustix::fs::flock(file, FlockOperation::NonBlockingLockExclusive).is_err() {
+        if Instant::now() > deadline {
+            return false;
+        }
+        std::thread::sleep(LOCK_INTERVAL);
+    }
+    true
+}
+
 impl DirLock {
     /// Makes the directory if need be, and takes it.
     pub fn take(dir: &Path) -> Result<Self, LockError> {
@@ -58,7 +75,7 @@ impl DirLock {
             .write(true)
             .open(&path);
         let mut file = file.map_err(io("open", &path))?;
-        if rustix::fs::flock(&file, FlockOperation::NonBlockingLockExclusive).is_err() {
+        if !lock(&file) {
             let mut pid = String::new();
             // Only for the text; without it the refusal stands all the same.
             let _ = file.read_to_string(&mut pid);
@@ -131,8 +148,12 @@ mod tests {
             refusal.contains(&format!("process {}", std::process::id())),
             "{refusal}"
         );
-        drop(first);
+        let exiting = std::thread::spawn(move || {
+            std::thread::sleep(LOCK_INTERVAL);
+            drop(first);
+        });
         DirLock::take(&dir).expect("free again");
+        exiting.join().expect("no panic");
         std::fs::create_dir_all(dir.join("network/files")).expect("a directory");
         let refusal = DirLock::take(&dir).expect_err("dockerd's").to_string();
         assert!(refusal.contains("the data of Docker Engine"), "{refusal}");
