@@ -122,16 +122,27 @@ impl SwarmNode {
         if let Ok(given) = given {
             return given;
         }
+        let mut text =
+            "attaching to network failed, make sure your network options are correct and check \
+                        manager logs: context deadline exceeded"
+                .to_owned();
         if let Some(id) = asked {
+            let cause = self.allocation_error(&id);
+            let cause = cause
+                .as_deref()
+                .unwrap_or("the network may have no free address");
+            text = format!("{text} ({cause})");
             self.detach(&id).await?;
         }
-        Err(EngineError::Refused {
-            kind: ErrorKind::Unavailable,
-            text:
-                "attaching to network failed, make sure your network options are correct and check \
-                   manager logs: context deadline exceeded"
-                    .to_owned(),
-        })
+        let kind = ErrorKind::Unavailable;
+        Err(EngineError::Refused { kind, text })
+    }
+
+    /// Why an attachment has no address. Only a manager knows.
+    fn allocation_error(&self, attachment: &str) -> Option<String> {
+        let view = self.view().ok()?;
+        let status = view.task(attachment)?.status.as_ref()?;
+        Some(status.err.clone()).filter(|error| !error.is_empty())
     }
 
     /// Requests an attachment, or new names for an existing one. Returns the attachment's id.

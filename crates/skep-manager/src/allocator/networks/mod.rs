@@ -45,7 +45,9 @@ pub enum NetworkError {
     #[error(transparent)]
     Address(#[from] AddressError),
     /// The network is not allocated, or does not exist.
-    #[error("network {0} is not allocated")]
+    #[error(
+        "network {0} is not allocated: it was removed, or the address pools have no free subnet"
+    )]
     Unknown(String),
     #[error("a plugin of the network has yet to answer")]
     Asked,
