@@ -37,7 +37,6 @@ const VIEWER: &[&str] = &[
     "GET images/json",
     "GET images/**/json",
     "GET images/**/history",
-    "GET distribution/**/json",
     "GET containers/json",
     "GET containers/**/json",
     "GET containers/**/top",
@@ -47,6 +46,8 @@ const VIEWER: &[&str] = &[
 ];
 
 const OPERATOR: &[&str] = &[
+    // The manager connects to the registry that the name has.
+    "GET distribution/**/json",
     "POST services/create",
     "POST services/*/update",
     "POST services/*/rebalance",

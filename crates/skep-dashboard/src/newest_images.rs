@@ -33,6 +33,16 @@ struct Known {
     until: Instant,
 }
 
+/// Whether a service has this image, by any digest.
+pub(crate) async fn is_used(client: &Client, image: &str) -> bool {
+    let services = client.get("/services").await.unwrap_or_default();
+    let mut services = services.as_array().into_iter().flatten();
+    services.any(|service| {
+        let used = service["Spec"]["TaskTemplate"]["ContainerSpec"]["Image"].as_str();
+        used.and_then(|used| used.split('@').next()) == Some(image)
+    })
+}
+
 impl NewestImages {
     /// The digest that an image's name has at its registry.
     pub(crate) async fn digest(

@@ -12,6 +12,7 @@ use skep_client::CliError;
 use crate::answers::{Refusal, body, data};
 use crate::dashboard::{Session, State};
 use crate::engine_routes::EngineRoute;
+use crate::newest_images::is_used;
 use crate::overview::overview;
 use crate::page_request::PageRequest;
 use crate::people::{is_own, is_own_spec};
@@ -121,6 +122,9 @@ impl PageRequest {
             config,
             ..
         } = &*self.dashboard.0;
+        if self.visitor.role < Role::Operates && !is_used(client, image).await {
+            self.require(Role::Operates, &format!("the registry of {image}"))?;
+        }
         let digest = newest.digest(config, client, image).await;
         Ok(data(
             axum::Json(json!({ "digest": digest })).into_response(),
@@ -135,7 +139,13 @@ impl PageRequest {
     ) -> Result<(EngineRoute, String), Refusal> {
         let route = EngineRoute::find(&request.method, path)
             .ok_or_else(|| Refusal::new(StatusCode::NOT_FOUND, "page not found"))?;
-        self.require(route.role, &format!("{} {path}", request.method))?;
+        let allowed = self.require(route.role, &format!("{} {path}", request.method));
+        // `docker inspect NAME` asks for every kind of object, and goes on only after a 404.
+        if allowed.is_err() && route.name == "GET plugins/**/json" {
+            let text = "plugin not found: only administrators see plugins";
+            return Err(Refusal::new(StatusCode::NOT_FOUND, text));
+        }
+        allowed?;
         let target = match request.uri.query() {
             Some(query) => format!("/{path}?{query}"),
             None => format!("/{path}"),

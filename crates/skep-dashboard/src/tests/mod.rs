@@ -150,6 +150,15 @@ fn every_route_of_the_engine_has_a_role() {
     }
 }
 
+/// The status for a role that may not use a route.
+fn refusal(route: &str) -> u16 {
+    if route == "GET plugins/**/json" {
+        404
+    } else {
+        403
+    }
+}
+
 #[tokio::test]
 async fn a_request_reaches_the_engine_only_with_its_role_and_in_one_spelling() {
     let fixture = Fixture::new();
@@ -167,7 +176,7 @@ async fn a_request_reaches_the_engine_only_with_its_role_and_in_one_spelling() {
                 for role in ROLES {
                     let expected = match needed {
                         None => (404, vec![]),
-                        Some(needed) if role < needed => (403, vec![]),
+                        Some(needed) if role < needed => (refusal(route), vec![]),
                         Some(_) => (200, vec![format!("{method} {path}")]),
                     };
                     let got = fixture
@@ -193,7 +202,7 @@ async fn a_stream_needs_the_role_of_its_route_and_skips_no_filter() {
                 let expected = match needed.map(|role| if is_filtered { Administers } else { role })
                 {
                     None => 404,
-                    Some(needed) if role < needed => 403,
+                    Some(needed) if role < needed => refusal(route),
                     // The request is allowed, but is no websocket.
                     Some(_) => 400,
                 };
@@ -210,7 +219,8 @@ async fn a_stream_needs_the_role_of_its_route_and_skips_no_filter() {
 async fn every_route_of_the_dashboard_needs_its_role() {
     let expected = [
         ("GET overview", Looks),
-        ("GET newest/**", Looks),
+        // Viewers may ask only about the images of services.
+        ("GET newest/**", Operates),
         ("POST stack/check", Looks),
         ("POST stack/plan", Looks),
         ("POST stack/deploy", Operates),

@@ -102,6 +102,14 @@ fn nobody_gets_beyond_their_role() {
         ["ann", "bob", "carl"].map(|name| Session::sign_in(host, name));
     an_operator_makes_no_administrator(&operator);
     only_administrators_see_credentials(&cluster, [&viewer, &operator], &administrator);
+    for path in [
+        "/api/distribution/127.0.0.1:1/x/json",
+        "/newest/127.0.0.1:1/x",
+    ] {
+        assert_eq!(viewer.get(path).0, 403, "{path}");
+    }
+    assert_eq!(operator.get("/newest/127.0.0.1:1/x").0, 200);
+    assert_eq!(operator.get("/api/plugins/any/json").0, 404);
     the_stack_editor_reads_no_files(&viewer);
     the_stack_editor_has_limits(&viewer);
     for manager in &cluster.hosts[..3] {
