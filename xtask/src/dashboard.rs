@@ -8,7 +8,7 @@ use anyhow::{Context as _, Result};
 use crate::{clients, run};
 
 fn assets() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("../crates/skep-dashboard/assets")
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../crates/clients/dashboard/assets")
 }
 
 /// Fails where a type is wrong or a file is not formatted.

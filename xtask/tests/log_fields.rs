@@ -2,6 +2,8 @@
 
 #![allow(clippy::unwrap_used)] // helpers of tests panic as tests do
 
+mod support;
+
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
@@ -48,8 +50,8 @@ fn compare(section: &str, names_in: fn(&str) -> Vec<String>) {
     assert_eq!(listed.len(), names.len(), "a name is on the page twice");
     let mut used = BTreeSet::new();
     let mut missing = Vec::new();
-    for krate in fs::read_dir(root.join("crates")).unwrap() {
-        read_sources(&krate.unwrap().path().join("src"), &mut |path, text| {
+    for krate in support::crates() {
+        read_sources(&krate.join("src"), &mut |path, text| {
             for name in names_in(text) {
                 if !listed.contains(name.as_str()) {
                     missing.push(format!("{} in {}", name, path.display()));

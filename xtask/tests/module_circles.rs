@@ -2,6 +2,8 @@
 
 #![allow(clippy::unwrap_used)] // helpers of tests panic as tests do
 
+mod support;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::Path;
@@ -11,19 +13,16 @@ type Uses = BTreeMap<String, BTreeSet<String>>;
 
 #[test]
 fn top_modules_do_not_use_each_other_in_circles() {
-    let crates = Path::new(env!("CARGO_MANIFEST_DIR")).join("../crates");
-    for folder in fs::read_dir(crates).unwrap() {
-        let folder = folder.unwrap();
+    for folder in support::crates() {
         let mut uses = Uses::new();
-        for entry in fs::read_dir(folder.path().join("src")).unwrap() {
+        for entry in fs::read_dir(folder.join("src")).unwrap() {
             let path = entry.unwrap().path();
             let module = path.file_stem().unwrap().to_str().unwrap().to_owned();
             if module != "lib" {
                 read(&path, uses.entry(module).or_default());
             }
         }
-        let name = folder.file_name().into_string().unwrap();
-        assert_eq!(circle(uses), Uses::new(), "in {name}");
+        assert_eq!(circle(uses), Uses::new(), "in {}", folder.display());
     }
 }
 

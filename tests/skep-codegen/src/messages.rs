@@ -31,7 +31,7 @@ const SHARED: [&str; 5] = ["Annotations", "Driver", "Endpoint", "Network", "Task
 const WRITTEN_BY_HAND: [&str; 2] = ["Task", "TaskStatus"];
 
 pub(crate) fn generate(root: &Path) -> Result<Vec<GeneratedFile>> {
-    let proto = root.join("crates/skep-objects/proto");
+    let proto = root.join("crates/base/objects/proto");
     let mut files = vec![proto.join("raftpb/raft.proto")];
     files.extend(proto_files(&proto.join("skep/v1"))?);
     files.extend(proto_files(&proto.join("docker/swarmkit/v1"))?);
@@ -65,7 +65,7 @@ pub(crate) fn generate(root: &Path) -> Result<Vec<GeneratedFile>> {
             config.extern_path(format!(".{other}"), format!("crate::{module}"));
         }
         config.compile_fds(descriptors.clone())?;
-        let path = format!("crates/skep-objects/src/generated/{module}.rs");
+        let path = format!("crates/base/objects/src/generated/{module}.rs");
         generated.push(generated_file(&dir, &format!("{package}.rs"), &path)?);
     }
     Ok(generated)

@@ -11,8 +11,8 @@ use crate::{GeneratedFile, generated_file, proto_files};
 const PACKAGES: [(&str, &str); 2] = [("docker.swarmkit.v1", "swarmkit"), ("skep.v1", "skep_v1")];
 
 pub(crate) fn generate(root: &Path) -> Result<Vec<GeneratedFile>> {
-    let messages = root.join("crates/skep-objects/proto");
-    let own = root.join("crates/skep-rpc/proto");
+    let messages = root.join("crates/base/objects/proto");
+    let own = root.join("crates/swarm/rpc/proto");
     let mut files = proto_files(&messages.join("skep/v1"))?;
     files.extend(proto_files(&messages.join("docker/swarmkit/v1"))?);
     files.extend(proto_files(&own.join("skep/v1"))?);
@@ -28,7 +28,7 @@ pub(crate) fn generate(root: &Path) -> Result<Vec<GeneratedFile>> {
     PACKAGES
         .iter()
         .map(|(package, module)| {
-            let path = format!("crates/skep-rpc/src/generated/{module}.rs");
+            let path = format!("crates/swarm/rpc/src/generated/{module}.rs");
             generated_file(out.path(), &format!("{package}.rs"), &path)
         })
         .collect()

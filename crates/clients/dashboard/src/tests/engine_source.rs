@@ -37,7 +37,7 @@ fn arms(function: &str) -> Vec<String> {
 pub(super) fn routes() -> (BTreeSet<String>, Vec<String>) {
     let mut source = String::new();
     sources(
-        &Path::new(env!("CARGO_MANIFEST_DIR")).join("../skep/src/http"),
+        &Path::new(env!("CARGO_MANIFEST_DIR")).join("../../skep/src/http"),
         &mut source,
     );
     // These are not told by a pattern of method and path.
