@@ -16,7 +16,7 @@ const BENCHES: &[(&str, &str, &str, &str)] = &[
     ("images", "skep-bench", "--bin", "images"),
     ("managers", "skep-bench", "--bin", "managers"),
     ("volumes", "skep-bench", "--bin", "volumes"),
-    ("front", "skep-front", "--example", "bench_front"),
+    ("front", "skep-proxy", "--example", "bench_front"),
     ("dashboard", "skep-bench", "--bin", "dashboard"),
     ("scheduler", "skep-manager", "--bench", "scheduler"),
     ("manager", "skep-bench", "--bin", "manager"),

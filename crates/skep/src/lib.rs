@@ -81,7 +81,7 @@ impl Role {
 /// Serves until the daemon says that it is over. Whatever goes wrong is for the daemon's log.
 pub fn front_door() -> std::process::ExitCode {
     observe::log::init_in_child();
-    match skep_front::run(skep_objects::commit()) {
+    match skep_proxy::run(skep_objects::commit()) {
         Ok(()) => std::process::ExitCode::SUCCESS,
         Err(error) => {
             tracing::error!(%error, "the front door cannot serve");

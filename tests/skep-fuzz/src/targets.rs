@@ -101,17 +101,17 @@ pub const TARGETS: &[Target] = &[
         skep_gossip::fuzz::stream,
         skep_gossip::fuzz::seeds,
     ),
-    target("front", skep_front::fuzz::front, skep_front::fuzz::seeds),
+    target("front", skep_proxy::fuzz::front, skep_proxy::fuzz::seeds),
     target(
         "copy_stream",
-        skep_copies::fuzz::pieces,
-        skep_copies::fuzz::seeds,
+        skep_blocks::fuzz::pieces,
+        skep_blocks::fuzz::seeds,
     ),
-    target("sites", skep_sites::fuzz::sites, skep_sites::fuzz::seeds),
+    target("sites", skep_routes::fuzz::sites, skep_routes::fuzz::seeds),
     target(
         "backup",
-        skep_backup::fuzz::repository,
-        skep_backup::fuzz::seeds,
+        skep_restic::fuzz::repository,
+        skep_restic::fuzz::seeds,
     ),
 ];
 

@@ -5,7 +5,7 @@ use std::io::Read as _;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 
-use skep_backup::Credentials;
+use skep_restic::Credentials;
 
 use super::{BackupFailure, Result};
 

@@ -1,8 +1,8 @@
 //! Makes a backup of a volume: what runs in its container around that, and what is written down of it.
 
-use skep_backup::{Moment, Outcome, Place, Replicas, Retention, Task};
 use skep_engine::{Filters, ListOptions};
 use skep_image::Progress;
+use skep_restic::{Moment, Outcome, Place, Replicas, Retention, Task};
 use tokio_util::sync::CancellationToken;
 
 use super::records::{OwedCommand, Record};

@@ -1,4 +1,4 @@
-//! Backups of this host's volumes. A process of its own does each one ([`skep_backup`]); here is what the engine has to
+//! Backups of this host's volumes. A process of its own does each one ([`skep_restic`]); here is what the engine has to
 //! do with it.
 
 mod command;
@@ -17,12 +17,12 @@ use std::io;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use skep_backup::{
-    Backup, Credentials, FailureKind, IdMap, IdRange, Job, Moment, Outcome, Replicas, Task,
-};
 use skep_engine::{Engine, EngineError, VolumeContent};
 use skep_image::Progress;
 use skep_objects::ErrorKind;
+use skep_restic::{
+    Backup, Credentials, FailureKind, IdMap, IdRange, Job, Moment, Outcome, Replicas, Task,
+};
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 

@@ -2,7 +2,7 @@
 
 use std::process::ExitCode;
 
-use skep_backup::{Event, Job, Outcome, Running};
+use skep_restic::{Event, Job, Outcome, Running};
 use tokio_util::sync::CancellationToken;
 
 use super::{BackupFailure, Result};
@@ -12,7 +12,7 @@ pub const ROLE: &str = "backup-worker";
 
 /// Does one job, and ends.
 pub fn main() -> ExitCode {
-    skep_backup::worker::main()
+    skep_restic::worker::main()
 }
 
 /// Has a process do a job. When `cancelled`, it takes its traces away before this returns.
@@ -40,7 +40,7 @@ pub(super) async fn run(
     running.end().await;
     ended.unwrap_or_else(|| {
         Err(BackupFailure::Job {
-            kind: skep_backup::FailureKind::Internal,
+            kind: skep_restic::FailureKind::Internal,
             message: "the backup was cancelled".to_owned(),
         })
     })

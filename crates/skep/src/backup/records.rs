@@ -5,8 +5,8 @@ use std::path::{Path, PathBuf};
 
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
-use skep_backup::{Backup, Moment};
 use skep_files::{Durability, replace};
+use skep_restic::{Backup, Moment};
 
 /// What is still to run in a container after a backup.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -3,11 +3,11 @@
 
 use std::path::{Path, PathBuf};
 
-use skep_backup::{Backup, Choice, Outcome, Task, put_in_place};
 use skep_engine::{Filters, ListOptions};
 use skep_image::Progress;
 use skep_objects::ErrorKind;
 use skep_objects::api::volume::VolumeCreate;
+use skep_restic::{Backup, Choice, Outcome, Task, put_in_place};
 use tokio_util::sync::CancellationToken;
 
 use super::{BackupFailure, Backups, Result, Target, close, process, told};

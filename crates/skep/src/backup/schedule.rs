@@ -5,9 +5,9 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use skep_backup::Moment;
 use skep_engine::EngineError;
 use skep_image::Progress;
+use skep_restic::Moment;
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
 use tokio::sync::broadcast::error::RecvError;
@@ -179,7 +179,7 @@ impl Backups {
     async fn run_due(self, volume: String, stop: CancellationToken) -> String {
         let wish = self.0.wishes.lock().get(&volume).cloned();
         let Some(wish) = wish else { return volume };
-        let target = self.target(Some(&volume), "", skep_backup::Credentials::default());
+        let target = self.target(Some(&volume), "", skep_restic::Credentials::default());
         let progress = Progress::none();
         let made = self.make_by(By::Schedule, &volume, &wish, target, &progress, stop);
         let mut made = std::pin::pin!(made);

@@ -1,8 +1,8 @@
 //! What `volume inspect` and the metrics say of backups.
 
 use serde::Serialize;
-use skep_backup::{Backup, Moment};
 use skep_objects::api::volume::Volume;
+use skep_restic::{Backup, Moment};
 use time::OffsetDateTime;
 
 use super::Backups;

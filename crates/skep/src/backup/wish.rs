@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use skep_backup::{Keep, Place, Schedule};
+use skep_restic::{Keep, Place, Schedule};
 
 /// The labels begin with it.
 pub(super) const LABEL: &str = "skep.backup";
@@ -61,7 +61,7 @@ impl Wish {
                 "no place for backups: set the label skep.backup.to, or backup-to in daemon.json";
             return Err(text.to_owned());
         }
-        let told = |error: skep_backup::BackupError| error.to_string();
+        let told = |error: skep_restic::BackupError| error.to_string();
         Place::parse(&self.place).map_err(told)?;
         if !self.keep.is_empty() {
             self.keep.parse::<Keep>().map_err(told)?;

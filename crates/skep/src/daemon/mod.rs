@@ -156,10 +156,10 @@ fn run(flags: &FlagValues) -> Result<(), StartError> {
 /// Takes away all that the host has of skep, but for its data.
 async fn leave(config: EngineConfig) -> Result<(), StartError> {
     let root = config.data_root.clone();
-    let socket = config.exec_root.join(skep_front::SOCKET);
-    if let Ok(mut door) = skep_front::Control::connect(&socket) {
+    let socket = config.exec_root.join(skep_proxy::SOCKET);
+    if let Ok(mut door) = skep_proxy::Control::connect(&socket) {
         // One that does not hear it is gone.
-        let _ = door.ask(&skep_front::Command::Leave);
+        let _ = door.ask(&skep_proxy::Command::Leave);
     }
     Engine::tear_down(config)
         .await

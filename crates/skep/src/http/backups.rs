@@ -4,8 +4,8 @@
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
-use skep_backup::{Choice, Credentials};
 use skep_image::Progress;
+use skep_restic::{Choice, Credentials};
 use tokio_util::sync::CancellationToken;
 
 use super::call::{self, Call, Response};

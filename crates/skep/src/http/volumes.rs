@@ -92,5 +92,5 @@ pub async fn route(mut call: Call, path: &[&str]) -> Result<Response> {
 
 /// Whether a volume of this host is its part of a volume with copies.
 fn is_part_of_swarms(volume: &Volume) -> bool {
-    volume.driver == skep_loans::DRIVER && volume.scope == "global"
+    volume.driver == skep_lease::DRIVER && volume.scope == "global"
 }

@@ -106,7 +106,7 @@ fn moves_and_restarts_of_daemons_lose_no_row() {
     let begun = database::query(&cluster.hosts[second], run).unwrap();
     cluster.hosts[1].stop();
     cluster.hosts[0].stop();
-    database::row_after(&writers, SystemTime::now() + skep_loans::KEPT, None);
+    database::row_after(&writers, SystemTime::now() + skep_lease::KEPT, None);
     assert_eq!(database::query(&cluster.hosts[second], run).unwrap(), begun);
     cluster.hosts[0].start().unwrap();
     cluster.hosts[1].start().unwrap();

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use skep_objects::HTTP_LABELS_LABEL;
 use skep_objects::swarmkit::{Cluster, Service};
-use skep_sites::Settings;
+use skep_routes::Settings;
 use skep_store::{Event, Object, View};
 
 pub fn labels(service: &Service) -> Option<&BTreeMap<String, String>> {
@@ -31,7 +31,7 @@ pub fn readers(view: &View) -> Settings {
 
 /// Whether the front doors lead to it, so that its tasks have to be reached from all nodes.
 pub fn is_served_by_name(service: &Service, readers: &Settings) -> bool {
-    labels(service).is_some_and(|labels| skep_sites::is_served(labels, readers))
+    labels(service).is_some_and(|labels| skep_routes::is_served(labels, readers))
 }
 
 /// Whether other labels count since this event. That concerns every service.

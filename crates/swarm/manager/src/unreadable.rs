@@ -1,6 +1,6 @@
 //! Lists the stored records that this version cannot decode.
 
-use skep_loans::Ledger;
+use skep_lease::Ledger;
 use skep_store::{StoreObject as _, View};
 
 use crate::front::RemovedTraefik;

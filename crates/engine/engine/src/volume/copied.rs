@@ -9,8 +9,8 @@ use std::time::SystemTime;
 
 use parking_lot::Mutex;
 use serde_json::Value;
-use skep_loans::DRIVER;
-use skep_loans::messages::Sheet;
+use skep_lease::DRIVER;
+use skep_lease::messages::Sheet;
 use skep_objects::ErrorKind;
 use skep_runtime::image_disk;
 use tokio::sync::watch;

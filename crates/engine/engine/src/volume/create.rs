@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::SystemTime;
 
-use skep_loans::DRIVER;
+use skep_lease::DRIVER;
 use skep_objects::api::volume::{Volume, VolumeCreate};
 use skep_objects::ids::new_hex_id;
 use skep_plugin::PluginError;

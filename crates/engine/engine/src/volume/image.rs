@@ -9,7 +9,7 @@ use std::fs::File;
 use std::path::{Path, PathBuf};
 
 use rustix::fs::{FallocateFlags, fallocate};
-use skep_loans::{DRIVER, VolumeOptions};
+use skep_lease::{DRIVER, VolumeOptions};
 use skep_objects::ErrorKind;
 use skep_objects::api::volume::{Volume, VolumeCreate};
 use skep_runtime::device_mount::is_mounted;

@@ -45,7 +45,7 @@ use crate::events::Events;
 pub use copied::{CopiedVolume, Gate, SET_ASIDE_LABEL};
 pub(crate) use measure::bytes_below;
 pub(crate) use record::VolumeRecord;
-pub(crate) use skep_loans::DRIVER;
+pub(crate) use skep_lease::DRIVER;
 
 /// Marks a volume that nobody named; Docker's own label.
 pub(crate) const ANONYMOUS: &str = "com.docker.volume.anonymous";

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use serde::{Deserialize, Serialize};
-use skep_loans::DRIVER;
+use skep_lease::DRIVER;
 use skep_objects::api::container::StringMap;
 use skep_objects::reference::is_hex_id;
 

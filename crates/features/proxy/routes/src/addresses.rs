@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use skep_front::table::{Rule, Step, Target};
+use skep_proxy::table::{Rule, Step, Target};
 
 use crate::Sites;
 

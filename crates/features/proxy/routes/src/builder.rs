@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use skep_front::table::{Entry, Route, Rule, Service, Step, Stream, Table, Target, ToHttps};
+use skep_proxy::table::{Entry, Route, Rule, Service, Step, Stream, Table, Target, ToHttps};
 
 use crate::names::check_name;
 use crate::{Account, Authority, Backend, Labelled, Problem, Sites, Wanted};

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use skep_front::table::{HeaderChange, Redirect, Rule, Service, Step};
+use skep_proxy::table::{HeaderChange, Redirect, Rule, Service, Step};
 
 use crate::builder::{Builder, Door, HTTP, HTTPS};
 use crate::names::{authority, check_name};

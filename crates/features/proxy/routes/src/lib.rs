@@ -24,7 +24,7 @@ mod traefik;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use skep_front::table::Table;
+use skep_proxy::table::Table;
 
 use builder::Builder;
 

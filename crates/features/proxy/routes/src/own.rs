@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use skep_front::table::{Redirect, Rule, Service, Step};
+use skep_proxy::table::{Redirect, Rule, Service, Step};
 
 use crate::builder::{Builder, Door, HTTP, HTTPS};
 use crate::names::{authority, check_name, read_port};

@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 
 use ipnet::IpNet;
-use skep_front::table::{LogFormat, Table};
 use skep_objects::{
     HTTP_CONNECTIONS_LABEL, HTTP_LABELS_LABEL, HTTP_LOG_LABEL, HTTP_PROXY_PROTOCOL_LABEL,
     HTTP_TRUST_LABEL,
 };
+use skep_proxy::table::{LogFormat, Table};
 
 /// What is read beside `skep.http`, and how all of it is served.
 #[derive(Clone, Debug, Default, PartialEq)]

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use skep_front::table::{Service, Stream, Target};
+use skep_proxy::table::{Service, Stream, Target};
 
 use crate::builder::{Builder, HTTPS};
 use crate::names::{authority, check_name, read_port};

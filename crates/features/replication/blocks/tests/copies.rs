@@ -10,8 +10,8 @@ use std::path::PathBuf;
 
 use rand::rngs::StdRng;
 use rand::{Rng as _, SeedableRng as _};
-use skep_copies::send::{Live, send};
-use skep_copies::{
+use skep_blocks::send::{Live, send};
+use skep_blocks::{
     BLOCK, Base, CopyError, ImageCopy, ImageReader, Moment, Parcel, Range, Ranges, hashes,
 };
 

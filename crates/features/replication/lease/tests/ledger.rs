@@ -1,7 +1,7 @@
 //! What the managers grant, and what a node that lost a volume makes of its image.
 
-use skep_loans::ledger::has_changes_of_its_own;
-use skep_loans::{Ledger, Member, Request, Terms};
+use skep_lease::ledger::has_changes_of_its_own;
+use skep_lease::{Ledger, Member, Request, Terms};
 
 fn lent() -> Ledger {
     let member = |node: &str| Member {

@@ -4,9 +4,9 @@
 
 use std::collections::BTreeMap;
 
-use skep_loans::messages::{CopyReport, Report, Reports};
-use skep_loans::plan::{NodeFacts, Situation, Surroundings};
-use skep_loans::{Ledger, Member, Terms};
+use skep_lease::messages::{CopyReport, Report, Reports};
+use skep_lease::plan::{NodeFacts, Situation, Surroundings};
+use skep_lease::{Ledger, Member, Terms};
 
 /// Nodes a, b and c, and a volume with two copies.
 struct Swarm {

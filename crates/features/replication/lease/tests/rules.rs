@@ -4,8 +4,8 @@
 
 use std::time::Duration;
 
-use skep_loans::part::Offer;
-use skep_loans::{Message, Part, Request, Saved, Terms, Writing};
+use skep_lease::part::Offer;
+use skep_lease::{Message, Part, Request, Saved, Terms, Writing};
 
 fn seconds(seconds: u64) -> Duration {
     Duration::from_secs(seconds)

@@ -6,7 +6,7 @@ use futures::{StreamExt as _, TryStreamExt as _};
 use http::{Request, StatusCode, header};
 use http_body_util::{BodyExt as _, Limited};
 use hyper_util::rt::TokioIo;
-use skep_loans::ledger::{asks_for_copies, driver_of, has_copies, mounts};
+use skep_lease::ledger::{asks_for_copies, driver_of, has_copies, mounts};
 use skep_objects::ErrorKind;
 use skep_objects::swarmkit::{self as proto, node_status::State};
 use skep_rpc::Backoff;
@@ -108,7 +108,7 @@ async fn has_volume(call: &Call, node: &str, name: &str) -> Result<bool, String>
     let body: serde_json::Value = serde_json::from_slice(&body).map_err(|it| it.to_string())?;
     match status {
         // What a removed replicated volume has left on a node is no volume of its own.
-        StatusCode::OK => Ok(body["Driver"] != skep_loans::DRIVER || body["Scope"] != "global"),
+        StatusCode::OK => Ok(body["Driver"] != skep_lease::DRIVER || body["Scope"] != "global"),
         StatusCode::NOT_FOUND => Ok(false),
         _ => Err(body["message"]
             .as_str()

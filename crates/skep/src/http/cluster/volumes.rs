@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use http::StatusCode;
 use skep_engine::Filters;
-use skep_loans::ledger::{self, STATUS_NOTE, has_copies};
+use skep_lease::ledger::{self, STATUS_NOTE, has_copies};
 use skep_objects::api::cluster_volume::{ClusterVolumeSpec, VolumeUpdate};
 use skep_objects::api::volume::{Volume, VolumeCreate};
 use skep_objects::convert::volume;
@@ -158,7 +158,7 @@ pub async fn remove(call: &Call, reference: &str, force: bool) -> Result<bool> {
     };
     ask!(call.api.manager()?, remove_volume, request)?;
     // Its name should be free when the command returns. Nodes that are down delete it when they are back.
-    let ledger = skep_loans::Ledger::of(&volume).ok().flatten();
+    let ledger = skep_lease::Ledger::of(&volume).ok().flatten();
     if ledger.is_some_and(|it| force || it.members.iter().all(|member| !member.is_down)) {
         let gone = async {
             while let Ok(Some(_)) = find(call, &volume.id).await {

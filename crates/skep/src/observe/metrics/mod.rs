@@ -122,7 +122,7 @@ impl Metrics {
             tracing::error!(%error, "metrics cannot be written");
             String::new()
         });
-        let socket = self.engine.config().exec_root.join(skep_front::SOCKET);
+        let socket = self.engine.config().exec_root.join(skep_proxy::SOCKET);
         let names = tokio::task::spawn_blocking(move || names(&socket)).await;
         text.push_str(&names.unwrap_or_default());
         text
@@ -131,10 +131,10 @@ impl Metrics {
 
 /// Figures of services that answer by name. There are none where no front door runs.
 fn names(socket: &Path) -> String {
-    let asked = skep_front::Control::connect(socket)
-        .and_then(|mut door| door.ask(&skep_front::Command::Figures));
+    let asked = skep_proxy::Control::connect(socket)
+        .and_then(|mut door| door.ask(&skep_proxy::Command::Figures));
     match asked {
-        Ok(skep_front::Reply::Figures(text)) => text,
+        Ok(skep_proxy::Reply::Figures(text)) => text,
         _ => String::new(),
     }
 }

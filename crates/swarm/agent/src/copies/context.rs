@@ -7,7 +7,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use parking_lot::Mutex;
 use skep_engine::Engine;
 use skep_engine::volume::Volumes;
-use skep_loans::messages::Word;
+use skep_lease::messages::Word;
 use skep_rpc::{CALL_TIMEOUT, NodeIdentity, skep_v1::copies_client::CopiesClient};
 use tokio::runtime::Handle;
 use tokio::sync::Notify;

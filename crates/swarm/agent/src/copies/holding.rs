@@ -6,10 +6,10 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use rustix::fs::StatVfsMountFlags;
-use skep_copies::{ImageCopy, Moment};
+use skep_blocks::{ImageCopy, Moment};
 use skep_engine::volume::Gate;
-use skep_loans::messages::Sheet;
-use skep_loans::{Message, Writing};
+use skep_lease::messages::Sheet;
+use skep_lease::{Message, Writing};
 use skep_runtime::device_mount::is_mounted;
 use skep_runtime::image_disk::{
     self,

@@ -3,11 +3,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use skep_copies::ImageCopy;
+use skep_blocks::ImageCopy;
 use skep_engine::volume::Gate;
-use skep_loans::ledger::has_changes_of_its_own;
-use skep_loans::messages::{Report, Reports, Sheet};
-use skep_loans::{Ledger, SILENCE, status};
+use skep_lease::ledger::has_changes_of_its_own;
+use skep_lease::messages::{Report, Reports, Sheet};
+use skep_lease::{Ledger, SILENCE, status};
 use skep_runtime::image_disk::guard;
 use tracing::{error, info, warn};
 

@@ -1,11 +1,11 @@
-//! This node's part in a volume's loan, by the clock and over the network: `skep_loans` decides.
+//! This node's part in a volume's loan, by the clock and over the network: `skep_lease` decides.
 //!
 //! The order is that of the simulation: the record goes to the disk, the guard hears the limit, and then messages leave.
 
 use std::sync::{Arc, mpsc};
 use std::time::Duration;
 
-use skep_loans::{Message, PAUSE, Request, SILENCE};
+use skep_lease::{Message, PAUSE, Request, SILENCE};
 use skep_runtime::image_disk::guard;
 use tracing::{debug, error};
 

@@ -5,7 +5,7 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
-use skep_loans::messages::{Hello, Orders, Word};
+use skep_lease::messages::{Hello, Orders, Word};
 use skep_rpc::{Backoff, skep_v1::copies_client::CopiesClient};
 use tonic::transport::Channel;
 use tonic::{Code, Status, Streaming};

@@ -30,7 +30,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use skep_engine::Engine;
-use skep_loans::messages::Orders;
+use skep_lease::messages::Orders;
 use skep_rpc::{CopiesStream, NodeIdentity};
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;

@@ -8,8 +8,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::{Mutex, MutexGuard};
-use skep_copies::send::Live;
-use skep_copies::{Range, Ranges};
+use skep_blocks::send::Live;
+use skep_blocks::{Range, Ranges};
 use skep_runtime::image_disk::written::Written;
 use skep_runtime::image_disk::{self, Frozen, LoopDevice, guard};
 

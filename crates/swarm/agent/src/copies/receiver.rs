@@ -3,7 +3,7 @@
 use std::io::{self, ErrorKind, Write as _};
 use std::sync::Arc;
 
-use skep_copies::{Base, CopyError, ImageCopy, ImageReader, Moment, Parcel, hashes};
+use skep_blocks::{Base, CopyError, ImageCopy, ImageReader, Moment, Parcel, hashes};
 use tokio_util::sync::CancellationToken;
 use tracing::debug;
 

@@ -4,8 +4,8 @@ use std::io::{self, Read as _};
 use std::sync::Arc;
 use std::time::Duration;
 
-use skep_copies::send::{Live as _, send};
-use skep_copies::{BLOCK, Base, ImageReader, Moment, Parcel, Ranges, hashes};
+use skep_blocks::send::{Live as _, send};
+use skep_blocks::{BLOCK, Base, ImageReader, Moment, Parcel, Ranges, hashes};
 use skep_rpc::Backoff;
 use skep_runtime::image_disk::guard;
 use tokio_util::sync::CancellationToken;

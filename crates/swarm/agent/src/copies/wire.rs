@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use skep_copies::{Moment, Parcel};
+use skep_blocks::{Moment, Parcel};
 use skep_rpc::CopiesStream;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, BufStream};
 use tokio::runtime::Handle;

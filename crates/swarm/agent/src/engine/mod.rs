@@ -158,7 +158,7 @@ impl Executor for EngineExecutor {
         self.host.volumes.describe(&mut description);
         let obstacle = self.host.engine.volumes().obstacle_to_copies();
         if let (Some(engine), Some(obstacle)) = (&mut description.engine, obstacle) {
-            let label = skep_loans::OBSTACLE_LABEL.to_owned();
+            let label = skep_lease::OBSTACLE_LABEL.to_owned();
             engine.labels.insert(label, obstacle);
         }
         description

@@ -15,8 +15,8 @@ use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 use skep_engine::network::PROXY_UID;
-use skep_front::table::{Certificate, Table};
-use skep_front::{Command, Control, ControlError, Reply, SOCKET};
+use skep_proxy::table::{Certificate, Table};
+use skep_proxy::{Command, Control, ControlError, Reply, SOCKET};
 use socket2::{Domain, Socket, Type};
 use tokio::sync::{oneshot, watch};
 

@@ -15,8 +15,8 @@ use std::convert::Infallible;
 use std::sync::{Arc, mpsc};
 use std::time::Duration;
 
-use skep_front::table::Certificate;
 use skep_objects::skep_v1::{EndpointsMessage, FrontAck, FrontCertificate, FrontState};
+use skep_proxy::table::Certificate;
 use skep_rpc::{Backoff, skep_v1::front_client::FrontClient};
 use tokio::sync::{Mutex, watch};
 use tokio::time::Instant;

@@ -124,7 +124,7 @@ fn validate(spec: &ClusterSpec) -> Answer<()> {
             .map(|annotations| &annotations.labels),
     )?;
     if let Some(annotations) = &spec.annotations
-        && let Err(error) = skep_sites::Settings::of(&annotations.labels)
+        && let Err(error) = skep_routes::Settings::of(&annotations.labels)
     {
         return refuse(&error);
     }

@@ -1,8 +1,8 @@
 //! What the control API checks and does for volumes with copies. Such a volume has one writer, so that whatever would run
 //! two tasks with it is refused.
 
-use skep_loans::ledger::{self, asks_for_copies, driver_of, mounts};
-use skep_loans::{DRIVER, Ledger, VolumeOptions};
+use skep_lease::ledger::{self, asks_for_copies, driver_of, mounts};
+use skep_lease::{DRIVER, Ledger, VolumeOptions};
 use skep_objects::autoscale::Autoscale;
 use skep_objects::ids::new_id;
 use skep_objects::swarmkit::service_spec::Mode;

@@ -5,7 +5,7 @@ use std::{
     sync::Arc,
 };
 
-use skep_loans::ledger::{asks_for_copies, has_copies};
+use skep_lease::ledger::{asks_for_copies, has_copies};
 use skep_objects::{
     ids::new_id,
     swarmkit::{
@@ -37,7 +37,7 @@ pub fn create(tx: &mut Tx, request: CreateVolumeRequest) -> Answer<CreateVolumeR
     if let Some(driver) = spec
         .driver
         .clone()
-        .filter(|it| it.name == skep_loans::DRIVER)
+        .filter(|it| it.name == skep_lease::DRIVER)
     {
         if !asks_for_copies(&driver) || spec.access_mode.is_some() {
             return refuse("the driver skep takes no options of cluster volumes, but copies=2");

@@ -2,7 +2,7 @@
 //!
 //! Such a volume is one of the store, with a [`Ledger`] as a note. The scheduler places its task, and the ledger follows.
 //!
-//! - `run`: writes the next ledger, which [`skep_loans::plan`] makes, when the store or a report changes.
+//! - `run`: writes the next ledger, which [`skep_lease::plan`] makes, when the store or a report changes.
 //! - `server`: tells the nodes, and hears their requests and reports.
 
 mod run;
@@ -14,9 +14,9 @@ use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use parking_lot::Mutex;
-use skep_loans::ledger::{self, STATUS_NOTE};
-use skep_loans::messages::{Reports, Sheet};
-use skep_loans::{Ledger, status};
+use skep_lease::ledger::{self, STATUS_NOTE};
+use skep_lease::messages::{Reports, Sheet};
+use skep_lease::{Ledger, status};
 use skep_objects::swarmkit::{Task, TaskState, Volume};
 use skep_store::{Store, StoreObject as _};
 use tokio::sync::{Notify, watch};

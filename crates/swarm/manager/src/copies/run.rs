@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use skep_loans::plan::{NodeFacts, Situation, Surroundings};
-use skep_loans::{Ledger, ledger};
+use skep_lease::plan::{NodeFacts, Situation, Surroundings};
+use skep_lease::{Ledger, ledger};
 use skep_objects::swarmkit::node_spec::Availability;
 use skep_objects::swarmkit::{Node, Task, TaskState, node_status::State};
 use skep_store::{Event, Object, StoreObject as _, Tx, TxError, View};

@@ -5,8 +5,8 @@ use std::pin::Pin;
 
 use futures::{Stream, StreamExt as _};
 use serde::de::DeserializeOwned;
-use skep_loans::Request as Change;
-use skep_loans::messages::{Hello, Orders, Report, Sheet, Word};
+use skep_lease::Request as Change;
+use skep_lease::messages::{Hello, Orders, Report, Sheet, Word};
 use skep_objects::swarmkit::node_status::State;
 use skep_rpc::{caller_of, skep_v1::copies_server};
 use skep_store::{Tx, TxError};

@@ -131,7 +131,7 @@ pub fn service_endpoint(view: &View, service: &Service, network: &str) -> Option
         .iter()
         .filter(|port| port.publish_mode() == PublishMode::Ingress);
     let named = spec.annotations.as_ref().filter(|_| is_ingress);
-    let named = named.map(|it| skep_sites::ports(&it.labels, &readers(view)));
+    let named = named.map(|it| skep_routes::ports(&it.labels, &readers(view)));
     let ports = ports
         .cloned()
         .chain(named.into_iter().flatten().map(named_port));

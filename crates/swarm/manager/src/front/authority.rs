@@ -4,7 +4,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 use instant_acme::LetsEncrypt;
 use skep_objects::{ACME_DNS_LABEL, ACME_EMAIL_LABEL, ACME_KEY_ID_LABEL, ACME_SERVER_LABEL};
-use skep_sites::Account;
+use skep_routes::Account;
 use skep_store::View;
 
 use crate::named::labels_of_swarm;

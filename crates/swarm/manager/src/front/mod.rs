@@ -34,7 +34,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use skep_objects::skep_v1::FrontCertificate;
-use skep_sites::{Authority as Certifier, Wanted};
+use skep_routes::{Authority as Certifier, Wanted};
 use skep_store::{Event, Object, Store};
 use time::OffsetDateTime;
 use tokio_util::sync::CancellationToken;

@@ -9,7 +9,7 @@ use skep_objects::swarmkit::{
     port_config, secret_reference, task_spec::Runtime,
 };
 use skep_objects::{HTTP_PAGE_LABEL, MIDDLEWARES_LABEL};
-use skep_sites::{Account, Labelled, OWN_LABELS, Problem, Settings, Sites, Wanted};
+use skep_routes::{Account, Labelled, OWN_LABELS, Problem, Settings, Sites, Wanted};
 use skep_store::{Event, Object, Store, StoreObject as _, Tx, TxError, View};
 use tokio_util::sync::CancellationToken;
 
@@ -73,7 +73,7 @@ fn concerns(event: &Event, portless: &BTreeSet<String>) -> bool {
     };
     let is_meant = |service: &Service| {
         is_served_by_name(service, &all)
-            || container(service).is_some_and(|it| skep_sites::is_traefik(&it.image, &it.args))
+            || container(service).is_some_and(|it| skep_routes::is_traefik(&it.image, &it.args))
     };
     match event {
         // Its ports are nobody's trouble any more.
@@ -187,7 +187,7 @@ pub(super) fn sites(view: &View) -> (Sites, BTreeMap<String, Labelled>) {
     let services = view.services().filter_map(|service| {
         let spec = container(service);
         let is_traefik = settings.reads_traefik
-            && spec.is_some_and(|spec| skep_sites::is_traefik(&spec.image, &spec.args));
+            && spec.is_some_and(|spec| skep_routes::is_traefik(&spec.image, &spec.args));
         let is_meant = is_traefik || is_served_by_name(service, &settings);
         is_meant.then(|| labelled(view, service, spec.filter(|_| is_traefik)))
     });
@@ -197,7 +197,7 @@ pub(super) fn sites(view: &View) -> (Sites, BTreeMap<String, Labelled>) {
         // Nobody knows which routes it restricts. `swarm doctor` names the record.
         Err(_) => settings.reads_traefik = false,
     }
-    let sites = skep_sites::read(&services, &settings);
+    let sites = skep_routes::read(&services, &settings);
     let by_id = services
         .into_iter()
         .map(|service| (service.id.clone(), service));
@@ -206,7 +206,7 @@ pub(super) fn sites(view: &View) -> (Sites, BTreeMap<String, Labelled>) {
 
 /// Call it in the transaction that removes a service, so that no route is unprotected for a moment.
 pub fn keep_traefik_settings(tx: &mut Tx, service: &Service) -> Result<(), TxError> {
-    let traefik = container(service).filter(|it| skep_sites::is_traefik(&it.image, &it.args));
+    let traefik = container(service).filter(|it| skep_routes::is_traefik(&it.image, &it.args));
     if traefik.is_none() || !readers(tx).reads_traefik {
         return Ok(());
     }

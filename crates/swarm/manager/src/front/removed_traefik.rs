@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
-use skep_sites::Labelled;
+use skep_routes::Labelled;
 use skep_store::{Tx, TxError, View};
 
 use crate::records::{Record, UnreadableRecord};
@@ -57,7 +57,7 @@ impl RemovedTraefik {
         let traefiks = || {
             services
                 .iter()
-                .filter(|it| skep_sites::is_traefik(&it.image, &it.arguments))
+                .filter(|it| skep_routes::is_traefik(&it.image, &it.arguments))
         };
         let mut all = Self::all(view).collect::<Result<Vec<Self>, _>>()?;
         all.retain(|kept| !traefiks().any(|traefik| kept.is_replaced_by(traefik)));

@@ -39,7 +39,7 @@ impl ServiceNames {
         let certificates = stored::all(view).all;
         let addresses = sites.addresses().into_iter();
         let own = addresses.filter(|address| address.service_ids.contains(service));
-        let place = |address: skep_sites::Address| {
+        let place = |address: skep_routes::Address| {
             let wildcard = address
                 .host
                 .split_once('.')

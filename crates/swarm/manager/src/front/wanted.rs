@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use skep_objects::skep_v1::FrontCertificate;
-use skep_sites::{Authority, Wanted};
+use skep_routes::{Authority, Wanted};
 use skep_store::View;
 
 use super::leaf::Leaf;

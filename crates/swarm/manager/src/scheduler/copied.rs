@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use skep_loans::Ledger;
-use skep_loans::ledger::options_of;
+use skep_lease::Ledger;
+use skep_lease::ledger::options_of;
 use skep_objects::swarmkit::{Mount, Node, Volume, VolumeAttachment};
 use skep_store::{StoreObject as _, View};
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use skep_loans::{DRIVER, OBSTACLE_LABEL, ledger};
+use skep_lease::{DRIVER, OBSTACLE_LABEL, ledger};
 use skep_objects::swarmkit::{Node, Volume, node_status};
 use skep_store::{StoreObject as _, View};
 

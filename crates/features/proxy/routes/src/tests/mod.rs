@@ -1,6 +1,6 @@
 mod restrictions;
 
-use skep_front::table::{Redirect, Rule, Step, Target};
+use skep_proxy::table::{Redirect, Rule, Step, Target};
 
 use super::*;
 

@@ -1,6 +1,6 @@
 //! The part of the middleware `headers` that is about scripts of other sites.
 
-use skep_front::table::{Cors, Step};
+use skep_proxy::table::{Cors, Step};
 
 use super::middlewares::Options;
 

@@ -1,6 +1,6 @@
 //! The middleware `headers`: those that somebody chose, and those that keep browsers safe.
 
-use skep_front::table::{HeaderChange, Step, StrictTransport};
+use skep_proxy::table::{HeaderChange, Step, StrictTransport};
 
 use super::middlewares::Options;
 

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use skep_front::table::{Redirect, Rule, Step};
+use skep_proxy::table::{Redirect, Rule, Step};
 
 use super::tree::{Keys, Tree};
 use super::{boolean, cors, duration_ms, headers, list, reference, rule};

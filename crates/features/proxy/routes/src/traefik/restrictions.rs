@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use skep_front::table::{Route, Rule, Target};
+use skep_proxy::table::{Route, Rule, Target};
 
 use super::constraints::Constraint;
 use crate::Labelled;

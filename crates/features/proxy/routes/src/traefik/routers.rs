@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use skep_front::table::{Rule, Service, Step};
+use skep_proxy::table::{Rule, Service, Step};
 
 use super::arguments::Arguments;
 use super::middlewares::{Middlewares, names};

@@ -2,8 +2,8 @@
 //! matcher, or `{name:`, mean version 2.
 
 use ipnet::IpNet;
-use skep_front::Pattern;
-use skep_front::table::Rule;
+use skep_proxy::Pattern;
+use skep_proxy::table::Rule;
 
 use super::templates;
 

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use skep_front::table::{Check, Scheme, Service, Sticky};
+use skep_proxy::table::{Check, Scheme, Service, Sticky};
 
 use super::tree::{Keys, Tree};
 use super::{boolean, duration_ms, reference};

@@ -1,6 +1,6 @@
 //! Names and paths of version 2 with places for anything: `{name}`, `{name:[a-z]+}`.
 
-use skep_front::table::Rule;
+use skep_proxy::table::Rule;
 
 /// An expression for whole names. One of version 3 has no such places, and stays as it is.
 pub(super) fn host(text: &str) -> Result<String, String> {

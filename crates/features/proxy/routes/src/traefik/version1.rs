@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use skep_front::table::{Redirect, Rule, Scheme, Service, Step};
+use skep_proxy::table::{Redirect, Rule, Scheme, Service, Step};
 
 use super::arguments::Arguments;
 use super::services::usual_cookie;

@@ -42,7 +42,7 @@ fn main() -> Result<()> {
         .nth(1)
         .is_some_and(|first| first == proxies::DOOR)
     {
-        return Ok(skep_front::run("bench")?);
+        return Ok(skep_proxy::run("bench")?);
     }
     let (seconds, rounds, connections) = match std::env::var_os("SKEP_BENCH_QUICK") {
         Some(_) => (1, 1, 100),

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use rand::rngs::StdRng;
 use rand::{Rng as _, SeedableRng as _};
-use skep_loans::{Message, Part, Request, Saved, Terms};
+use skep_lease::{Message, Part, Request, Saved, Terms};
 
 use crate::node::{Limit, Node};
 

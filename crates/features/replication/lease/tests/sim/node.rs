@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use skep_loans::{Part, Saved, Writing};
+use skep_lease::{Part, Saved, Writing};
 
 /// How long the end of all writing may take after its time.
 const END: u64 = 60;

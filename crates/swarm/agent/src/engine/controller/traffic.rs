@@ -59,12 +59,12 @@ impl EngineController {
         let task = self.task();
         let labels = &task.service_annotations.as_ref()?.labels;
         // Whose labels are read, managers know. They may change their mind while the task runs.
-        let settings = skep_sites::Settings {
+        let settings = skep_routes::Settings {
             reads_traefik: true,
             reads_caddy: true,
-            ..skep_sites::Settings::default()
+            ..skep_routes::Settings::default()
         };
-        if !skep_sites::is_served(labels, &settings) {
+        if !skep_routes::is_served(labels, &settings) {
             return None;
         }
         let exposed = self.host.engine.exposed_ports(&self.name).ok()?;

@@ -1,4 +1,4 @@
-use skep_front::table::Service;
+use skep_proxy::table::Service;
 
 use super::*;
 
