@@ -142,7 +142,7 @@ impl SwarmNode {
     fn allocation_error(&self, attachment: &str) -> Option<String> {
         let view = self.view().ok()?;
         let status = view.task(attachment)?.status.as_ref()?;
-        Some(status.err.clone()).filter(|error| !error.is_empty())
+        Some(status.err.to_string()).filter(|error| !error.is_empty())
     }
 
     /// Requests an attachment, or new names for an existing one. Returns the attachment's id.
