@@ -36,6 +36,7 @@ pub mod ids;
 pub mod kernel;
 pub mod platform;
 pub mod problems;
+pub mod records;
 mod secrecy;
 mod shared;
 mod strategy;

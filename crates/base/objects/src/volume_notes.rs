@@ -1,9 +1,7 @@
-//! What managers write down beside a cluster volume, for whoever leads next.
-//!
-//! SwarmKit's message has no field for it, but its annotations have `indices`: pairs that a swarm keeps, and no API
-//! shows. dockerd managers hand them on unread.
+//! The notes on a CSI volume: what its driver was asked for and has answered, for whoever leads next.
 
-use crate::swarmkit::{Annotations, IndexEntry, Volume};
+use crate::records::notes;
+use crate::swarmkit::Volume;
 
 /// How the labels and notes of snapshots begin.
 pub const SNAPSHOT: &str = "skep.snapshot.";
@@ -41,30 +39,18 @@ pub fn wanted_snapshots(volume: &Volume) -> impl Iterator<Item = &str> {
 
 /// The snapshots that a volume has or may have: their names, and what the driver calls them ([`Note::Snapshot`]).
 pub fn snapshots(volume: &Volume) -> impl Iterator<Item = (&str, &str)> {
-    let annotations = volume.spec.iter().flat_map(|spec| &spec.annotations);
-    let notes = annotations.flat_map(|annotations| &annotations.indices);
-    notes.filter_map(|note| Some((note.key.strip_prefix(SNAPSHOT)?, note.val.as_str())))
+    notes::all(volume).filter_map(|(key, text)| Some((key.strip_prefix(SNAPSHOT)?, text)))
 }
 
 /// The text of a note.
 #[must_use]
 pub fn read<'a>(volume: &'a Volume, note: Note<'_>) -> Option<&'a str> {
-    let annotations = volume.spec.as_ref()?.annotations.as_ref()?;
-    let key = note.key();
-    let found = annotations.indices.iter().find(|entry| entry.key == key);
-    found.map(|entry| entry.val.as_str())
+    notes::get(volume, &note.key())
 }
 
 /// Writes a note in place of the last one, or removes it.
 pub fn write(volume: &mut Volume, note: Note<'_>, text: Option<&str>) {
-    let spec = volume.spec.get_or_insert_default();
-    let annotations: &mut Annotations = spec.annotations.get_or_insert_default();
-    let key = note.key();
-    annotations.indices.retain(|entry| entry.key != key);
-    annotations.indices.extend(text.map(|text| IndexEntry {
-        key,
-        val: text.to_owned(),
-    }));
+    notes::set(volume, &note.key(), text);
 }
 
 #[cfg(test)]

@@ -51,7 +51,8 @@ pub use endpoints::is_dockerd;
 pub use founding::certify_founder;
 pub use front::{Place, ServiceNames, troubles as troubles_with_names};
 pub use manager::{Manager, ManagerConfig, ManagerError, ManagerExit, NewCluster};
-pub use orchestrator::rebalance::KIND as REBALANCE_KIND;
+pub use orchestrator::rebalance::RebalanceRequest;
+pub use records::RecordClient;
 pub use unlock::unlock_key;
 pub use unreadable::unreadable_records;
 

@@ -8,8 +8,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use skep_objects::swarmkit::{IpamConfig, Network, NetworkSpec, ipam_config::AddressFamily};
 use skep_store::View;
-
-use crate::records::{Record, UnreadableRecord};
+use skep_store::records::{Json, NamedRecord, Record, UnreadableRecord};
 
 /// The IPAM driver of networks whose own plugin gives out the addresses, on each node.
 pub const NO_ADDRESSES: &str = "null";
@@ -68,8 +67,11 @@ impl Grant {
 
 impl Record for Grant {
     const KIND: &str = "skep.network-grant";
+    type Encoding = Json;
+}
 
-    fn id(&self) -> String {
+impl NamedRecord for Grant {
+    fn name(&self) -> String {
         format!("plugins-{}", self.network)
     }
 }
@@ -104,22 +106,25 @@ impl Lease {
     }
 
     pub fn find(view: &View, network: &str, owner: &str) -> Result<Option<Self>, UnreadableRecord> {
-        Self::get(view, &Self::new(network, owner).id())
+        Self::get(view, &Self::new(network, owner).name())
     }
 
     /// Fails if one of them cannot be decoded: its address would seem free.
     pub fn of_network(view: &View, network: &str) -> Result<Vec<Self>, UnreadableRecord> {
-        let prefix = Self::new(network, "").id();
-        let all = view.resources_by_kind(Self::KIND);
-        let own = all.filter(|resource| resource.id.starts_with(&prefix));
-        own.filter_map(|it| Self::of(it).transpose()).collect()
+        let prefix = Self::new(network, "").name();
+        Self::with_prefix(view, &prefix)
+            .map(|it| Ok(it?.1))
+            .collect()
     }
 }
 
 impl Record for Lease {
     const KIND: &str = "skep.address-lease";
+    type Encoding = Json;
+}
 
-    fn id(&self) -> String {
+impl NamedRecord for Lease {
+    fn name(&self) -> String {
         format!("lease-{}-{}", self.network, self.owner)
     }
 }
@@ -163,7 +168,7 @@ mod tests {
             Lease::of_network(&store.view(), "n1"),
             Ok(vec![lease.clone()])
         );
-        let id = lease.id();
+        let id = lease.name();
         let damage = store.update(|tx| {
             tx.edit_resource(&id, |it| {
                 it.payload.get_or_insert_default().value = br#"{"addresses":7}"#.to_vec();

@@ -1,91 +1,161 @@
-//! What the leader writes down for itself and its successors: resources with JSON in them, found by their ids.
+//! Records through the control API, for code that runs on any manager: the leader reads and writes them.
 
-use serde::Serialize;
-use serde::de::DeserializeOwned;
-use skep_objects::swarmkit::{Annotations, Extension, Resource};
-use skep_store::{Tx, TxError, View};
+use std::marker::PhantomData;
+use std::sync::Arc;
 
-/// A record exists and cannot be decoded. It must not be taken for a missing one.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("stored record {id} cannot be decoded: {cause}")]
-pub struct UnreadableRecord {
-    pub id: String,
-    pub cause: String,
+use skep_objects::swarmkit::list_resources_request::Filters;
+use skep_objects::swarmkit::{
+    CreateExtensionRequest, CreateResourceRequest, ListResourcesRequest, RemoveResourceRequest,
+    Resource, UpdateResourceRequest,
+};
+use skep_rpc::swarmkit::control_server::Control;
+use skep_store::StoreObject as _;
+use skep_store::records::{self, Record, UnreadableRecord};
+use tonic::{Code, Request, Status};
+
+/// How often a record is written again that others write at the same time.
+const MAX_RETRIES: usize = 5;
+
+/// The records of one kind, as the leader has them.
+pub struct RecordClient<T> {
+    control: Arc<dyn Control>,
+    kind: PhantomData<fn() -> T>,
 }
 
-/// Plain data that is stored as a resource of the kind `KIND`, with its id as name.
-pub trait Record: Serialize + DeserializeOwned {
-    const KIND: &str;
+impl<T> std::fmt::Debug for RecordClient<T> {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("RecordClient")
+    }
+}
 
-    /// Unique among all resources.
-    fn id(&self) -> String;
+impl<T: Record> RecordClient<T> {
+    pub fn new(control: Arc<dyn Control>) -> Self {
+        let kind = PhantomData;
+        Self { control, kind }
+    }
 
-    /// None for a resource of another kind.
-    fn of(resource: &Resource) -> Result<Option<Self>, UnreadableRecord> {
-        if resource.kind != Self::KIND {
-            return Ok(None);
-        }
-        let payload = resource.payload.as_ref().map_or(&[][..], |it| &it.value);
-        let unreadable = |error: serde_json::Error| UnreadableRecord {
-            id: resource.id.clone(),
-            cause: error.to_string(),
+    pub async fn get(&self, name: &str) -> Result<Option<T>, Status> {
+        let stored = self.find(name).await?;
+        stored
+            .map(|it| records::decode(&it).map_err(unreadable))
+            .transpose()
+    }
+
+    /// The records whose names begin with `prefix`, with their names.
+    pub async fn with_prefix(&self, prefix: &str) -> Result<Vec<(String, T)>, Status> {
+        let stored = self.list(Vec::new(), vec![prefix.to_owned()]).await?;
+        let named = |it: Resource| {
+            Ok((
+                it.name().to_owned(),
+                records::decode(&it).map_err(unreadable)?,
+            ))
         };
-        serde_json::from_slice(payload)
-            .map(Some)
-            .map_err(unreadable)
+        stored.into_iter().map(named).collect()
     }
 
-    fn get(view: &View, id: &str) -> Result<Option<Self>, UnreadableRecord> {
-        view.resource(id).map_or(Ok(None), |it| Self::of(it))
-    }
-
-    fn all(view: &View) -> impl Iterator<Item = Result<Self, UnreadableRecord>> {
-        let all = view.resources_by_kind(Self::KIND);
-        all.filter_map(|resource| Self::of(resource).transpose())
-    }
-
-    /// Writes it, unless it is there as it is.
-    fn put(&self, tx: &mut Tx) -> Result<(), TxError> {
-        let id = self.id();
-        let payload = Some(prost_types::Any {
-            type_url: Self::KIND.to_owned(),
-            // Plain data, which can always be written.
-            value: serde_json::to_vec(self).unwrap_or_default(),
-        });
-        if let Some(known) = tx.resource(&id) {
-            if known.payload != payload {
-                tx.edit_resource(&id, |known| known.payload = payload)?;
+    /// Of several writers at the same time, the last one wins.
+    pub async fn put(&self, name: &str, record: &T) -> Result<(), Status> {
+        let mut retries = 0;
+        loop {
+            match self.try_put(name, record).await {
+                Err(status) if status.code() != Code::Unavailable && retries < MAX_RETRIES => {
+                    retries += 1
+                }
+                done => return done,
             }
-            return Ok(());
         }
-        let named = |name: &str| {
-            Some(Annotations {
-                name: name.to_owned(),
-                ..Annotations::default()
-            })
-        };
-        if tx.extension_by_name(Self::KIND).is_none() {
-            tx.create_extension(Extension {
-                id: Self::KIND.to_owned(),
-                annotations: named(Self::KIND),
-                ..Extension::default()
-            })?;
-        }
-        let resource = Resource {
-            annotations: named(&id),
-            id,
-            kind: Self::KIND.to_owned(),
-            payload,
-            ..Resource::default()
-        };
-        tx.create_resource(resource).map(drop)
     }
 
-    fn remove(&self, tx: &mut Tx) -> Result<(), TxError> {
-        let id = self.id();
-        if tx.resource(&id).is_some() {
-            tx.remove_resource(&id)?;
+    /// Returns whether there was one.
+    pub async fn remove(&self, name: &str) -> Result<bool, Status> {
+        let Some(stored) = self.find(name).await? else {
+            return Ok(false);
+        };
+        records::decode::<T>(&stored).map_err(unreadable)?;
+        let request = RemoveResourceRequest {
+            resource_id: stored.id,
+        };
+        match self.control.remove_resource(Request::new(request)).await {
+            Err(status) if status.code() == Code::NotFound => Ok(false),
+            removed => removed.map(|_| true),
         }
-        Ok(())
     }
+
+    async fn try_put(&self, name: &str, record: &T) -> Result<(), Status> {
+        let stored = self.find(name).await?;
+        let resource = records::encode(record, name, stored.as_ref()).map_err(unreadable)?;
+        match stored {
+            None => self.create(resource).await,
+            Some(stored) if stored == resource => Ok(()),
+            Some(stored) => {
+                let request = UpdateResourceRequest {
+                    resource_id: stored.id,
+                    resource_version: stored.meta.and_then(|meta| meta.version),
+                    annotations: resource.annotations,
+                    payload: resource.payload,
+                };
+                self.control
+                    .update_resource(Request::new(request))
+                    .await
+                    .map(drop)
+            }
+        }
+    }
+
+    async fn create(&self, resource: Resource) -> Result<(), Status> {
+        let request = CreateResourceRequest {
+            annotations: resource.annotations,
+            kind: resource.kind,
+            payload: resource.payload,
+        };
+        match self
+            .control
+            .create_resource(Request::new(request.clone()))
+            .await
+        {
+            // It is the first of its kind.
+            Err(status) if status.code() == Code::InvalidArgument => {}
+            created => return created.map(drop),
+        }
+        let kind = CreateExtensionRequest {
+            annotations: records::extension::<T>().annotations,
+            description: String::new(),
+        };
+        match self.control.create_extension(Request::new(kind)).await {
+            Err(status) if status.code() != Code::AlreadyExists => Err(status),
+            _ => self
+                .control
+                .create_resource(Request::new(request))
+                .await
+                .map(drop),
+        }
+    }
+
+    async fn find(&self, name: &str) -> Result<Option<Resource>, Status> {
+        Ok(self.list(vec![name.to_owned()], Vec::new()).await?.pop())
+    }
+
+    async fn list(
+        &self,
+        names: Vec<String>,
+        name_prefixes: Vec<String>,
+    ) -> Result<Vec<Resource>, Status> {
+        let filters = Some(Filters {
+            names,
+            name_prefixes,
+            kind: T::KIND.to_owned(),
+            ..Filters::default()
+        });
+        let request = Request::new(ListResourcesRequest { filters });
+        Ok(self
+            .control
+            .list_resources(request)
+            .await?
+            .into_inner()
+            .resources)
+    }
+}
+
+fn unreadable(error: UnreadableRecord) -> Status {
+    Status::failed_precondition(error.to_string())
 }

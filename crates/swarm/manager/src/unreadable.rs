@@ -1,11 +1,12 @@
 //! Lists the stored records that this version cannot decode.
 
 use skep_lease::Ledger;
+use skep_lease::VolumeRecord as _;
+use skep_store::records::Record as _;
 use skep_store::{StoreObject as _, View};
 
 use crate::front::RemovedTraefik;
 use crate::plugin_records::{Grant, Lease};
-use crate::records::Record as _;
 
 /// The messages that `swarm doctor` prints.
 #[must_use]

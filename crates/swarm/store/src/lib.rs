@@ -41,6 +41,7 @@ mod log;
 mod member_log;
 mod metrics;
 pub mod raft;
+pub mod records;
 pub mod seal;
 mod state;
 mod store;

@@ -5,13 +5,13 @@
 use std::net::SocketAddr;
 
 use serde::{Deserialize, Serialize};
+use skep_objects::records::notes::VolumeRecord;
 use skep_objects::swarmkit::mount::Type;
 use skep_objects::swarmkit::task_spec::Runtime;
-use skep_objects::swarmkit::{Driver, IndexEntry, Mount, TaskSpec, Volume};
+use skep_objects::swarmkit::{Driver, Mount, TaskSpec, Volume};
 
 use crate::{DRIVER, Request, Terms, VolumeOptions};
 
-const LEDGER_NOTE: &str = "skep.copies";
 /// A note that is in no store: the leader adds it to its answers, with [`crate::status::of`].
 pub const STATUS_NOTE: &str = "skep.copies.status";
 
@@ -57,25 +57,11 @@ pub struct Takeover {
     pub task: Option<String>,
 }
 
-/// A volume's replication state cannot be decoded. It must not be taken for that of a new volume.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("its replication state cannot be decoded: {0}")]
-pub struct UnreadableState(String);
+impl VolumeRecord for Ledger {
+    const KEY: &str = "skep.copies";
+}
 
 impl Ledger {
-    /// None for volumes of storage drivers.
-    pub fn of(volume: &Volume) -> Result<Option<Self>, UnreadableState> {
-        let decoded = note(volume, LEDGER_NOTE).map(serde_json::from_str);
-        decoded
-            .transpose()
-            .map_err(|error| UnreadableState(error.to_string()))
-    }
-
-    pub fn write(&self, volume: &mut Volume) {
-        let text = serde_json::to_string(self).expect("a ledger has no map");
-        set_note(volume, LEDGER_NOTE, text);
-    }
-
     #[must_use]
     pub fn holder(&self) -> Option<&str> {
         Some(&self.terms.as_ref()?.holder)
@@ -142,25 +128,10 @@ pub fn has_changes_of_its_own(own: Option<u64>, taken_at: Option<u64>) -> bool {
     own.is_none() || taken_at.is_some() && taken_at != own
 }
 
-/// The text of a note beside a volume.
-#[must_use]
-pub fn note<'a>(volume: &'a Volume, key: &str) -> Option<&'a str> {
-    let notes = &volume.spec.as_ref()?.annotations.as_ref()?.indices;
-    Some(&notes.iter().find(|note| note.key == key)?.val)
-}
-
-pub fn set_note(volume: &mut Volume, key: &str, val: String) {
-    let spec = volume.spec.get_or_insert_default();
-    let notes = &mut spec.annotations.get_or_insert_default().indices;
-    notes.retain(|note| note.key != key);
-    let key = key.to_owned();
-    notes.push(IndexEntry { key, val });
-}
-
 /// Whether a volume of the swarm is one with copies, and no storage driver's.
 #[must_use]
 pub fn has_copies(volume: &Volume) -> bool {
-    note(volume, LEDGER_NOTE).is_some()
+    Ledger::is_on(volume)
 }
 
 /// The options of a volume with copies.

@@ -30,6 +30,7 @@ pub mod terms;
 pub use ledger::{Ledger, Member, Takeover};
 pub use options::{DRIVER, VolumeOptions};
 pub use part::{Message, Part, Saved, Writing};
+pub use skep_objects::records::notes::VolumeRecord;
 pub use terms::{Request, Terms};
 
 use std::time::Duration;

@@ -90,7 +90,8 @@ impl Copies {
 
     /// Other managers may have been told of other tags.
     fn follow_tags(&self) {
-        let Some(mut known) = tags::known(&self.node) else {
+        // A tag that cannot be decoded would seem to be removed.
+        let Ok(Ok(mut known)) = self.node.view().map(|view| tags::stored(&view, "")) else {
             return;
         };
         for name in self.images.repository_names() {

@@ -4,13 +4,12 @@
 use std::collections::BTreeMap;
 
 use proto::service_spec::Mode;
-use skep_manager::REBALANCE_KIND;
+use skep_manager::{RebalanceRequest, RecordClient};
 use skep_objects::Strategy;
 use skep_objects::api::service::ServiceUpdateResponse;
 use skep_objects::swarmkit as proto;
-use tonic::Code;
 
-use super::{ask, lookup};
+use super::lookup;
 use crate::http::call::{self, Call, Response};
 use crate::http::error::{ApiError, Result};
 
@@ -20,17 +19,8 @@ pub async fn service(call: &Call, id: &str) -> Result<Response> {
     let service = lookup::service(&manager, id).await?;
     let cluster = lookup::cluster(&manager).await?;
     check(&service, &cluster)?;
-    let extension = proto::CreateExtensionRequest {
-        annotations: named(REBALANCE_KIND),
-        description: "services whose tasks are to be evened out".to_owned(),
-    };
-    unless_exists(ask!(manager, create_extension, extension))?;
-    let request = proto::CreateResourceRequest {
-        annotations: named(&service.id),
-        kind: REBALANCE_KIND.to_owned(),
-        payload: None,
-    };
-    unless_exists(ask!(manager, create_resource, request))?;
+    let requests = RecordClient::new(call.api.swarm.control()?);
+    requests.put(&service.id, &RebalanceRequest).await?;
     call::ok(&ServiceUpdateResponse { warnings: None })
 }
 
@@ -59,19 +49,4 @@ fn check(service: &proto::Service, cluster: &proto::Cluster) -> Result<()> {
         )));
     }
     Ok(())
-}
-
-fn named(name: &str) -> Option<proto::Annotations> {
-    Some(proto::Annotations {
-        name: name.to_owned(),
-        ..Default::default()
-    })
-}
-
-fn unless_exists<T>(answer: Result<T, tonic::Status>) -> Result<()> {
-    match answer {
-        Ok(_) => Ok(()),
-        Err(status) if status.code() == Code::AlreadyExists => Ok(()),
-        Err(status) => Err(status.into()),
-    }
 }

@@ -4,10 +4,12 @@ use std::time::Duration;
 
 use http::StatusCode;
 use skep_engine::Filters;
-use skep_lease::ledger::{self, STATUS_NOTE, has_copies};
+use skep_lease::VolumeRecord as _;
+use skep_lease::ledger::{STATUS_NOTE, has_copies};
 use skep_objects::api::cluster_volume::{ClusterVolumeSpec, VolumeUpdate};
 use skep_objects::api::volume::{Volume, VolumeCreate};
 use skep_objects::convert::volume;
+use skep_objects::records::notes;
 use skep_objects::swarmkit as proto;
 
 use super::{ask, lookup, volume_names};
@@ -31,7 +33,7 @@ fn is_known(call: &Call, volume: &proto::Volume) -> bool {
 fn view(stored: &proto::Volume) -> Volume {
     let mut shown = volume::from_volume(stored);
     if has_copies(stored) {
-        let status = ledger::note(stored, STATUS_NOTE);
+        let status = notes::get(stored, STATUS_NOTE);
         shown.status = status.and_then(|status| serde_json::from_str(status).ok());
         shown.cluster_volume = None;
     }

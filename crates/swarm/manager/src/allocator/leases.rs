@@ -2,14 +2,14 @@
 
 use std::collections::{BTreeSet, HashMap};
 
-use skep_objects::swarmkit::{NetworkAttachment, Resource, TaskState};
-use skep_store::{TxError, View};
+use skep_objects::swarmkit::{NetworkAttachment, TaskState};
+use skep_store::records::{NamedRecord as _, Record as _};
+use skep_store::{Event, TxError, View};
 
 use super::Allocator;
 use super::networks::{NetworkError, is_allocated};
 use crate::pass::Pass;
 use crate::plugin_records::{Grant, Lease, address_plugin, needs_plugins};
-use crate::records::Record as _;
 
 #[derive(Debug, Default)]
 pub(super) struct Leases {
@@ -85,15 +85,15 @@ impl Allocator {
         }
     }
 
-    pub(super) fn observe_resource(&mut self, resource: &Resource, view: &View) {
-        if let Ok(Some(grant)) = Grant::of(resource) {
+    pub(super) fn observe_record(&mut self, event: &Event, view: &View) {
+        if let Some(Ok(grant)) = Grant::changed_by(event) {
             self.pending.networks.insert(grant.network);
             self.retry_blocked();
         }
-        let Ok(Some(lease)) = Lease::of(resource) else {
+        let Some(Ok(lease)) = Lease::changed_by(event) else {
             return;
         };
-        let exists = view.resource(&resource.id).is_some();
+        let exists = Lease::exists(view, &lease.name());
         self.leases.note(&lease, exists);
         let (blocked, pending) = (&mut self.blocked, &mut self.pending);
         pending.tasks.extend(blocked.tasks.take(&lease.owner));

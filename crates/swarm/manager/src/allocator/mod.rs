@@ -257,7 +257,7 @@ impl Stage for Allocator {
             Some(Object::Service(service)) => self.observe_service(&service.id, view),
             Some(Object::Task(task)) => self.observe_task(task, view),
             Some(Object::Node(node)) => self.observe_node(event, &node.id, view),
-            Some(Object::Resource(resource)) => self.observe_resource(resource, view),
+            Some(Object::Resource(_)) => self.observe_record(event, view),
             Some(Object::Cluster(_)) => {
                 self.configure(view);
                 if changes_readers(event) {

@@ -1,6 +1,7 @@
 //! What the control API checks and does for volumes with copies. Such a volume has one writer, so that whatever would run
 //! two tasks with it is refused.
 
+use skep_lease::VolumeRecord as _;
 use skep_lease::ledger::{self, asks_for_copies, driver_of, mounts};
 use skep_lease::{DRIVER, Ledger, VolumeOptions};
 use skep_objects::autoscale::Autoscale;
@@ -24,7 +25,7 @@ fn invalid(name: &str, why: impl std::fmt::Display) -> ControlError {
 
 /// Stores a volume with copies, or returns the one that has this name and these options. It is made where its first task
 /// runs.
-pub fn create(tx: &mut Tx, mut annotations: Annotations, driver: Driver) -> Answer<Volume> {
+pub fn create(tx: &mut Tx, annotations: Annotations, driver: Driver) -> Answer<Volume> {
     let name = annotations.name.clone();
     if name.len() < 2 || validate_object_name(Some(&annotations)).is_err() {
         let why = "a volume with copies needs a name of 2 to 64 letters, digits and -_. between them, without placeholders";
@@ -43,14 +44,15 @@ pub fn create(tx: &mut Tx, mut annotations: Annotations, driver: Driver) -> Answ
         );
         return Err(invalid(&name, why));
     }
-    annotations.indices.clear();
+    let mut spec = VolumeSpec {
+        annotations: Some(annotations),
+        driver: Some(driver),
+        ..VolumeSpec::default()
+    };
+    skep_objects::records::notes::keep(&mut spec, None);
     let mut volume = Volume {
         id: new_id(),
-        spec: Some(VolumeSpec {
-            annotations: Some(annotations),
-            driver: Some(driver),
-            ..VolumeSpec::default()
-        }),
+        spec: Some(spec),
         ..Volume::default()
     };
     Ledger::default().write(&mut volume);

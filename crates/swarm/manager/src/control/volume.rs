@@ -178,9 +178,7 @@ pub fn update(tx: &mut Tx, request: UpdateVolumeRequest) -> Answer<UpdateVolumeR
     if required(&spec) < required(&was) {
         return refuse("a volume cannot be made smaller");
     }
-    // The managers' own notes, which no client knows.
-    let notes = was.annotations.unwrap_or_default().indices;
-    spec.annotations.get_or_insert_default().indices = notes;
+    skep_objects::records::notes::keep(&mut spec, was.annotations.as_ref());
     let mut volume = Volume::clone(&stored);
     volume.spec = Some(spec);
     volume.meta.get_or_insert_default().version = Some(version);

@@ -14,9 +14,11 @@ use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use parking_lot::Mutex;
+use skep_lease::VolumeRecord as _;
 use skep_lease::ledger::{self, STATUS_NOTE};
 use skep_lease::messages::{Reports, Sheet};
 use skep_lease::{Ledger, status};
+use skep_objects::records::notes;
 use skep_objects::swarmkit::{Task, TaskState, Volume};
 use skep_store::{Store, StoreObject as _};
 use tokio::sync::{Notify, watch};
@@ -78,13 +80,13 @@ impl CopiedVolumes {
     pub fn describe(&self, volume: &mut Volume) {
         if let Err(error) = Ledger::of(volume) {
             let status = serde_json::json!({"Problem": error.to_string()});
-            ledger::set_note(volume, STATUS_NOTE, status.to_string());
+            notes::set(volume, STATUS_NOTE, Some(&status.to_string()));
         } else if let Some((ledger, copies)) = read(volume) {
             let mut status = status::of(&ledger, copies, &self.reports(&volume.id), now());
             if volume.pending_delete {
                 status["Problem"] = "it is being removed, and waits for these nodes".into();
             }
-            ledger::set_note(volume, STATUS_NOTE, status.to_string());
+            notes::set(volume, STATUS_NOTE, Some(&status.to_string()));
         }
     }
 

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use skep_lease::VolumeRecord as _;
 use skep_lease::plan::{NodeFacts, Situation, Surroundings};
 use skep_lease::{Ledger, ledger};
 use skep_objects::swarmkit::node_spec::Availability;

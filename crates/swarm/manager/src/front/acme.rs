@@ -5,6 +5,7 @@ use instant_acme::{
     RetryPolicy,
 };
 use skep_objects::skep_v1::FrontCertificate;
+use skep_store::records::{Json, Record};
 use skep_store::{Store, View};
 
 use super::authority::Authority;
@@ -12,7 +13,21 @@ use super::budget::Permit;
 use super::leaf::Leaf;
 use super::proof::Proof;
 use super::server::FrontStates;
-use super::stored::{self, ACCOUNT};
+use super::stored;
+
+/// The swarm's account at a CA. The record's name is the URL of the CA's directory.
+#[derive(serde::Serialize, serde::Deserialize)]
+pub(super) struct StoredAccount(AccountCredentials);
+
+impl Record for StoredAccount {
+    const KIND: &str = "skep.acme-account";
+    type Encoding = Json;
+
+    fn new_id(_: &str) -> String {
+        skep_objects::ids::new_id()
+    }
+}
+
 use super::web::Web;
 
 /// Returns a new certificate for these names. `failures` says how often that did not work: names are proven in another
@@ -70,8 +85,8 @@ async fn account(
 ) -> Result<Account, String> {
     let failed = |error: instant_acme::Error| format!("{directory}: {error}");
     let builder = Account::builder_with_http(Box::new(Web::new()?));
-    let decode = |bytes: &[u8]| serde_json::from_slice::<AccountCredentials>(bytes).ok();
-    if let Some(credentials) = stored::get(view, ACCOUNT, directory, decode)? {
+    let stored = StoredAccount::get(view, directory).map_err(|error| error.to_string())?;
+    if let Some(StoredAccount(credentials)) = stored {
         return builder.from_credentials(credentials).await.map_err(failed);
     }
     let contact: Vec<&str> = authority.contact.iter().map(String::as_str).collect();
@@ -86,7 +101,6 @@ async fn account(
         .create(&wanted, directory.to_owned(), key.as_ref())
         .await;
     let (account, credentials) = opened.map_err(failed)?;
-    let credentials = serde_json::to_vec(&credentials).map_err(|error| error.to_string())?;
-    stored::put(store, ACCOUNT, directory, credentials, decode).await?;
+    stored::put(store, directory, StoredAccount(credentials)).await?;
     Ok(account)
 }

@@ -2,13 +2,13 @@
 //! does not begin anew: authorities count failures.
 
 use serde::{Deserialize, Serialize};
-use skep_store::{Store, StoreObject as _, View};
+use skep_store::records::{Json, Record};
+use skep_store::{Store, View};
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
 
 use super::stored;
 
-pub(super) const KIND: &str = "skep.certificate-order";
 /// The second try comes after this time, and later ones after twice the time before them.
 const FIRST_PAUSE_SECONDS: i64 = 60;
 const LONGEST_PAUSE_SECONDS: i64 = 6 * 60 * 60;
@@ -23,6 +23,15 @@ pub(super) struct Attempt {
     pub failures: u32,
     /// In seconds since 1970.
     pub next_try: i64,
+}
+
+impl Record for Attempt {
+    const KIND: &str = "skep.certificate-order";
+    type Encoding = Json;
+
+    fn new_id(_: &str) -> String {
+        skep_objects::ids::new_id()
+    }
 }
 
 impl Attempt {
@@ -69,24 +78,21 @@ impl Attempt {
     }
 }
 
-pub(super) fn decode(bytes: &[u8]) -> Option<Attempt> {
-    serde_json::from_slice(bytes).ok()
-}
-
 /// How the last order of each certificate ended.
 pub(super) fn all(view: &View) -> Vec<Attempt> {
-    let read = stored::readable(view, KIND, decode);
-    read.map(|(_, attempt)| attempt).collect()
+    Attempt::all(view).flatten().collect()
 }
 
 /// Writes down how an order ended, in the place of the last one for the same set of names.
 pub(super) async fn keep(store: &Store, attempt: &Attempt) -> Result<(), String> {
-    let known = stored::readable(&store.view(), KIND, decode)
-        .find(|(_, known)| stored::is_same_set(&known.names, &attempt.names))
-        .map(|(resource, _)| resource.name().to_owned());
-    let name = known.unwrap_or_else(|| format!("order {}", stored::key(&attempt.names)));
-    let bytes = serde_json::to_vec(attempt).map_err(|error| error.to_string())?;
-    stored::put(store, KIND, &name, bytes, decode).await
+    let known = Attempt::with_prefix(&store.view(), "")
+        .flatten()
+        .find(|(_, known)| stored::is_same_set(&known.names, &attempt.names));
+    let name = known.map_or_else(
+        || format!("order {}", stored::key(&attempt.names)),
+        |it| it.0,
+    );
+    stored::put(store, &name, attempt.clone()).await
 }
 
 /// Forgets those that no longer matter.
@@ -94,11 +100,12 @@ pub(super) async fn forget(
     store: &Store,
     matters: impl Fn(&Attempt) -> bool,
 ) -> Result<(), String> {
-    let stale: Vec<String> = stored::readable(&store.view(), KIND, decode)
+    let stale: Vec<String> = Attempt::with_prefix(&store.view(), "")
+        .flatten()
         .filter(|(_, attempt)| !matters(attempt))
-        .map(|(resource, _)| resource.id.clone())
+        .map(|(name, _)| name)
         .collect();
-    stored::remove(store, &stale).await
+    stored::remove::<Attempt>(store, &stale).await
 }
 
 #[cfg(test)]
@@ -120,7 +127,7 @@ mod tests {
             .await
             .unwrap();
         assert_eq!(all(&store.view()).len(), 1);
-        assert_eq!(stored::with_ids(&store.view()).len(), 1);
+        assert_eq!(stored::named(&store.view()).len(), 1);
     }
 
     #[test]

@@ -4,10 +4,10 @@
 use instant_acme::LetsEncrypt;
 use serde::{Deserialize, Serialize};
 use skep_store::Store;
+use skep_store::records::{Json, Record};
 
 use super::stored;
 
-pub(super) const KIND: &str = "skep.acme-budget";
 pub(super) const NAME: &str = "acme order budget";
 
 const HOUR: i64 = 60 * 60;
@@ -35,7 +35,7 @@ struct Limit {
 
 /// The orders that still count for a limit.
 #[derive(Debug, Default, Serialize, Deserialize)]
-struct Budget {
+pub(super) struct Budget {
     orders: Vec<Order>,
 }
 
@@ -81,18 +81,23 @@ impl Order {
     }
 }
 
+impl Record for Budget {
+    const KIND: &str = "skep.acme-budget";
+    type Encoding = Json;
+
+    fn new_id(_: &str) -> String {
+        skep_objects::ids::new_id()
+    }
+}
+
 impl Budget {
-    fn decode(bytes: &[u8]) -> Option<Self> {
-        serde_json::from_slice(bytes).ok()
-    }
-
     fn load(store: &Store) -> Result<Self, String> {
-        Ok(stored::get(&store.view(), KIND, NAME, Self::decode)?.unwrap_or_default())
+        let stored = Self::get(&store.view(), NAME).map_err(|error| error.to_string())?;
+        Ok(stored.unwrap_or_default())
     }
 
-    async fn save(&self, store: &Store) -> Result<(), String> {
-        let bytes = serde_json::to_vec(self).map_err(|error| error.to_string())?;
-        stored::put(store, KIND, NAME, bytes, Self::decode).await
+    async fn save(self, store: &Store) -> Result<(), String> {
+        stored::put(store, NAME, self).await
     }
 
     /// Counts an order, or says when it fits.

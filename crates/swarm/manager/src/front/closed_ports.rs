@@ -4,9 +4,8 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
+use skep_store::records::{Json, NamedRecord, Record};
 use skep_store::{Store, Tx, TxError, View};
-
-use crate::records::Record;
 
 /// More nodes are counted, and not named.
 const NAMED_NODES: usize = 3;
@@ -19,8 +18,11 @@ pub(super) struct ClosedPorts {
 
 impl Record for ClosedPorts {
     const KIND: &str = "skep.closed-ports";
+    type Encoding = Json;
+}
 
-    fn id(&self) -> String {
+impl NamedRecord for ClosedPorts {
+    fn name(&self) -> String {
         format!("closed-ports-{}", self.node)
     }
 }
@@ -32,7 +34,7 @@ pub(super) async fn note(store: &Store, node: &str, ports: &[u32]) {
         node: node.to_owned(),
         ports: ports.collect(),
     };
-    let known = ClosedPorts::get(&store.view(), &told.id());
+    let known = ClosedPorts::get(&store.view(), &told.name());
     if known.is_ok_and(|known| known.map(|it| it.ports).unwrap_or_default() == told.ports) {
         return;
     }

@@ -35,6 +35,7 @@ use std::time::Duration;
 
 use skep_objects::skep_v1::FrontCertificate;
 use skep_routes::{Authority as Certifier, Wanted};
+use skep_store::records::Record as _;
 use skep_store::{Event, Object, Store};
 use time::OffsetDateTime;
 use tokio_util::sync::CancellationToken;
@@ -44,6 +45,7 @@ use attempts::Attempt;
 use authority::Authority;
 use budget::{Permit, Refusal};
 use names::Names;
+use stored::StoredCertificate;
 use unreadable::Unreadable;
 
 /// Certificates are looked at this often at least: the clock may have been set.
@@ -114,16 +116,8 @@ fn is_new_setting(event: &Event) -> bool {
 
 /// Whether an event can change which certificates there are.
 fn concerns(event: &Event) -> bool {
-    match event {
-        Event::Created(object) | Event::Removed(object) | Event::Updated { new: object, .. } => {
-            match object {
-                Object::Resource(resource) => resource.kind == stored::KIND,
-                Object::Secret(secret) => stored::is_certificate(secret),
-                _ => false,
-            }
-        }
-        Event::Committed(_) => false,
-    }
+    StoredCertificate::name_in(event).is_some()
+        || matches!(event.object(), Some(Object::Secret(secret)) if stored::is_certificate(secret))
 }
 
 /// Makes or orders the certificate that is due. Returns how long there is nothing to do.
@@ -141,7 +135,7 @@ async fn next(store: &Store, states: &FrontStates, asked: &Names) -> Duration {
         true => wanted.iter().any(|it| is_for(attempt, it)),
         false => missing.iter().any(|it| is_for(attempt, it)),
     };
-    let tidied = stored::remove(store, &unwanted).await;
+    let tidied = stored::remove::<StoredCertificate>(store, &unwanted).await;
     if let Err(error) = tidied.and(attempts::forget(store, matters).await) {
         tracing::warn!(error, "certificates that nobody needs are still stored");
     }

@@ -10,6 +10,7 @@ use skep_objects::swarmkit::{
 };
 use skep_objects::{HTTP_PAGE_LABEL, MIDDLEWARES_LABEL};
 use skep_routes::{Account, Labelled, OWN_LABELS, Problem, Settings, Sites, Wanted};
+use skep_store::records::Record as _;
 use skep_store::{Event, Object, Store, StoreObject as _, Tx, TxError, View};
 use tokio_util::sync::CancellationToken;
 
@@ -21,7 +22,6 @@ use super::{attempts, stored};
 use crate::allocator::ingress_network;
 use crate::endpoints::exposed_port;
 use crate::named::{is_served_by_name, labels, labels_of_swarm, readers};
-use crate::records::Record as _;
 
 #[derive(Debug, Default)]
 pub(super) struct Names {
@@ -101,11 +101,11 @@ fn concerns(event: &Event, portless: &BTreeSet<String>) -> bool {
             match object {
                 Object::Service(service) => is_meant(service),
                 Object::Config(_) | Object::Cluster(_) => true,
-                Object::Resource(resource) => {
-                    [attempts::KIND, stored::KIND, ClosedPorts::KIND].contains(&&*resource.kind)
-                }
                 Object::Network(network) => network.spec.as_ref().is_some_and(|spec| spec.ingress),
-                _ => false,
+                _ => attempts::Attempt::name_in(event)
+                    .or(stored::StoredCertificate::name_in(event))
+                    .or(ClosedPorts::name_in(event))
+                    .is_some(),
             }
         }
         Event::Committed(_) => false,

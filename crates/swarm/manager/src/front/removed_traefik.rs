@@ -4,9 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 use skep_routes::Labelled;
+use skep_store::records::{Json, NamedRecord, Record, UnreadableRecord};
 use skep_store::{Tx, TxError, View};
-
-use crate::records::{Record, UnreadableRecord};
 
 /// What a Traefik service had when it was removed, without its labels: its own routes end with it.
 #[derive(Debug, Serialize, Deserialize)]
@@ -22,8 +21,11 @@ pub struct RemovedTraefik {
 
 impl Record for RemovedTraefik {
     const KIND: &str = "skep.removed-traefik";
+    type Encoding = Json;
+}
 
-    fn id(&self) -> String {
+impl NamedRecord for RemovedTraefik {
+    fn name(&self) -> String {
         format!("removed-traefik-{}", self.name)
     }
 }
@@ -71,7 +73,7 @@ impl RemovedTraefik {
 
     fn into_service(self) -> Labelled {
         Labelled {
-            id: self.id(),
+            id: self.name(),
             name: self.name,
             image: self.image,
             arguments: self.arguments,

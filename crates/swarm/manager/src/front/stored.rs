@@ -1,5 +1,4 @@
-//! Certificates in the store: one resource for each set of names, and secrets that somebody gave. A resource that cannot
-//! be decoded is never overwritten or removed.
+//! Certificates in the store: one record for each set of names, and secrets that users gave.
 
 use std::collections::BTreeSet;
 
@@ -8,61 +7,54 @@ use sha2::{Digest as _, Sha256};
 use skep_objects::CERTIFICATE_LABEL;
 use skep_objects::ids::new_id;
 use skep_objects::skep_v1::{FrontCertificate, FrontCertificates};
-use skep_objects::swarmkit::{Annotations, Extension, Resource, Secret};
-use skep_store::{Store, StoreObject as _, Tx, TxError, View};
+use skep_objects::swarmkit::Secret;
+use skep_store::records::{Content, Encoding, Record};
+use skep_store::{Store, StoreObject as _, Tx, View};
 use time::OffsetDateTime;
 
 use super::leaf::Leaf;
 
-pub(super) const KIND: &str = "skep.certificate";
-/// The account at the authority that orders them.
-pub(super) const ACCOUNT: &str = "skep.acme-account";
+/// A certificate with its key, as protobuf.
+#[derive(Debug)]
+pub(super) struct StoredCertificate(FrontCertificate);
 
-/// Reads the payload of one kind of resource. None: it is damaged, or of a later version.
-pub(super) type Decode<T> = fn(&[u8]) -> Option<T>;
+impl Record for StoredCertificate {
+    const KIND: &str = "skep.certificate";
+    type Encoding = Self;
+
+    fn new_id(_: &str) -> String {
+        new_id()
+    }
+}
+
+impl Encoding<Self> for StoredCertificate {
+    fn encode(record: &Self, content: &mut Content) {
+        content.payload = Some(record.0.encode_to_vec());
+    }
+
+    fn decode(content: &Content) -> Result<Self, String> {
+        let bytes = content.payload.as_deref().unwrap_or_default();
+        match FrontCertificate::decode(bytes) {
+            Ok(certificate) if certificate.names.is_empty() => Err("it has no domain".to_owned()),
+            decoded => decoded.map(Self).map_err(|error| error.to_string()),
+        }
+    }
+}
 
 /// What nodes show; a later one goes before others of its names. First the expired, then the self-signed, then the
 /// ordered by their end, and last those that somebody gave.
 pub(super) fn all(view: &View) -> FrontCertificates {
     let now = OffsetDateTime::now_utc().unix_timestamp();
-    let mut ordered: Vec<_> = with_ids(view).into_iter().map(|(_, it)| it).collect();
+    let mut ordered: Vec<_> = named(view).into_iter().map(|(_, it)| it).collect();
     ordered.sort_by_key(|it| (it.expires > now, it.expires != i64::MAX, it.expires));
     ordered.extend(given(view));
     FrontCertificates { all: ordered }
 }
 
-/// Certificates that were ordered or made here, with the ids of their resources.
-pub(super) fn with_ids(view: &View) -> Vec<(String, FrontCertificate)> {
-    let read = readable(view, KIND, decode);
-    read.map(|(resource, it)| (resource.id.clone(), it))
-        .collect()
-}
-
-pub(super) fn decode(bytes: &[u8]) -> Option<FrontCertificate> {
-    FrontCertificate::decode(bytes)
-        .ok()
-        .filter(|it| !it.names.is_empty())
-}
-
-/// The resources of a kind that can be decoded. [`unreadable`] has the others.
-pub(super) fn readable<'a, T: 'a>(
-    view: &'a View,
-    kind: &'a str,
-    decode: Decode<T>,
-) -> impl Iterator<Item = (&'a Resource, T)> {
-    let stored = view.resources_by_kind(kind);
-    stored.filter_map(move |resource| Some((&**resource, payload(resource, decode)?)))
-}
-
-/// The names of the resources of a kind that cannot be decoded.
-pub(super) fn unreadable<T>(view: &View, kind: &str, decode: Decode<T>) -> Vec<String> {
-    let stored = view.resources_by_kind(kind);
-    let unreadable = stored.filter(|resource| payload(resource, decode).is_none());
-    unreadable.map(|it| it.name().to_owned()).collect()
-}
-
-fn payload<T>(resource: &Resource, decode: Decode<T>) -> Option<T> {
-    decode(&resource.payload.as_ref()?.value)
+/// Certificates that were ordered or made here, with the names of their records.
+pub(super) fn named(view: &View) -> Vec<(String, FrontCertificate)> {
+    let readable = StoredCertificate::with_prefix(view, "").flatten();
+    readable.map(|(name, stored)| (name, stored.0)).collect()
 }
 
 /// Identifies a set of names, in whatever order.
@@ -114,100 +106,31 @@ pub(super) fn is_certificate(secret: &Secret) -> bool {
     annotations.is_some_and(|it| it.labels.contains_key(CERTIFICATE_LABEL))
 }
 
-/// Removes resources, by their ids.
-pub(super) async fn remove(store: &Store, ids: &[String]) -> Result<(), String> {
-    if ids.is_empty() {
+/// Removes records, by their names.
+pub(super) async fn remove<T: Record>(store: &Store, names: &[String]) -> Result<(), String> {
+    if names.is_empty() {
         return Ok(());
     }
-    let remove = |tx: &mut Tx| {
-        ids.iter()
-            .try_for_each(|id| tx.remove_resource(id).map(drop))
-    };
-    let removed = store.update(remove).await;
-    removed.map_err(|error| error.to_string())
+    let remove = |tx: &mut Tx| names.iter().try_for_each(|name| T::remove_named(tx, name));
+    store
+        .update(remove)
+        .await
+        .map_err(|error| error.to_string())
 }
 
-/// Stores a certificate in the place of the one that has the same names, whatever its resource is called: earlier
+/// Stores a certificate in the place of the one that has the same names, whatever its record is called: earlier
 /// versions used the first name.
 pub(super) async fn keep(store: &Store, certificate: FrontCertificate) -> Result<(), String> {
-    let known = readable(&store.view(), KIND, decode)
-        .find(|(_, known)| is_same_set(&known.names, &certificate.names))
-        .map(|(resource, _)| resource.name().to_owned());
-    let name = known.unwrap_or_else(|| format!("certificate {}", key(&certificate.names)));
-    put(store, KIND, &name, certificate.encode_to_vec(), decode).await
+    let mut known = named(&store.view()).into_iter();
+    let known = known.find(|(_, known)| is_same_set(&known.names, &certificate.names));
+    let name = known.map_or_else(
+        || format!("certificate {}", key(&certificate.names)),
+        |it| it.0,
+    );
+    put(store, &name, StoredCertificate(certificate)).await
 }
 
-/// # Errors
-/// The resource is there, and cannot be decoded.
-pub(super) fn get<T>(
-    view: &View,
-    kind: &str,
-    name: &str,
-    decode: Decode<T>,
-) -> Result<Option<T>, String> {
-    let found = view.resources_by_kind(kind).find(|it| it.name() == name);
-    let unreadable = || format!("the stored {kind} record {name:?} cannot be decoded");
-    found
-        .map(|it| payload(it, decode).ok_or_else(unreadable))
-        .transpose()
-}
-
-/// Creates a resource, or replaces one that `decode` can read.
-pub(super) async fn put<T>(
-    store: &Store,
-    kind: &str,
-    name: &str,
-    value: Vec<u8>,
-    decode: Decode<T>,
-) -> Result<(), String> {
-    get(&store.view(), kind, name, decode)?;
-    let (id, extension) = (new_id(), new_id());
-    let written = store
-        .update(|tx| write(tx, kind, name, &value, [&id, &extension]))
-        .await;
+pub(super) async fn put<T: Record>(store: &Store, name: &str, record: T) -> Result<(), String> {
+    let written = store.update(move |tx| record.put_as(tx, name)).await;
     written.map_err(|error| format!("store it: {error}"))
-}
-
-fn write(
-    tx: &mut Tx,
-    kind: &str,
-    name: &str,
-    value: &[u8],
-    [id, extension]: [&String; 2],
-) -> Result<(), TxError> {
-    let annotations = |name: &str| {
-        Some(Annotations {
-            name: name.to_owned(),
-            ..Annotations::default()
-        })
-    };
-    let payload = Some(prost_types::Any {
-        type_url: kind.to_owned(),
-        value: value.to_vec(),
-    });
-    let known = tx
-        .resources_by_kind(kind)
-        .find(|it| it.name() == name)
-        .cloned();
-    if let Some(known) = known {
-        let mut resource = Resource::clone(&known);
-        resource.payload = payload;
-        tx.update_resource(resource)?;
-        return Ok(());
-    }
-    if tx.extension_by_name(kind).is_none() {
-        tx.create_extension(Extension {
-            id: extension.clone(),
-            annotations: annotations(kind),
-            ..Extension::default()
-        })?;
-    }
-    tx.create_resource(Resource {
-        id: id.clone(),
-        annotations: annotations(name),
-        kind: kind.to_owned(),
-        payload,
-        ..Resource::default()
-    })?;
-    Ok(())
 }

@@ -3,6 +3,7 @@
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use prost::Message as _;
+use skep_objects::swarmkit::{Annotations, Extension, Resource};
 use skep_store::StoreObject as _;
 
 use super::*;
@@ -65,16 +66,40 @@ impl Leader {
         panic!("the loop does not pause");
     }
 
-    async fn put(&self, kind: &str, name: &str, bytes: Vec<u8>) {
-        stored::put(&self.store, kind, name, bytes, |_| Some(()))
-            .await
-            .unwrap();
+    /// Stores any bytes, as another version may have.
+    async fn put(&self, kind: &str, name: &str, value: Vec<u8>) {
+        let named = |name: &str| {
+            Some(Annotations {
+                name: name.to_owned(),
+                ..Annotations::default()
+            })
+        };
+        let extension = Extension {
+            id: kind.to_owned(),
+            annotations: named(kind),
+            ..Extension::default()
+        };
+        let resource = Resource {
+            id: skep_objects::ids::new_id(),
+            annotations: named(name),
+            kind: kind.to_owned(),
+            payload: Some(prost_types::Any {
+                type_url: kind.to_owned(),
+                value,
+            }),
+            ..Resource::default()
+        };
+        let write = |tx: &mut skep_store::Tx| {
+            tx.create_extension(extension)?;
+            tx.create_resource(resource)
+        };
+        self.store.update(write).await.unwrap();
     }
 
     fn records(&self, kind: &str) -> Vec<(String, Vec<u8>)> {
         let view = self.store.view();
-        let all = stored::readable(&view, kind, |bytes| Some(bytes.to_vec()));
-        all.map(|(it, bytes)| (it.name().to_owned(), bytes))
+        let all = view.resources_by_kind(kind);
+        all.map(|it| (it.name().to_owned(), it.payload.clone().unwrap().value))
             .collect()
     }
 }
@@ -83,7 +108,7 @@ impl Leader {
 async fn certificates_with_the_same_first_name_do_not_replace_each_other() {
     let leader = Leader::wanting(&["a.test,b.test", "a.test,c.test"], &Certifier::SelfSigned).await;
     leader.settle().await;
-    assert_eq!(leader.records(stored::KIND).len(), 2);
+    assert_eq!(leader.records(StoredCertificate::KIND).len(), 2);
 }
 
 #[tokio::test]
@@ -122,17 +147,19 @@ async fn records_stored_under_their_first_name_stay_valid_and_are_replaced_in_pl
     )
     .await;
     let certificate = issued("a.example.com,b.example.com", 80).encode_to_vec();
-    leader.put(stored::KIND, "a.example.com", certificate).await;
+    leader
+        .put(StoredCertificate::KIND, "a.example.com", certificate)
+        .await;
     let attempt =
         r#"{"names":["c.example.com"],"cause":"refused","failures":3,"next_try":99999999999}"#;
     leader
-        .put(attempts::KIND, "order of c.example.com", attempt.into())
+        .put(Attempt::KIND, "order of c.example.com", attempt.into())
         .await;
     assert_eq!(leader.settle().await, 0);
     let renewed = issued("b.example.com,a.example.com", 90);
     stored::keep(&leader.store, renewed.clone()).await.unwrap();
     let expected = ("a.example.com".to_owned(), renewed.encode_to_vec());
-    assert_eq!(leader.records(stored::KIND), [expected]);
+    assert_eq!(leader.records(StoredCertificate::KIND), [expected]);
 }
 
 #[tokio::test]
@@ -159,12 +186,12 @@ async fn the_newest_certificate_of_a_name_is_served_and_superseded_ones_go_when_
 async fn a_record_that_cannot_be_decoded_is_kept_and_nothing_is_ordered_in_its_place() {
     let key = stored::key(&names("a.example.com"));
     for (kind, name) in [
-        (stored::KIND, "a.example.com".to_owned()),
-        (stored::KIND, format!("certificate {key}")),
-        (attempts::KIND, "order of a.example.com".to_owned()),
-        (attempts::KIND, format!("order {key}")),
-        (budget::KIND, budget::NAME.to_owned()),
-        (stored::ACCOUNT, String::new()),
+        (StoredCertificate::KIND, "a.example.com".to_owned()),
+        (StoredCertificate::KIND, format!("certificate {key}")),
+        (Attempt::KIND, "order of a.example.com".to_owned()),
+        (Attempt::KIND, format!("order {key}")),
+        (budget::Budget::KIND, budget::NAME.to_owned()),
+        (acme::StoredAccount::KIND, String::new()),
     ] {
         let leader = Leader::wanting(&["a.example.com"], &Certifier::Usual).await;
         let name = if name.is_empty() {
@@ -175,13 +202,13 @@ async fn a_record_that_cannot_be_decoded_is_kept_and_nothing_is_ordered_in_its_p
         leader.put(kind, &name, vec![0xff]).await;
         attempts::forget(&leader.store, |_| false).await.unwrap();
         assert_eq!(leader.settle().await, 0, "{name}");
-        let written = stored::put(&leader.store, kind, &name, Vec::new(), stored::decode);
+        let written = stored::put(&leader.store, &name, Attempt::default());
         assert!(written.await.is_err(), "{name}");
         assert_eq!(leader.records(kind), [(name.clone(), vec![0xff])]);
         let view = leader.store.view();
         let mut causes = attempts::all(&view).into_iter().map(|it| it.cause);
         let is_reported = Unreadable::of(&view).about(&names("a.example.com")) == Some(&name)
-            || causes.any(|cause| cause.ends_with("cannot be decoded"));
+            || causes.any(|cause| cause.contains("cannot be decoded"));
         assert!(is_reported, "{name}");
     }
 }

@@ -1,18 +1,19 @@
 //! Stored certificates and orders that cannot be decoded. They are reported, and nothing is ordered in their place.
 
 use skep_store::View;
+use skep_store::records::Record as _;
 
 use super::{attempts, stored};
 
-/// The names of the resources.
+/// The names of the records.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct Unreadable(pub Vec<String>);
 
 impl Unreadable {
     pub fn of(view: &View) -> Self {
-        let mut records = stored::unreadable(view, stored::KIND, stored::decode);
-        records.extend(stored::unreadable(view, attempts::KIND, attempts::decode));
-        Self(records)
+        let mut records = stored::StoredCertificate::unreadable(view);
+        records.extend(attempts::Attempt::unreadable(view));
+        Self(records.into_iter().map(|it| it.name).collect())
     }
 
     /// The record that is about these names: its name ends with their key, or, from earlier versions, with the first

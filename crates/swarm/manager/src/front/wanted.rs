@@ -17,7 +17,7 @@ pub(super) fn missing<'a>(
     has_authority: bool,
     now: i64,
 ) -> Vec<&'a Wanted> {
-    let stored = stored::with_ids(view)
+    let stored = stored::named(view)
         .into_iter()
         .map(|(_, certificate)| certificate);
     let fresh = stored.filter(|it| renewal(it) > now);
@@ -47,12 +47,12 @@ pub(super) fn missing<'a>(
     wanted.iter().filter(is_missing).collect()
 }
 
-/// Ids of stored certificates whose names no service has any more, or a fresh one of an authority has too. An authority
+/// Record names of stored certificates whose names no service has any more, or a fresh one of an authority has too. An authority
 /// counts how often it is asked, so those that it gave stay until they end: a service may come back.
 pub(super) fn unwanted(view: &View, wanted: &BTreeSet<Wanted>, now: i64) -> Vec<String> {
     let mut names: BTreeSet<&String> = wanted.iter().flat_map(|wanted| &wanted.names).collect();
     let is_over = |it: &FrontCertificate| it.expires == i64::MAX || it.expires < now;
-    let stored = stored::with_ids(view);
+    let stored = stored::named(view);
     // Fresh as `missing` sees it, or what is removed here would be made again at once.
     for (_, fresh) in stored
         .iter()
@@ -63,12 +63,12 @@ pub(super) fn unwanted(view: &View, wanted: &BTreeSet<Wanted>, now: i64) -> Vec<
     let unwanted = stored.into_iter().filter(|(_, certificate)| {
         is_over(certificate) && !certificate.names.iter().any(|name| names.contains(name))
     });
-    unwanted.map(|(id, _)| id).collect()
+    unwanted.map(|(name, _)| name).collect()
 }
 
 /// When the next certificate is to be replaced, of those that are not yet.
 pub(super) fn next_renewal(view: &View, now: i64) -> Option<i64> {
-    let stored = stored::with_ids(view).into_iter();
+    let stored = stored::named(view).into_iter();
     let times = stored.map(|(_, certificate)| renewal(&certificate));
     times.filter(|at| *at > now).min()
 }

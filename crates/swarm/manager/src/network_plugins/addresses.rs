@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 
 use skep_objects::swarmkit::NetworkAttachment;
 use skep_plugin::ipam::IpamDriver;
+use skep_store::records::{NamedRecord as _, Record as _};
 use skep_store::{Tx, TxError, View};
 
 use super::pools::{self, unless_refused};
 use super::{CallError, Keeper};
 use crate::plugin_records::{Grant, Lease};
-use crate::records::Record as _;
 
 impl Keeper {
     /// The leases for which a call is due. Others are not looked at until they change.
@@ -69,7 +69,7 @@ impl Keeper {
         let addresses = pools::take(&driver, &grant.pools, &lease.requested).await?;
         self.write(|tx| {
             // It may be over by now.
-            let Ok(stored) = Lease::get(tx, &lease.id()) else {
+            let Ok(stored) = Lease::get(tx, &lease.name()) else {
                 return Ok(());
             };
             let mut lease = stored.unwrap_or_else(|| lease.clone());
@@ -117,7 +117,7 @@ impl Keeper {
 }
 
 fn explain(tx: &mut Tx, lease: &Lease, error: &CallError) -> Result<(), TxError> {
-    let Ok(Some(mut lease)) = Lease::get(tx, &lease.id()) else {
+    let Ok(Some(mut lease)) = Lease::get(tx, &lease.name()) else {
         return Ok(());
     };
     lease.problem = error.to_string();

@@ -15,13 +15,13 @@ use std::time::Duration;
 
 use skep_plugin::{PluginError, Plugins};
 use skep_rpc::Backoff;
+use skep_store::records::{Record as _, UnreadableRecord};
 use skep_store::{Object, Store, Tx, TxError, UpdateError};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
 use crate::plugin_records::{Grant, Lease, needs_plugins};
-use crate::records::{Record as _, UnreadableRecord};
 
 const FIRST_DELAY: Duration = Duration::from_millis(500);
 const MAX_DELAY: Duration = Duration::from_secs(30);
@@ -85,12 +85,11 @@ pub async fn run(store: Store, plugins: Plugins, stop: CancellationToken) {
         let Some(event) = event else { return };
         match event.object() {
             Some(Object::Network(it)) if needs_plugins(it) => keepers.tell(it.id.clone(), None),
-            Some(Object::Resource(resource)) => {
-                if let Ok(Some(lease)) = Lease::of(resource) {
+            _ => {
+                if let Some(Ok(lease)) = Lease::changed_by(&event) {
                     keepers.tell(lease.network, Some(lease.owner));
                 }
             }
-            _ => {}
         }
     }
 }

@@ -6,12 +6,12 @@ use skep_objects::swarmkit::{Driver, IpamConfig, Network};
 use skep_plugin::ipam::IpamDriver;
 use skep_plugin::network::{NetworkDriver, Pool};
 use skep_plugin::{PluginError, PluginUse};
+use skep_store::records::NamedRecord as _;
 
 use super::pools::{self, unless_refused};
 use super::{CallError, Keeper};
 use crate::allocator::{leave_to_nodes, spans_nodes};
 use crate::plugin_records::{Grant, Lease, address_plugin, driver_plugin};
-use crate::records::Record as _;
 
 impl Keeper {
     /// Keeps the network's plugins from being disabled on this manager.

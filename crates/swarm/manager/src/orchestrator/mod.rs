@@ -32,7 +32,8 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
 use skep_objects::swarmkit::{Service, Task, TaskState};
-use skep_store::{Event, Object, StoreObject, TxError, View};
+use skep_store::records::Record as _;
+use skep_store::{Event, Object, TxError, View};
 
 pub use self::enforcer::ConstraintEnforcer;
 pub use self::node_watch::NodeWatch;
@@ -190,10 +191,11 @@ impl Stage for Orchestrator {
             Some(Object::Task(task)) => self.observe_task(event, task, view),
             Some(Object::Node(node)) => self.observe_node(event, node, view),
             Some(Object::Cluster(cluster)) => self.observe_cluster(event, cluster, view),
-            Some(Object::Resource(asked)) if asked.kind == rebalance::KIND => {
-                self.mark(asked.name(), false);
+            _ => {
+                if let Some(service) = rebalance::RebalanceRequest::name_in(event) {
+                    self.mark(service, false);
+                }
             }
-            _ => {}
         }
     }
 

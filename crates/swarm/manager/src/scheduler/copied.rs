@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use skep_lease::Ledger;
+use skep_lease::VolumeRecord as _;
 use skep_lease::ledger::options_of;
 use skep_objects::swarmkit::{Mount, Node, Volume, VolumeAttachment};
 use skep_store::{StoreObject as _, View};

@@ -78,6 +78,7 @@ pub fn architectures_for(view: &View, copies: u8) -> Result<Vec<String>, String>
 
 #[cfg(test)]
 pub mod tests {
+    use skep_objects::records::notes;
     use skep_objects::swarmkit::{Annotations, Driver, VolumeSpec};
 
     use super::*;
@@ -99,7 +100,7 @@ pub mod tests {
             }),
             ..Volume::default()
         };
-        ledger::set_note(&mut volume, "skep.copies", r#"{"is_made":"yes"}"#.into());
+        notes::set(&mut volume, "skep.copies", Some(r#"{"is_made":"yes"}"#));
         volume
     }
 }

@@ -21,7 +21,9 @@ fn swarm(automatic: bool) -> Sim {
     sim.write(|tx| {
         tx.create_extension(Extension {
             id: "extension".into(),
-            annotations: annotations(rebalance::KIND),
+            annotations: annotations(
+                <rebalance::RebalanceRequest as skep_store::records::Record>::KIND,
+            ),
             ..Default::default()
         })?;
         tx.create_service(web)
@@ -35,7 +37,7 @@ fn ask(sim: &Sim) {
     let request = Resource {
         id: "request".into(),
         annotations: annotations("web"),
-        kind: rebalance::KIND.into(),
+        kind: <rebalance::RebalanceRequest as skep_store::records::Record>::KIND.into(),
         ..Default::default()
     };
     sim.write(|tx| tx.create_resource(request));
@@ -43,7 +45,7 @@ fn ask(sim: &Sim) {
 
 fn is_asked(sim: &Sim) -> bool {
     sim.view()
-        .resources_by_kind(rebalance::KIND)
+        .resources_by_kind(<rebalance::RebalanceRequest as skep_store::records::Record>::KIND)
         .next()
         .is_some()
 }

@@ -49,6 +49,9 @@ pub enum TxError {
         /// The kind it names.
         kind: String,
     },
+    /// A record that cannot be decoded must stay as it is.
+    #[error(transparent)]
+    Unreadable(#[from] skep_objects::records::UnreadableRecord),
 }
 
 impl TxError {
@@ -59,6 +62,7 @@ impl TxError {
             TxError::NotFound { .. } => ErrorKind::NotFound,
             TxError::OutOfSequence { .. } => ErrorKind::Conflict,
             TxError::UnknownResourceKind { .. } => ErrorKind::InvalidArgument,
+            TxError::Unreadable(_) => ErrorKind::Conflict,
         }
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! Docker does not do this: a new node stays empty until tasks restart. In skep a user can request
 //! it once, or turn it on with the label [`LABEL`]`=auto` on a service or on the swarm. A request
-//! is a [`Resource`](skep_objects::swarmkit::Resource) of kind [`KIND`] that has the service's name
+//! is a [`RebalanceRequest`] that is named by the service's id
 //! and exists until the service is balanced. One task moves at a time. Its replacement runs before
 //! it stops.
 
@@ -15,7 +15,8 @@ use std::time::Duration;
 
 use skep_objects::swarmkit::{Cluster, Service, Task, TaskState};
 use skep_objects::{STRATEGY_LABEL, Strategy};
-use skep_store::{StoreObject, TxError, View};
+use skep_store::records::{Empty, Record};
+use skep_store::{TxError, View};
 
 use self::moves::{MoveOutcome, calm_tasks, outcome, plan_move, time_left};
 use super::restart;
@@ -25,8 +26,6 @@ use super::update::is_task_outdated;
 use crate::clock::MonotonicTime;
 use crate::pass::Pass;
 
-/// The kind of the resources that represent requests.
-pub const KIND: &str = "skep.rebalance";
 /// The label that turns on automatic rebalancing with the value `auto`.
 pub const LABEL: &str = "skep.rebalance";
 
@@ -38,9 +37,18 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(60 * 60);
 /// Pause of automatic rebalancing after a failed move.
 const PAUSE_AFTER_FAILED_MOVE: Duration = Duration::from_secs(5 * 60);
 
+/// A user's request to rebalance a service.
+#[derive(Debug, Default)]
+pub struct RebalanceRequest;
+
+impl Record for RebalanceRequest {
+    const KIND: &str = "skep.rebalance";
+    type Encoding = Empty;
+}
+
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Trigger {
-    /// A user requested it with this resource.
+    /// A user requested it for the service with this id.
     Request(String),
     /// The label is set.
     Label,
@@ -96,12 +104,9 @@ pub fn labels(cluster: &Cluster) -> [Option<&String>; 2] {
     [LABEL, STRATEGY_LABEL].map(|label| annotations?.labels.get(label))
 }
 
-/// The id of the resource that requests rebalancing of this service.
-fn request(view: &View, service: &str) -> Option<String> {
-    let mut requests = view.resources_by_kind(KIND);
-    requests
-        .find(|request| request.name() == service)
-        .map(|request| request.id.clone())
+/// A request of a newer version is left alone.
+fn is_requested(view: &View, service: &str) -> bool {
+    matches!(RebalanceRequest::get(view, service), Ok(Some(_)))
 }
 
 impl Rebalancer {
@@ -114,8 +119,8 @@ impl Rebalancer {
     pub fn forget(&mut self, service: &str, pass: &mut Pass<'_>) -> Result<(), TxError> {
         self.watched.remove(service);
         self.resting.remove(service);
-        if let Some(id) = request(pass.tx, service) {
-            pass.tx.remove_resource(&id)?;
+        if is_requested(pass.tx, service) {
+            RebalanceRequest::remove_named(pass.tx, service)?;
         }
         Ok(())
     }
@@ -190,7 +195,7 @@ impl Rebalancer {
         else {
             if let Trigger::Request(id) = &trigger {
                 tracing::info!(service.id, "tasks of the service are balanced");
-                pass.tx.remove_resource(id)?;
+                RebalanceRequest::remove_named(pass.tx, id)?;
                 self.watched.remove(&service.id);
             }
             return Ok(None);
@@ -212,9 +217,7 @@ impl Rebalancer {
         match trigger {
             Trigger::Request(id) => {
                 self.watched.remove(&service.id);
-                if pass.tx.resource(id).is_some() {
-                    pass.tx.remove_resource(id)?;
-                }
+                RebalanceRequest::remove_named(pass.tx, id)?;
             }
             Trigger::Label => {
                 let until = pass.now.monotonic + PAUSE_AFTER_FAILED_MOVE;
@@ -229,7 +232,7 @@ fn trigger(service: &Service, mode: Mode, view: &View) -> Option<Trigger> {
     if !matches!(mode, Mode::Replicated { .. }) {
         return None;
     }
-    let asked = request(view, &service.id).map(Trigger::Request);
+    let asked = is_requested(view, &service.id).then(|| Trigger::Request(service.id.clone()));
     asked.or_else(|| {
         (is_automatic(service, view) && is_spread(service, view)).then_some(Trigger::Label)
     })
@@ -243,15 +246,12 @@ fn drop_old_request(
     let Trigger::Request(id) = trigger else {
         return Ok(None);
     };
-    let created = pass
-        .tx
-        .resource(id)
-        .and_then(|request| request.meta.as_ref()?.created_at);
+    let created = RebalanceRequest::created_at(pass.tx, id);
     let age = created.map_or(Duration::ZERO, |created| pass.now.since(&created));
     if age < REQUEST_TIMEOUT {
         return Ok(Some(pass.now.monotonic + (REQUEST_TIMEOUT - age)));
     }
-    pass.tx.remove_resource(id)?;
+    RebalanceRequest::remove_named(pass.tx, id)?;
     Ok(None)
 }
 

@@ -34,7 +34,9 @@ impl Fixture {
     pub fn check_nothing_overlooked(&self) {
         let now = self.sim.now();
         let rebalances = |service: &str, view: &View| {
-            let mut requests = view.resources_by_kind(rebalance::KIND);
+            let mut requests = view.resources_by_kind(
+                <rebalance::RebalanceRequest as skep_store::records::Record>::KIND,
+            );
             requests.any(|request| request.name() == service)
                 || view
                     .service(service)

@@ -107,12 +107,12 @@ impl Fixture {
         let request = Resource {
             id: skep_objects::ids::new_id(),
             annotations: annotations(id),
-            kind: rebalance::KIND.into(),
+            kind: <rebalance::RebalanceRequest as skep_store::records::Record>::KIND.into(),
             ..Default::default()
         };
         let view = self.sim.view();
         let known = view
-            .resources_by_kind(rebalance::KIND)
+            .resources_by_kind(<rebalance::RebalanceRequest as skep_store::records::Record>::KIND)
             .any(|known| known.name() == id);
         let replicated = matches!(Mode::of(view.service(id).unwrap()), Mode::Replicated { .. });
         if !known && replicated {

@@ -95,7 +95,7 @@ impl Fixture {
     fn check_balance(&self, service: &Service, fitting: &[String]) {
         let view = self.sim.view();
         let open = view
-            .resources_by_kind(rebalance::KIND)
+            .resources_by_kind(<rebalance::RebalanceRequest as skep_store::records::Record>::KIND)
             .any(|request| request.name() == service.id);
         let all_run = self.sim.count_running(&service.id) == self.sim.live(&service.id).len();
         assert!(

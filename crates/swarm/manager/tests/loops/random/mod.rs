@@ -143,7 +143,9 @@ impl Fixture {
             }
             tx.create_extension(Extension {
                 id: "rebalance".into(),
-                annotations: annotations(rebalance::KIND),
+                annotations: annotations(
+                    <rebalance::RebalanceRequest as skep_store::records::Record>::KIND,
+                ),
                 ..Default::default()
             })?;
             tx.create_network(small_network())

@@ -1,0 +1,196 @@
+//! skep's own replicated state: typed, versioned records. Each is a SwarmKit resource, so dockerd managers keep it unread.
+//!
+//! A record is found by its name, which is unique among the records of all kinds, whatever its case. One that cannot be
+//! decoded, or has a newer version, is an error: it is never taken for missing, overwritten or removed.
+
+mod encoding;
+
+use std::sync::Arc;
+
+use prost_types::Timestamp;
+pub use skep_objects::records::UnreadableRecord;
+use skep_objects::records::{check_version, stored_version};
+use skep_objects::swarmkit::{Annotations, Extension, Resource};
+
+pub use self::encoding::{Content, Empty, Encoding, Json};
+use crate::{Event, Object, StoreObject as _, Tx, TxError, View};
+
+/// The label of a resource that has its record's version.
+const VERSION: &str = "version";
+
+/// A kind of record.
+pub trait Record: Sized {
+    /// The kind of its resources.
+    const KIND: &str;
+    /// Raise it for a change that an older manager must not read. The encoding has to read all earlier versions.
+    const VERSION: u32 = 1;
+    /// How it is stored.
+    type Encoding: Encoding<Self>;
+
+    /// The id for the resource of a new record.
+    fn new_id(name: &str) -> String {
+        name.to_owned()
+    }
+
+    /// The record with this name.
+    fn get(view: &View, name: &str) -> Result<Option<Self>, UnreadableRecord> {
+        find::<Self>(view, name).map(|it| decode(it)).transpose()
+    }
+
+    /// Whether there is one with this name, readable or not.
+    fn exists(view: &View, name: &str) -> bool {
+        find::<Self>(view, name).is_some()
+    }
+
+    /// When the record with this name was first stored.
+    fn created_at(view: &View, name: &str) -> Option<Timestamp> {
+        find::<Self>(view, name)?.meta.as_ref()?.created_at
+    }
+
+    /// The records whose names begin with `prefix`, with their names.
+    fn with_prefix(
+        view: &View,
+        prefix: &str,
+    ) -> impl Iterator<Item = Result<(String, Self), UnreadableRecord>> {
+        let all = view.resources_by_kind(Self::KIND);
+        let named = all.filter(move |it| it.name().starts_with(prefix));
+        named.map(|it| Ok((it.name().to_owned(), decode(it)?)))
+    }
+
+    /// All records of this kind.
+    fn all(view: &View) -> impl Iterator<Item = Result<Self, UnreadableRecord>> {
+        view.resources_by_kind(Self::KIND).map(|it| decode(it))
+    }
+
+    /// The records of this kind that cannot be decoded.
+    fn unreadable(view: &View) -> Vec<UnreadableRecord> {
+        Self::all(view).filter_map(Result::err).collect()
+    }
+
+    /// The name of the record of this kind that an event creates, changes or removes.
+    fn name_in(event: &Event) -> Option<&str> {
+        resource_in::<Self>(event).map(|it| it.name())
+    }
+
+    /// That record itself: the new one, or the one that was removed.
+    fn changed_by(event: &Event) -> Option<Result<Self, UnreadableRecord>> {
+        resource_in::<Self>(event).map(|it| decode(it))
+    }
+
+    /// Stores it under this name, unless it is there as it is.
+    fn put_as(&self, tx: &mut Tx, name: &str) -> Result<(), TxError> {
+        let stored = find::<Self>(tx, name).cloned();
+        let resource = encode(self, name, stored.as_deref())?;
+        match stored {
+            Some(stored) if *stored == resource => Ok(()),
+            Some(_) => tx.update_resource(resource).map(drop),
+            None => {
+                if tx.extension_by_name(Self::KIND).is_none() {
+                    tx.create_extension(extension::<Self>())?;
+                }
+                let id = Self::new_id(name);
+                tx.create_resource(Resource { id, ..resource }).map(drop)
+            }
+        }
+    }
+
+    /// Removes the record with this name, if there is one.
+    fn remove_named(tx: &mut Tx, name: &str) -> Result<(), TxError> {
+        let Some(stored) = find::<Self>(tx, name).cloned() else {
+            return Ok(());
+        };
+        decode::<Self>(&stored)?;
+        tx.remove_resource(&stored.id).map(drop)
+    }
+}
+
+/// A record whose name follows from its content.
+pub trait NamedRecord: Record {
+    /// Unique among the records of all kinds.
+    fn name(&self) -> String;
+
+    /// Stores it, unless it is there as it is.
+    fn put(&self, tx: &mut Tx) -> Result<(), TxError> {
+        self.put_as(tx, &self.name())
+    }
+
+    /// Removes it, if it is there.
+    fn remove(&self, tx: &mut Tx) -> Result<(), TxError> {
+        Self::remove_named(tx, &self.name())
+    }
+}
+
+fn find<'a, T: Record>(view: &'a View, name: &str) -> Option<&'a Arc<Resource>> {
+    let mut found = view.by_name::<Resource>(name);
+    found.find(|it| it.kind == T::KIND && it.name() == name)
+}
+
+fn resource_in<T: Record>(event: &Event) -> Option<&Arc<Resource>> {
+    let Some(Object::Resource(resource)) = event.object() else {
+        return None;
+    };
+    (resource.kind == T::KIND).then_some(resource)
+}
+
+fn content(resource: &Resource) -> Content {
+    Content {
+        payload: resource.payload.as_ref().map(|it| it.value.clone()),
+        labels: resource.annotations.clone().unwrap_or_default().labels,
+    }
+}
+
+fn annotations(name: &str) -> Annotations {
+    Annotations {
+        name: name.to_owned(),
+        ..Annotations::default()
+    }
+}
+
+/// What registers a kind. For clients of the control API, as are [`decode`] and [`encode`].
+#[must_use]
+pub fn extension<T: Record>() -> Extension {
+    Extension {
+        id: T::KIND.to_owned(),
+        annotations: Some(annotations(T::KIND)),
+        ..Extension::default()
+    }
+}
+
+/// The record in a resource of its kind.
+pub fn decode<T: Record>(resource: &Resource) -> Result<T, UnreadableRecord> {
+    let content = content(resource);
+    let version = content.labels.get(VERSION).map(String::as_str);
+    let decoded = check_version(version, T::VERSION).and_then(|()| T::Encoding::decode(&content));
+    decoded.map_err(|cause| UnreadableRecord {
+        name: resource.name().to_owned(),
+        cause,
+    })
+}
+
+/// The resource that replaces `stored`, or a new one without an id.
+pub fn encode<T: Record>(
+    record: &T,
+    name: &str,
+    stored: Option<&Resource>,
+) -> Result<Resource, UnreadableRecord> {
+    stored.map(decode::<T>).transpose()?;
+    let mut content = stored.map(content).unwrap_or_default();
+    T::Encoding::encode(record, &mut content);
+    let version = stored_version(T::VERSION).map(|it| (VERSION.to_owned(), it));
+    content.labels.extend(version);
+    Ok(Resource {
+        annotations: Some(Annotations {
+            labels: content.labels,
+            ..annotations(name)
+        }),
+        kind: T::KIND.to_owned(),
+        payload: content.payload.map(|value| prost_types::Any {
+            type_url: T::KIND.to_owned(),
+            value,
+        }),
+        ..stored.cloned().unwrap_or_default()
+    })
+}
+
+#[cfg(test)]
+mod tests;
