@@ -4,12 +4,10 @@
 //!
 //! - [`settings`]: flags, daemon.json, versions of the API.
 //! - [`observe`]: log, metrics, and what was used in the last hour.
-//! - [`backup`]: backups of volumes.
 //! - [`http`]: the Engine API: routes and streams.
 //! - [`daemon`]: builds engine, swarm node and HTTP server; sockets and signals.
 //! - [`playground`]: a swarm of several hosts on this machine, to try things on.
 
-pub mod backup;
 pub mod daemon;
 pub mod http;
 pub mod observe;
@@ -68,7 +66,7 @@ impl Role {
             Some("daemon") => Role::Daemon,
             Some("shim") => Role::Shim,
             Some("front-door") => Role::FrontDoor,
-            Some(backup::ROLE) => Role::BackupWorker,
+            Some(skep_backup::ROLE) => Role::BackupWorker,
             Some(skep_runtime::image_disk::guard::ROLE) => Role::VolumeGuard,
             Some("oci") => Role::Oci,
             Some("playground") => Role::Playground,

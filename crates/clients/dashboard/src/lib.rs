@@ -25,7 +25,6 @@ pub mod fuzz;
 mod info;
 mod keys;
 mod machine_keys;
-mod messages;
 mod newest_images;
 pub mod oidc;
 mod overview;
@@ -52,13 +51,11 @@ mod terminal;
 #[cfg(test)]
 mod tests;
 mod visitor;
-mod web;
 
 pub use audit::{AUDIT_FILE, Audit};
 pub use client_address::TrustedProxies;
 pub use command::COMMANDS;
 pub use dashboard::Dashboard;
-pub use messages::{MessageError, Messenger, News, Told};
 pub use own_page::OwnPage;
 pub use programs::Programs;
 pub use sign_in::{SignIn, SignInError};

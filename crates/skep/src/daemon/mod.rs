@@ -7,6 +7,7 @@
 mod activation;
 pub mod builder;
 mod dashboard;
+mod features;
 mod heap;
 mod https;
 pub mod listener;
@@ -15,12 +16,10 @@ mod notify;
 mod plain;
 mod registry;
 mod remap;
-mod second_copies;
 mod serve;
 mod shutdown;
 mod signals;
 mod tls;
-mod webhook;
 
 use std::process::ExitCode;
 use std::sync::Arc;
@@ -184,6 +183,7 @@ async fn daemon(config: Config, flags: &FlagValues, logging: &LogHandle) -> Resu
         prefer_local_images: config.prefer_local_images,
         extras: config.service_extras.clone(),
         engine: local_engine.clone(),
+        features: features::in_swarm(&facts),
     };
     let swarm = log_phase("swarm node", assembly.open(&engine)).await;
     let build = log_phase("build cache", builder::open(&engine, &facts)).await?;
@@ -203,9 +203,7 @@ async fn daemon(config: Config, flags: &FlagValues, logging: &LogHandle) -> Resu
     log_phase("dashboard", dashboard).await?;
     registry::spawn(&config, &api, &swarm, stop.clone()).await?;
     record_usage(&config, &api, stop.clone());
-    webhook::spawn(&config, &swarm, stop.clone());
-    second_copies::spawn(&api, &swarm, stop.clone());
-    let backups = api.backups.spawn(stop.clone());
+    let backups = features::spawn(&api, &stop);
     let server = serve::Server::spawn(api.clone(), listeners, stop.clone());
     let metrics = Metrics {
         engine: engine.clone(),

@@ -4,6 +4,7 @@
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
+use skep_backup::{BackupFailure, RestoreRequest, Target};
 use skep_image::Progress;
 use skep_restic::{Choice, Credentials};
 use tokio_util::sync::CancellationToken;
@@ -11,7 +12,6 @@ use tokio_util::sync::CancellationToken;
 use super::call::{self, Call, Response};
 use super::error::{ApiError, Result};
 use super::images::Operation;
-use crate::backup::{BackupFailure, RestoreRequest, Target};
 
 /// JSON in base64, as `X-Registry-Auth` is.
 pub(super) const CREDENTIALS_HEADER: &str = "x-skep-backup-credentials";

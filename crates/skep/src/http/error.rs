@@ -75,8 +75,8 @@ impl From<skep_engine::EngineError> for ApiError {
     }
 }
 
-impl From<crate::backup::BackupFailure> for ApiError {
-    fn from(error: crate::backup::BackupFailure) -> Self {
+impl From<skep_backup::BackupFailure> for ApiError {
+    fn from(error: skep_backup::BackupFailure) -> Self {
         Self::new(error.kind(), error.to_string())
     }
 }

@@ -42,10 +42,10 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
 
 use http::{Method, Request, StatusCode, header::HeaderValue};
+use skep_backup::Backups;
 use skep_node::SwarmNode;
 use tracing::{Instrument as _, field};
 
-use crate::backup::Backups;
 use crate::observe::{Facts, Figures};
 use crate::settings::ApiVersion;
 use call::{Call, Response};
@@ -200,7 +200,11 @@ impl Api {
         Self {
             registry: skep_registry::Registry::new(engine.images().clone()),
             copies: skep_registry::Registry::of_copies(engine.images().clone()),
-            backups: Backups::new(engine.clone(), facts.clone()),
+            backups: Backups::new(
+                engine.clone(),
+                facts.clone(),
+                facts.supervisor.register("volume backups"),
+            ),
             engine,
             swarm,
             facts,

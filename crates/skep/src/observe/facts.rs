@@ -25,6 +25,8 @@ pub struct Facts {
     id: String,
     config: ArcSwap<Config>,
     pub last_backups: LastBackups,
+    /// The background services of features.
+    pub supervisor: skep_supervisor::Supervisor,
 }
 
 /// The processor as Go names it.
@@ -33,6 +35,25 @@ pub fn go_arch() -> &'static str {
         "x86_64" => "amd64",
         "aarch64" => "arm64",
         other => other,
+    }
+}
+
+impl skep_backup::BackupHost for Facts {
+    fn config(&self) -> skep_backup::BackupConfig {
+        let config = self.config.load();
+        skep_backup::BackupConfig {
+            engine: config.engine.clone(),
+            backup_to: config.backup_to.clone(),
+            backup_credentials: config.backup_credentials.clone(),
+        }
+    }
+
+    fn host_name(&self) -> String {
+        Facts::host_name(self)
+    }
+
+    fn set_last_backups(&self, all: Vec<skep_backup::LastBackup>) {
+        self.last_backups.set(all);
     }
 }
 
@@ -52,6 +73,7 @@ impl Facts {
             id: engine_id(&config.engine.data_root),
             config: ArcSwap::from_pointee(config.clone()),
             last_backups: LastBackups::default(),
+            supervisor: Default::default(),
         }
     }
 

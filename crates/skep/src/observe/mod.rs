@@ -12,5 +12,5 @@ mod secrets;
 pub use container_counts::ContainerCounts;
 pub use facts::{Facts, go_arch};
 pub use figures::{Figures, Subject};
-pub use last_backups::{LastBackup, LastBackups};
+pub use last_backups::LastBackups;
 pub use secrets::{mask_password, redact};

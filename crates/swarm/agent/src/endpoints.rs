@@ -15,14 +15,20 @@ use tracing::{debug, warn};
 
 use crate::drain::DrainAuthority;
 use crate::meter;
+use crate::service::RunningServices;
 use crate::worker::Worker;
 
 /// Runs for as long as the session lasts.
-pub(crate) async fn follow(channel: Channel, session_id: String, worker: &Worker) {
+pub(crate) async fn follow(
+    channel: Channel,
+    session_id: String,
+    worker: &Worker,
+    services: &RunningServices,
+) {
     let drain = worker.shared().drain.clone();
     let mut backoff = Backoff::doubling(Duration::from_millis(50), Duration::from_secs(2));
     loop {
-        let outcome = stream(channel.clone(), &session_id, worker, &mut backoff).await;
+        let outcome = stream(channel.clone(), &session_id, worker, services, &mut backoff).await;
         drain.set_authority(DrainAuthority::Disconnected);
         match outcome {
             Err(status) if status.code() == Code::Unimplemented => {
@@ -42,6 +48,7 @@ async fn stream(
     channel: Channel,
     session_id: &str,
     worker: &Worker,
+    services: &RunningServices,
     backoff: &mut Backoff,
 ) -> Result<(), Status> {
     let (acks, outgoing) = mpsc::channel(16);
@@ -80,7 +87,9 @@ async fn stream(
                 }
                 worker.shared().sources.hear(&message);
                 drop(names);
-                worker.front().hear(&message).await;
+                for service in services.iter() {
+                    service.on_endpoints(&message).await;
+                }
                 drain.drained(&message.drained_tasks);
                 sequence = message.sequence;
                 ack(sequence, Vec::new())

@@ -2,13 +2,12 @@
 //! containers. Tests use [`crate::testing::FakeExecutor`].
 
 use std::collections::BTreeSet;
-use std::path::PathBuf;
 use std::pin::Pin;
 use std::sync::Arc;
 
 use async_trait::async_trait;
 use futures::Stream;
-use skep_image::Images;
+use skep_csi_node::NodeVolumes;
 use skep_objects::skep_v1::{EndpointsMessage, NetworkEndpoints};
 use skep_objects::swarmkit::{
     ContainerStatus, EncryptionKey, LogMessage, LogSubscriptionOptions, Node, NodeDescription,
@@ -17,7 +16,6 @@ use skep_objects::swarmkit::{
 use tokio::sync::watch;
 
 use crate::dependencies::Dependencies;
-use crate::volumes::NodeVolumes;
 
 /// Why a phase of a task failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -87,22 +85,7 @@ pub trait Executor: Send + Sync + 'static {
         None
     }
 
-    /// The images of this machine, which other nodes may want.
-    fn images(&self) -> Option<Images> {
-        None
-    }
-
-    /// A folder for what outlives the daemon, and not the machine.
-    fn runtime_dir(&self) -> Option<PathBuf> {
-        None
-    }
-
-    /// The file for requests to services with names, if there is to be one.
-    fn access_log(&self) -> Option<PathBuf> {
-        None
-    }
-
-    /// The engine that has this machine's volumes with copies. None if it cannot have any.
+    /// The engine that node services work with. None for a machine without one, which has no such services.
     fn engine(&self) -> Option<&skep_engine::Engine> {
         None
     }

@@ -4,34 +4,33 @@
 //! - [`Agent`] keeps a session with a manager, and passes its assignments to the worker. The worker
 //!   has one actor for each task (`task.rs`), which follows the pure functions in [`step`].
 //! - [`executor`] is the interface for running tasks. `engine` implements it with containers.
-//! - [`volumes`] mounts cluster volumes by their drivers. `copies` keeps volumes with copies.
+//! - Features plug in as a [`NodeService`].
 //! - Statuses, logs, endpoint tables and connection tests each have a module. `gossip` takes part in that of dockerd
-//!   nodes while there are any. `images` hands on what this host has, and gets what others have.
+//!   nodes while there are any.
 //!
 //! Invariants: a task's state never goes back. A restart of the daemon does not affect running
 //! tasks. Secrets are never on disk.
 
 mod agent;
 mod container_names;
-mod copies;
 mod dependencies;
 pub mod disk;
 mod drain;
 mod endpoints;
 pub mod engine;
 pub mod executor;
-mod front;
 mod gossip;
 mod heard_networks;
 mod host_engine;
-mod images;
 mod log_reader;
 mod logs;
 pub mod meter;
 mod phase;
+mod port;
 mod presence;
 mod prober;
 mod reporter;
+mod service;
 mod session;
 mod session_state;
 pub mod step;
@@ -40,7 +39,6 @@ mod task;
 mod task_networks;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;
-pub mod volumes;
 mod worker;
 
 pub use agent::{Agent, AgentConfig, DRAIN_TIMEOUT};
@@ -49,6 +47,7 @@ pub use dependencies::Dependencies;
 pub use engine::{EngineExecutor, EngineExecutorConfig};
 pub use executor::{Controller, Executor, TaskError};
 pub use host_engine::HostEngine;
-pub use images::PORT as IMAGE_PORT;
+pub use port::{NodePort, PORT as IMAGE_PORT};
 pub use prober::Prober;
+pub use service::{ManagerSession, NodeService, NodeServices, ServiceContext, StartNodeService};
 pub use session_state::SessionState;

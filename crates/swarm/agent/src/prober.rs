@@ -6,14 +6,13 @@ use std::time::Duration;
 use async_trait::async_trait;
 use skep_objects::skep_v1::{Attendance, ProbeReport, ProbeRequest};
 use skep_rpc::{Backoff, skep_v1::probes_client::ProbesClient};
-use tokio::sync::{mpsc, watch};
+use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::transport::Channel;
 use tonic::{Code, Status};
 use tracing::debug;
 
 use crate::session::SessionError;
-use crate::session_state::SessionState;
 
 /// Tests connections from this host.
 #[async_trait]
@@ -27,11 +26,10 @@ pub(crate) async fn attend(
     channel: Channel,
     session_id: String,
     prober: &dyn Prober,
-    state: &watch::Sender<SessionState>,
 ) -> SessionError {
     let mut backoff = Backoff::doubling(Duration::from_millis(50), Duration::from_secs(5));
     loop {
-        match stream(channel.clone(), &session_id, prober, state, &mut backoff).await {
+        match stream(channel.clone(), &session_id, prober, &mut backoff).await {
             Err(status) if status.code() == Code::Unimplemented => {
                 debug!("manager does not send connection tests");
                 return std::future::pending().await;
@@ -47,7 +45,6 @@ async fn stream(
     channel: Channel,
     session_id: &str,
     prober: &dyn Prober,
-    state: &watch::Sender<SessionState>,
     backoff: &mut Backoff,
 ) -> Result<(), Status> {
     let closed = |_| Status::unavailable("stream of examinations is closed");
@@ -62,8 +59,7 @@ async fn stream(
     let mut requests = answer.into_inner();
     while let Some(request) = requests.message().await? {
         backoff.reset();
-        let mut report = prober.probe(request).await;
-        report.proxy_problems = state.borrow().proxy_problems.clone();
+        let report = prober.probe(request).await;
         let message = Attendance {
             session_id: String::new(),
             report: Some(report),

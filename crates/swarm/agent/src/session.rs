@@ -19,6 +19,7 @@ use tonic::{Code, Request, Status, Streaming};
 use tracing::{debug, warn};
 
 use crate::drain::DrainAuthority;
+use crate::service::RunningServices;
 use crate::worker::Worker;
 use crate::{endpoints, logs};
 
@@ -95,6 +96,7 @@ impl Session {
     pub(crate) async fn run(
         mut self,
         worker: &Arc<Worker>,
+        services: &RunningServices,
         mut on_message: impl FnMut(SessionMessage),
         describe: impl Fn() -> NodeDescription,
         mut credentials_changed: tokio::sync::watch::Receiver<Arc<skep_rpc::Credentials>>,
@@ -106,7 +108,7 @@ impl Session {
         let assignments = assignments(client.clone(), &self.id, worker);
         let statuses = statuses(client.clone(), &self.id, worker);
         let volumes = volume_reports(client, &self.id, worker);
-        let endpoints = endpoints::follow(self.channel.clone(), self.id.clone(), worker);
+        let endpoints = endpoints::follow(self.channel.clone(), self.id.clone(), worker, services);
         let logs = logs::serve(self.channel.clone(), Arc::clone(worker));
         let messages = async {
             loop {

@@ -18,6 +18,4 @@ pub struct SessionState {
     pub root_ca: Vec<u8>,
     /// Keys of the gossip and encryption of dockerd's data path.
     pub network_keys: Vec<EncryptionKey>,
-    /// Why this node's reverse proxy does not serve the swarm's current routes. Empty while it does.
-    pub proxy_problems: Vec<String>,
 }

@@ -15,7 +15,6 @@ use tracing::{debug, warn};
 use crate::dependencies::Dependencies;
 use crate::disk::SavedState;
 use crate::executor::{Controller, Executor};
-use crate::front::FrontDoor;
 use crate::task::{NodeContext, Origin, TaskHandle};
 
 /// The tasks of a node.
@@ -26,7 +25,6 @@ pub(crate) struct Worker {
     tasks: Mutex<BTreeMap<String, TaskHandle>>,
     /// Increases with each change of the set of tasks.
     changed: watch::Sender<u64>,
-    front: FrontDoor,
 }
 
 impl std::fmt::Debug for Worker {
@@ -49,7 +47,6 @@ impl Worker {
             warn!(%error, "this node's network addresses cannot be set up yet");
         }
         let worker = Self {
-            front: FrontDoor::new(&*executor),
             executor,
             dependencies: Dependencies::default(),
             shared,
@@ -72,10 +69,6 @@ impl Worker {
         Arc::new(worker)
     }
 
-    pub(crate) fn front(&self) -> &FrontDoor {
-        &self.front
-    }
-
     fn spawn(&self, task: Task, origin: Origin) -> TaskHandle {
         let controller = self.executor.controller(&task, &self.dependencies);
         TaskHandle::spawn(task, origin, controller, self.shared.clone())
@@ -88,7 +81,7 @@ impl Worker {
         let volumes = sorted.volumes();
         self.dependencies.apply(is_complete, sorted.dependencies);
         if let Some(here) = self.executor.volumes() {
-            here.apply(is_complete, volumes, &self.dependencies);
+            here.apply(is_complete, volumes, &|id| self.dependencies.secret("", id));
         }
         let mut removed = Vec::new();
         {

@@ -1,23 +1,19 @@
 //! The control plane. It turns specs into running tasks by writing to the store.
 //!
 //! [`Manager`] is the interface of this crate, with [`backup`] for what a manager knows and [`metrics`] for
-//! what it counts.
+//! what it counts. Features plug in as a [`LeaderService`].
 
 mod allocator;
 pub mod backup;
 mod ca;
 mod clock;
 mod control;
-mod copies;
-mod csi;
 pub mod dashboard_configs;
 mod defaults;
 mod dispatcher;
 mod endpoints;
 mod engines;
 mod founding;
-mod front;
-mod images;
 mod leader;
 mod leader_part;
 mod logbroker;
@@ -32,29 +28,40 @@ mod oversized;
 mod pass;
 mod plugin_records;
 mod probes;
+mod problems;
 mod raft;
 mod records;
 pub mod registries;
 mod resource;
 mod retry;
 mod scheduler;
+mod service;
 mod transitions;
 mod unlock;
-mod unreadable;
 mod usage;
-mod volumes;
+pub mod volumes;
 
 pub use allocator::{hidden_subnet, is_overlay};
 pub use ca::server_certificate::certify_server;
 pub use ca::signer::SignError;
 pub use endpoints::is_dockerd;
 pub use founding::certify_founder;
-pub use front::{Place, ServiceNames, troubles as troubles_with_names};
 pub use manager::{Manager, ManagerConfig, ManagerError, ManagerExit, NewCluster};
 pub use orchestrator::rebalance::RebalanceRequest;
 pub use records::RecordClient;
+pub use service::{LeaderService, LeaderServices, Sessions, Term};
 pub use unlock::unlock_key;
-pub use unreadable::unreadable_records;
+
+/// What leader services use of the manager, beside [`volumes`].
+pub mod support {
+    pub use crate::allocator::ingress_network;
+    pub use crate::endpoints::exposed_port;
+    pub use crate::engines::Engines;
+    pub use crate::leader_part::LeaderPart;
+    pub use crate::named::{is_served_by_name, labels, labels_of_swarm, readers};
+    pub use crate::node_change::affects_tasks;
+    pub use crate::orchestrator::service::{availability, meets_constraints};
+}
 
 /// Parts of a manager, for tests and benches that run them by themselves.
 #[doc(hidden)]

@@ -180,6 +180,11 @@ mod tests {
         assert!(Lease::of_network(&view, "n1").is_err());
         assert_eq!(Lease::find(&view, "n1", "t2"), Ok(None));
         assert_eq!(Lease::of_network(&view, "n2"), Ok(Vec::new()));
-        assert_eq!(crate::unreadable_records(&view).len(), 1);
+        assert_eq!(
+            crate::LeaderServices::default()
+                .unreadable_records(&view)
+                .len(),
+            1
+        );
     }
 }

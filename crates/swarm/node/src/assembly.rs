@@ -23,7 +23,7 @@ use crate::config::{CLOCK_CHECK, CONNECT_TIMEOUT};
 use crate::events::event;
 use crate::manager::{Managers, RunningManager, UnlockKey};
 use crate::task_feed::{TaskFeed, feed};
-use crate::{EngineHost, LocalEngine, SwarmConfig, SwarmNode};
+use crate::{EngineHost, Features, LocalEngine, SwarmConfig, SwarmNode};
 
 /// What a daemon says about its swarm node.
 #[derive(Clone, Debug)]
@@ -38,6 +38,7 @@ pub struct Assembly {
     pub extras: skep_objects::extras::AllowedExtras,
     /// The way into the daemon's API, which is there later than the node.
     pub engine: LocalEngine,
+    pub features: Features,
 }
 
 impl Assembly {
@@ -62,6 +63,7 @@ impl Assembly {
             connect_timeout: CONNECT_TIMEOUT,
             clock_check: CLOCK_CHECK,
             engine: self.engine,
+            features: self.features,
         })
         .await;
         engine.networks().set_attacher(Arc::new(node.attacher()));

@@ -7,6 +7,7 @@ use std::time::Duration;
 use skep_agent::Executor;
 use skep_engine::Attachments;
 
+use crate::features::Features;
 use crate::manager::Managers;
 use crate::{LocalEngine, SwarmHost};
 
@@ -35,6 +36,7 @@ pub struct SwarmConfig {
     pub clock_check: Duration,
     /// The way into this daemon's own API, for managers.
     pub engine: LocalEngine,
+    pub features: Features,
 }
 
 impl std::fmt::Debug for SwarmConfig {

@@ -89,6 +89,9 @@ impl SwarmNode {
             let membership = self.membership();
             (local_info(&membership), membership.manager().ok())
         };
+        let reports = self.inner.config.features.reports();
+        let problems = reports.iter().filter_map(crate::features::problem);
+        info.warnings = problems.map(|it| format!("WARNING: {it}")).collect();
         if let Some(manager) = manager {
             info.control_available = true;
             add_cluster(&mut info, &*manager.control()).await;
@@ -116,8 +119,6 @@ fn local_info(membership: &MembershipState) -> Info {
             let status = member.status.borrow();
             info.node_addr = member.settings.advertise_addr.ip().to_string();
             info.error = status.error.clone().unwrap_or_default();
-            let problems = status.session.proxy_problems.iter();
-            info.warnings = problems.map(|it| format!("WARNING: {it}")).collect();
             let id = status.identity.as_ref().map(|i| i.node_id().to_owned());
             info.node_id = id.unwrap_or_default();
             let peers = status.remotes.iter();

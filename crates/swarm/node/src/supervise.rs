@@ -144,6 +144,7 @@ impl Supervisor {
     fn manager_config(&self, first: &FirstManagerOptions, lost_place: bool) -> ManagerConfig {
         let is_founding = first.new_cluster.is_some() || first.force_new_cluster;
         ManagerConfig {
+            services: self.config.features.leader.clone(),
             state_dir: self.config.state_dir.clone(),
             identity: self.identity.clone(),
             listen_addr: self.settings.listen_addr,

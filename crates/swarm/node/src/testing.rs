@@ -20,6 +20,7 @@ use crate::{LocalEngine, SwarmConfig, SwarmHost};
 /// The configuration of a node that is made of fakes. Its managers answer with `control`, if there is one.
 pub fn config(state_dir: PathBuf, control: Option<Arc<dyn Control>>) -> SwarmConfig {
     SwarmConfig {
+        features: Default::default(),
         state_dir,
         default_advertise_addr: None,
         host: Arc::new(FakeHost::default()),

@@ -49,7 +49,8 @@ pub use identity::{
 };
 pub use known_nodes::{node_of, optional_node_verifier};
 pub use node_link::{
-    CopiesStream, accept_node, allow_stalls, connect_for_copies, is_for_copies, node_client_config,
+    CopiesStream, NodeStream, accept_node, allow_stalls, connect_for_copies, is_for_copies,
+    node_client_config,
 };
 pub use peer::Peer;
 pub use remotes::Remotes;

@@ -19,6 +19,9 @@ const HTTP_ALPN: &[u8] = b"http/1.1";
 const COPIES_ALPN: &[u8] = b"skep-copies/1";
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 
+/// A connection that another node has opened.
+pub type NodeStream = TlsStream<TcpStream>;
+
 /// Takes a connection of another node of this swarm; gives that node's id.
 ///
 /// # Errors
@@ -26,7 +29,7 @@ const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 pub async fn accept_node(
     stream: TcpStream,
     identity: &NodeIdentity,
-) -> io::Result<(TlsStream<TcpStream>, String)> {
+) -> io::Result<(NodeStream, String)> {
     socket::tune(&stream)?;
     let mut config = ServerConfig::clone(&identity.current().server_config());
     config.alpn_protocols = vec![HTTP_ALPN.to_vec(), COPIES_ALPN.to_vec()];
@@ -56,7 +59,7 @@ pub type CopiesStream = tokio_rustls::TlsStream<TcpStream>;
 
 /// Whether a node has come for copies of volumes.
 #[must_use]
-pub fn is_for_copies(stream: &TlsStream<TcpStream>) -> bool {
+pub fn is_for_copies(stream: &NodeStream) -> bool {
     stream.get_ref().1.alpn_protocol() == Some(COPIES_ALPN)
 }
 

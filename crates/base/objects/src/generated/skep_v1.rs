@@ -464,9 +464,70 @@ pub struct ProbeReport {
     /// The kernel cannot limit the memory of containers.
     #[prost(bool, tag = "14")]
     pub lacks_memory_limits: bool,
-    /// Why the node's reverse proxy does not serve.
-    #[prost(string, repeated, tag = "15")]
-    pub proxy_problems: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The background services of the node's features.
+    #[prost(message, repeated, tag = "15")]
+    pub services: ::prost::alloc::vec::Vec<ServiceReport>,
+}
+/// The status of a background service.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ServiceReport {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(enumeration = "service_report::State", tag = "2")]
+    pub state: i32,
+    /// Empty while it is running.
+    #[prost(string, tag = "3")]
+    pub cause: ::prost::alloc::string::String,
+    /// In seconds since 1970; 0 before the first one.
+    #[prost(int64, tag = "4")]
+    pub last_success: i64,
+    #[prost(uint64, tag = "5")]
+    pub restarts: u64,
+}
+/// Nested message and enum types in `ServiceReport`.
+pub mod service_report {
+    #[derive(
+        Clone,
+        Copy,
+        Debug,
+        PartialEq,
+        Eq,
+        Hash,
+        PartialOrd,
+        Ord,
+        ::prost::Enumeration
+    )]
+    #[repr(i32)]
+    pub enum State {
+        Unknown = 0,
+        Running = 1,
+        Degraded = 2,
+        Failed = 3,
+    }
+    impl State {
+        /// String value of the enum field names used in the ProtoBuf definition.
+        ///
+        /// The values are not transformed in any way and thus are considered stable
+        /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+        pub fn as_str_name(&self) -> &'static str {
+            match self {
+                Self::Unknown => "UNKNOWN",
+                Self::Running => "RUNNING",
+                Self::Degraded => "DEGRADED",
+                Self::Failed => "FAILED",
+            }
+        }
+        /// Creates an enum from field names used in the ProtoBuf definition.
+        pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+            match value {
+                "UNKNOWN" => Some(Self::Unknown),
+                "RUNNING" => Some(Self::Running),
+                "DEGRADED" => Some(Self::Degraded),
+                "FAILED" => Some(Self::Failed),
+                _ => None,
+            }
+        }
+    }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Attendance {

@@ -14,7 +14,6 @@ use serde::de::DeserializeOwned;
 use skep_client::escape;
 
 use crate::keys::{equal_in_constant_time, random_key};
-use crate::web;
 use claims::{Claims, Keys, verified_claims};
 
 /// How long the provider may take to answer.
@@ -89,7 +88,7 @@ impl Provider {
         if !issuer.starts_with("https://") && !is_local {
             return Err(bad("want an address that begins with https://".to_owned()));
         }
-        let web = web::client(proxy, PROVIDER_TIMEOUT).map_err(bad)?;
+        let web = skep_web::client(proxy, PROVIDER_TIMEOUT).map_err(bad)?;
         Ok(Self {
             issuer: issuer.trim_end_matches('/').to_owned(),
             client: client.to_owned(),

@@ -102,7 +102,7 @@ async fn inspect(call: &Call, id: &str) -> Result<Response> {
 async fn names(call: &Call, id: &str) -> Result<Response> {
     let found = lookup::service(&call.api.manager()?, id).await?;
     let view = call.api.swarm.view()?;
-    call::ok(&skep_manager::ServiceNames::of(&view, &found.id))
+    call::ok(&skep_proxy_leader::ServiceNames::of(&view, &found.id))
 }
 
 async fn remove(call: &Call, id: &str) -> Result<Response> {

@@ -16,17 +16,17 @@ use tracing::{debug, warn};
 
 use self::sessions::Sessions;
 use crate::container_names::SharedNames;
-use crate::copies::NodeCopies;
 use crate::disk::{self, DiskError, DiskWriter};
 use crate::drain::DrainGate;
 use crate::executor::Executor;
 use crate::gossip::{GossipPart, GossipTask};
 use crate::heard_networks::HeardNetworks;
 use crate::host_engine::HostEngine;
-use crate::images::{ExchangeTask, NodePort, PORT};
+use crate::port::NodePort;
 use crate::presence::Presences;
 use crate::prober::Prober;
 use crate::reporter::Reporter;
+use crate::service::{NodeServices, RunningServices, ServiceContext};
 use crate::session_state::SessionState;
 use crate::table_source::TableSources;
 use crate::task::NodeContext;
@@ -52,6 +52,8 @@ pub struct AgentConfig {
     /// Where other nodes reach this one, and where they send packets of overlay networks to.
     pub address: IpAddr,
     pub data_path_addr: IpAddr,
+    /// The features. They need an executor with an engine.
+    pub services: NodeServices,
 }
 
 impl std::fmt::Debug for AgentConfig {
@@ -76,8 +78,8 @@ pub struct Agent {
     disk_stop: CancellationToken,
     task_file: PathBuf,
     gossip: GossipTask,
-    images: ExchangeTask,
-    copies: Option<Arc<NodeCopies>>,
+    services: RunningServices,
+    listener: JoinHandle<()>,
 }
 
 impl Agent {
@@ -110,11 +112,8 @@ impl Agent {
             node,
             ..Default::default()
         });
-        let (engine, addr) = (config.executor.engine(), (config.address, PORT).into());
-        let copies = engine.map(|engine| NodeCopies::spawn(engine, &config.identity, addr));
-        let mut port = NodePort::new(config.address);
-        port.copies.clone_from(&copies);
-        let images = ExchangeTask::spawn(config.executor.images(), &config.identity, port);
+        let port = Arc::new(NodePort::new(config.address));
+        let (services, listener) = start_services(&config, &port);
         let gossip = GossipTask::spawn(GossipPart {
             node_id: config.identity.node_id().to_owned(),
             address: config.address,
@@ -122,7 +121,7 @@ impl Agent {
             remotes: config.remotes.clone(),
             session: state.clone(),
             worker: Arc::clone(&worker),
-            port: Arc::clone(&images.port),
+            port,
         });
         let stop = CancellationToken::new();
         let sessions = Sessions {
@@ -132,8 +131,7 @@ impl Agent {
             worker: Arc::clone(&worker),
             prober: config.prober,
             engine: config.engine,
-            images: images.exchange.clone(),
-            copies: copies.clone(),
+            services: services.clone(),
             state: sender,
         };
         let sessions = tokio::spawn(sessions.run(stop.clone()));
@@ -146,8 +144,8 @@ impl Agent {
             disk_stop,
             task_file,
             gossip,
-            images,
-            copies,
+            services,
+            listener,
         })
     }
 
@@ -157,13 +155,13 @@ impl Agent {
 
     /// Ends the session. Containers keep running, and the next agent finds them.
     pub async fn stop(self) {
-        if let Some(copies) = &self.copies {
-            copies.stop().await;
+        for service in self.services.iter() {
+            service.stop().await;
         }
         self.stop.cancel();
         self.gossip.stop().await;
         let _ = self.sessions.await;
-        self.images.stop().await;
+        close_port(self.listener).await;
         self.disk_stop.cancel();
         let _ = self.disk.await;
     }
@@ -174,18 +172,43 @@ impl Agent {
         self.stop.cancel();
         let _ = self.sessions.await;
         self.worker.clear().await;
-        if let Some(copies) = &self.copies {
-            copies.leave().await;
+        for service in self.services.iter() {
+            Arc::clone(service).leave().await;
         }
-        self.worker.front().close().await;
         self.gossip.leave().await;
-        self.images.stop().await;
+        close_port(self.listener).await;
         self.disk_stop.cancel();
         let _ = self.disk.await;
         if let Err(error) = std::fs::remove_file(&self.task_file) {
             debug!(%error, "task file not removed");
         }
     }
+}
+
+/// Starts the features, and the port on which other nodes reach them.
+fn start_services(config: &AgentConfig, port: &Arc<NodePort>) -> (RunningServices, JoinHandle<()>) {
+    let services = config.executor.engine().map(|engine| {
+        let (identity, executor) = (&config.identity, &config.executor);
+        RunningServices::start(
+            &config.services,
+            &ServiceContext {
+                identity,
+                engine,
+                executor,
+                port,
+            },
+        )
+    });
+    let (services, identity) = (services.unwrap_or_default(), config.identity.clone());
+    let serving = services.clone();
+    let accept = move |stream| serving.clone().accept(identity.clone(), stream);
+    (services, tokio::spawn(Arc::clone(port).run(accept)))
+}
+
+/// Connections of other nodes break off, and they go on elsewhere.
+async fn close_port(listener: JoinHandle<()>) {
+    listener.abort();
+    let _ = listener.await;
 }
 
 fn task_file(state_dir: &Path) -> PathBuf {

@@ -9,10 +9,9 @@ use tokio_util::sync::CancellationToken;
 use tonic::transport::Channel;
 use tracing::{debug, info, warn};
 
-use crate::copies::NodeCopies;
 use crate::host_engine::{self, HostEngine};
-use crate::images::ImageExchange;
 use crate::prober::{self, Prober};
+use crate::service::{ManagerSession, RunningServices};
 use crate::session::{Session, SessionError};
 use crate::session_state::SessionState;
 use crate::table_source::TableSource;
@@ -36,20 +35,12 @@ pub(super) struct Sessions {
     pub(super) worker: Arc<Worker>,
     pub(super) prober: Arc<dyn Prober>,
     pub(super) engine: Arc<dyn HostEngine>,
-    pub(super) images: Option<Arc<ImageExchange>>,
-    pub(super) copies: Option<Arc<NodeCopies>>,
+    pub(super) services: RunningServices,
     pub(super) state: watch::Sender<SessionState>,
 }
 
 impl Sessions {
     pub(super) async fn run(self, stop: CancellationToken) {
-        tokio::select! {
-            () = self.run_sessions(stop) => {}
-            never = self.worker.front().report_problems(&self.state) => match never {},
-        }
-    }
-
-    async fn run_sessions(&self, stop: CancellationToken) {
         let mut backoff = Backoff::session();
         let mut last_id = String::new();
         let mut last = LastDial::NoManager;
@@ -125,27 +116,20 @@ impl Sessions {
             let _ = messages.send(message);
         };
         let describe = || self.describe();
-        let (session_channel, session_id) = (session.channel(), session.id().to_owned());
-        let probes = prober::attend(
-            session.channel(),
-            session.id().to_owned(),
-            &*self.prober,
-            &self.state,
-        );
+        let probes = prober::attend(session.channel(), session.id().to_owned(), &*self.prober);
         let engines =
             host_engine::attend(session.channel(), session.id().to_owned(), &*self.engine);
-        let images = async {
-            match &self.images {
-                Some(images) => images.attend(session_channel, session_id).await,
-                None => std::future::pending().await,
-            }
-        };
-        let copies = self.attend_copies(session.channel(), session.id().to_owned());
-        let (front_channel, front_session) = (session.channel(), session.id().to_owned());
-        let executor = &**self.worker.executor();
-        let front = self.worker.front();
-        let names = front.attend(front_channel, front_session, executor);
-        let run = session.run(&self.worker, on_message, describe, self.identity.watch());
+        let services = self.services.run_session(ManagerSession {
+            channel: session.channel(),
+            id: session.id().to_owned(),
+        });
+        let run = session.run(
+            &self.worker,
+            &self.services,
+            on_message,
+            describe,
+            self.identity.watch(),
+        );
         let listen = async {
             while let Some(message) = heard.recv().await {
                 self.apply_message(message).await;
@@ -158,22 +142,9 @@ impl Sessions {
             error = listen => error,
             error = probes => error,
             error = engines => error,
-            error = images => error,
-            never = copies => match never {},
-            never = names => match never {},
+            never = services => match never {},
             () = local => SessionError::DescriptionChanged,
             () = self.machine_changed() => SessionError::DescriptionChanged,
-        }
-    }
-
-    async fn attend_copies(
-        &self,
-        channel: Channel,
-        session_id: String,
-    ) -> std::convert::Infallible {
-        match &self.copies {
-            Some(copies) => copies.attend(channel, session_id).await,
-            None => std::future::pending().await,
         }
     }
 

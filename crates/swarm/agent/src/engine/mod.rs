@@ -13,11 +13,11 @@ mod sockets;
 mod volumes;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::PathBuf;
 use std::sync::{Arc, Weak};
 
 use async_trait::async_trait;
 use parking_lot::{Mutex, MutexGuard};
+use skep_csi_node::NodeVolumes;
 use skep_engine::{Engine, Filters, ListOptions, RemoveOptions};
 use skep_image::Images;
 use skep_objects::extras::AllowedExtras;
@@ -30,7 +30,6 @@ use tracing::{debug, warn};
 
 use crate::dependencies::Dependencies;
 use crate::executor::{Controller, Executor, TaskError};
-use crate::volumes::NodeVolumes;
 use container::{is_made_here, is_node_local};
 use controller::EngineController;
 use pull::Puller;
@@ -172,21 +171,8 @@ impl Executor for EngineExecutor {
         Some(&self.host.volumes)
     }
 
-    fn images(&self) -> Option<Images> {
-        Some(self.host.engine.images().clone())
-    }
-
     fn changes(&self) -> Option<watch::Receiver<()>> {
         Some(self.host.engine.managed_plugins().watch())
-    }
-
-    fn runtime_dir(&self) -> Option<PathBuf> {
-        Some(self.host.engine.config().exec_root.clone())
-    }
-
-    fn access_log(&self) -> Option<PathBuf> {
-        let data = &self.host.engine.config().data_root;
-        Some(data.join("front/access.log"))
     }
 
     async fn configure(&self, node: &Node) -> Result<(), TaskError> {

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 
 use async_trait::async_trait;
 use parking_lot::Mutex;
+use skep_csi_node::VolumeHolders;
 use skep_engine::{CreateContainer, Engine, Phase};
 use skep_objects::api::container as api;
 use skep_objects::swarmkit::mount::Type;
@@ -14,7 +15,6 @@ use skep_objects::swarmkit::{ContainerSpec, Task};
 use super::Host;
 use super::copied::has_copies;
 use crate::executor::TaskError;
-use crate::volumes::VolumeHolders;
 
 /// The label of services that are storage drivers: where the driver makes its socket, in its container.
 const SOCKET_LABEL: &str = "skep.csi.socket";

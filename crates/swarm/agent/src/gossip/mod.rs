@@ -27,7 +27,7 @@ use self::need::{Need, Role};
 use self::own::Announcements;
 use self::saved::SavedPart;
 use self::tables::Table;
-use crate::images::NodePort;
+use crate::port::NodePort;
 use crate::session_state::SessionState;
 use crate::table_source::TableSource;
 use crate::worker::Worker;
@@ -59,7 +59,13 @@ pub(crate) struct GossipTask {
 impl GossipTask {
     pub fn spawn(part: GossipPart) -> GossipTask {
         let leave = CancellationToken::new();
-        let saved = SavedPart::load(part.worker.executor().runtime_dir().as_deref());
+        let saved = SavedPart::load(
+            part.worker
+                .executor()
+                .engine()
+                .map(|it| it.config().exec_root.clone())
+                .as_deref(),
+        );
         let running = tokio::spawn(part.run(saved, leave.clone()));
         GossipTask { leave, running }
     }

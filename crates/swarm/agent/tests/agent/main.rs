@@ -62,6 +62,7 @@ impl skep_agent::HostEngine for NoEngine {
 fn config(dir: &Path, machine: &FakeExecutor, dispatcher: Option<&FakeDispatcher>) -> AgentConfig {
     let (_, local) = watch::channel(dispatcher.map(FakeDispatcher::dialer));
     AgentConfig {
+        services: Default::default(),
         state_dir: dir.to_owned(),
         identity: identity(),
         remotes: Remotes::new([]),

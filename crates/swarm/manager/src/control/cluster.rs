@@ -59,7 +59,11 @@ pub fn list(view: &View, request: ListClustersRequest) -> Answer<ListClustersRes
 }
 
 /// Changes settings, and rotates the tokens and keys that the request names.
-pub fn update(tx: &mut Tx, request: UpdateClusterRequest) -> Answer<UpdateClusterResponse> {
+pub fn update(
+    tx: &mut Tx,
+    features: &crate::service::LeaderServices,
+    request: UpdateClusterRequest,
+) -> Answer<UpdateClusterResponse> {
     let Some(version) = request.cluster_version else {
         return Err(ControlError::missing_argument());
     };
@@ -78,9 +82,7 @@ pub fn update(tx: &mut Tx, request: UpdateClusterRequest) -> Answer<UpdateCluste
         tx.now(),
     )?;
     let cluster = tx.update_cluster(cluster)?;
-    if !crate::named::readers(tx).reads_traefik {
-        crate::front::RemovedTraefik::forget(tx, |_| true)?;
-    }
+    features.iter().try_for_each(|it| it.on_swarm_update(tx))?;
     Ok(UpdateClusterResponse {
         cluster: Some(redacted(&cluster)),
     })

@@ -244,6 +244,11 @@ mod tests {
                     .contains("cannot be decoded")
             );
         }
-        assert_eq!(crate::unreadable_records(&store.view()).len(), 1);
+        assert_eq!(
+            crate::LeaderServices::default()
+                .unreadable_records(&store.view())
+                .len(),
+            1
+        );
     }
 }

@@ -11,12 +11,7 @@ use super::{
     cluster, config, error::ControlError, extension, members::Members, network, node, secret,
     service, task, volume,
 };
-use crate::{
-    ca,
-    copies::CopiedVolumes,
-    front::FrontStates,
-    leader_part::{LateStore, LeaderPart},
-};
+use crate::{ca, leader_part::LateStore, service::LeaderServices};
 
 /// The leader's control API.
 #[derive(Clone)]
@@ -25,10 +20,7 @@ pub struct ControlServer {
     members: Arc<dyn Members>,
     /// The identity for requests to external CAs. None in tests without such CAs.
     identity: Option<NodeIdentity>,
-    /// What is wrong with names of services, while this manager leads.
-    front: Option<LeaderPart<FrontStates>>,
-    /// How the copies of volumes are, while this manager leads.
-    copies: Option<LeaderPart<CopiedVolumes>>,
+    services: LeaderServices,
 }
 
 impl fmt::Debug for ControlServer {
@@ -46,45 +38,33 @@ impl ControlServer {
             store: store.into(),
             members,
             identity: None,
-            front: None,
-            copies: None,
+            services: LeaderServices::default(),
         }
     }
 
-    /// Tells with a service's tasks what is wrong with its names.
+    /// Lets features take part in requests.
     #[must_use]
-    pub fn with_front(mut self, front: LeaderPart<FrontStates>) -> Self {
-        self.front = Some(front);
-        self
-    }
-
-    /// Tells with volumes and their tasks how their copies are.
-    #[must_use]
-    pub fn with_copies(mut self, copies: LeaderPart<CopiedVolumes>) -> Self {
-        self.copies = Some(copies);
+    pub fn with_services(mut self, services: LeaderServices) -> Self {
+        self.services = services;
         self
     }
 
     fn describe(&self, volumes: &mut [Volume]) {
-        if let Some(Ok(copies)) = self.copies.as_ref().map(LeaderPart::get) {
-            volumes.iter_mut().for_each(|it| copies.describe(it));
+        for volume in volumes {
+            self.services
+                .iter()
+                .for_each(|it| it.describe_volume(volume));
         }
     }
 
-    /// Writes what is wrong with names of services, and with copies of volumes, where `docker service ps` shows errors.
+    /// Writes the features' warnings where `docker service ps` shows errors.
     fn explain(&self, tasks: &mut [Task]) {
-        let front = self.front.as_ref().and_then(|front| front.get().ok());
-        let troubles = front.map(|front| front.troubles()).unwrap_or_default();
-        let copies = self.copies.as_ref().and_then(|copies| copies.get().ok());
         for task in tasks {
-            let copies = copies.as_ref().filter(|_| !task.volumes.is_empty());
-            let remarks = copies.and_then(|copies| copies.remarks(task));
-            let trouble = troubles.get(task.service_id.as_str()).or(remarks.as_ref());
-            if let (Some(trouble), Some(status)) = (trouble, &mut task.status)
-                && status.state() == TaskState::Running
-                && status.err.is_empty()
+            let status = task.status.as_ref();
+            if status.is_some_and(|it| it.state() == TaskState::Running && it.err.is_empty())
+                && let Some(warning) = self.services.iter().find_map(|it| it.task_warning(task))
             {
-                status.err = trouble.as_str().into();
+                task.status.get_or_insert_default().err = warning.as_str().into();
             }
         }
     }
@@ -174,7 +154,7 @@ control_api! {
     update_service(UpdateServiceRequest) -> UpdateServiceResponse =
         |s, asked| s.write(|tx| service::update(tx, asked)).await;
     remove_service(RemoveServiceRequest) -> RemoveServiceResponse =
-        |s, asked| s.write(|tx| service::remove(tx, &asked)).await;
+        |s, asked| s.write(|tx| service::remove(tx, &s.services, &asked)).await;
     list_service_statuses(ListServiceStatusesRequest) -> ListServiceStatusesResponse =
         |s, asked| answer(service::list_statuses(&s.store.get()?.view(), &asked));
 
@@ -194,7 +174,7 @@ control_api! {
     update_cluster(UpdateClusterRequest) -> UpdateClusterResponse =
         |s, asked| {
             s.check_external_cas(&asked).await?;
-            s.write(|tx| cluster::update(tx, asked)).await
+            s.write(|tx| cluster::update(tx, &s.services, asked)).await
         };
 
     get_secret(GetSecretRequest) -> GetSecretResponse =

@@ -15,5 +15,6 @@ mod server;
 mod table;
 
 pub use server::{EndpointTables, EndpointsServer};
+pub use table::exposed_port;
 pub use table::is_dockerd;
-pub(crate) use table::{data_path_address, exposed_port, is_ingress};
+pub(crate) use table::{data_path_address, is_ingress};

@@ -81,7 +81,8 @@ impl Engines {
         self.state().loads.insert(node.to_owned(), load);
     }
 
-    fn loads(&self) -> Vec<NodeLoad> {
+    /// The last load that each node has reported.
+    pub fn loads(&self) -> Vec<NodeLoad> {
         let state = self.state();
         let loads = state.loads.iter().map(|(node, load)| NodeLoad {
             node_id: node.clone(),

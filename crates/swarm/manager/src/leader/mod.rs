@@ -9,26 +9,24 @@ use std::time::Duration;
 
 use skep_objects::swarmkit::WeightedPeer;
 use skep_plugin::Plugins;
-use skep_rpc::NodeIdentity;
+use skep_rpc::{NodeIdentity, swarmkit::control_server::Control};
 use skep_store::Store;
+use skep_supervisor::supervise;
 use tokio::sync::watch;
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 use tracing::error;
 
 use crate::{
     ca::{reconcile, signing},
-    copies::{self, CopiedVolumes},
-    csi::{self, NodeControllers},
     dispatcher::{Dispatcher, hosts::NetworkHosts},
     endpoints::EndpointTables,
     engines::Engines,
-    front::{self, FrontStates},
-    images::ImageParts,
     leader_part::LeaderPart,
     logbroker::LogBroker,
     loops::{LeaderLoops, LoopsConfig},
     network_plugins,
     probes::Probes,
+    service::{LeaderServices, Term},
 };
 
 pub use roles::MembershipControl;
@@ -46,25 +44,19 @@ pub struct LeaderParts {
     pub probes: LeaderPart<Probes>,
     /// The ways to the nodes' engines.
     pub engines: LeaderPart<Engines>,
-    /// What the nodes have of images.
-    pub images: LeaderPart<ImageParts>,
-    /// Certificates of the front doors.
-    pub front: LeaderPart<FrontStates>,
-    /// What nodes say of volumes with copies.
-    pub copies: LeaderPart<CopiedVolumes>,
+    /// The features, which hold their own.
+    pub services: LeaderServices,
 }
 
-impl Default for LeaderParts {
-    fn default() -> Self {
+impl LeaderParts {
+    pub fn new(services: LeaderServices) -> Self {
         Self {
             dispatcher: LeaderPart::new("dispatcher"),
             endpoints: LeaderPart::new("endpoint tables"),
             logs: LeaderPart::new("log broker"),
             probes: LeaderPart::new("examination of nodes"),
             engines: LeaderPart::new("tunnels to engines"),
-            images: LeaderPart::new("list of the nodes' images"),
-            front: LeaderPart::new("certificates of services"),
-            copies: LeaderPart::new("list of volumes with copies"),
+            services,
         }
     }
 }
@@ -101,7 +93,7 @@ impl Leader {
         parts.probes.set(Some(probes.clone()));
         let engines = Engines::new();
         parts.engines.set(Some(engines.clone()));
-        parts.images.set(Some(ImageParts::new(store.clone())));
+        parts.services.iter().for_each(|it| it.begin_term(store));
         let node_id = identity.node_id().to_owned();
         let dispatcher = Dispatcher::spawn(
             store.clone(),
@@ -116,22 +108,13 @@ impl Leader {
         parts.endpoints.set(Some(endpoints.clone()));
         let logs = LogBroker::new(store.clone());
         parts.logs.set(Some(logs.clone()));
-        let copied = CopiedVolumes::new(store.clone());
-        parts.copies.set(Some(copied.clone()));
-        tasks.spawn(copies::run(copied, stop.clone()));
         parts.dispatcher.set(Some(dispatcher.clone()));
         let loops = LeaderLoops::spawn(store.clone(), loops);
         tasks.spawn(signing::run(store.clone(), identity.clone(), stop.clone()));
         tasks.spawn(reconcile::run(store.clone(), stop.clone()));
         tasks.spawn(keys::run(store.clone(), stop.clone()));
         tasks.spawn(roles::run(store.clone(), quorum, stop.clone()));
-        let controllers = Arc::new(NodeControllers::new(engines.clone()));
-        tasks.spawn(csi::run(store.clone(), controllers, stop.clone()));
         tasks.spawn(network_plugins::run(store.clone(), plugins, stop.clone()));
-        let fronts = FrontStates::new(store.clone());
-        parts.front.set(Some(fronts.clone()));
-        tasks.spawn(front::run(store.clone(), fronts, stop.clone()));
-        tasks.close();
         Self {
             parts,
             dispatcher,
@@ -145,6 +128,25 @@ impl Leader {
         }
     }
 
+    /// Runs the leader services of features, until [`Leader::stop`].
+    pub fn spawn_services(&self, store: &Store, control: Arc<dyn Control>) {
+        let services = &self.parts.services;
+        let term = Term {
+            store: store.clone(),
+            control,
+            engines: self.engines.clone(),
+            services: services.clone(),
+            stop: self.stop.clone(),
+        };
+        for service in services.iter() {
+            let (service, term) = (service.clone(), term.clone());
+            let status = services.supervisor.register(service.name());
+            self.tasks.spawn(async move {
+                supervise(&status, &term.stop, || service.run(&term, &status)).await;
+            });
+        }
+    }
+
     /// Stops all parts: first those that accept work, then those that do it. A part that does not
     /// stop in time is left running, since the next term must not wait for it.
     pub async fn stop(self) {
@@ -153,10 +155,9 @@ impl Leader {
         self.parts.logs.set(None);
         self.parts.probes.set(None);
         self.parts.engines.set(None);
-        self.parts.images.set(None);
-        self.parts.front.set(None);
-        self.parts.copies.set(None);
+        self.parts.services.iter().for_each(|it| it.end_term());
         self.stop.cancel();
+        self.tasks.close();
         self.probes.stop();
         self.engines.stop();
         tokio::join!(
@@ -166,7 +167,7 @@ impl Leader {
         );
         tokio::join!(
             wait_for_part("loops", self.loops.stop()),
-            wait_for_part("certificates, roles, keys and volumes", self.tasks.wait()),
+            wait_for_part("certificates, roles, keys and features", self.tasks.wait()),
         );
     }
 }

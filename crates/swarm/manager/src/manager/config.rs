@@ -11,6 +11,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::{NewCluster, system_words};
 use crate::raft::{QuorumError, keys};
+use crate::service::LeaderServices;
 
 /// The configuration of a manager.
 #[derive(Debug, Clone)]
@@ -36,6 +37,8 @@ pub struct ManagerConfig {
     pub availability: Availability,
     /// Of the manager's host. Drivers of secrets are among them.
     pub plugins: Plugins,
+    /// The features.
+    pub services: LeaderServices,
     /// Cancels the start, which may wait for other managers, and the manager itself.
     pub stop: CancellationToken,
 }

@@ -18,6 +18,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::{debug, error, info};
 
 use crate::{
+    control::ControlServer,
     leader::{
         Leader, LeaderParts, MembershipControl,
         seed::{Founder, NewCluster, seed},
@@ -53,6 +54,7 @@ pub struct Leadership {
     pub availability: Availability,
     pub new_cluster: Option<NewCluster>,
     pub parts: LeaderParts,
+    pub control: ControlServer,
     pub plugins: Plugins,
     pub leads: watch::Sender<bool>,
 }
@@ -106,6 +108,7 @@ impl Leadership {
             self.parts.clone(),
             self.plugins.clone(),
         );
+        leader.spawn_services(&self.store, Arc::new(self.control.clone()));
         self.leads.send_replace(true);
         debug!(duration = ?elected.elapsed(), "the parts of the leader have started");
         let mut membership = self.node.membership();

@@ -32,12 +32,12 @@ use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
 pub use self::config::{ManagerConfig, ManagerError, ManagerExit};
 use crate::control::ControlServer;
-use crate::copies::CopiedVolumes;
 use crate::leader::LeaderParts;
 pub use crate::leader::seed::NewCluster;
-use crate::leader_part::{LateStore, LeaderPart};
+use crate::leader_part::LateStore;
 use crate::metrics::{self, Counters, MetricFamily};
 use crate::raft::{Health, Quorum, QuorumConfig, QuorumStart, keys};
+use crate::service::LeaderServices;
 use control::ForwardingControl;
 use leadership::Leadership;
 
@@ -56,7 +56,7 @@ pub struct Manager {
     files: NodeFiles,
     leads: watch::Receiver<bool>,
     counters: Arc<Counters>,
-    copies: LeaderPart<CopiedVolumes>,
+    services: LeaderServices,
     /// Stops following leadership.
     stop_leading: CancellationToken,
     /// Stops the servers.
@@ -84,11 +84,13 @@ impl Manager {
         let keys = keys::load_or_create(&files, config.kek.as_ref())?;
         let dialer = listener.local_dialer();
         let quorum = Quorum::new(config.identity.clone(), Health::default());
-        let (late, parts) = (LateStore::default(), LeaderParts::default());
+        let (late, parts) = (
+            LateStore::default(),
+            LeaderParts::new(config.services.clone()),
+        );
         let control = ControlServer::new(late.clone(), Arc::new(quorum.clone()))
             .with_identity(config.identity.clone())
-            .with_front(parts.front.clone())
-            .with_copies(parts.copies.clone());
+            .with_services(config.services.clone());
         let (stop_serving, tasks) = (CancellationToken::new(), TaskTracker::new());
         let services = server::Services {
             identity: config.identity.clone(),
@@ -113,7 +115,6 @@ impl Manager {
         let stop_leading = CancellationToken::new();
         let node_id = config.identity.node_id().to_owned();
         let (leads_sender, leads) = watch::channel(false);
-        let copies = parts.copies.clone();
         let leadership = Leadership {
             store: store.clone(),
             node: node.clone(),
@@ -122,6 +123,7 @@ impl Manager {
             availability: config.availability,
             new_cluster: config.new_cluster,
             parts,
+            control: control.clone(),
             plugins: config.plugins,
             leads: leads_sender,
         };
@@ -132,7 +134,7 @@ impl Manager {
         Ok(Self {
             control: Arc::new(forwarding),
             counters,
-            copies,
+            services: config.services,
             quorum,
             store,
             node,
@@ -178,8 +180,7 @@ impl Manager {
             store: self.store.metrics(),
         };
         let mut all = metrics::families(&self.store.view(), &raft, &self.counters);
-        let copies = self.copies.get().map(|copies| copies.figures());
-        all.extend(metrics::copies::families(&copies.unwrap_or_default()));
+        all.extend(self.services.iter().flat_map(|it| it.metrics()));
         all
     }
 

@@ -5,11 +5,9 @@ use std::{sync::Arc, time::Duration};
 use skep_rpc::{
     AuthorizeLayer, ForwardLayer, Listener, MAX_MESSAGE_BYTES, NodeIdentity,
     skep_v1::{
-        copies_server::CopiesServer as CopiesGrpc,
         endpoints_server::EndpointsServer as EndpointsGrpc,
-        engines_server::EnginesServer as EnginesGrpc, front_server::FrontServer as FrontGrpc,
-        images_server::ImagesServer as ImagesGrpc, networks_server::NetworksServer as NetworksGrpc,
-        probes_server::ProbesServer as ProbesGrpc,
+        engines_server::EnginesServer as EnginesGrpc,
+        networks_server::NetworksServer as NetworksGrpc, probes_server::ProbesServer as ProbesGrpc,
     },
     swarmkit::{
         ca_server::CaServer as CaGrpc, control_server::ControlServer as ControlGrpc,
@@ -20,24 +18,23 @@ use skep_rpc::{
     },
 };
 use tokio_util::sync::CancellationToken;
+use tonic::service::RoutesBuilder;
 use tracing::{error, info};
 
 use super::trust::StoreTrust;
 use crate::{
     ca::server::CaServer,
     control::ControlServer,
-    copies::CopiesServer,
     dispatcher::server::DispatcherServer,
     endpoints::EndpointsServer,
     engines::EnginesServer,
-    front::FrontServer,
-    images::ImagesServer,
     leader::LeaderParts,
     leader_part::LateStore,
     logbroker::{LogBrokerServer, LogsServer},
     probes::ProbesServer,
     raft::Quorum,
     resource::ResourceServer,
+    service::Sessions,
 };
 
 /// How long open streams may take to end by themselves.
@@ -70,11 +67,15 @@ pub async fn serve(listener: Listener, services: Services, stop: CancellationTok
     };
     let ca = CaServer::new(store.clone());
     let resources = ResourceServer::new(store, parts.dispatcher.clone());
-    let copies = CopiesServer::new(parts.copies, parts.dispatcher.clone());
+    let (mut features, sessions) = (RoutesBuilder::default(), Sessions(parts.dispatcher.clone()));
+    for service in parts.services.iter() {
+        service.add_routes(&mut features, &sessions);
+    }
     let incoming = listener.incoming(identity, stop.clone());
     let server = tonic::transport::Server::builder()
         .layer(ForwardLayer::new(Arc::new(quorum.clone())))
         .layer(AuthorizeLayer::new(Arc::new(trust)))
+        .add_routes(features.routes())
         .add_service(quorum.raft_service())
         .add_service(quorum.stream_service())
         .add_service(quorum.membership_service())
@@ -96,15 +97,6 @@ pub async fn serve(listener: Listener, services: Services, stop: CancellationTok
             parts.engines,
             parts.dispatcher.clone(),
         )))
-        .add_service(ImagesGrpc::new(ImagesServer::new(
-            parts.images,
-            parts.dispatcher.clone(),
-        )))
-        .add_service(FrontGrpc::new(FrontServer::new(
-            parts.front,
-            parts.dispatcher.clone(),
-        )))
-        .add_service(CopiesGrpc::new(copies))
         .add_service(NetworksGrpc::new(resources.clone()))
         .add_service(ResourceGrpc::new(resources))
         .add_service(LogsGrpc::new(LogsServer::new(parts.logs.clone())))

@@ -1,7 +1,6 @@
 //! The metrics of a manager. Where dockerd has the same metric, the name is dockerd's.
 //! docs/manual/monitoring.md lists all.
 
-pub(crate) mod copies;
 mod counters;
 mod family;
 mod quorum;

@@ -6,9 +6,9 @@
 //! - [`VolumePublisher`]: the stage of the leader's pass that writes these states.
 //! - [`calls`]: the calls to the driver that a volume's state asks for, and what their answers change.
 //! - [`reports`]: what nodes say when they have unmounted a volume.
-//! - [`with_copies`]: volumes that no driver has, but the nodes themselves. `crate::copies` keeps those.
+//! - [`with_copies`]: volumes that no driver has, but the nodes themselves.
 //!
-//! `crate::csi` makes the calls.
+//! `skep-csi-leader` makes the calls.
 
 pub mod calls;
 mod publisher;

@@ -76,7 +76,7 @@ pub fn architectures_for(view: &View, copies: u8) -> Result<Vec<String>, String>
     ))
 }
 
-#[cfg(test)]
+#[cfg(any(test, feature = "testing"))]
 pub mod tests {
     use skep_objects::records::notes;
     use skep_objects::swarmkit::{Annotations, Driver, VolumeSpec};

@@ -3,6 +3,7 @@
 
 mod addresses;
 mod cluster;
+mod features;
 mod finding;
 mod firewall;
 mod host;
@@ -99,12 +100,20 @@ impl SwarmNode {
         let own = |found: &mut Vec<Finding>| {
             let state_dir = &self.inner.config.state_dir;
             found.extend(host::examine(&node.name, state_dir, node.addr));
+            found.extend(features::examine(
+                &node.name,
+                &self.inner.config.features.reports(),
+            ));
         };
         if let Some(manager) = manager {
             let (broken, examined) =
                 tokio::join!(quorum(&*manager, &node.name), examination(&*manager));
             found.extend(broken);
-            found.extend(store::examine(&*manager, &node.name));
+            found.extend(store::examine(
+                &*manager,
+                &self.inner.config.features,
+                &node.name,
+            ));
             let snapshot = manager.capture().0;
             found.extend(addresses::examine(&snapshot.nodes, &snapshot.networks));
             let nodes = info::nodes(&*manager.control()).await;

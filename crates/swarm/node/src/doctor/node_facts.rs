@@ -69,11 +69,6 @@ pub(super) fn no_memory_limits(name: &str) -> Finding {
     )
 }
 
-pub(super) fn proxy(name: &str, text: &str) -> Finding {
-    let advice = "this node does not answer for the domains of services; see its daemon's log";
-    Finding::problem("proxy", name, text, advice)
-}
-
 pub(super) fn no_interface_has(addr: &str) -> String {
     format!("no interface has this node's address {addr}")
 }

@@ -1,16 +1,21 @@
 //! Checks the asked manager's copy of the store.
 
 use super::finding::Finding;
+use crate::features::Features;
 use crate::manager::RunningManager;
 
-pub(super) fn examine(manager: &dyn RunningManager, name: &str) -> Vec<Finding> {
+pub(super) fn examine(
+    manager: &dyn RunningManager,
+    features: &Features,
+    name: &str,
+) -> Vec<Finding> {
     let blocked = manager.trouble().map(|text| {
         let advice = "other managers take over if they have a quorum; see this daemon's log";
         Finding::problem("store", name, text, advice)
     });
     let unreadable = manager
         .view()
-        .map(|it| skep_manager::unreadable_records(&it));
+        .map(|it| features.leader.unreadable_records(&it));
     let unreadable = unreadable.into_iter().flatten().map(|text| {
         let advice = "a newer version of skep may have written it: upgrade this manager. Until then \
                       skep neither changes nor deletes what the record describes";

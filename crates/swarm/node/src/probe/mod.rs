@@ -34,6 +34,7 @@ pub(super) struct NodeProber {
     pub(super) identity: NodeIdentity,
     pub(super) data_path_addr: IpAddr,
     pub(super) state_dir: PathBuf,
+    pub(super) features: crate::features::Features,
 }
 
 #[async_trait]
@@ -71,8 +72,7 @@ impl Prober for NodeProber {
             certificate_until: certificate.not_after().unix_timestamp(),
             failures: outcome.failures,
             lacks_memory_limits: !skep_engine::limits_memory(),
-            // The agent adds them.
-            proxy_problems: Vec::new(),
+            services: self.features.reports(),
         }
     }
 }

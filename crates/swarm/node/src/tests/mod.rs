@@ -48,6 +48,7 @@ impl Bench {
 
     async fn open(&self) -> SwarmNode {
         SwarmNode::open(SwarmConfig {
+            features: Default::default(),
             host: self.host.clone(),
             managers: self.managers.clone(),
             connect_timeout: self.connect_timeout,

@@ -26,6 +26,7 @@ struct Host {
 
 async fn open(dir: &Path) -> SwarmNode {
     SwarmNode::open(SwarmConfig {
+        features: Default::default(),
         managers: Arc::new(RealManagers {
             events: Events::new(),
             plugins: skep_plugin::Plugins::default(),

@@ -83,9 +83,15 @@ pub fn list(view: &View, request: ListServicesRequest) -> Answer<ListServicesRes
 }
 
 /// Removes a service. The orchestrator stops its tasks.
-pub fn remove(tx: &mut Tx, request: &RemoveServiceRequest) -> Answer<RemoveServiceResponse> {
+pub fn remove(
+    tx: &mut Tx,
+    features: &crate::service::LeaderServices,
+    request: &RemoveServiceRequest,
+) -> Answer<RemoveServiceResponse> {
     let service = find(tx, &request.service_id)?.clone();
-    crate::front::keep_traefik_settings(tx, &service)?;
+    features
+        .iter()
+        .try_for_each(|it| it.on_service_removal(tx, &service))?;
     tx.remove_service(&request.service_id)?;
     Ok(RemoveServiceResponse {})
 }

@@ -65,6 +65,7 @@ async fn founded() -> Fixture {
         }),
         availability: Availability::Active,
         plugins: skep_plugin::Plugins::default(),
+        services: Default::default(),
         stop: CancellationToken::new(),
     };
     let manager = Manager::start(config).await.unwrap();

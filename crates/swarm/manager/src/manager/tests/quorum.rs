@@ -33,6 +33,7 @@ pub(super) async fn start(
         new_cluster: None,
         availability: Availability::Active,
         plugins: skep_plugin::Plugins::default(),
+        services: Default::default(),
         stop: CancellationToken::new(),
     };
     Manager::start(config).await.unwrap()

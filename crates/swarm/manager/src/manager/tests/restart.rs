@@ -35,6 +35,7 @@ async fn a_manager_that_restarts_has_everything_and_leads_again() {
             new_cluster: None,
             availability: Availability::Active,
             plugins: skep_plugin::Plugins::default(),
+            services: Default::default(),
             stop: CancellationToken::new(),
         };
         let manager = Manager::start(config).await.unwrap();

@@ -7,7 +7,7 @@ use time::OffsetDateTime;
 
 use super::finding::Finding;
 use super::node_facts::{
-    TRANSLATE, certificate, clock, disk, foreign_address, no_interface_has, no_memory_limits, proxy,
+    TRANSLATE, certificate, clock, disk, foreign_address, no_interface_has, no_memory_limits,
 };
 
 /// Single ways that are told, before the rest is only counted.
@@ -54,7 +54,7 @@ fn examine_node(name: &str, node: &ExaminedNode, report: &ProbeReport) -> Vec<Fi
     ];
     found.extend(holders(name, report));
     found.extend(report.lacks_memory_limits.then(|| no_memory_limits(name)));
-    found.extend(report.proxy_problems.iter().map(|text| proxy(name, text)));
+    found.extend(super::features::examine(name, &report.services));
     let time = |seconds| OffsetDateTime::from_unix_timestamp(seconds).ok();
     if let (Some(from), Some(until)) = (
         time(report.certificate_from),

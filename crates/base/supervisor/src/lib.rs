@@ -1,0 +1,14 @@
+//! Runs the background services of features, restarts them with backoff, and holds the status of each.
+//!
+//! A daemon has one [`Supervisor`]. `swarm doctor` and `docker info` show what it holds. A service reports through its
+//! [`StatusHandle`]. [`process`] does the same for helper processes that outlive the daemon.
+//!
+//! **Invariants.** A service is listed for exactly as long as somebody holds its handle. An error is logged once, when it
+//! has lasted [`FAILURE_GRACE`]: streams break at every election, and that is no failure.
+
+pub mod process;
+mod status;
+mod supervisor;
+
+pub use status::{Degradation, FAILURE_GRACE, ServiceState, ServiceStatus, StatusHandle};
+pub use supervisor::{ServiceError, Supervisor, supervise};

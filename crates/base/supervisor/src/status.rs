@@ -1,0 +1,152 @@
+//! The status of one service, and how the service reports it.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::{Duration, SystemTime};
+
+use parking_lot::Mutex;
+use tokio::time::Instant;
+use tracing::{debug, info, warn};
+
+/// A service counts as failed when it has had only errors for this long.
+pub const FAILURE_GRACE: Duration = Duration::from_secs(10);
+/// More causes are counted, and not named.
+const MAX_CAUSES: usize = 3;
+
+/// How a service is.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum ServiceState {
+    Running,
+    /// It runs, and part of its work fails for this cause.
+    Degraded(String),
+    /// It keeps ending with this error, and is restarted.
+    Failed(String),
+}
+
+/// A service as its supervisor sees it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ServiceStatus {
+    pub name: &'static str,
+    pub state: ServiceState,
+    pub last_success: Option<SystemTime>,
+    pub restarts: u64,
+}
+
+/// A service's end of its status. A cheap clone.
+#[derive(Debug, Clone)]
+pub struct StatusHandle(pub(crate) Arc<Entry>);
+
+/// Keeps a service degraded until it is dropped.
+#[derive(Debug)]
+#[must_use = "the service is degraded only while this exists"]
+pub struct Degradation(StatusHandle, u64);
+
+#[derive(Debug)]
+pub(crate) struct Entry {
+    name: &'static str,
+    state: Mutex<State>,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    failure: Option<Failure>,
+    degradations: BTreeMap<u64, String>,
+    next_degradation: u64,
+    last_success: Option<SystemTime>,
+    restarts: u64,
+}
+
+/// The errors since the last success.
+#[derive(Debug)]
+struct Failure {
+    since: Instant,
+    last_error: String,
+    is_logged: bool,
+}
+
+impl StatusHandle {
+    pub(crate) fn new(name: &'static str) -> Self {
+        let state = Mutex::default();
+        Self(Arc::new(Entry { name, state }))
+    }
+
+    /// Records that the service has done its work. That ends a failure, and resets the backoff.
+    pub fn succeeded(&self) {
+        let mut state = self.0.state.lock();
+        state.last_success = Some(SystemTime::now());
+        if state.failure.take().is_some_and(|it| it.is_logged) {
+            info!(part = self.0.name, "background service has recovered");
+        }
+    }
+
+    /// Reports that part of the work fails. The caller logs the cause.
+    pub fn degrade(&self, cause: impl Into<String>) -> Degradation {
+        let mut state = self.0.state.lock();
+        let key = state.next_degradation;
+        state.next_degradation += 1;
+        state.degradations.insert(key, cause.into());
+        Degradation(self.clone(), key)
+    }
+
+    /// Records an error that ends a run. Returns whether it is the first one since a success.
+    pub(crate) fn failed(&self, error: String) -> bool {
+        let mut state = self.0.state.lock();
+        let is_first = state.failure.is_none();
+        let failure = state.failure.get_or_insert_with(|| Failure {
+            since: Instant::now(),
+            last_error: String::new(),
+            is_logged: false,
+        });
+        if !failure.is_logged && failure.since.elapsed() >= FAILURE_GRACE {
+            failure.is_logged = true;
+            warn!(
+                part = self.0.name,
+                error, "background service failed, and is restarted"
+            );
+        } else {
+            debug!(part = self.0.name, error, "background service is restarted");
+        }
+        failure.last_error = error;
+        is_first
+    }
+
+    /// Ends a failure without a success: there is nothing to do.
+    pub(crate) fn finished(&self) {
+        self.0.state.lock().failure = None;
+    }
+
+    /// Counts a restart of the service, or of one of its processes.
+    pub fn restarted(&self) {
+        self.0.state.lock().restarts += 1;
+    }
+
+    #[must_use]
+    pub fn status(&self) -> ServiceStatus {
+        let state = self.0.state.lock();
+        let failure = state.failure.as_ref();
+        ServiceStatus {
+            name: self.0.name,
+            state: match failure.filter(|it| it.since.elapsed() >= FAILURE_GRACE) {
+                Some(failure) => ServiceState::Failed(failure.last_error.clone()),
+                None if state.degradations.is_empty() => ServiceState::Running,
+                None => ServiceState::Degraded(causes(&state.degradations)),
+            },
+            last_success: state.last_success,
+            restarts: state.restarts,
+        }
+    }
+}
+
+impl Drop for Degradation {
+    fn drop(&mut self) {
+        self.0.0.state.lock().degradations.remove(&self.1);
+    }
+}
+
+fn causes(all: &BTreeMap<u64, String>) -> String {
+    let mut causes: Vec<String> = all.values().take(MAX_CAUSES).cloned().collect();
+    if all.len() > MAX_CAUSES {
+        causes.push(format!("and {} more", all.len() - MAX_CAUSES));
+    }
+    causes.join("; ")
+}

@@ -1,0 +1,157 @@
+//! The list of a daemon's services, and the loop that restarts one.
+
+use std::panic::AssertUnwindSafe;
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use futures::FutureExt as _;
+use parking_lot::Mutex;
+use skep_backoff::Backoff;
+use tokio_util::sync::CancellationToken;
+
+use crate::status::{Entry, ServiceStatus, StatusHandle};
+
+const FIRST_DELAY: Duration = Duration::from_millis(50);
+/// Short, because the lease of a replicated volume may wait for a stream to reconnect.
+const MAX_DELAY: Duration = Duration::from_secs(2);
+
+/// Why a run of a service has ended.
+pub type ServiceError = Box<dyn std::error::Error + Send + Sync>;
+
+/// The services of one daemon. A cheap clone.
+#[derive(Debug, Clone, Default)]
+pub struct Supervisor(Arc<Mutex<Vec<Weak<Entry>>>>);
+
+impl Supervisor {
+    /// Lists a service until the last clone of the handle is dropped.
+    #[must_use]
+    pub fn register(&self, name: &'static str) -> StatusHandle {
+        let handle = StatusHandle::new(name);
+        let mut all = self.0.lock();
+        all.retain(|entry| entry.strong_count() > 0);
+        all.push(Arc::downgrade(&handle.0));
+        handle
+    }
+
+    /// By name.
+    #[must_use]
+    pub fn statuses(&self) -> Vec<ServiceStatus> {
+        let entries: Vec<Arc<Entry>> = self.0.lock().iter().filter_map(Weak::upgrade).collect();
+        let mut all: Vec<_> = entries
+            .into_iter()
+            .map(|it| StatusHandle(it).status())
+            .collect();
+        all.sort_by_key(|status| status.name);
+        all
+    }
+}
+
+/// Calls `run` until it returns `Ok`, or `stop` is cancelled. A run that is under way has to notice `stop` itself, so
+/// that it can clean up.
+pub async fn supervise<F>(
+    status: &StatusHandle,
+    stop: &CancellationToken,
+    mut run: impl FnMut() -> F,
+) where
+    F: Future<Output = Result<(), ServiceError>>,
+{
+    let mut backoff = Backoff::doubling(FIRST_DELAY, MAX_DELAY);
+    loop {
+        let error = match AssertUnwindSafe(run()).catch_unwind().await {
+            Ok(Ok(())) => return status.finished(),
+            Ok(Err(error)) => error.to_string(),
+            // Only in builds that unwind. A release aborts, and systemd restarts the daemon.
+            Err(_) => "it panicked".to_owned(),
+        };
+        if status.failed(error) {
+            backoff.reset();
+        }
+        let delay = tokio::time::sleep(backoff.next_delay());
+        if stop.run_until_cancelled(delay).await.is_none() {
+            return;
+        }
+        status.restarted();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::cell::Cell;
+
+    use super::*;
+    use crate::{FAILURE_GRACE, ServiceState};
+
+    fn states(supervisor: &Supervisor) -> Vec<ServiceState> {
+        supervisor
+            .statuses()
+            .into_iter()
+            .map(|it| it.state)
+            .collect()
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_service_is_restarted_with_backoff_and_counts_as_failed_when_errors_last() {
+        let (supervisor, stop) = (Supervisor::default(), CancellationToken::new());
+        let (status, is_broken) = (supervisor.register("test"), Cell::new(true));
+        let run = || async {
+            if is_broken.get() {
+                return Err("no route".into());
+            }
+            status.succeeded();
+            stop.cancelled().await;
+            Ok(())
+        };
+        let observe = async {
+            tokio::time::sleep(FAILURE_GRACE / 2).await;
+            assert_eq!(states(&supervisor), [ServiceState::Running]);
+            tokio::time::sleep(FAILURE_GRACE * 10).await;
+            assert_eq!(
+                states(&supervisor),
+                [ServiceState::Failed("no route".into())]
+            );
+            assert_eq!(status.status().last_success, None);
+            // The delay is random, and half of the longest on average.
+            assert!((50..250).contains(&status.status().restarts));
+            is_broken.set(false);
+            tokio::time::sleep(2 * MAX_DELAY).await;
+            assert_eq!(states(&supervisor), [ServiceState::Running]);
+            assert!(status.status().last_success.is_some());
+            stop.cancel();
+        };
+        tokio::join!(supervise(&status, &stop, run), observe);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_panic_is_a_restart_and_a_stop_ends_the_restarts() {
+        let (status, stop) = (
+            Supervisor::default().register("test"),
+            CancellationToken::new(),
+        );
+        let run = || async {
+            assert_ne!(status.status().restarts, 0, "the first run panics");
+            stop.cancel();
+            Err("stopped".into())
+        };
+        supervise(&status, &stop, run).await;
+        assert_eq!(status.status().restarts, 1);
+    }
+
+    #[test]
+    fn a_service_is_degraded_while_a_cause_exists_and_listed_while_its_handle_does() {
+        let supervisor = Supervisor::default();
+        let status = supervisor.register("test");
+        let mut causes: Vec<_> = ["a", "b", "c", "d", "e"]
+            .map(|it| status.degrade(it))
+            .into();
+        assert_eq!(
+            states(&supervisor),
+            [ServiceState::Degraded("a; b; c; and 2 more".into())]
+        );
+        causes.truncate(1);
+        assert_eq!(states(&supervisor), [ServiceState::Degraded("a".into())]);
+        causes.clear();
+        assert_eq!(states(&supervisor), [ServiceState::Running]);
+        drop(status);
+        assert_eq!(states(&supervisor), []);
+    }
+}

@@ -1,0 +1,25 @@
+//! An HTTP client for servers outside the swarm, such as OpenID providers and webhooks.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+/// A client that goes by way of a proxy where there is one. Certificates are checked by the system's CAs.
+pub fn client(proxy: Option<reqwest::Proxy>, timeout: Duration) -> Result<reqwest::Client, String> {
+    let mut roots = rustls::RootCertStore::empty();
+    let (_, _) = roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
+    let crypto = Arc::new(rustls::crypto::ring::default_provider());
+    let tls = rustls::ClientConfig::builder_with_provider(crypto)
+        .with_safe_default_protocol_versions()
+        .map_err(|error| error.to_string())?
+        .with_root_certificates(roots)
+        .with_no_client_auth();
+    let mut web = reqwest::Client::builder()
+        .tls_backend_preconfigured(tls)
+        .timeout(timeout)
+        .redirect(reqwest::redirect::Policy::none())
+        .no_proxy();
+    if let Some(proxy) = proxy {
+        web = web.proxy(proxy);
+    }
+    web.build().map_err(|error| error.to_string())
+}

@@ -1,0 +1,112 @@
+//! Decides which alerts to send: each problem once, and once more when it is resolved.
+
+use std::collections::BTreeSet;
+
+use serde_json::{Value, json};
+use skep_objects::problems::{Level, Problem, Subject};
+
+/// The subjects of the alerts that were sent and are not resolved yet.
+#[derive(Debug, Default, Clone, PartialEq, Eq)]
+pub struct Firing(BTreeSet<Subject>);
+
+/// Problems that are new, and services and nodes that have none any more.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub struct Changes {
+    begun: Vec<Problem>,
+    over: Vec<Subject>,
+}
+
+impl Firing {
+    /// What the previous leader has probably sent: the alerts about services. Its own failure is new.
+    pub fn of_previous_leader(problems: &[Problem]) -> Self {
+        let all = bad(problems).flat_map(|problem| &problem.about);
+        Self(all.filter(|one| one.kind == "services").cloned().collect())
+    }
+
+    /// The changes to send, and the state after they were sent.
+    pub fn compare(&self, problems: &[Problem]) -> (Changes, Self) {
+        let now: BTreeSet<Subject> = bad(problems)
+            .flat_map(|problem| problem.about.clone())
+            .collect();
+        let is_new = |problem: &&Problem| problem.about.iter().any(|one| !self.0.contains(one));
+        let changes = Changes {
+            begun: bad(problems).filter(is_new).cloned().collect(),
+            over: self.0.difference(&now).cloned().collect(),
+        };
+        (changes, Self(now))
+    }
+}
+
+fn bad(problems: &[Problem]) -> impl Iterator<Item = &Problem> {
+    problems
+        .iter()
+        .filter(|problem| problem.level == Level::Bad)
+}
+
+impl Changes {
+    pub fn is_empty(&self) -> bool {
+        self.begun.is_empty() && self.over.is_empty()
+    }
+
+    /// As it is sent: chats show `text` or `content`, programs read the rest.
+    pub fn message(&self) -> Value {
+        let begun = self.begun.iter().map(|problem| match problem.why.as_str() {
+            "" => format!("❌ {}", problem.text),
+            why => format!("❌ {}: {why}", problem.text),
+        });
+        let over = self
+            .over
+            .iter()
+            .map(|one| format!("✅ the problem of {} is over", one.name));
+        let lines: Vec<String> = begun.chain(over).collect();
+        let text = lines.join("\n");
+        json!({ "text": text, "content": text, "problems": self.begun, "over": self.over })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn problem(level: Level, kind: &str, names: &[&str]) -> Problem {
+        let subject = |name: &&str| Subject {
+            kind: kind.to_owned(),
+            id: (*name).to_owned(),
+            name: (*name).to_owned(),
+        };
+        Problem {
+            level,
+            text: format!("{} is wrong", names.join(", ")),
+            why: "it broke".to_owned(),
+            about: names.iter().map(subject).collect(),
+        }
+    }
+
+    #[test]
+    fn each_problem_is_sent_once_and_once_more_when_it_is_resolved() {
+        let web = problem(Level::Bad, "services", &["web"]);
+        let (changes, firing) = Firing::default().compare(std::slice::from_ref(&web));
+        assert_eq!(changes.message()["text"], "❌ web is wrong: it broke");
+        let odd = problem(Level::Odd, "services", &["slow"]);
+        assert!(firing.compare(&[web, odd]).0.is_empty());
+        // Another one has it for the same reason.
+        let both = problem(Level::Bad, "services", &["web", "db"]);
+        let (changes, firing) = firing.compare(&[both]);
+        assert_eq!((changes.begun.len(), changes.over.len()), (1, 0));
+        let (changes, firing) = firing.compare(&[]);
+        assert_eq!(
+            changes.message()["text"],
+            "✅ the problem of db is over\n✅ the problem of web is over"
+        );
+        assert_eq!(firing, Firing::default());
+    }
+
+    #[test]
+    fn a_new_leader_reports_the_previous_one_and_repeats_nothing() {
+        let web = problem(Level::Bad, "services", &["web"]);
+        let manager = problem(Level::Bad, "nodes", &["m1"]);
+        let all = [web, manager.clone()];
+        let (changes, _) = Firing::of_previous_leader(&all).compare(&all);
+        assert_eq!(changes.begun, [manager]);
+    }
+}

@@ -1,0 +1,8 @@
+//! Alerts: the leader posts the swarm's problems to the webhook that an administrator has set.
+//!
+//! **Invariants.** The webhook's URL is in no log and no error: it often is a secret.
+
+mod alerts;
+mod service;
+
+pub use service::{Alerts, HttpProxy};

@@ -1,0 +1,136 @@
+//! Checks the swarm for problems while it has a webhook, and posts the changes.
+
+use std::time::Duration;
+
+use async_trait::async_trait;
+use skep_backoff::Backoff;
+use skep_manager::support::labels_of_swarm;
+use skep_manager::{LeaderService, Term};
+use skep_objects::problems::{Problem, WEBHOOK_LABEL};
+use skep_objects::swarmkit::ListNodesRequest;
+use skep_store::{Object, Store, View};
+use skep_supervisor::{ServiceError, StatusHandle};
+
+use crate::alerts::{Changes, Firing};
+
+/// Problems also begin and end as time passes, so they are not found by events alone.
+const CHECK_INTERVAL: Duration = Duration::from_secs(5);
+const MAX_RETRY_DELAY: Duration = Duration::from_secs(300);
+const SEND_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Gives the daemon's HTTP proxy settings.
+pub type HttpProxy = Box<dyn Fn() -> reqwest::Result<reqwest::Proxy> + Send + Sync>;
+
+/// Sends alerts.
+pub struct Alerts(pub HttpProxy);
+
+#[derive(Debug, thiserror::Error)]
+enum SendError {
+    #[error("the webhook cannot be reached: {0}")]
+    Unreachable(String),
+    #[error("the webhook answers with status {0}")]
+    Refused(u16),
+}
+
+impl From<reqwest::Error> for SendError {
+    fn from(error: reqwest::Error) -> Self {
+        Self::Unreachable(error.without_url().to_string())
+    }
+}
+
+impl std::fmt::Debug for Alerts {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("Alerts")
+    }
+}
+
+#[async_trait]
+impl LeaderService for Alerts {
+    fn name(&self) -> &'static str {
+        "alerts"
+    }
+
+    async fn run(&self, term: &Term, status: &StatusHandle) -> Result<(), ServiceError> {
+        let work = async {
+            // With a webhook from before this term, the previous leader has sent alerts.
+            let mut firing = webhook(&term.store.view()).is_none().then(Firing::default);
+            while wait_for_webhook(&term.store).await {
+                self.send_while_set(term, status, firing).await;
+                firing = Some(Firing::default());
+            }
+        };
+        term.stop.run_until_cancelled(work).await;
+        Ok(())
+    }
+}
+
+impl Alerts {
+    async fn send_while_set(&self, term: &Term, status: &StatusHandle, mut firing: Option<Firing>) {
+        let mut backoff = Backoff::polling(CHECK_INTERVAL, MAX_RETRY_DELAY);
+        let mut failure = None;
+        loop {
+            let delay = failure.as_ref().map(|_| backoff.next_delay());
+            tokio::time::sleep(delay.unwrap_or(CHECK_INTERVAL)).await;
+            let Some(url) = webhook(&term.store.view()) else {
+                return;
+            };
+            let problems = problems(term).await;
+            let before = firing.get_or_insert_with(|| Firing::of_previous_leader(&problems));
+            let (changes, now) = before.compare(&problems);
+            if !changes.is_empty() {
+                // The next attempt sends the changes that there are by then.
+                if let Err(error) = self.send(&url, &changes).await {
+                    tracing::warn!(%error, "sending an alert failed, and is retried");
+                    failure = Some(status.degrade(error.to_string()));
+                    continue;
+                }
+                status.succeeded();
+            }
+            *before = now;
+            failure = None;
+            backoff.reset();
+        }
+    }
+
+    /// A client has all CAs of the system in memory, so each of these rare requests gets its own.
+    async fn send(&self, url: &str, changes: &Changes) -> Result<(), SendError> {
+        let client =
+            skep_web::client(Some(self.0()?), SEND_TIMEOUT).map_err(SendError::Unreachable)?;
+        let request = client.post(url).header("content-type", "application/json");
+        let response = request.body(changes.message().to_string()).send().await?;
+        match response.status() {
+            status if status.is_success() => Ok(()),
+            status => Err(SendError::Refused(status.as_u16())),
+        }
+    }
+}
+
+async fn problems(term: &Term) -> Vec<Problem> {
+    let nodes = term
+        .control
+        .list_nodes(tonic::Request::new(ListNodesRequest::default()))
+        .await;
+    let nodes = nodes.map(|it| it.into_inner().nodes).unwrap_or_default();
+    term.services
+        .problems(&term.store.view(), &nodes, &term.engines.loads())
+}
+
+/// Returns false if the store has closed.
+async fn wait_for_webhook(store: &Store) -> bool {
+    let (view, mut watch) = store.watch();
+    let mut is_set = webhook(&view).is_some();
+    drop(view);
+    while !is_set {
+        let Some(event) = watch.recv().await else {
+            return false;
+        };
+        is_set =
+            matches!(event.object(), Some(Object::Cluster(_))) && webhook(&store.view()).is_some();
+    }
+    true
+}
+
+fn webhook(view: &View) -> Option<String> {
+    let url = labels_of_swarm(view.the_cluster()?)?.get(WEBHOOK_LABEL)?;
+    (!url.is_empty()).then(|| url.clone())
+}

@@ -1,0 +1,33 @@
+//! What backups need of the daemon.
+
+use std::path::PathBuf;
+
+use skep_engine::EngineConfig;
+
+/// The daemon's settings, which a reload may change.
+#[derive(Debug, Clone)]
+pub struct BackupConfig {
+    pub engine: EngineConfig,
+    /// The default destination.
+    pub backup_to: Option<String>,
+    /// The file with the default credentials.
+    pub backup_credentials: Option<PathBuf>,
+}
+
+/// The last backup of one volume.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct LastBackup {
+    pub volume: String,
+    /// In Unix seconds; 0 if there is none.
+    pub time: i64,
+    /// The last attempt made none, or an incomplete one.
+    pub has_failed: bool,
+}
+
+/// The daemon.
+pub trait BackupHost: std::fmt::Debug + Send + Sync {
+    fn config(&self) -> BackupConfig;
+    fn host_name(&self) -> String;
+    /// Updates the metrics.
+    fn set_last_backups(&self, all: Vec<LastBackup>);
+}

@@ -1,0 +1,308 @@
+//! Backups of this host's volumes. A process of its own does each one ([`skep_restic`]); here is what the engine has to
+//! do with it.
+
+mod command;
+mod credentials;
+mod host;
+mod make;
+mod process;
+mod records;
+mod restore;
+mod schedule;
+mod status;
+mod wish;
+mod wishes;
+
+use std::collections::BTreeMap;
+use std::io;
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use skep_engine::{Engine, EngineError, VolumeContent};
+use skep_image::Progress;
+use skep_objects::ErrorKind;
+use skep_restic::{
+    Backup, Credentials, FailureKind, IdMap, IdRange, Job, Moment, Outcome, Replicas, Task,
+};
+use skep_supervisor::{Degradation, StatusHandle, supervise};
+use tokio::task::JoinHandle;
+use tokio_util::sync::CancellationToken;
+
+use self::records::{Record, Records};
+use self::wish::Wish;
+
+pub use host::{BackupConfig, BackupHost, LastBackup};
+pub use process::{ROLE, main};
+pub use restore::RestoreRequest;
+
+/// Who is named as the user of a volume meanwhile.
+const USER: &str = "backup";
+
+/// Why there is no backup, or no volume out of one.
+#[derive(Debug, thiserror::Error)]
+pub enum BackupFailure {
+    #[error(transparent)]
+    Engine(#[from] EngineError),
+    /// The process for the backup gave up.
+    #[error("{message}")]
+    Job { kind: FailureKind, message: String },
+    #[error("start a process for the backup: {0}")]
+    Start(io::Error),
+    #[error("a backup or restore of volume {0} is under way")]
+    Busy(String),
+    #[error("volume {volume} is in use by {users}: stop these containers, or use --force")]
+    InUse { volume: String, users: String },
+    #[error("{what} the volume's files: {source}")]
+    Files {
+        what: &'static str,
+        source: io::Error,
+    },
+    #[error("the command {which} the backup failed: {why}")]
+    Command { which: &'static str, why: String },
+    #[error("no place for backups is given, and daemon.json has no backup-to")]
+    NoPlace,
+    #[error("backup-credentials of daemon.json: {0}")]
+    Credentials(String),
+    /// There is a new backup, but it lacks files or the retention failed.
+    #[error("backup {id} was made, but {problem}")]
+    Partial { id: String, problem: String },
+    #[error("the backup's thread broke")]
+    Broken,
+}
+
+pub type Result<T> = std::result::Result<T, BackupFailure>;
+
+impl BackupFailure {
+    pub fn kind(&self) -> ErrorKind {
+        match self {
+            Self::Engine(error) => error.kind(),
+            Self::Job { kind, .. } => match kind {
+                FailureKind::Invalid => ErrorKind::InvalidArgument,
+                FailureKind::NotFound => ErrorKind::NotFound,
+                FailureKind::Conflict => ErrorKind::Conflict,
+                FailureKind::Internal => ErrorKind::Internal,
+            },
+            Self::Busy(_) | Self::InUse { .. } => ErrorKind::Conflict,
+            Self::NoPlace => ErrorKind::InvalidArgument,
+            Self::Command { .. }
+            | Self::Credentials(_)
+            | Self::Start(_)
+            | Self::Files { .. }
+            | Self::Partial { .. }
+            | Self::Broken => ErrorKind::Internal,
+        }
+    }
+}
+
+/// Where backups are, and what opens them.
+#[derive(Debug, Clone)]
+pub struct Target {
+    pub place: String,
+    pub credentials: Credentials,
+}
+
+/// A backup that was made.
+#[derive(Debug, Clone)]
+pub struct Made {
+    pub backup: Backup,
+    /// It is the first one in its place.
+    pub is_first: bool,
+    /// Names files that could not be read, with the reasons.
+    pub missing: Option<String>,
+    /// How many pack files the repository has lost. This backup needs none of them.
+    pub missing_packs: usize,
+    /// The ids of the snapshots that the repository had before.
+    earlier: Vec<String>,
+    /// Why old backups were not removed.
+    pub retention_error: Option<String>,
+}
+
+/// A cheap clone.
+#[derive(Debug, Clone)]
+pub struct Backups(Arc<Inner>);
+
+#[derive(Debug)]
+struct Inner {
+    engine: Engine,
+    host: Arc<dyn BackupHost>,
+    status: StatusHandle,
+    /// One for each volume whose last backup failed.
+    failures: Mutex<Vec<Degradation>>,
+    /// Volumes that are backed up or restored.
+    busy: Mutex<BTreeMap<String, Moment>>,
+    /// What labels ask for, by volume.
+    wishes: Mutex<BTreeMap<String, Wish>>,
+    records: Records,
+}
+
+/// Has a volume for itself until it is dropped.
+#[derive(Debug)]
+struct Turn(Backups, String);
+
+impl Drop for Turn {
+    fn drop(&mut self) {
+        self.0.0.busy.lock().remove(&self.1);
+    }
+}
+
+impl Backups {
+    pub fn new(engine: Engine, host: Arc<dyn BackupHost>, status: StatusHandle) -> Self {
+        let records = Records::load(&host.config().engine.data_root);
+        Self(Arc::new(Inner {
+            engine,
+            host,
+            status,
+            failures: Mutex::default(),
+            busy: Mutex::default(),
+            wishes: Mutex::default(),
+            records,
+        }))
+    }
+
+    /// Makes the backups that labels ask for, until `stop`.
+    pub fn spawn(&self, stop: CancellationToken) -> JoinHandle<()> {
+        let backups = self.clone();
+        tokio::spawn(async move {
+            let run = || async {
+                schedule::run(backups.clone(), stop.clone()).await;
+                Ok(())
+            };
+            supervise(&backups.0.status, &stop, run).await;
+        })
+    }
+
+    fn turn(&self, volume: &str) -> Result<Turn> {
+        let mut busy = self.0.busy.lock();
+        if busy.contains_key(volume) {
+            return Err(BackupFailure::Busy(volume.to_owned()));
+        }
+        busy.insert(volume.to_owned(), Moment::now());
+        Ok(Turn(self.clone(), volume.to_owned()))
+    }
+
+    /// Where a backup goes or comes from: as somebody says, or as labels and daemon.json do. What opens it is what they
+    /// bring, and of the daemon's own file what is missing.
+    ///
+    /// # Errors
+    /// Nobody says it, or the daemon's file cannot be used.
+    pub fn target(
+        &self,
+        volume: Option<&str>,
+        place: &str,
+        credentials: Credentials,
+    ) -> Result<Target> {
+        let config = self.0.host.config();
+        let wishes = self.0.wishes.lock();
+        let wish = volume.and_then(|volume| wishes.get(volume));
+        let wished = wish
+            .map(|wish| wish.place.as_str())
+            .filter(|it| !it.is_empty());
+        let place = Some(place).filter(|place| !place.is_empty()).or(wished);
+        let place = place.or(config.backup_to.as_deref());
+        let place = place.ok_or(BackupFailure::NoPlace)?;
+        let has = |name| credentials.get(name).is_some();
+        let needs_no_file =
+            has("RESTIC_PASSWORD") && (!place.starts_with("s3:") || has("AWS_SECRET_ACCESS_KEY"));
+        let credentials = match config.backup_credentials.as_deref().map(credentials::read) {
+            Some(Ok(stored)) => credentials.or(&stored),
+            Some(Err(error)) if !needs_no_file => return Err(error),
+            _ => credentials,
+        };
+        Ok(Target {
+            place: place.to_owned(),
+            credentials,
+        })
+    }
+
+    /// All backups in a place, the oldest first.
+    ///
+    /// # Errors
+    /// There are none, or they cannot be read.
+    pub async fn list(&self, target: Target) -> Result<Vec<Backup>> {
+        let cancelled = CancellationToken::new();
+        match process::run(self.job(target, Task::List), |_, _| {}, cancelled).await? {
+            Outcome::List(all) => Ok(all),
+            _ => Err(BackupFailure::Broken),
+        }
+    }
+
+    /// The record of a volume. While its plugin fails, this is the last one of that name.
+    async fn record_of(&self, volume: &str) -> std::result::Result<Record, EngineError> {
+        match self.0.engine.volumes().inspect(volume).await {
+            Ok(found) => Ok(self.0.records.get(volume, &found.created_at)),
+            Err(error) if error.kind() == ErrorKind::NotFound => Err(error),
+            Err(_) => Ok(self.0.records.last(volume)),
+        }
+    }
+
+    /// `None` unless this node has a replicated volume of this name.
+    async fn replicas(&self, volume: &str) -> Result<Option<Replicas>> {
+        let volumes = self.0.engine.volumes();
+        let ids: Vec<String> = volumes.gates().borrow().keys().cloned().collect();
+        let is_its = |id: &String| volumes.copied(id, volume).is_ok_and(|it| it.is_placed());
+        let Some(id) = ids.into_iter().find(is_its) else {
+            return Ok(None);
+        };
+        let status = volumes.inspect(volume).await?.status.unwrap_or_default();
+        let copies = status["Copies"].as_array().into_iter().flatten();
+        let hosts = copies.filter_map(|copy| Some(copy["Node"].as_str()?.to_owned()));
+        let hosts = hosts.collect();
+        Ok(Some(Replicas { id, hosts }))
+    }
+
+    async fn open(&self, volume: &str) -> Result<VolumeContent> {
+        let (volumes, volume) = (self.0.engine.volumes().clone(), volume.to_owned());
+        let open = move || volumes.open_content(&volume, USER);
+        let opened = tokio::task::spawn_blocking(open).await;
+        Ok(opened.map_err(|_| BackupFailure::Broken)??)
+    }
+
+    fn job(&self, target: Target, task: Task) -> Job {
+        let config = self.0.host.config();
+        let proxies = &config.engine.registries.proxies;
+        let variables = [
+            ("HTTP_PROXY", &proxies.http),
+            ("HTTPS_PROXY", &proxies.https),
+            ("NO_PROXY", &proxies.none_for),
+        ];
+        let given = variables.into_iter().filter(|(_, value)| !value.is_empty());
+        Job {
+            place: target.place,
+            credentials: target.credentials,
+            task,
+            environment: given
+                .map(|(name, value)| (name.to_owned(), value.clone()))
+                .collect(),
+        }
+    }
+
+    /// How ids of containers differ from the host's.
+    fn ids(&self) -> IdMap {
+        let config = self.0.host.config();
+        let Some(map) = &config.engine.remap else {
+            return IdMap::default();
+        };
+        let ranges = |ranges: &[skep_image::archive::IdRange]| {
+            let ranges = ranges.iter().map(|range| IdRange {
+                inside: range.inside,
+                outside: range.outside,
+                count: range.count,
+            });
+            ranges.collect()
+        };
+        IdMap {
+            uids: ranges(&map.uids),
+            gids: ranges(&map.gids),
+        }
+    }
+}
+
+fn told(progress: &Progress, what: &str, volume: &str, files: u64, bytes: u64) {
+    progress.bytes(volume, &format!("{what}, {files} files"), bytes, 0);
+}
+
+/// Unmounting may block.
+async fn close(content: VolumeContent) {
+    let closed = tokio::task::spawn_blocking(move || drop(content)).await;
+    debug_assert!(closed.is_ok());
+}

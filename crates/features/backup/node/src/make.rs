@@ -1,0 +1,257 @@
+//! Makes a backup of a volume: what runs in its container around that, and what is written down of it.
+
+use skep_engine::{Filters, ListOptions};
+use skep_image::Progress;
+use skep_restic::{Moment, Outcome, Place, Replicas, Retention, Task};
+use tokio_util::sync::CancellationToken;
+
+use super::records::{OwedCommand, Record};
+use super::wish::Wish;
+use super::{BackupFailure, Backups, Made, Result, Target, close, command, process, told};
+
+/// How often the room of old backups is freed: that reads all folders of all backups.
+const PRUNE_SECONDS: i64 = 20 * 60 * 60;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum By {
+    /// Somebody who may mean a new place.
+    Hand,
+    /// The place has to be as it was.
+    Schedule,
+}
+
+impl Backups {
+    /// Makes a backup of a volume as it is now. Ends, and takes its traces away, when `cancelled`.
+    ///
+    /// # Errors
+    /// There is no such volume, or its content cannot be read or stored.
+    pub async fn make(
+        &self,
+        volume: &str,
+        target: Target,
+        progress: &Progress,
+        cancelled: CancellationToken,
+    ) -> Result<Made> {
+        let wish = self.0.wishes.lock().get(volume).cloned();
+        let wish = wish.unwrap_or_default();
+        self.make_by(By::Hand, volume, &wish, Ok(target), progress, cancelled)
+            .await
+    }
+
+    /// Records every attempt on a volume that exists and is not busy, also one without a `target`: the schedule retries
+    /// by the record, and would otherwise do so at once.
+    pub(super) async fn make_by(
+        &self,
+        by: By,
+        volume: &str,
+        wish: &Wish,
+        target: Result<Target>,
+        progress: &Progress,
+        cancelled: CancellationToken,
+    ) -> Result<Made> {
+        let _turn = self.turn(volume)?;
+        let mut before = self.record_of(volume).await?;
+        if before.local_id.is_empty() {
+            before.local_id = Moment::now().to_string();
+        }
+        let mut record = Record {
+            begun: Some(Moment::now()),
+            ..before.clone()
+        };
+        // The schedule and the status are about the labels' destination only.
+        let is_elsewhere = by == By::Hand
+            && Place::parse(&wish.place).is_ok()
+            && (target.as_ref()).is_ok_and(|it| !Place::is_same(&it.place, &wish.place));
+        let attempt = async {
+            let target = target?;
+            if !Place::is_same(&record.place, &target.place) {
+                (record.repository, record.pruned) = (String::new(), None);
+            }
+            record.place.clone_from(&target.place);
+            let known = record.repository.clone();
+            let expected = Some(known.clone()).filter(|it| by == By::Schedule && !it.is_empty());
+            let replicas = self.replicas(volume).await?;
+            let store = self.store(
+                (volume, &before.local_id),
+                replicas.clone(),
+                &target,
+                expected,
+                progress,
+                cancelled,
+            );
+            let (mut made, repository) = self.with_commands(volume, wish, &before, store).await?;
+            let retention = Retention {
+                replicas,
+                created: Moment::parse(&record.volume_created),
+                is_known_repository: known == repository,
+            };
+            record.repository = repository;
+            if Place::is_same(&target.place, &wish.place) && made.missing.is_none() {
+                let forgot = self.forget(&made, wish, retention, target, &mut record);
+                if let Err(error) = forgot.await {
+                    tracing::error!(volume.name = %volume, %error, "old backups of a volume are not removed");
+                    made.retention_error = Some(format!("old backups are not removed: {error}"));
+                }
+            }
+            Ok::<_, BackupFailure>(made)
+        };
+        let made = attempt.await;
+        match &made {
+            Ok(made) => {
+                record.failures = 0;
+                record.error = made.missing.clone().or(made.retention_error.clone());
+                record.backup = Some(made.backup.clone());
+            }
+            Err(error) => {
+                record.failures = record.failures.saturating_add(1);
+                record.error = Some(error.to_string());
+            }
+        }
+        // Setting the old record clears the command that was pending.
+        let record = if is_elsewhere { before } else { record };
+        self.0.records.set(volume, record);
+        if made.is_ok() {
+            self.0.status.succeeded();
+        }
+        self.tell();
+        made
+    }
+
+    async fn store(
+        &self,
+        (volume, local_id): (&str, &str),
+        replicas: Option<Replicas>,
+        target: &Target,
+        repository: Option<String>,
+        progress: &Progress,
+        cancelled: CancellationToken,
+    ) -> Result<(Made, String)> {
+        let content = self.open(volume).await?;
+        let task = Task::Backup {
+            volume: volume.to_owned(),
+            local_id: local_id.to_owned(),
+            replicas,
+            folder: content.path().to_owned(),
+            ids: self.ids(),
+            repository,
+        };
+        let tell = |files, bytes| told(progress, "Backing up", volume, files, bytes);
+        let done = process::run(self.job(target.clone(), task), tell, cancelled).await;
+        close(content).await;
+        match done? {
+            Outcome::Made {
+                backup,
+                is_first,
+                missing,
+                missing_packs,
+                earlier,
+                repository,
+            } => {
+                if missing_packs > 0 {
+                    tracing::warn!(volume.name = %volume, "backup repository lacks pack files, restoring older backups may fail");
+                }
+                let made = Made {
+                    backup,
+                    is_first,
+                    missing,
+                    missing_packs,
+                    earlier,
+                    retention_error: None,
+                };
+                Ok((made, repository))
+            }
+            _ => Err(BackupFailure::Broken),
+        }
+    }
+
+    /// Runs the commands that the volume's labels have before and after `work`. If the first one fails, there is no
+    /// work. The last one runs in any case, after a crash of this daemon too.
+    async fn with_commands<T>(
+        &self,
+        volume: &str,
+        wish: &Wish,
+        record: &Record,
+        work: impl Future<Output = Result<T>>,
+    ) -> Result<T> {
+        let has_any = !wish.before.is_empty() || !wish.after.is_empty();
+        let container = match has_any {
+            true => self.container_of(volume).await?,
+            false => None,
+        };
+        // The files of a volume that nobody uses are whole.
+        let Some(container) = container else {
+            return work.await;
+        };
+        let failed = |which, why| BackupFailure::Command { which, why };
+        let mut record = record.clone();
+        if !wish.after.is_empty() {
+            record.owed = Some(OwedCommand {
+                container: container.clone(),
+                command: wish.after.clone(),
+            });
+            self.0.records.set(volume, record.clone());
+        }
+        let prepared = match wish.before.as_str() {
+            "" => Ok(()),
+            before => command::run(&self.0.engine, &container, before).await,
+        };
+        let done = match prepared {
+            Ok(()) => work.await,
+            Err(why) => Err(failed("before", why)),
+        };
+        let after = self.run_owed(&mut record).await;
+        done.and_then(|done| after.map(|()| done).map_err(|why| failed("after", why)))
+    }
+
+    pub(super) async fn run_owed(&self, record: &mut Record) -> std::result::Result<(), String> {
+        match record.owed.take() {
+            Some(owed) => command::run(&self.0.engine, &owed.container, &owed.command).await,
+            None => Ok(()),
+        }
+    }
+
+    /// The container that has run longest with a volume.
+    async fn container_of(&self, volume: &str) -> Result<Option<String>> {
+        let options = ListOptions {
+            filters: Filters::default().with("volume", volume),
+            ..ListOptions::default()
+        };
+        let users = self.0.engine.list(&options).await?;
+        let first = users.into_iter().min_by_key(|container| container.created);
+        Ok(first.map(|container| container.id))
+    }
+
+    /// Removes backups that are not kept.
+    async fn forget(
+        &self,
+        made: &Made,
+        wish: &Wish,
+        retention: Retention,
+        target: Target,
+        record: &mut Record,
+    ) -> Result<()> {
+        let may_remove = retention.is_known_repository || retention.replicas.is_some();
+        if wish.keep.is_empty() || !may_remove {
+            return Ok(());
+        }
+        let now = Moment::now();
+        let age = record.pruned.map(|then| now.seconds() - then.seconds());
+        let task = Task::Forget {
+            made: made.backup.id.clone(),
+            earlier: made.earlier.clone(),
+            keep: wish.keep.clone(),
+            retention,
+            prune: age.is_none_or(|age| age > PRUNE_SECONDS),
+        };
+        let cancelled = CancellationToken::new();
+        match process::run(self.job(target, task), |_, _| {}, cancelled).await? {
+            Outcome::Forgot { is_pruned, .. } => {
+                if is_pruned {
+                    record.pruned = Some(now);
+                }
+                Ok(())
+            }
+            _ => Err(BackupFailure::Broken),
+        }
+    }
+}

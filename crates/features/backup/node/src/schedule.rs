@@ -1,0 +1,234 @@
+//! Makes the backups that labels ask for, when they are due. The host that has a volume does it, and nobody else.
+//!
+//! What was missed while the host was off, and what failed, comes as soon as it can.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use skep_engine::EngineError;
+use skep_image::Progress;
+use skep_restic::Moment;
+use time::OffsetDateTime;
+use time::format_description::well_known::Rfc3339;
+use tokio::sync::broadcast::error::RecvError;
+use tokio::task::JoinSet;
+use tokio_util::sync::CancellationToken;
+
+use super::make::By;
+use super::wish::Wish;
+use super::wishes::Wishes;
+use super::{BackupFailure, Backups};
+
+/// Backups at a time. More would only be in each other's way.
+const AT_ONCE: usize = 2;
+/// A backup that takes longer no longer counts, so that a command or a server that hangs does not stop the others.
+const SLOT_TIME: Duration = Duration::from_secs(5 * 60);
+/// The host's clock may be set, or sleep: what is due is looked at again after so long.
+const MAX_SLEEP: Duration = Duration::from_secs(60 * 60);
+/// After a failure, the next try comes after so long, and then after three times as long each.
+const RETRY: time::Duration = time::Duration::minutes(5);
+/// How long backups may take to end with the daemon.
+const END_TIMEOUT: Duration = Duration::from_secs(8);
+
+/// Makes them until `stop`.
+pub(super) async fn run(backups: Backups, stop: CancellationToken) {
+    let engine = &backups.0.engine;
+    let (_, mut events) = engine.events().subscribe();
+    let mut wishes = Wishes::load(engine).await;
+    let mut gates = engine.volumes().gates();
+    let started = OffsetDateTime::now_utc();
+    let mut running = JoinSet::new();
+    let mut busy = BTreeMap::new();
+    backups.pay_debts().await;
+    backups.read(&wishes);
+    loop {
+        let due = backups.due(started, &busy).await;
+        let now = OffsetDateTime::now_utc();
+        let next = due.first().map(|(moment, _)| *moment);
+        for (moment, volume) in due {
+            if moment > now || !until_free_slot(&busy, Instant::now()).is_zero() {
+                break;
+            }
+            busy.insert(volume.clone(), Instant::now());
+            running.spawn(backups.clone().run_due(volume, stop.clone()));
+        }
+        let pause = match next {
+            Some(next) => Duration::try_from(next - now).unwrap_or_default(),
+            None => MAX_SLEEP,
+        };
+        let pause = pause.max(until_free_slot(&busy, Instant::now()));
+        // What has just been started is still the first one.
+        let pause = pause.clamp(Duration::from_millis(200), MAX_SLEEP);
+        tokio::select! {
+            () = stop.cancelled() => break,
+            () = tokio::time::sleep(pause) => {}
+            Ok(()) = gates.changed() => {}
+            Some(ended) = running.join_next() => {
+                if let Ok(volume) = ended {
+                    busy.remove(&volume);
+                }
+            }
+            event = events.recv() => match event {
+                Ok(event) => {
+                    if wishes.hear(engine, &event).await {
+                        if event.kind == "volume" && event.action == "destroy" {
+                            backups.0.records.remove(&event.actor.id);
+                        }
+                        backups.read(&wishes);
+                    }
+                }
+                Err(RecvError::Lagged(_)) => {
+                    wishes = Wishes::load(engine).await;
+                    backups.read(&wishes);
+                }
+                Err(RecvError::Closed) => break,
+            },
+        }
+    }
+    // They take their locks away, and run what has to run after a backup.
+    let ended = async { while running.join_next().await.is_some() {} };
+    let _ = tokio::time::timeout(END_TIMEOUT, ended).await;
+}
+
+/// Zero if another backup may start. `busy` has the starts of those that run; one that ends frees its slot sooner.
+fn until_free_slot(busy: &BTreeMap<String, Instant>, now: Instant) -> Duration {
+    let left = busy
+        .values()
+        .map(|begun| (*begun + SLOT_TIME).saturating_duration_since(now));
+    let left: Vec<Duration> = left.filter(|left| !left.is_zero()).collect();
+    match left.len() < AT_ONCE {
+        true => Duration::ZERO,
+        false => left.into_iter().min().unwrap_or_default(),
+    }
+}
+
+impl Backups {
+    /// Takes over what labels ask for.
+    fn read(&self, wishes: &Wishes) {
+        let config = self.0.host.config();
+        let place = config.backup_to.as_deref();
+        let labels = wishes.labels();
+        let read = labels
+            .iter()
+            .filter_map(|(volume, labels)| Some((volume.clone(), Wish::read(labels, place)?)));
+        let read: BTreeMap<String, Wish> = read.collect();
+        let mut known = self.0.wishes.lock();
+        for (volume, wish) in &read {
+            if let Some(problem) = &wish.problem
+                && known.get(volume) != Some(wish)
+            {
+                tracing::error!(volume.name = %volume, error = %problem, "volume is not backed up, its labels make no sense");
+            }
+        }
+        *known = read;
+        drop(known);
+        self.tell();
+    }
+
+    /// Volumes with the moments at which their backups are due, the next one first.
+    async fn due(
+        &self,
+        started: OffsetDateTime,
+        busy: &BTreeMap<String, Instant>,
+    ) -> Vec<(OffsetDateTime, String)> {
+        let wishes = self.0.wishes.lock().clone();
+        let mut due = Vec::new();
+        for (volume, wish) in wishes {
+            // The node that writes to a volume with copies backs it up.
+            if busy.contains_key(&volume) || self.0.engine.volumes().is_closed(&volume) {
+                continue;
+            }
+            if let Ok(moment) = self.next_run(&volume, &wish, started).await {
+                due.extend(moment.map(|moment| (moment, volume)));
+            }
+        }
+        due.sort();
+        due
+    }
+
+    /// When a volume is backed up next.
+    pub(super) async fn next_run(
+        &self,
+        volume: &str,
+        wish: &Wish,
+        started: OffsetDateTime,
+    ) -> Result<Option<OffsetDateTime>, EngineError> {
+        let Some(schedule) = &wish.due else {
+            return Ok(None);
+        };
+        let record = self.record_of(volume).await?;
+        let made = OffsetDateTime::parse(&record.volume_created, &Rfc3339).unwrap_or(started);
+        let last = record.begun.map_or(made, Moment::time);
+        let name = format!("{}/{volume}", self.0.host.host_name());
+        let delay = schedule.delay_of(&name);
+        let regular = schedule.next_after(last).map(|next| next + delay);
+        // All hosts of a room may have been off.
+        let regular = regular.map(|next| match next < started {
+            true => started + delay,
+            false => next,
+        });
+        if record.failures == 0 {
+            return Ok(regular);
+        }
+        let factor = 3_i32.saturating_pow(record.failures.min(10) - 1);
+        let again = last + RETRY * factor;
+        Ok(Some(regular.map_or(again, |next| next.min(again))))
+    }
+
+    /// Makes a backup that is due, and returns the volume's name.
+    async fn run_due(self, volume: String, stop: CancellationToken) -> String {
+        let wish = self.0.wishes.lock().get(&volume).cloned();
+        let Some(wish) = wish else { return volume };
+        let target = self.target(Some(&volume), "", skep_restic::Credentials::default());
+        let progress = Progress::none();
+        let made = self.make_by(By::Schedule, &volume, &wish, target, &progress, stop);
+        let mut made = std::pin::pin!(made);
+        let made = match tokio::time::timeout(SLOT_TIME, &mut made).await {
+            Ok(made) => made,
+            Err(_) => {
+                tracing::warn!(volume.name = %volume, duration = ?SLOT_TIME, "backup of a volume has not ended yet");
+                made.await
+            }
+        };
+        match made {
+            Ok(made) => match &made.missing {
+                None => tracing::info!(volume.name = %volume, "volume is backed up"),
+                Some(missing) => {
+                    tracing::error!(volume.name = %volume, error = %missing, "volume is not backed up completely");
+                }
+            },
+            // Somebody does it by hand.
+            Err(BackupFailure::Busy(_)) => tokio::time::sleep(Duration::from_secs(5)).await,
+            Err(error) => {
+                tracing::error!(volume.name = %volume, %error, "volume is not backed up, it is tried again");
+            }
+        }
+        volume.clone()
+    }
+
+    /// Runs the commands that a killed daemon could not run after its backups.
+    async fn pay_debts(&self) {
+        for (volume, mut record) in self.0.records.owing() {
+            if let Err(error) = self.run_owed(&mut record).await {
+                tracing::warn!(volume.name = %volume, %error, "command after a backup that was broken off has failed");
+            }
+            self.0.records.set(&volume, record);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn backups_that_hang_do_not_keep_their_slots() {
+        let begun = Instant::now();
+        let mut busy = BTreeMap::from([("a".to_owned(), begun)]);
+        assert_eq!(until_free_slot(&busy, begun), Duration::ZERO);
+        let later = begun + SLOT_TIME / 5;
+        busy.insert("b".to_owned(), later);
+        assert_eq!(until_free_slot(&busy, later), SLOT_TIME * 4 / 5);
+        assert_eq!(until_free_slot(&busy, begun + SLOT_TIME), Duration::ZERO);
+    }
+}

@@ -1,0 +1,91 @@
+//! What `volume inspect` and the metrics say of backups.
+
+use serde::Serialize;
+use skep_objects::api::volume::Volume;
+use skep_restic::{Backup, Moment};
+use time::OffsetDateTime;
+
+use super::{Backups, LastBackup};
+
+/// `Status.Backup` of a volume.
+#[derive(Debug, Serialize)]
+#[serde(rename_all = "PascalCase")]
+struct Status {
+    #[serde(skip_serializing_if = "String::is_empty")]
+    schedule: String,
+    #[serde(skip_serializing_if = "String::is_empty")]
+    to: String,
+    #[serde(skip_serializing_if = "String::is_empty")]
+    keep: String,
+    /// Why the last one failed, or there will be none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    error: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    last_try: Option<Moment>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    last: Option<Backup>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    next: Option<Moment>,
+    /// The start of a backup or restore that has not ended.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    running_since: Option<Moment>,
+}
+
+impl Backups {
+    /// Adds what is known of its backups to what is said of a volume.
+    pub async fn describe(&self, volume: &mut Volume) {
+        let wish = self.0.wishes.lock().get(&volume.name).cloned();
+        let record = self.0.records.get(&volume.name, &volume.created_at);
+        if wish.is_none() && record.begun.is_none() {
+            return;
+        }
+        let wish = wish.unwrap_or_default();
+        let now = OffsetDateTime::now_utc();
+        let next = self.next_run(&volume.name, &wish, now).await;
+        let status = Status {
+            to: match wish.place.is_empty() {
+                true => record.place,
+                false => wish.place,
+            },
+            schedule: wish.schedule,
+            keep: wish.keep,
+            error: wish.problem.or(record.error),
+            last_try: record.begun,
+            last: record.backup,
+            next: next.ok().flatten().map(Moment::from),
+            running_since: self.0.busy.lock().get(&volume.name).copied(),
+        };
+        // Plugins say other things there.
+        let all = volume.status.get_or_insert_with(|| serde_json::json!({}));
+        if let Some(all) = all.as_object_mut() {
+            let status = serde_json::to_value(status).unwrap_or_default();
+            all.insert("Backup".to_owned(), status);
+        }
+    }
+
+    /// Updates the metrics and the service's status, for all volumes that have backups, or should.
+    pub(super) fn tell(&self) {
+        let wishes = self.0.wishes.lock().clone();
+        let mut all = self.0.records.all();
+        for volume in wishes.keys() {
+            all.entry(volume.clone()).or_default();
+        }
+        let mut failures = Vec::new();
+        let last = all.into_iter().map(|(volume, record)| {
+            let policy = wishes.get(&volume);
+            let error = policy.and_then(|it| it.problem.clone()).or(record.error);
+            // Whoever starts a backup by hand sees its error.
+            if let Some(error) = error.as_ref().filter(|_| policy.is_some()) {
+                failures.push(self.0.status.degrade(format!("volume {volume}: {error}")));
+            }
+            let time = record.backup.and_then(|backup| Moment::parse(&backup.time));
+            LastBackup {
+                time: time.map_or(0, Moment::seconds),
+                has_failed: error.is_some(),
+                volume,
+            }
+        });
+        self.0.host.set_last_backups(last.collect());
+        *self.0.failures.lock() = failures;
+    }
+}

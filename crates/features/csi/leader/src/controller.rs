@@ -1,0 +1,287 @@
+//! Drivers' controller services, on whatever nodes they run.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use parking_lot::Mutex;
+use skep_csi::messages as csi;
+use skep_csi::names::{CONTROLLER_KIND, is_same};
+use skep_csi::{Call, CsiError, Driver, DriverParts, capability};
+use skep_manager::support::Engines;
+use skep_manager::volumes::calls::{Answer, VolumeCall, was_never_asked_for};
+use skep_objects::swarmkit::{Node, Volume, node_status};
+use skep_store::View;
+use tonic::Code;
+
+use super::dial::dial;
+use super::{CallError, Controllers, requests};
+
+impl From<CsiError> for CallError {
+    fn from(error: CsiError) -> Self {
+        Self {
+            text: error.to_string(),
+            is_final: error.is_final(),
+        }
+    }
+}
+
+/// Reaches drivers through the tunnels to the nodes' daemons.
+#[derive(Debug)]
+pub struct NodeControllers {
+    engines: Arc<Engines>,
+    /// By driver. The last one that has answered.
+    known: Mutex<BTreeMap<String, Arc<Controller>>>,
+}
+
+/// A driver's controller service on one node.
+#[derive(Debug)]
+pub(super) struct Controller {
+    node: String,
+    driver: Driver,
+    parts: DriverParts,
+    can: csi::ControllerGetCapabilitiesResponse,
+}
+
+impl NodeControllers {
+    pub fn new(engines: Arc<Engines>) -> Self {
+        Self {
+            engines,
+            known: Mutex::default(),
+        }
+    }
+
+    /// The controller service that answered last, or the first one that does.
+    async fn find(&self, view: &View, driver: &str) -> Result<Arc<Controller>, CallError> {
+        let nodes: Vec<&str> = view
+            .nodes()
+            .filter(|node| has_controller(node, driver))
+            .map(|node| node.id.as_str())
+            .collect();
+        let known = self.known.lock().get(driver).cloned();
+        if let Some(known) = known.filter(|known| nodes.contains(&known.node.as_str())) {
+            return Ok(known);
+        }
+        let mut error = CallError {
+            text: format!("no node runs the driver {driver}"),
+            is_final: false,
+        };
+        for node in nodes {
+            match self.open(node, driver).await {
+                Ok(controller) => {
+                    let controller = Arc::new(controller);
+                    let mut known = self.known.lock();
+                    known.insert(driver.to_owned(), controller.clone());
+                    return Ok(controller);
+                }
+                Err(refused) => error.text = format!("driver {driver}: {refused}"),
+            }
+        }
+        Err(error)
+    }
+
+    async fn open(&self, node: &str, name: &str) -> Result<Controller, CsiError> {
+        let (engines, node, name) = (self.engines.clone(), node.to_owned(), name.to_owned());
+        let at = node.clone();
+        let driver = Driver::over(move || dial(engines.clone(), at.clone(), name.clone()));
+        let parts = driver.identify().await?;
+        let can = match parts.has_controller {
+            true => {
+                driver
+                    .call(csi::ControllerGetCapabilitiesRequest {})
+                    .await?
+            }
+            false => csi::ControllerGetCapabilitiesResponse::default(),
+        };
+        Ok(Controller {
+            node,
+            driver,
+            parts,
+            can,
+        })
+    }
+}
+
+fn has_controller(node: &Node, driver: &str) -> bool {
+    let is_ready = |node: &Node| {
+        let status = node.status.as_ref();
+        status.is_some_and(|status| status.state() == node_status::State::Ready)
+    };
+    let engine = node.description.as_ref().and_then(|d| d.engine.as_ref());
+    let mut plugins = engine.into_iter().flat_map(|engine| &engine.plugins);
+    is_ready(node) && plugins.any(|it| it.r#type == CONTROLLER_KIND && is_same(&it.name, driver))
+}
+
+#[async_trait]
+impl Controllers for NodeControllers {
+    fn has_driver(&self, view: &View, volume: &Volume) -> bool {
+        let name = requests::driver(volume).name;
+        view.nodes().any(|node| has_controller(node, &name))
+    }
+
+    async fn make(
+        &self,
+        view: &View,
+        volume: &Volume,
+        call: &VolumeCall,
+    ) -> Result<Answer, CallError> {
+        let name = requests::driver(volume).name;
+        let controller = self.find(view, &name).await?;
+        let answer = match call {
+            VolumeCall::Create => controller.create(view, volume).await,
+            VolumeCall::Delete => controller.delete(view, volume).await,
+            VolumeCall::Attach(node) => controller.attach(view, volume, node).await,
+            VolumeCall::Detach(node) => controller.detach(view, volume, node).await,
+            VolumeCall::Expand => controller.expand(view, volume).await,
+            VolumeCall::Snapshot(name) => controller.snapshot(view, volume, name).await,
+            VolumeCall::DeleteSnapshot(name) => {
+                controller.delete_snapshot(view, volume, name).await
+            }
+        };
+        if answer.as_ref().is_err_and(|error| !error.is_final) {
+            // The next try may go to another node, and asks again what the driver can do.
+            self.known.lock().remove(&name);
+        }
+        answer
+    }
+}
+
+impl Controller {
+    pub(super) fn can(&self, rpc: csi::ControllerRpc) -> bool {
+        self.can.has(rpc)
+    }
+
+    pub(super) async fn call<Q: Call>(&self, request: Q) -> Result<Q::Answer, CsiError> {
+        self.driver.call(request).await
+    }
+
+    async fn create(&self, view: &View, volume: &Volume) -> Result<Answer, CallError> {
+        if let Some(id) = requests::label(volume, requests::EXISTING_LABEL) {
+            return Ok(Answer::Created(requests::existing(volume, id)));
+        }
+        if !self.can(csi::ControllerRpc::CreateDeleteVolume) {
+            return Err(CallError {
+                text: format!(
+                    "the driver creates no volumes: name one that exists with the label {}",
+                    requests::EXISTING_LABEL
+                ),
+                is_final: true,
+            });
+        }
+        let request = requests::create(view, volume, self.parts.has_topology);
+        let request = request.map_err(|refused| CallError {
+            // An earlier call may have made the volume, of a source that is gone.
+            is_final: refused.is_final && was_never_asked_for(volume),
+            ..refused
+        })?;
+        let answer = self.driver.call(request).await;
+        let answer = answer.map_err(|error| CallError {
+            // No other volume has its name, so what is there was made by an earlier call.
+            is_final: error.is_final() && error.code != Code::AlreadyExists,
+            ..error.into()
+        })?;
+        let created = answer.volume.filter(|volume| !volume.volume_id.is_empty());
+        let created = created.ok_or_else(|| CallError {
+            text: "CreateVolume: the driver's answer has no volume".to_owned(),
+            is_final: false,
+        })?;
+        Ok(Answer::Created(requests::created(volume, created)))
+    }
+
+    async fn delete(&self, view: &View, volume: &Volume) -> Result<Answer, CallError> {
+        let is_ours = requests::label(volume, requests::EXISTING_LABEL).is_none();
+        if is_ours && self.can(csi::ControllerRpc::CreateDeleteVolume) {
+            let request = csi::DeleteVolumeRequest {
+                volume_id: id(volume),
+                secrets: requests::secrets(view, volume)?,
+            };
+            self.driver.call(request).await?;
+        }
+        Ok(Answer::Deleted)
+    }
+
+    async fn attach(&self, view: &View, volume: &Volume, node: &str) -> Result<Answer, CallError> {
+        let name = requests::driver(volume).name;
+        let info = requests::node_info(view, node, &name).ok_or_else(|| CallError {
+            text: format!("node {node} does not run the driver {name}"),
+            is_final: false,
+        })?;
+        let mut publish_context = BTreeMap::new();
+        if self.can(csi::ControllerRpc::PublishUnpublishVolume) {
+            let access = requests::spec(volume).access_mode.unwrap_or_default();
+            let reads = capability::is_read_only(&access);
+            let request = csi::ControllerPublishVolumeRequest {
+                volume_id: id(volume),
+                node_id: info.node_id.clone(),
+                volume_capability: Some(capability::of(&access)),
+                readonly: reads && self.can(csi::ControllerRpc::PublishReadonly),
+                secrets: requests::secrets(view, volume)?,
+                volume_context: context(volume),
+            };
+            publish_context = self.driver.call(request).await?.publish_context;
+        }
+        Ok(Answer::Attached {
+            node: node.to_owned(),
+            publish_context,
+        })
+    }
+
+    async fn detach(&self, view: &View, volume: &Volume, node: &str) -> Result<Answer, CallError> {
+        // A driver that was never asked to attach the volume has no name for the node, and nothing to detach.
+        let node_name = requests::attached_name(view, volume, node);
+        if let Some(node_id) = node_name
+            && self.can(csi::ControllerRpc::PublishUnpublishVolume)
+        {
+            let request = csi::ControllerUnpublishVolumeRequest {
+                volume_id: id(volume),
+                node_id,
+                secrets: requests::secrets(view, volume)?,
+            };
+            match self.driver.call(request).await {
+                // The node or the volume is gone, and with it what attached them.
+                Err(error) if error.code == Code::NotFound => {}
+                answer => drop(answer?),
+            }
+        }
+        Ok(Answer::Detached {
+            node: node.to_owned(),
+        })
+    }
+
+    async fn expand(&self, view: &View, volume: &Volume) -> Result<Answer, CallError> {
+        if !self.can(csi::ControllerRpc::ExpandVolume) {
+            return Err(CallError {
+                text: "the driver cannot make volumes larger".to_owned(),
+                is_final: true,
+            });
+        }
+        let spec = requests::spec(volume);
+        let range = spec.capacity_range.unwrap_or_default();
+        let request = csi::ControllerExpandVolumeRequest {
+            volume_id: id(volume),
+            capacity_range: Some(csi::CapacityRange {
+                required_bytes: range.required_bytes,
+                limit_bytes: range.limit_bytes,
+            }),
+            secrets: requests::secrets(view, volume)?,
+            volume_capability: Some(capability::of(&spec.access_mode.unwrap_or_default())),
+        };
+        let answer = self.driver.call(request).await?;
+        Ok(Answer::Expanded {
+            // Some drivers round down, and would be asked again for ever.
+            capacity_bytes: answer.capacity_bytes.max(range.required_bytes),
+        })
+    }
+}
+
+/// The driver's id of the volume.
+pub(super) fn id(volume: &Volume) -> String {
+    let info = volume.volume_info.as_ref();
+    info.map(|info| info.volume_id.clone()).unwrap_or_default()
+}
+
+fn context(volume: &Volume) -> BTreeMap<String, String> {
+    let info = volume.volume_info.as_ref();
+    info.map(|info| info.volume_context.clone())
+        .unwrap_or_default()
+}

@@ -1,0 +1,163 @@
+//! What a driver is asked: requests made of a volume's spec and of the nodes' descriptions.
+
+use std::collections::BTreeMap;
+
+use skep_csi::capability;
+use skep_csi::messages as csi;
+use skep_csi::names::is_same;
+use skep_objects::swarmkit::{Driver, NodeCsiInfo, Volume, VolumeInfo, VolumeSpec};
+use skep_objects::volume_notes::{self, Note};
+use skep_store::{StoreObject as _, View};
+
+use super::CallError;
+
+/// The label with the driver's id of a volume that exists already. Such a volume is neither created nor deleted, and so the
+/// label never changes (`control::volume`).
+pub(super) const EXISTING_LABEL: &str = "skep.volume.id";
+/// The label with the cluster volume that a new one is a copy of.
+const SOURCE_LABEL: &str = "skep.volume.from";
+/// The label with the snapshot that a new volume is a copy of: `VOLUME@SNAPSHOT`, or the driver's id.
+const SNAPSHOT_LABEL: &str = "skep.volume.from-snapshot";
+
+fn refuse(text: String) -> CallError {
+    CallError {
+        text,
+        is_final: true,
+    }
+}
+
+pub(super) fn spec(volume: &Volume) -> VolumeSpec {
+    volume.spec.clone().unwrap_or_default()
+}
+
+pub(super) fn driver(volume: &Volume) -> Driver {
+    spec(volume).driver.unwrap_or_default()
+}
+
+pub(super) fn label<'a>(volume: &'a Volume, name: &str) -> Option<&'a str> {
+    let annotations = volume.spec.as_ref()?.annotations.as_ref()?;
+    let value = annotations.labels.get(name).map(String::as_str);
+    value.filter(|value| !value.is_empty())
+}
+
+/// The volume's secrets, by the names that its driver knows.
+pub(super) fn secrets(view: &View, volume: &Volume) -> Result<BTreeMap<String, String>, CallError> {
+    let wanted = spec(volume).secrets.into_iter();
+    let found = wanted.map(|wanted| {
+        let secret = skep_manager::volumes::find_secret(view, &wanted.secret)
+            .ok_or_else(|| refuse(format!("secret {} not found", wanted.secret)))?;
+        let data = secret.spec.as_ref().map_or(&[][..], |spec| &spec.data);
+        let text = String::from_utf8(data.to_vec());
+        let text = text.map_err(|_| refuse(format!("secret {} is no text", wanted.secret)))?;
+        Ok((wanted.key, text))
+    });
+    found.collect()
+}
+
+/// The request for a new volume. Its name is made of the volume's id, since other swarms may use the same storage, and
+/// a volume of the same name may have been here before.
+pub(super) fn create(
+    view: &View,
+    volume: &Volume,
+    has_topology: bool,
+) -> Result<csi::CreateVolumeRequest, CallError> {
+    let spec = spec(volume);
+    let range = spec.capacity_range.unwrap_or_default();
+    let has_range = range.required_bytes > 0 || range.limit_bytes > 0;
+    let wanted = spec.accessibility_requirements.as_ref();
+    let wanted = wanted.and_then(capability::requirement);
+    if wanted.is_some() && !has_topology {
+        return Err(refuse(
+            "the driver knows no topology, so that the volume cannot have one".to_owned(),
+        ));
+    }
+    Ok(csi::CreateVolumeRequest {
+        name: format!("skep-{}", volume.id),
+        capacity_range: has_range.then_some(csi::CapacityRange {
+            required_bytes: range.required_bytes,
+            limit_bytes: range.limit_bytes,
+        }),
+        volume_capabilities: vec![capability::of(&spec.access_mode.unwrap_or_default())],
+        parameters: spec.driver.unwrap_or_default().options,
+        secrets: secrets(view, volume)?,
+        volume_content_source: content(view, volume)?,
+        accessibility_requirements: wanted,
+    })
+}
+
+fn content(view: &View, volume: &Volume) -> Result<Option<csi::VolumeContentSource>, CallError> {
+    let source = |id: &str| Some(csi::SourceId { id: id.to_owned() });
+    let find = |name: &str| {
+        let known = view.by_name::<Volume>(name).next();
+        let known = known.or_else(|| view.volume(name));
+        known.ok_or_else(|| refuse(format!("volume {name} not found")))
+    };
+    if let Some(snapshot) = label(volume, SNAPSHOT_LABEL) {
+        let id = match snapshot.split_once('@') {
+            Some((of, name)) => volume_notes::read(find(of)?, Note::Snapshot(name))
+                .filter(|id| !id.is_empty())
+                .ok_or_else(|| refuse(format!("volume {of} has no snapshot {name}")))?,
+            None => snapshot,
+        };
+        return Ok(Some(csi::VolumeContentSource {
+            snapshot: source(id),
+            volume: None,
+        }));
+    }
+    let Some(name) = label(volume, SOURCE_LABEL) else {
+        return Ok(None);
+    };
+    let known = find(name)?;
+    let info = known.volume_info.as_ref().ok_or_else(|| CallError {
+        text: format!("volume {} is not created yet", known.name()),
+        is_final: true,
+    })?;
+    Ok(Some(csi::VolumeContentSource {
+        snapshot: None,
+        volume: source(&info.volume_id),
+    }))
+}
+
+/// What the swarm keeps of a new volume. Where the driver does not know the size, it is taken to be what was wanted.
+pub(super) fn created(volume: &Volume, answer: csi::Volume) -> VolumeInfo {
+    let wanted = spec(volume).capacity_range.unwrap_or_default();
+    let topology = answer.accessible_topology.into_iter();
+    VolumeInfo {
+        capacity_bytes: match answer.capacity_bytes {
+            0 => wanted.required_bytes,
+            bytes => bytes,
+        },
+        volume_context: answer.volume_context,
+        volume_id: answer.volume_id,
+        accessible_topology: topology.map(capability::from_topology).collect(),
+    }
+}
+
+/// What the swarm keeps of a volume that was there before. The driver gets the options with every call.
+pub(super) fn existing(volume: &Volume, id: &str) -> VolumeInfo {
+    VolumeInfo {
+        capacity_bytes: spec(volume).capacity_range.map_or(0, |r| r.required_bytes),
+        volume_context: driver(volume).options,
+        volume_id: id.to_owned(),
+        accessible_topology: Vec::new(),
+    }
+}
+
+/// What a driver says of a node.
+pub(super) fn node_info<'a>(view: &'a View, node: &str, driver: &str) -> Option<&'a NodeCsiInfo> {
+    let description = view.node(node)?.description.as_ref()?;
+    let mut drivers = description.csi_info.iter();
+    drivers.find(|info| is_same(&info.plugin_name, driver))
+}
+
+/// What the volume's driver calls a node.
+pub(super) fn name_of_node(view: &View, volume: &Volume, node: &str) -> Option<String> {
+    let info = node_info(view, node, &driver(volume).name)?;
+    Some(info.node_id.clone())
+}
+
+/// What the volume's driver called a node when it attached the volume. The node may be gone.
+pub(super) fn attached_name(view: &View, volume: &Volume, node: &str) -> Option<String> {
+    let noted = volume_notes::read(volume, Note::NodeName(node)).map(str::to_owned);
+    noted.or_else(|| name_of_node(view, volume, node))
+}

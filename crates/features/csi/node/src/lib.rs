@@ -1,0 +1,309 @@
+//! Cluster volumes on this node: mounted for its tasks by their drivers, and given back.
+//!
+//! - [`Drivers`]: the storage drivers that run here.
+//! - [`step`]: what a volume needs next, as a pure function.
+//! - [`mounting`]: one actor for each volume, which does that.
+//! - [`records`]: what a crash must not make forgotten.
+//!
+//! **Invariants.** A record is on disk before a driver hears of a volume, and goes when the driver has given it back. No
+//! volume is unmounted while a container has it. Secrets are only in memory.
+
+mod drivers;
+mod folder_watch;
+mod mounting;
+mod records;
+mod shared_mount;
+mod step;
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use parking_lot::Mutex;
+use skep_csi::names::is_same;
+use skep_objects::swarmkit::{NodeDescription, VolumeAssignment};
+use skep_plugin::Plugins;
+use tokio::sync::{Notify, watch};
+use tracing::warn;
+
+pub use self::drivers::Drivers;
+use self::mounting::{Mounting, Progress};
+use self::records::Records;
+pub use self::step::Secrets;
+use self::step::Wanted;
+
+/// How long a task waits for a volume before it says why it waits.
+const MOUNT_PATIENCE: Duration = Duration::from_secs(5);
+/// How long a node that leaves the swarm waits for volumes whose driver does not answer.
+const LEAVE_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long after its order to stop a driver may hear that the node is drained.
+const DRAIN_NOTICE_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long a driver outlives the tasks that it mounted volumes for.
+const RELEASE_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// Who knows which containers have a volume.
+#[async_trait]
+pub trait VolumeHolders: Send + Sync + 'static {
+    /// Waits until no container that runs has this volume.
+    async fn have_ended(&self, volume_id: &str);
+}
+
+/// The cluster volumes of a node. A cheap clone.
+#[derive(Clone)]
+pub struct NodeVolumes(Arc<Inner>);
+
+struct Inner {
+    drivers: Drivers,
+    records: Records,
+    holders: Arc<dyn VolumeHolders>,
+    volumes: Mutex<BTreeMap<String, Volume>>,
+    /// Volumes that were given back, until a manager has heard of it.
+    given_back: Mutex<Vec<String>>,
+    /// Signals a change of `given_back` or of the set of volumes.
+    changed: Notify,
+    /// Whether the node gives all volumes back, because it is drained or leaves the swarm.
+    is_emptied: watch::Sender<bool>,
+}
+
+/// A volume with an actor.
+struct Volume {
+    driver: String,
+    wanted: watch::Sender<Wanted>,
+    progress: watch::Receiver<Progress>,
+}
+
+impl std::fmt::Debug for NodeVolumes {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("NodeVolumes")
+    }
+}
+
+impl NodeVolumes {
+    /// Takes up the volumes that an earlier daemon left. `root` is where volumes are mounted, `sockets` where drivers
+    /// listen that are no plugins. Must be called within a runtime.
+    pub fn open(
+        root: PathBuf,
+        sockets: PathBuf,
+        plugins: Plugins,
+        holders: Arc<dyn VolumeHolders>,
+    ) -> Self {
+        let records = Records::new(root.join("records"));
+        let known = records.load();
+        let volumes = Self(Arc::new(Inner {
+            drivers: Drivers::spawn(sockets, root, plugins),
+            records,
+            holders,
+            volumes: Mutex::default(),
+            given_back: Mutex::default(),
+            changed: Notify::new(),
+            is_emptied: watch::Sender::new(false),
+        }));
+        for assignment in known {
+            let id = assignment.id.clone();
+            // Until a manager says what is wanted, everything stays as it is.
+            let volume = volumes.spawn(&id, Wanted::Unknown, Some(assignment));
+            volumes.0.volumes.lock().insert(id, volume);
+        }
+        volumes
+    }
+
+    pub fn drivers(&self) -> &Drivers {
+        &self.0.drivers
+    }
+
+    /// Adds what this node's drivers say of it to the node's description.
+    pub fn describe(&self, description: &mut NodeDescription) {
+        self.0.drivers.describe(description);
+    }
+
+    fn spawn(&self, id: &str, wanted: Wanted, record: Option<VolumeAssignment>) -> Volume {
+        let driver = match &wanted {
+            Wanted::Volume(volume) => volume.assignment.driver.as_ref(),
+            Wanted::Unknown | Wanted::Nothing => record.as_ref().and_then(|r| r.driver.as_ref()),
+        };
+        let driver = driver.map_or(String::new(), |driver| driver.name.clone());
+        let (wanted, orders) = watch::channel(wanted);
+        let (reports, progress) = watch::channel(Progress::default());
+        let mounting = Mounting::new(id.to_owned(), self.clone(), orders, reports, record);
+        tokio::spawn(mounting.run());
+        Volume {
+            driver,
+            wanted,
+            progress,
+        }
+    }
+
+    /// Takes up the volumes of an assignment message: each is assigned (true) or taken away (false). A complete message
+    /// takes away all others.
+    pub fn apply(
+        &self,
+        is_complete: bool,
+        changes: Vec<(VolumeAssignment, bool)>,
+        secrets: Secrets<'_>,
+    ) {
+        let mut volumes = self.0.volumes.lock();
+        if is_complete {
+            for (id, volume) in volumes.iter() {
+                if !changes.iter().any(|(change, _)| change.id == *id) {
+                    volume.wanted.send_replace(Wanted::Nothing);
+                }
+            }
+        }
+        for (assignment, is_set) in changes {
+            let id = assignment.id.clone();
+            if !records::is_id(&id) {
+                warn!("volume with a strange id is ignored");
+                continue;
+            }
+            let wanted = match is_set {
+                true => Wanted::assigned(assignment, secrets),
+                false => Wanted::Nothing,
+            };
+            match volumes.get(&id) {
+                Some(volume) => drop(volume.wanted.send_replace(wanted)),
+                // Also for one that is not here: the manager waits for the report.
+                None => drop(volumes.insert(id.clone(), self.spawn(&id, wanted, None))),
+            }
+        }
+        drop(volumes);
+        self.0.changed.notify_waiters();
+    }
+
+    /// Where a volume is mounted on this host. Waits for it for a while; the error says for what.
+    pub async fn mounted(&self, id: &str) -> Result<PathBuf, String> {
+        let waited = async {
+            loop {
+                let changed = self.0.changed.notified();
+                let progress = self.0.volumes.lock().get(id).map(|v| v.progress.clone());
+                match progress {
+                    Some(mut progress) => {
+                        let mounted = progress.wait_for(|progress| progress.path.is_some()).await;
+                        if let Ok(path) = mounted.map(|progress| progress.path.clone()) {
+                            return path;
+                        }
+                    }
+                    None => changed.await,
+                }
+            }
+        };
+        if let Ok(Some(path)) = tokio::time::timeout(MOUNT_PATIENCE, waited).await {
+            return Ok(path);
+        }
+        let volumes = self.0.volumes.lock();
+        let problem = volumes.get(id).map(|v| v.progress.borrow().problem.clone());
+        Err(match problem.as_deref() {
+            None => "the volume is not attached to this node yet".to_owned(),
+            Some("") => "the volume is being mounted".to_owned(),
+            Some(problem) => problem.to_owned(),
+        })
+    }
+
+    /// Ends the actor of a volume that is neither wanted nor here, and has that reported. Returns false if the volume is
+    /// wanted again.
+    fn give_back(&self, id: &str) -> bool {
+        let mut volumes = self.0.volumes.lock();
+        let is_wanted = |volume: &Volume| !matches!(*volume.wanted.borrow(), Wanted::Nothing);
+        if volumes.get(id).is_some_and(is_wanted) {
+            return false;
+        }
+        volumes.remove(id);
+        self.0.given_back.lock().push(id.to_owned());
+        drop(volumes);
+        self.0.changed.notify_waiters();
+        true
+    }
+
+    /// Waits for volumes that were given back.
+    pub async fn take_given_back(&self) -> Vec<String> {
+        loop {
+            // From here on no signal is missed.
+            let changed = self.0.changed.notified();
+            let ids = std::mem::take(&mut *self.0.given_back.lock());
+            if !ids.is_empty() {
+                return ids;
+            }
+            changed.await;
+        }
+    }
+
+    /// Puts reports back that no manager took. One that is outdated by now does no harm: the managers send the volume's
+    /// removal again.
+    pub fn put_back(&self, ids: Vec<String>) {
+        self.0.given_back.lock().extend(ids);
+    }
+
+    /// Says whether the node is to have no tasks, and so no volumes.
+    pub fn set_emptied(&self, is_emptied: bool) {
+        self.0.is_emptied.send_replace(is_emptied);
+    }
+
+    /// Keeps a driver, whose sockets are in this folder, for as long as volumes need it to be given back. That is when
+    /// its node is drained: the driver's task has to go with the others then. Else the volumes wait for its successor.
+    pub async fn outlive_volumes(&self, sockets: &Path) {
+        let needs_it = || {
+            let name = self.0.drivers.name_in(sockets);
+            let volumes = self.0.volumes.lock();
+            name.is_some_and(|name| volumes.values().any(|v| is_same(&v.driver, &name)))
+        };
+        if !needs_it() {
+            return;
+        }
+        // Managers may say it a little later than they have the task stopped.
+        let mut is_emptied = self.0.is_emptied.subscribe();
+        let told = is_emptied.wait_for(|is_emptied| *is_emptied);
+        if tokio::time::timeout(DRAIN_NOTICE_TIMEOUT, told)
+            .await
+            .is_err()
+        {
+            return;
+        }
+        let released = async {
+            loop {
+                let changed = self.0.changed.notified();
+                if !needs_it() {
+                    return;
+                }
+                changed.await;
+            }
+        };
+        if tokio::time::timeout(RELEASE_TIMEOUT, released)
+            .await
+            .is_err()
+        {
+            warn!("storage driver ends before all of its volumes are given back");
+        }
+    }
+
+    /// Begins to give all volumes back, because this node leaves the swarm.
+    pub fn begin_clearing(&self) {
+        self.set_emptied(true);
+        self.apply(true, Vec::new(), &|_| None);
+    }
+
+    /// Waits until all volumes are given back.
+    pub async fn cleared(&self) {
+        let cleared = async {
+            loop {
+                let changed = self.0.changed.notified();
+                if self.0.volumes.lock().is_empty() {
+                    return;
+                }
+                changed.await;
+            }
+        };
+        if tokio::time::timeout(LEAVE_TIMEOUT, cleared).await.is_err() {
+            warn!("cluster volumes are still mounted after this node has left its swarm");
+        }
+        self.0.given_back.lock().clear();
+        self.set_emptied(false);
+    }
+
+    /// Makes the folder of all volumes one whose mounts a driver's container can share. Returns the folder.
+    pub fn share_root(&self) -> std::io::Result<&Path> {
+        let root = self.0.drivers.root();
+        shared_mount::ensure(root)?;
+        Ok(root)
+    }
+}

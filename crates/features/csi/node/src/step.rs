@@ -1,0 +1,188 @@
+//! What a volume needs next on this node. Pure functions.
+//!
+//! ```text
+//! Unsure ──Stage──> Staged ──Publish──> Published ──Expand──> Published
+//!    │                 │ ^                  │
+//!    └──── Unpublish ──┼─┴──── Unpublish ───┘
+//!                      └──Unstage──> nothing
+//! ```
+//!
+//! A volume begins as `Unsure`, and becomes so when the daemon or the driver starts anew: the driver may have done all of
+//! it or nothing, and answers a repeated call as the first one.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::sync::Arc;
+
+use skep_objects::swarmkit::VolumeAssignment;
+
+/// What the managers want of a volume on this node.
+#[derive(Clone, Debug)]
+pub(super) enum Wanted {
+    /// No manager has said so far.
+    Unknown,
+    Nothing,
+    Volume(Arc<WantedVolume>),
+}
+
+/// A volume with the contents of its secrets.
+pub(super) struct WantedVolume {
+    pub(super) assignment: VolumeAssignment,
+    pub(super) secrets: BTreeMap<String, String>,
+}
+
+impl fmt::Debug for WantedVolume {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("WantedVolume")
+            .field("id", &self.assignment.id)
+            .finish_non_exhaustive()
+    }
+}
+
+/// Finds a secret that the managers have sent, by its id.
+pub type Secrets<'a> = &'a dyn Fn(&str) -> Option<Arc<skep_objects::swarmkit::Secret>>;
+
+impl Wanted {
+    /// A volume, with those of its secrets that are here.
+    pub(super) fn assigned(assignment: VolumeAssignment, secrets: Secrets<'_>) -> Self {
+        let secrets = assignment.secrets.iter().filter_map(|wanted| {
+            let secret = secrets(&wanted.secret)?;
+            let data = secret.spec.as_ref()?.data.clone();
+            Some((wanted.key.clone(), String::from_utf8(data).ok()?))
+        });
+        Self::Volume(Arc::new(WantedVolume {
+            secrets: secrets.collect(),
+            assignment,
+        }))
+    }
+}
+
+/// How far a driver has come.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Stage {
+    Unsure,
+    Staged,
+    Published,
+}
+
+/// What is known of a volume on this node.
+#[derive(Debug)]
+pub(super) struct Have {
+    /// The assignment that the driver has heard of. None if it has heard of none, or has given it back.
+    pub(super) record: Option<VolumeAssignment>,
+    pub(super) stage: Stage,
+    /// The order after which the file system was last made as large as the volume.
+    pub(super) expanded_for: Option<Arc<WantedVolume>>,
+}
+
+/// What to do with a volume next.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Action {
+    /// Wait for other orders.
+    Idle,
+    /// Write down that the driver is about to hear of the volume.
+    Record,
+    Stage,
+    Publish,
+    /// Make the file system as large as the volume.
+    Expand,
+    Unpublish,
+    Unstage,
+}
+
+pub(super) fn next(wanted: &Wanted, have: &Have) -> Action {
+    let wanted = match wanted {
+        Wanted::Unknown => return Action::Idle,
+        Wanted::Nothing => None,
+        Wanted::Volume(volume) => Some(volume),
+    };
+    match (wanted, &have.record) {
+        (None, None) => Action::Idle,
+        (Some(_), None) => Action::Record,
+        (Some(volume), Some(record)) if volume.assignment == *record => match have.stage {
+            Stage::Unsure => Action::Stage,
+            Stage::Staged => Action::Publish,
+            Stage::Published => {
+                let done = have.expanded_for.as_ref();
+                match done.is_some_and(|done| Arc::ptr_eq(done, volume)) {
+                    true => Action::Idle,
+                    false => Action::Expand,
+                }
+            }
+        },
+        // It is not wanted, or was attached anew in another way.
+        (_, Some(_)) => match have.stage {
+            Stage::Unsure | Stage::Published => Action::Unpublish,
+            Stage::Staged => Action::Unstage,
+        },
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn wanted(context: &str) -> Wanted {
+        let assignment = VolumeAssignment {
+            id: "v".to_owned(),
+            publish_context: [("device".to_owned(), context.to_owned())].into(),
+            ..Default::default()
+        };
+        Wanted::assigned(assignment, &|_| None)
+    }
+
+    fn after(have: &mut Have, action: Action, wanted: &Wanted) {
+        let volume = match wanted {
+            Wanted::Volume(volume) => Some(volume.clone()),
+            Wanted::Unknown | Wanted::Nothing => None,
+        };
+        match action {
+            Action::Idle => {}
+            Action::Record => have.record = volume.map(|volume| volume.assignment.clone()),
+            Action::Stage | Action::Unpublish => have.stage = Stage::Staged,
+            Action::Publish => have.stage = Stage::Published,
+            Action::Expand => have.expanded_for = volume,
+            Action::Unstage => {
+                have.record = None;
+                have.stage = Stage::Unsure;
+            }
+        }
+    }
+
+    fn follow(have: &mut Have, wanted: &Wanted) -> Vec<Action> {
+        let mut actions = Vec::new();
+        loop {
+            let action = next(wanted, have);
+            if action == Action::Idle {
+                return actions;
+            }
+            actions.push(action);
+            after(have, action, wanted);
+        }
+    }
+
+    #[test]
+    fn calls_come_in_the_order_of_the_interface() {
+        use Action::{Expand, Publish, Record, Stage as DoStage, Unpublish, Unstage};
+        let mut have = Have {
+            record: None,
+            stage: Stage::Unsure,
+            expanded_for: None,
+        };
+        let first = wanted("sda");
+        assert_eq!(
+            follow(&mut have, &first),
+            [Record, DoStage, Publish, Expand]
+        );
+        // The managers send it again when it has grown.
+        assert_eq!(follow(&mut have, &wanted("sda")), [Expand]);
+        assert_eq!(follow(&mut have, &Wanted::Unknown), []);
+        // It was detached and attached again meanwhile.
+        let anew = [Unpublish, Unstage, Record, DoStage, Publish, Expand];
+        assert_eq!(follow(&mut have, &wanted("sdb")), anew);
+        // The daemon starts again, and does not know how far it was.
+        have.stage = Stage::Unsure;
+        assert_eq!(follow(&mut have, &Wanted::Nothing), [Unpublish, Unstage]);
+        assert_eq!(follow(&mut have, &Wanted::Nothing), []);
+    }
+}

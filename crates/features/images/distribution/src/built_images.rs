@@ -1,0 +1,94 @@
+//! Brings images that were made on this manager to a second node if a service needs them, so that the service outlives
+//! this host.
+
+use std::time::Duration;
+
+use futures::StreamExt as _;
+use http::Method;
+use skep_client::{CliError, Client, json_lines, url};
+use skep_image::{Images, LastCopy};
+use skep_node::SwarmNode;
+use skep_objects::reference::Reference;
+use skep_objects::swarmkit::node_spec::Availability;
+use skep_objects::swarmkit::node_status::State;
+use skep_supervisor::StatusHandle;
+
+/// Tasks on other nodes bring a new image there by themselves: they have so long.
+const PAUSE: Duration = Duration::from_secs(10);
+/// How often it is looked whether the node with the other copy is still there.
+const PERIOD: Duration = Duration::from_secs(300);
+
+/// Runs until dropped. `client` is one of this daemon's API, which leads to other nodes.
+pub async fn replicate_built_images(
+    images: &Images,
+    node: &SwarmNode,
+    client: &Client,
+    status: &StatusHandle,
+) {
+    let mut changes = images.changes();
+    loop {
+        let _ = tokio::time::timeout(PERIOD, changes.changed()).await;
+        tokio::time::sleep(PAUSE).await;
+        changes.borrow_and_update();
+        // On other nodes nobody can create a service.
+        if node.hands_images_on() {
+            for copy in images.only_here().await {
+                spread(client, node, &copy, status).await;
+            }
+        }
+    }
+}
+
+/// Has the first node that can pull the image.
+async fn spread(client: &Client, node: &SwarmNode, copy: &LastCopy, status: &StatusHandle) {
+    for other in others(node) {
+        match pull(&client.another(), &other, &copy.image).await {
+            Ok(()) => {
+                let (image, service) = (&copy.image, &copy.service);
+                tracing::info!(
+                    image,
+                    service.name = service,
+                    node.id = other,
+                    "image was copied to a second node"
+                );
+                return status.succeeded();
+            }
+            Err(error) => {
+                let image = &copy.image;
+                tracing::warn!(image, node.id = other, %error, "image cannot be copied to another node, the next one gets it");
+            }
+        }
+    }
+}
+
+/// Other nodes that run tasks.
+fn others(node: &SwarmNode) -> Vec<String> {
+    let Ok(view) = node.view() else {
+        return Vec::new();
+    };
+    let own = node.node_id();
+    let others = view.nodes().filter(|other| {
+        let state = other.status.as_ref().map(|status| status.state());
+        let availability = other.spec.as_ref().map(|spec| spec.availability());
+        Some(&other.id) != own.as_ref()
+            && state == Some(State::Ready)
+            && availability == Some(Availability::Active)
+    });
+    others.map(|other| other.id.clone()).collect()
+}
+
+async fn pull(client: &Client, node: &str, image: &str) -> Result<(), CliError> {
+    let reference = Reference::parse(image).map_err(|error| CliError::new(error.to_string()))?;
+    let name = reference.familiar_name();
+    let tag = reference.digest().or(reference.tag()).unwrap_or("latest");
+    let query = [("fromImage", name.as_str()), ("tag", tag)];
+    let path = format!("/nodes/{node}/engine{}", url("/images/create", &query));
+    let bytes = client.stream(Method::POST, &path, &[], None).await?;
+    let mut lines = json_lines(bytes);
+    while let Some(line) = lines.next().await {
+        if let Some(error) = line?["error"].as_str() {
+            return Err(CliError::new(error));
+        }
+    }
+    Ok(())
+}

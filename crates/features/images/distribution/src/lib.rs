@@ -1,0 +1,13 @@
+//! Keeps images available when a manager is lost. It runs on every manager.
+//!
+//! - [`SwarmTags`]: the tags of the swarm's registry, in the store.
+//! - [`RegistryReplicas`]: replicates what was pushed to this manager.
+//! - [`replicate_built_images`]: replicates what was built on it.
+
+mod built_images;
+mod registry_replicas;
+mod tags;
+
+pub use built_images::replicate_built_images;
+pub use registry_replicas::RegistryReplicas;
+pub use tags::SwarmTags;

@@ -1,0 +1,340 @@
+//! Keeps what is pushed to this node's registry on other nodes too, so that it outlives this one.
+//!
+//! A copy goes by way of the managers to the engine of the other node, which serves the distribution API. Each
+//! repository has its own order of nodes: so copies spread, and come to the same nodes again.
+
+use std::collections::{BTreeMap, BTreeSet, HashSet};
+use std::hash::{DefaultHasher, Hash as _, Hasher as _};
+use std::time::{Duration, Instant};
+
+use futures::TryStreamExt as _;
+use skep_client::{Blob, CliError, Client, ImageSender, streamed};
+use skep_image::{Images, OWN_REGISTRY, PushedManifest, Repository};
+use skep_manager::is_dockerd;
+use skep_node::SwarmNode;
+use skep_objects::swarmkit::node_status::State;
+use skep_supervisor::StatusHandle;
+use tokio::sync::Notify;
+
+use super::tags;
+
+/// How often it is looked whether nodes with copies are still there.
+const PERIOD: Duration = Duration::from_secs(300);
+/// A node that was gone for so long has lost its copies.
+const LOST_AFTER: Duration = Duration::from_secs(900);
+
+/// What a tag or a digest of a repository leads to.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+struct Entry {
+    repository: String,
+    tag_or_digest: String,
+    digest: String,
+}
+
+impl Entry {
+    fn is_replaced_by(&self, other: &Self) -> bool {
+        self.repository == other.repository && self.tag_or_digest == other.tag_or_digest
+    }
+}
+
+/// Replicates the repositories of this manager.
+#[derive(Debug)]
+pub struct RegistryReplicas {
+    images: Images,
+    node: SwarmNode,
+    /// A client of this daemon's API, which leads to other nodes.
+    client: Client,
+    /// On how many other nodes an image is to be.
+    others: usize,
+    changed: Notify,
+}
+
+/// What is known of other nodes.
+#[derive(Default)]
+struct KnownCopies {
+    held: HashSet<(String, Entry)>,
+    /// Nodes that are not ready, and since when that is known.
+    away: BTreeMap<String, Instant>,
+}
+
+impl RegistryReplicas {
+    pub fn new(images: Images, node: SwarmNode, client: Client, others: usize) -> Self {
+        Self {
+            images,
+            node,
+            client,
+            others,
+            changed: Notify::new(),
+        }
+    }
+
+    /// Has the other nodes looked after now: something was pushed or removed.
+    pub fn wake(&self) {
+        self.changed.notify_one();
+    }
+
+    /// Runs until dropped.
+    pub async fn keep(&self, status: &StatusHandle) {
+        let mut known = KnownCopies::default();
+        loop {
+            self.follow_tags();
+            let nodes = self.nodes(&mut known);
+            // One that is gone here has to go there too.
+            let held = known.held.iter().map(|(_, entry)| entry.repository.clone());
+            let names: BTreeSet<String> = held.chain(self.images.repository_names()).collect();
+            for name in names {
+                if let Some(path) = path_of(&name) {
+                    self.spread(path, &name, &nodes, &mut known).await;
+                }
+            }
+            status.succeeded();
+            let _ = tokio::time::timeout(PERIOD, self.changed.notified()).await;
+        }
+    }
+
+    /// Other managers may have been told of other tags.
+    fn follow_tags(&self) {
+        // A tag that cannot be decoded would seem to be removed.
+        let Ok(Ok(mut known)) = self.node.view().map(|view| tags::stored(&view, "")) else {
+            return;
+        };
+        for name in self.images.repository_names() {
+            let tags = path_of(&name).map(|path| known.remove(path).unwrap_or_default());
+            let followed = tags.map(|tags| self.images.follow_tags(&name, &tags));
+            if let Some(Err(error)) = followed {
+                tracing::warn!(image = name, %error, "tags of the registry cannot be written");
+            }
+        }
+    }
+
+    /// Other nodes that are there, or were a short while ago.
+    fn nodes(&self, known: &mut KnownCopies) -> Vec<String> {
+        let Ok(view) = self.node.view() else {
+            return Vec::new();
+        };
+        let own = self.node.node_id();
+        let (mut present, mut away) = (Vec::new(), BTreeMap::new());
+        let others = view.nodes().filter(|node| Some(&node.id) != own.as_ref());
+        for node in others.filter(|node| !is_dockerd(node)) {
+            let is_ready = node.status.as_ref().map(|status| status.state()) == Some(State::Ready);
+            let since = known.away.get(&node.id).copied();
+            let since = since.unwrap_or_else(Instant::now);
+            if !is_ready {
+                away.insert(node.id.clone(), since);
+            }
+            if is_ready || since.elapsed() < LOST_AFTER {
+                present.push(node.id.clone());
+            }
+        }
+        known.away = away;
+        known.held.retain(|(node, _)| present.contains(node));
+        present
+    }
+
+    /// Brings a repository to as many nodes as are to have it.
+    async fn spread(&self, path: &str, name: &str, nodes: &[String], known: &mut KnownCopies) {
+        let wanted = self.images.with_repository(name, own_entries);
+        let wanted = wanted.unwrap_or_default();
+        let mut copies = 0;
+        for node in ranked(name, nodes) {
+            if copies == self.others {
+                return;
+            }
+            match self.bring(path, node, &wanted, known).await {
+                Ok(()) => copies += 1,
+                Err(error) => {
+                    tracing::warn!(image = path, node.id = node, %error, "image cannot be copied to another node, the next one gets it");
+                }
+            }
+        }
+    }
+
+    /// Brings what a node lacks, and removes what is gone here.
+    async fn bring(
+        &self,
+        path: &str,
+        node: &str,
+        wanted: &[Entry],
+        known: &mut KnownCopies,
+    ) -> Result<(), CliError> {
+        let is_held = |entry: &Entry| known.held.contains(&(node.to_owned(), entry.clone()));
+        let missing: Vec<&Entry> = wanted.iter().filter(|entry| !is_held(entry)).collect();
+        let name = format!("{OWN_REGISTRY}/{path}");
+        let held = known.held.iter();
+        let gone = held
+            .filter(|(at, entry)| at == node && entry.repository == name && !self.is_here(entry));
+        let gone: Vec<Entry> = gone.map(|(_, entry)| entry.clone()).collect();
+        if missing.is_empty() && gone.is_empty() {
+            return Ok(());
+        }
+        let prefix = format!("/nodes/{node}/engine");
+        let client = self.client.another();
+        let mut to = ImageSender::open(client, &prefix, OWN_REGISTRY, path).await?;
+        for entry in missing {
+            self.send(&mut to, entry).await?;
+            // A tag leads to one manifest there.
+            known
+                .held
+                .retain(|(at, old)| at != node || !old.is_replaced_by(entry));
+            known.held.insert((node.to_owned(), entry.clone()));
+        }
+        for entry in gone {
+            // A tag may lead to what somebody else has brought.
+            let there = to.manifest_digest(&entry.tag_or_digest).await?;
+            if there.as_ref() == Some(&entry.digest) {
+                to.delete_manifest(&entry.tag_or_digest).await?;
+            }
+            known.held.remove(&(node.to_owned(), entry));
+        }
+        Ok(())
+    }
+
+    /// Whether a tag or a manifest is here as it was brought to another node.
+    fn is_here(&self, entry: &Entry) -> bool {
+        let has_it = |it: &Repository| {
+            it.tags.get(&entry.tag_or_digest) == Some(&entry.digest)
+                || it.manifests.contains_key(&entry.tag_or_digest)
+        };
+        self.images.with_repository(&entry.repository, has_it) == Some(true)
+    }
+
+    async fn send(&self, to: &mut ImageSender, entry: &Entry) -> Result<(), CliError> {
+        let is_tag = entry.tag_or_digest != entry.digest;
+        if !is_tag && to.has_manifest(&entry.digest).await? {
+            return Ok(());
+        }
+        let failed = |error: skep_image::ImageError| CliError::new(error.to_string());
+        let found = self
+            .images
+            .pushed_manifest(&entry.repository, &entry.digest)
+            .map_err(failed)?;
+        // It went meanwhile: the next look tells the other node.
+        let Some(manifest) = found else {
+            return Ok(());
+        };
+        let blobs = self.images.with_repository(&entry.repository, |it| {
+            let manifest = it.manifests.get(&entry.digest);
+            manifest.map(|manifest| manifest.blobs.clone())
+        });
+        for digest in blobs.flatten().unwrap_or_default() {
+            let Some(blob) = self.images.served_blob(&digest) else {
+                continue;
+            };
+            let bytes = blob.bytes;
+            let read = |at| {
+                let parts = blob.read(at..bytes);
+                async move { Ok(streamed(parts.map_err(std::io::Error::other))) }
+            };
+            to.send_blob(&Blob { digest, bytes }, read).await?;
+        }
+        let kind = &manifest.media_type;
+        let put = to.put_manifest(&entry.tag_or_digest, kind, manifest.content);
+        put.await.map(drop)
+    }
+}
+
+fn path_of(repository: &str) -> Option<&str> {
+    repository.strip_prefix(OWN_REGISTRY)?.strip_prefix('/')
+}
+
+/// What was pushed here itself: manifests before those that name them, and then the tags.
+fn own_entries(repository: &Repository) -> Vec<Entry> {
+    let (mut order, mut known) = (Vec::new(), HashSet::new());
+    let own = |manifest: &PushedManifest| !manifest.is_copy;
+    for (digest, manifest) in &repository.manifests {
+        if own(manifest) {
+            add(repository, digest, &mut order, &mut known);
+        }
+    }
+    let entry = |tag_or_digest: &String, digest: &String| Entry {
+        repository: repository.name.clone(),
+        tag_or_digest: tag_or_digest.clone(),
+        digest: digest.clone(),
+    };
+    let mut entries: Vec<Entry> = order.iter().map(|digest| entry(digest, digest)).collect();
+    let tags = repository.tags.iter();
+    entries.extend(
+        tags.filter(|(_, digest)| known.contains(digest))
+            .map(|(tag, digest)| entry(tag, digest)),
+    );
+    entries
+}
+
+/// Adds a manifest after all that it names. A manifest has its digest from its content, so that there are no circles.
+fn add<'a>(
+    repository: &'a Repository,
+    digest: &'a String,
+    order: &mut Vec<&'a String>,
+    known: &mut HashSet<&'a String>,
+) {
+    // No recursion: clients decide how deeply indexes are nested.
+    let mut stack = vec![(digest, false)];
+    while let Some((digest, are_children_added)) = stack.pop() {
+        if are_children_added {
+            order.push(digest);
+        } else if let Some(manifest) = repository.manifests.get(digest)
+            && known.insert(digest)
+        {
+            stack.push((digest, true));
+            stack.extend(manifest.manifests.iter().rev().map(|child| (child, false)));
+        }
+    }
+}
+
+/// Nodes in the order in which they get a repository.
+fn ranked<'a>(repository: &str, nodes: &'a [String]) -> Vec<&'a str> {
+    let rank = |node: &&str| {
+        let mut hasher = DefaultHasher::new();
+        (repository, node).hash(&mut hasher);
+        hasher.finish()
+    };
+    let mut ranked: Vec<&str> = nodes.iter().map(String::as_str).collect();
+    ranked.sort_by_key(rank);
+    ranked
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_index_comes_after_its_images_and_copies_are_not_copied() {
+        let mut repository = Repository::default();
+        let manifest = |manifests: &[&str], is_copy| PushedManifest {
+            manifests: manifests.iter().map(|it| (*it).to_owned()).collect(),
+            is_copy,
+            ..PushedManifest::default()
+        };
+        repository.put_manifest("z", None, manifest(&[], false));
+        repository.put_manifest("a", Some("1"), manifest(&["z"], false));
+        repository.put_manifest("c", Some("2"), manifest(&[], true));
+        let entries = own_entries(&repository);
+        let names: Vec<&str> = entries.iter().map(|it| it.tag_or_digest.as_str()).collect();
+        assert_eq!(names, ["z", "a", "1"]);
+    }
+
+    #[test]
+    fn indexes_may_be_nested_to_any_depth() {
+        let mut repository = Repository::default();
+        let name = |level: usize| format!("{level:06}");
+        for level in 0..100_000 {
+            let index = PushedManifest {
+                manifests: vec![name(level + 1)],
+                ..PushedManifest::default()
+            };
+            repository.manifests.insert(name(level), index);
+        }
+        let digests = own_entries(&repository).into_iter().map(|it| it.digest);
+        assert!(digests.eq((0..100_000).rev().map(name)));
+    }
+
+    #[test]
+    fn a_repository_comes_to_the_same_nodes_again() {
+        let nodes: Vec<String> = (0..9).map(|number| format!("n{number}")).collect();
+        let first = ranked("a", &nodes);
+        let fewer: Vec<String> = nodes.iter().filter(|it| *it != first[0]).cloned().collect();
+        assert_eq!(ranked("a", &fewer), first[1..]);
+        let others = ["b", "c", "d", "e"].map(|name| ranked(name, &nodes)[0]);
+        assert!(others.iter().any(|node| *node != first[0]));
+    }
+}

@@ -1,0 +1,163 @@
+//! Which nodes have which parts of images: nodes get them from each other before they ask a registry.
+//!
+//! The nodes report what they have ([`holders`]). That is in memory only: a new leader hears it again.
+//! What a task, or a service, needs is in the store ([`needs`]).
+
+mod holders;
+mod needs;
+mod server;
+mod service;
+
+pub use service::ImagesLeader;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::{Mutex, MutexGuard};
+use skep_manager::is_dockerd;
+use skep_objects::skep_v1::{AdmitRequest, LastCopiesRequest, LastCopy, PartHolder};
+use skep_objects::swarmkit::{Node, node_status::State};
+use skep_store::Store;
+use tokio::sync::Notify;
+use tokio::time::{Instant, timeout_at};
+use tokio_util::sync::CancellationToken;
+
+use holders::{Holders, Part, PartsReport};
+use needs::{ImageNames, image_of};
+
+/// How long after an election nodes are waited for that have said nothing yet.
+const HEARING_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// What the leader knows of the nodes' images.
+#[derive(Debug)]
+struct ImageParts {
+    store: Store,
+    holders: Mutex<Holders>,
+    /// Since when this manager leads.
+    began: Instant,
+    reported: Notify,
+}
+
+impl ImageParts {
+    /// Knows of no node yet.
+    pub fn new(store: Store) -> Arc<Self> {
+        Arc::new(Self {
+            store,
+            holders: Mutex::default(),
+            began: Instant::now(),
+            reported: Notify::new(),
+        })
+    }
+
+    fn holders(&self) -> MutexGuard<'_, Holders> {
+        self.holders.lock()
+    }
+
+    fn report(&self, node: &str, report: PartsReport, session: CancellationToken) {
+        self.holders().report(node, report, session);
+        self.reported.notify_waiters();
+    }
+
+    /// Waits until the nodes have told a new leader what they have: what it does not know of yet would be looked for in
+    /// a registry.
+    async fn heard_all(&self) {
+        let all = async {
+            loop {
+                let reported = self.reported.notified();
+                if self.has_heard_all() {
+                    return;
+                }
+                reported.await;
+            }
+        };
+        if self.began.elapsed() < HEARING_TIMEOUT {
+            let _ = timeout_at(self.began + HEARING_TIMEOUT, all).await;
+        }
+    }
+
+    fn has_heard_all(&self) -> bool {
+        let view = self.store.view();
+        let holders = self.holders();
+        let is_ready = |node: &Node| {
+            let status = node.status.as_ref().map(|status| status.state());
+            status == Some(State::Ready) && !is_dockerd(node)
+        };
+        let mut ready = view.nodes().filter(|node| is_ready(node));
+        ready.all(|node| holders.knows(&node.id))
+    }
+
+    /// How a node is reached that has a part.
+    fn describe(&self, node: &str) -> Option<PartHolder> {
+        let addr = self.holders().address(node)?;
+        let view = self.store.view();
+        let description = view.node(node)?.description.as_ref();
+        Some(PartHolder {
+            node_id: node.to_owned(),
+            addr: addr.to_string(),
+            hostname: description.map_or_else(String::new, |it| it.hostname.clone()),
+        })
+    }
+
+    /// Whether a node may have parts of images: all of the swarm's nodes may have what everybody may, and the rest
+    /// is for those that need it for a task.
+    fn admits(&self, request: &AdmitRequest) -> bool {
+        let view = self.store.view();
+        if view.node(&request.node_id).is_none() {
+            return false;
+        }
+        let names = ImageNames::new(&request.images);
+        let mut tasks = view.tasks_by_node(&request.node_id);
+        request.images.is_empty()
+            || tasks.any(|task| {
+                let image = task.spec.as_ref().and_then(|spec| image_of(spec));
+                task.wants_to_run() && image.is_some_and(|image| names.include(image))
+            })
+    }
+
+    /// Those of a node's images that a service needs and no other node has. The node may remove the others, so that of
+    /// several nodes that ask at the same time one keeps its copy.
+    fn last_copies(&self, node: &str, request: &LastCopiesRequest, now: Instant) -> Vec<LastCopy> {
+        let view = self.store.view();
+        // A rollback needs the image from before.
+        let specs = view
+            .services()
+            .flat_map(|service| service.spec.iter().chain(&service.previous_spec));
+        let needed: Vec<(&str, &str)> = specs
+            .filter_map(|spec| {
+                let name = spec.annotations.as_ref()?.name.as_str();
+                Some((name, image_of(spec.task.as_ref()?)?))
+            })
+            .collect();
+        let mut holders = self.holders();
+        let images = request.images.iter().filter_map(|image| {
+            let names = ImageNames::new(&image.names);
+            let (service, called) = needed.iter().find(|(_, image)| names.include(image))?;
+            let parts: Vec<Part> = names.digests().filter_map(part_of).collect();
+            if holders.has_other(node, &parts, now) {
+                if image.goes {
+                    holders.let_go(node, &parts, now);
+                }
+                return None;
+            }
+            Some(LastCopy {
+                id: image.id.clone(),
+                service: (*service).to_owned(),
+                image: (*called).to_owned(),
+            })
+        });
+        images.collect()
+    }
+}
+
+/// The bytes of a digest by SHA-256.
+fn part_of(digest: &str) -> Option<Part> {
+    let hex = digest.strip_prefix("sha256:")?;
+    let mut part = Part::default();
+    if hex.len() != 2 * part.len() || !hex.is_ascii() {
+        return None;
+    }
+    for (at, byte) in part.iter_mut().enumerate() {
+        *byte = u8::from_str_radix(&hex[2 * at..2 * at + 2], 16).ok()?;
+    }
+    Some(part)
+}

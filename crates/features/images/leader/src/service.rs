@@ -1,0 +1,52 @@
+//! Plugs the feature into the manager.
+
+use async_trait::async_trait;
+use skep_manager::support::LeaderPart;
+use skep_manager::{LeaderService, Sessions, Term};
+use skep_rpc::skep_v1::images_server::ImagesServer as ImagesGrpc;
+use skep_store::Store;
+use skep_supervisor::{ServiceError, StatusHandle};
+use tonic::service::RoutesBuilder;
+
+use crate::ImageParts;
+use crate::server::ImagesServer;
+
+/// Knows which nodes have which layers.
+#[derive(Debug)]
+pub struct ImagesLeader(LeaderPart<ImageParts>);
+
+impl Default for ImagesLeader {
+    fn default() -> Self {
+        Self(LeaderPart::new("list of the nodes' images"))
+    }
+}
+
+#[async_trait]
+impl LeaderService for ImagesLeader {
+    fn name(&self) -> &'static str {
+        "image index"
+    }
+
+    fn add_routes(&self, routes: &mut RoutesBuilder, sessions: &Sessions) {
+        routes.add_service(ImagesGrpc::new(ImagesServer::new(
+            self.0.clone(),
+            sessions.clone(),
+        )));
+    }
+
+    fn begin_term(&self, store: &Store) {
+        self.0.set(Some(ImageParts::new(store.clone())));
+    }
+
+    fn end_term(&self) {
+        self.0.set(None);
+    }
+
+    async fn run(&self, term: &Term, status: &StatusHandle) -> Result<(), ServiceError> {
+        self.0.get()?.heard_all().await;
+        status.succeeded();
+        // The rest of its work is done in calls of nodes.
+        term.stop.cancelled().await;
+        Ok(())
+    }
+}

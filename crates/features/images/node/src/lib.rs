@@ -1,0 +1,90 @@
+//! This node's part in the exchange of images: it hands on what it has, and gets what others have.
+//!
+//! - `service`: answers nodes by the distribution API, and asks the managers who may have what.
+//! - `report`: tells the managers what is here.
+//! - `neighbours`: asks them who has what, for pulls of this host.
+
+mod neighbours;
+mod report;
+mod service;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+
+use async_trait::async_trait;
+use parking_lot::Mutex;
+use skep_agent::{ManagerSession, NodePort, NodeService, ServiceContext};
+use skep_image::Images;
+use skep_registry::Registry;
+use skep_rpc::{NodeIdentity, NodeStream};
+use skep_supervisor::StatusHandle;
+use tokio::sync::{Notify, watch};
+use tokio::time::Instant;
+use tonic::transport::Channel;
+
+/// Hands on what this host has, and finds what it lacks.
+struct ImageExchange {
+    images: Images,
+    identity: NodeIdentity,
+    port: Arc<NodePort>,
+    registry: Registry,
+    /// What was pushed to this node's own registry, and copies of others.
+    pushed: Registry,
+    /// The way to the managers, while there is a session and they know of images.
+    managers: watch::Sender<Option<Channel>>,
+    /// Whether the managers run dockerd, which leaves each node's images to the node.
+    is_dockerd: AtomicBool,
+    /// Up to which change of the images the managers were told.
+    told: watch::Sender<u64>,
+    /// Somebody waits until the managers are told.
+    hurry: Notify,
+    /// Nodes that were admitted lately, by the images that they came for.
+    admitted: Mutex<BTreeMap<(String, Vec<String>), Instant>>,
+    status: StatusHandle,
+}
+
+/// Starts the node service, and has this host's pulls ask other nodes.
+pub fn start(context: &ServiceContext<'_>, status: StatusHandle) -> Arc<dyn NodeService> {
+    let images = context.engine.images().clone();
+    let exchange = Arc::new(ImageExchange {
+        registry: Registry::new(images.clone()),
+        pushed: Registry::of_repositories(images.clone()),
+        images,
+        identity: context.identity.clone(),
+        port: Arc::clone(context.port),
+        managers: watch::Sender::new(None),
+        is_dockerd: AtomicBool::new(false),
+        told: watch::Sender::new(0),
+        hurry: Notify::new(),
+        admitted: Mutex::default(),
+        status,
+    });
+    exchange.images.set_neighbours(Some(exchange.clone()));
+    exchange
+}
+
+#[async_trait]
+impl NodeService for ImageExchange {
+    async fn run_session(self: Arc<Self>, session: &ManagerSession) -> tonic::Status {
+        self.attend(session).await
+    }
+
+    fn accepts(&self, stream: &NodeStream) -> bool {
+        !skep_rpc::is_for_copies(stream)
+    }
+
+    async fn serve(self: Arc<Self>, stream: NodeStream, node: String) {
+        self.serve_http(stream, node).await;
+    }
+
+    async fn stop(&self) {
+        self.images.set_neighbours(None);
+    }
+}
+
+/// The bytes of a digest by SHA-256, as the managers know parts of images.
+fn part_of(digest: &str) -> Option<Vec<u8>> {
+    let hex = digest.strip_prefix("sha256:")?;
+    hex::decode(hex).ok()
+}

@@ -1,0 +1,215 @@
+//! The leader's loop comes to rest, with a CA that hangs up on every connection.
+
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use prost::Message as _;
+use skep_objects::swarmkit::{Annotations, Extension, Resource};
+use skep_store::StoreObject as _;
+
+use super::*;
+use crate::budget;
+
+struct Leader {
+    store: Store,
+    asked: Names,
+    connections: Arc<AtomicUsize>,
+}
+
+fn names(names: &str) -> Vec<String> {
+    names.split(',').map(str::to_owned).collect()
+}
+
+/// As a CA issues it: valid for 90 days, of which `days_left` are left.
+fn issued(of: &str, days_left: i64) -> FrontCertificate {
+    let mut params = rcgen::CertificateParams::new(names(of)).unwrap();
+    params.not_after = OffsetDateTime::now_utc() + time::Duration::days(days_left);
+    params.not_before = params.not_after - time::Duration::days(90);
+    let key = rcgen::KeyPair::generate().unwrap();
+    FrontCertificate {
+        names: names(of),
+        chain: params.self_signed(&key).unwrap().pem(),
+        expires: params.not_after.unix_timestamp(),
+        ..FrontCertificate::default()
+    }
+}
+
+impl Leader {
+    async fn wanting(sets: &[&str], from: &Certifier) -> Self {
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let mut asked = Names::default();
+        asked.account.server = Some(format!("http://{}/", listener.local_addr().unwrap()));
+        asked.certificates.extend(sets.iter().map(|set| Wanted {
+            names: names(set),
+            from: from.clone(),
+        }));
+        let connections = Arc::new(AtomicUsize::new(0));
+        let counted = Arc::clone(&connections);
+        tokio::spawn(async move {
+            while let Ok(_connection) = listener.accept().await {
+                counted.fetch_add(1, Ordering::SeqCst);
+            }
+        });
+        Self {
+            store: Store::in_memory(),
+            asked,
+            connections,
+        }
+    }
+
+    /// Runs a new leader's loop until it pauses. Returns how often the CA was called so far.
+    async fn settle(&self) -> usize {
+        let states = FrontStates::new(self.store.clone());
+        for _ in 0..10 {
+            if !next(&self.store, &states, &self.asked).await.is_zero() {
+                return self.connections.load(Ordering::SeqCst);
+            }
+        }
+        panic!("the loop does not pause");
+    }
+
+    /// Stores any bytes, as another version may have.
+    async fn put(&self, kind: &str, name: &str, value: Vec<u8>) {
+        let named = |name: &str| {
+            Some(Annotations {
+                name: name.to_owned(),
+                ..Annotations::default()
+            })
+        };
+        let extension = Extension {
+            id: kind.to_owned(),
+            annotations: named(kind),
+            ..Extension::default()
+        };
+        let resource = Resource {
+            id: skep_objects::ids::new_id(),
+            annotations: named(name),
+            kind: kind.to_owned(),
+            payload: Some(prost_types::Any {
+                type_url: kind.to_owned(),
+                value,
+            }),
+            ..Resource::default()
+        };
+        let write = |tx: &mut skep_store::Tx| {
+            tx.create_extension(extension)?;
+            tx.create_resource(resource)
+        };
+        self.store.update(write).await.unwrap();
+    }
+
+    fn records(&self, kind: &str) -> Vec<(String, Vec<u8>)> {
+        let view = self.store.view();
+        let all = view.resources_by_kind(kind);
+        all.map(|it| (it.name().to_owned(), it.payload.clone().unwrap().value))
+            .collect()
+    }
+}
+
+#[tokio::test]
+async fn certificates_with_the_same_first_name_do_not_replace_each_other() {
+    let leader = Leader::wanting(&["a.test,b.test", "a.test,c.test"], &Certifier::SelfSigned).await;
+    leader.settle().await;
+    assert_eq!(leader.records(StoredCertificate::KIND).len(), 2);
+}
+
+#[tokio::test]
+async fn failed_orders_with_the_same_first_name_each_wait() {
+    let leader = Leader::wanting(
+        &["a.example.com", "a.example.com,www.example.com"],
+        &Certifier::Usual,
+    )
+    .await;
+    assert_eq!(leader.settle().await, 2);
+    assert_eq!(leader.settle().await, 2);
+    // One certificate for both ends both failures.
+    stored::keep(&leader.store, issued("a.example.com,www.example.com", 90))
+        .await
+        .unwrap();
+    assert_eq!(leader.settle().await, 2);
+    assert_eq!(attempts::all(&leader.store.view()), []);
+}
+
+#[tokio::test]
+async fn the_budget_stops_orders_when_their_pauses_are_lost() {
+    let leader = Leader::wanting(&["a.example.com"], &Certifier::Usual).await;
+    for round in 1..20 {
+        attempts::forget(&leader.store, |_| false).await.unwrap();
+        assert_eq!(leader.settle().await, round.min(5));
+    }
+    let said = attempts::all(&leader.store.view())[0].explain();
+    assert!(said.contains("budget of ACME orders is used up"), "{said}");
+}
+
+#[tokio::test]
+async fn records_stored_under_their_first_name_stay_valid_and_are_replaced_in_place() {
+    let leader = Leader::wanting(
+        &["a.example.com,b.example.com", "c.example.com"],
+        &Certifier::Usual,
+    )
+    .await;
+    let certificate = issued("a.example.com,b.example.com", 80).encode_to_vec();
+    leader
+        .put(StoredCertificate::KIND, "a.example.com", certificate)
+        .await;
+    let attempt =
+        r#"{"names":["c.example.com"],"cause":"refused","failures":3,"next_try":99999999999}"#;
+    leader
+        .put(Attempt::KIND, "order of c.example.com", attempt.into())
+        .await;
+    assert_eq!(leader.settle().await, 0);
+    let renewed = issued("b.example.com,a.example.com", 90);
+    stored::keep(&leader.store, renewed.clone()).await.unwrap();
+    let expected = ("a.example.com".to_owned(), renewed.encode_to_vec());
+    assert_eq!(leader.records(StoredCertificate::KIND), [expected]);
+}
+
+#[tokio::test]
+async fn the_newest_certificate_of_a_name_is_served_and_superseded_ones_go_when_they_end() {
+    let leader = Leader::wanting(&["a.example.com,b.example.com"], &Certifier::Usual).await;
+    let (newest, older) = (
+        issued("a.example.com,b.example.com", 90),
+        issued("a.example.com", 10),
+    );
+    let ended = issued("a.example.com,c.example.com", -1);
+    let local = self_signed(&names("b.example.com")).unwrap();
+    for certificate in [&newest, &older, &ended, &local] {
+        stored::keep(&leader.store, certificate.clone())
+            .await
+            .unwrap();
+    }
+    let served = || stored::all(&leader.store.view()).all;
+    assert_eq!(served(), [ended, local, older.clone(), newest.clone()]);
+    assert_eq!(leader.settle().await, 0);
+    assert_eq!(served(), [older, newest]);
+}
+
+#[tokio::test]
+async fn a_record_that_cannot_be_decoded_is_kept_and_nothing_is_ordered_in_its_place() {
+    let key = stored::key(&names("a.example.com"));
+    for (kind, name) in [
+        (StoredCertificate::KIND, "a.example.com".to_owned()),
+        (StoredCertificate::KIND, format!("certificate {key}")),
+        (Attempt::KIND, "order of a.example.com".to_owned()),
+        (Attempt::KIND, format!("order {key}")),
+        (budget::Budget::KIND, budget::NAME.to_owned()),
+        (acme::StoredAccount::KIND, String::new()),
+    ] {
+        let leader = Leader::wanting(&["a.example.com"], &Certifier::Usual).await;
+        let name = if name.is_empty() {
+            leader.asked.account.server.clone().unwrap()
+        } else {
+            name
+        };
+        leader.put(kind, &name, vec![0xff]).await;
+        attempts::forget(&leader.store, |_| false).await.unwrap();
+        assert_eq!(leader.settle().await, 0, "{name}");
+        let written = stored::put(&leader.store, &name, Attempt::default());
+        assert!(written.await.is_err(), "{name}");
+        assert_eq!(leader.records(kind), [(name.clone(), vec![0xff])]);
+        let view = leader.store.view();
+        let mut causes = attempts::all(&view).into_iter().map(|it| it.cause);
+        let is_reported = Unreadable::of(&view).about(&names("a.example.com")) == Some(&name)
+            || causes.any(|cause| cause.contains("cannot be decoded"));
+        assert!(is_reported, "{name}");
+    }
+}

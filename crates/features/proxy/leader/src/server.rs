@@ -1,0 +1,274 @@
+//! The gRPC service Front: tells each node's front door what it needs, and knows when all have it.
+
+use std::collections::BTreeMap;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use futures::{Stream, StreamExt as _};
+use parking_lot::Mutex;
+use skep_manager::{Sessions, support::LeaderPart};
+use skep_objects::skep_v1::{FrontAck, FrontCertificates, FrontSites, FrontState};
+use skep_rpc::{caller_of, skep_v1::front_server};
+use skep_store::Store;
+use tokio::sync::watch;
+use tokio_stream::wrappers::WatchStream;
+use tonic::{Request, Response, Status, Streaming};
+
+use super::closed_ports;
+use super::names::Names;
+
+/// A node that is cut off does not hold up an order for longer.
+const ALL_KNOW: Duration = Duration::from_secs(5);
+
+/// What the front doors are to serve.
+#[derive(Debug)]
+pub struct FrontStates {
+    store: Store,
+    told: watch::Sender<Told>,
+    names: watch::Sender<Option<Arc<Names>>>,
+    /// The version that each node serves.
+    nodes: Mutex<BTreeMap<String, u64>>,
+    acknowledged: watch::Sender<()>,
+}
+
+/// Its parts are compared by their place: a node gets those that it does not have.
+#[derive(Debug, Clone, Default)]
+struct Told {
+    version: u64,
+    sites: Arc<FrontSites>,
+    certificates: Arc<FrontCertificates>,
+    proofs: Arc<Proofs>,
+}
+
+/// What an authority is shown while it looks whether names are ours.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub(super) struct Proofs {
+    /// By token, for questions over HTTP.
+    pub texts: BTreeMap<String, String>,
+    /// For questions over TLS.
+    pub certificates: FrontCertificates,
+}
+
+impl Told {
+    /// What a node has to hear that knows `before`.
+    fn since(&self, before: Option<&Self>) -> FrontState {
+        let has = |is_same: fn(&Self, &Self) -> bool| before.is_some_and(|it| is_same(self, it));
+        let has_sites = has(|one, other| Arc::ptr_eq(&one.sites, &other.sites));
+        let has_certificates = has(|one, other| {
+            Arc::ptr_eq(&one.certificates, &other.certificates)
+                && one.proofs.certificates == other.proofs.certificates
+        });
+        let certificates = || {
+            let mut certificates = FrontCertificates::clone(&self.certificates);
+            let proofs = self.proofs.certificates.all.iter().cloned();
+            certificates.all.extend(proofs);
+            certificates
+        };
+        FrontState {
+            version: self.version,
+            certificates: (!has_certificates).then(certificates),
+            sites: (!has_sites).then(|| FrontSites::clone(&self.sites)),
+            challenges: self.proofs.texts.clone().into_iter().collect(),
+        }
+    }
+}
+
+impl FrontStates {
+    /// Has nothing to tell yet.
+    pub fn new(store: Store) -> Arc<Self> {
+        // Above all versions of the leader before: nodes may still acknowledge those.
+        let since = SystemTime::now().duration_since(UNIX_EPOCH);
+        let version = since.map_or(0, |since| u64::try_from(since.as_millis()).unwrap_or(0));
+        Arc::new(Self {
+            store,
+            told: watch::Sender::new(Told {
+                version,
+                ..Told::default()
+            }),
+            names: watch::Sender::default(),
+            nodes: Mutex::default(),
+            acknowledged: watch::Sender::default(),
+        })
+    }
+
+    /// What services' labels ask for, once it was read.
+    pub(super) fn names(&self) -> watch::Receiver<Option<Arc<Names>>> {
+        self.names.subscribe()
+    }
+
+    /// What is wrong with the routes of a service.
+    pub fn trouble(&self, service: &str) -> Option<String> {
+        self.names.borrow().as_ref()?.troubles.get(service).cloned()
+    }
+
+    pub(super) fn set_names(&self, names: Names) {
+        self.change(|told| {
+            let differs = *told.sites != names.told;
+            if differs {
+                told.sites = Arc::new(names.told.clone());
+            }
+            differs
+        });
+        self.names.send_replace(Some(Arc::new(names)));
+    }
+
+    pub(super) fn set_certificates(&self, certificates: FrontCertificates) {
+        self.change(|told| {
+            let differs = *told.certificates != certificates;
+            if differs {
+                told.certificates = Arc::new(certificates);
+            }
+            differs
+        });
+    }
+
+    /// Has every node answer an authority's questions.
+    pub(super) fn prove(&self, proofs: Proofs) {
+        self.change(|told| {
+            let differs = *told.proofs != proofs;
+            if differs {
+                told.proofs = Arc::new(proofs);
+            }
+            differs
+        });
+    }
+
+    /// Returns when every node serves what was told last.
+    pub(super) async fn all_know(&self) {
+        let version = self.told.borrow().version;
+        let mut acknowledged = self.acknowledged.subscribe();
+        let all = async {
+            while self.nodes.lock().values().any(|known| *known < version) {
+                if acknowledged.changed().await.is_err() {
+                    return;
+                }
+            }
+        };
+        let _ = tokio::time::timeout(ALL_KNOW, all).await;
+    }
+
+    fn change(&self, change: impl FnOnce(&mut Told) -> bool) {
+        self.told.send_if_modified(|told| {
+            let differs = change(told);
+            told.version += u64::from(differs);
+            differs
+        });
+    }
+
+    fn note(&self, node: &str, version: Option<u64>) {
+        let mut nodes = self.nodes.lock();
+        match version {
+            Some(version) => drop(nodes.insert(node.to_owned(), version)),
+            None => drop(nodes.remove(node)),
+        }
+        drop(nodes);
+        self.acknowledged.send_replace(());
+    }
+}
+
+/// The service. It uses the leader's state while this manager leads.
+#[derive(Debug, Clone)]
+pub struct FrontServer {
+    states: LeaderPart<FrontStates>,
+    sessions: Sessions,
+}
+
+impl FrontServer {
+    /// Creates the service. Only nodes that have a session with the dispatcher may watch: there are keys in it.
+    pub fn new(states: LeaderPart<FrontStates>, sessions: Sessions) -> Self {
+        Self { states, sessions }
+    }
+}
+
+#[tonic::async_trait]
+impl front_server::Front for FrontServer {
+    type WatchStream = Pin<Box<dyn Stream<Item = Result<FrontState, Status>> + Send>>;
+
+    async fn watch(
+        &self,
+        request: Request<Streaming<FrontAck>>,
+    ) -> Result<Response<Self::WatchStream>, Status> {
+        let states = self.states.get()?;
+        let node = caller_of(&request)?.node_id;
+        let mut acks = request.into_inner();
+        let first = acks.message().await?;
+        let first = first.ok_or_else(|| Status::invalid_argument("session id missing"))?;
+        let ended = self.sessions.check(&node, &first.session_id)?;
+        // Before the labels were read, nobody knows what to serve: front doors go on as they are.
+        let mut names = states.names();
+        let read = names.wait_for(Option::is_some).await.map(drop);
+        read.map_err(|_| Status::aborted("this manager leads no longer"))?;
+        let news = WatchStream::new(states.told.subscribe());
+        let news = news.scan(None::<Told>, |before, told| {
+            let state = told.since(before.as_ref());
+            *before = Some(told);
+            std::future::ready(Some(Ok(state)))
+        });
+        // An order waits until it has acknowledged what it is about to hear.
+        states.note(&node, Some(0));
+        let watcher = Watcher { states, node };
+        let reader = async move {
+            while let Ok(Some(ack)) = acks.message().await {
+                watcher.states.note(&watcher.node, Some(ack.version));
+                closed_ports::note(&watcher.states.store, &watcher.node, &ack.closed_ports).await;
+            }
+        };
+        tokio::spawn(ended.clone().run_until_cancelled_owned(reader));
+        let news = news.take_until(ended.cancelled_owned());
+        Ok(Response::new(Box::pin(news)))
+    }
+}
+
+/// A node that watches. Nobody waits for it after its session.
+struct Watcher {
+    states: Arc<FrontStates>,
+    node: String,
+}
+
+impl Drop for Watcher {
+    fn drop(&mut self) {
+        self.states.note(&self.node, None);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use skep_objects::skep_v1::FrontCertificate;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_node_hears_only_what_it_does_not_know() {
+        let states = FrontStates::new(Store::in_memory());
+        let certificates = |name: &str| FrontCertificates {
+            all: vec![FrontCertificate {
+                names: vec![name.to_owned()],
+                ..FrontCertificate::default()
+            }],
+        };
+        states.set_certificates(certificates("a"));
+        let first = states.told.borrow().clone();
+        let heard = first.since(None);
+        assert!(heard.sites.is_some() && heard.certificates.is_some());
+        states.prove(Proofs {
+            texts: BTreeMap::from([("token".to_owned(), "text".to_owned())]),
+            ..Proofs::default()
+        });
+        let second = states.told.borrow().clone();
+        let heard = second.since(Some(&first));
+        assert!(heard.sites.is_none() && heard.certificates.is_none());
+        assert_eq!(heard.version, first.version + 1);
+        assert_eq!(heard.challenges.len(), 1);
+        states.prove(Proofs {
+            certificates: certificates("b"),
+            ..Proofs::default()
+        });
+        let third = states.told.borrow().clone();
+        let heard = third.since(Some(&second));
+        assert_eq!(heard.certificates.map(|it| it.all.len()), Some(2));
+        // Nothing has changed: nobody is told.
+        states.set_certificates(certificates("a"));
+        assert_eq!(states.told.borrow().version, third.version);
+    }
+}

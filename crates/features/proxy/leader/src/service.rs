@@ -1,0 +1,108 @@
+//! Plugs the feature into the manager.
+
+use async_trait::async_trait;
+use skep_manager::support::LeaderPart;
+use skep_manager::support::readers;
+use skep_manager::{LeaderService, Sessions, Term};
+use skep_objects::problems::{Level, Problem, Subject};
+use skep_objects::swarmkit::{Service, Task};
+use skep_rpc::skep_v1::front_server::FrontServer as FrontGrpc;
+use skep_store::records::{Record as _, UnreadableRecord};
+use skep_store::{Store, StoreObject as _, Tx, TxError, View};
+use skep_supervisor::{ServiceError, StatusHandle};
+use tonic::service::RoutesBuilder;
+
+use crate::acme::StoredAccount;
+use crate::attempts::Attempt;
+use crate::budget::Budget;
+use crate::closed_ports::ClosedPorts;
+use crate::removed_traefik::RemovedTraefik;
+use crate::server::{FrontServer, FrontStates};
+use crate::stored::StoredCertificate;
+use crate::{certify, names, report};
+
+/// Builds the route table from labels, obtains certificates, and sends both to the nodes.
+#[derive(Debug)]
+pub struct ProxyLeader(LeaderPart<FrontStates>);
+
+impl Default for ProxyLeader {
+    fn default() -> Self {
+        Self(LeaderPart::new("certificates of services"))
+    }
+}
+
+#[async_trait]
+impl LeaderService for ProxyLeader {
+    fn name(&self) -> &'static str {
+        "routes and certificates"
+    }
+
+    fn add_routes(&self, routes: &mut RoutesBuilder, sessions: &Sessions) {
+        routes.add_service(FrontGrpc::new(FrontServer::new(
+            self.0.clone(),
+            sessions.clone(),
+        )));
+    }
+
+    fn begin_term(&self, store: &Store) {
+        self.0.set(Some(FrontStates::new(store.clone())));
+    }
+
+    fn end_term(&self) {
+        self.0.set(None);
+    }
+
+    async fn run(&self, term: &Term, status: &StatusHandle) -> Result<(), ServiceError> {
+        certify::run(term.store.clone(), self.0.get()?, status, term.stop.clone()).await;
+        Ok(())
+    }
+
+    fn on_service_removal(&self, tx: &mut Tx, service: &Service) -> Result<(), TxError> {
+        names::keep_traefik_settings(tx, service)
+    }
+
+    fn on_swarm_update(&self, tx: &mut Tx) -> Result<(), TxError> {
+        match readers(tx).reads_traefik {
+            true => Ok(()),
+            false => RemovedTraefik::forget(tx, |_| true),
+        }
+    }
+
+    fn task_warning(&self, task: &Task) -> Option<String> {
+        self.0.get().ok()?.trouble(&task.service_id)
+    }
+
+    fn problems(&self, view: &View) -> Vec<Problem> {
+        let problem = |(id, why): (String, String)| {
+            let name = view.service(&id)?.name().to_owned();
+            let text = format!("{name} is not served by name as its labels ask");
+            let about = vec![Subject {
+                kind: "services".to_owned(),
+                id,
+                name,
+            }];
+            Some(Problem {
+                level: Level::Bad,
+                text,
+                why,
+                about,
+            })
+        };
+        report::troubles(view)
+            .into_iter()
+            .filter_map(problem)
+            .collect()
+    }
+
+    fn unreadable_records(&self, view: &View) -> Vec<UnreadableRecord> {
+        [
+            StoredCertificate::unreadable(view),
+            Attempt::unreadable(view),
+            StoredAccount::unreadable(view),
+            Budget::unreadable(view),
+            ClosedPorts::unreadable(view),
+            RemovedTraefik::unreadable(view),
+        ]
+        .concat()
+    }
+}

@@ -1,0 +1,410 @@
+//! The thread that tells the front door's process what to serve, starts it when the first service has a name, and ends it
+//! after the last one.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener};
+use std::os::fd::OwnedFd;
+use std::os::unix::fs::PermissionsExt as _;
+use std::os::unix::net::UnixListener;
+use std::os::unix::process::CommandExt as _;
+use std::path::{Path, PathBuf};
+use std::process::{Command as Program, Stdio};
+use std::sync::mpsc::{self, Receiver, RecvTimeoutError};
+use std::sync::{Arc, Weak};
+use std::time::{Duration, Instant};
+
+use skep_engine::network::PROXY_UID;
+use skep_proxy::table::{Certificate, Table};
+use skep_proxy::{Command, Control, ControlError, Reply, SOCKET};
+use skep_supervisor::process::{ExitWatch, Restarts};
+use skep_supervisor::{Degradation, StatusHandle};
+use socket2::{Domain, Socket, Type};
+use tokio::sync::{oneshot, watch};
+
+use super::access_log::AccessLog;
+
+/// What did not work is tried again after this time: another program may have had the port.
+const RETRY: Duration = Duration::from_secs(5);
+/// How often the size of the access log is looked at.
+const LOG_LOOK: Duration = Duration::from_secs(60);
+const BACKLOG: i32 = 4_096;
+
+#[derive(Debug)]
+pub(super) enum Order {
+    Serve(Box<Table>),
+    /// A service's tasks have changed.
+    Move {
+        service: String,
+        tasks: BTreeSet<SocketAddr>,
+    },
+    Certify(Vec<Certificate>),
+    /// What certificate authorities expect at a name, by token. With everything before, it is this version of the
+    /// managers' state.
+    Answer {
+        challenges: BTreeMap<String, String>,
+        version: u64,
+    },
+    /// This node leaves the swarm: the process ends, and its ports are free.
+    Close(oneshot::Sender<()>),
+    /// The process may have exited.
+    Check,
+}
+
+/// What the front door has made of the managers' state.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(super) struct Served {
+    pub version: u64,
+    /// Ports that cannot be listened on.
+    pub closed_ports: Vec<u32>,
+}
+
+#[derive(Debug, thiserror::Error)]
+enum DoorError {
+    #[error(transparent)]
+    Control(#[from] ControlError),
+    #[error("start the front door")]
+    Start(#[source] io::Error),
+    #[error("its process keeps exiting, and is restarted with a delay")]
+    CrashLoop(Duration),
+    #[error("open the access log")]
+    Log(#[source] io::Error),
+    #[error("listen on port {0}")]
+    Port(u16, #[source] io::Error),
+}
+
+/// Starts the thread. It ends with the sender.
+pub(super) fn spawn(
+    home: PathBuf,
+    log: Option<PathBuf>,
+    serves: watch::Sender<Served>,
+    status: StatusHandle,
+) -> Option<Arc<mpsc::Sender<Order>>> {
+    let (sender, orders) = mpsc::channel();
+    let sender = Arc::new(sender);
+    let door = Door {
+        home,
+        log: AccessLog::new(log),
+        sender: Arc::downgrade(&sender),
+        table: None,
+        certificates: None,
+        challenges: BTreeMap::new(),
+        served: Served::default(),
+        control: None,
+        exit: None,
+        restarts: Restarts::new(status.clone()),
+        news: News::default(),
+        failure: None,
+        status,
+    };
+    let thread = std::thread::Builder::new().name("front door".to_owned());
+    let started = thread.spawn(move || door.run(&orders, &serves));
+    if let Err(error) = started {
+        tracing::error!(%error, "services with names are not served, because no thread can be started");
+        return None;
+    }
+    Some(sender)
+}
+
+#[derive(Debug)]
+struct Door {
+    status: StatusHandle,
+    /// What failed in the last try to start or update the process.
+    failure: Option<(String, Degradation)>,
+    home: PathBuf,
+    log: AccessLog,
+    /// None before the managers have said anything: a process that is there serves on.
+    table: Option<Table>,
+    certificates: Option<Vec<Certificate>>,
+    challenges: BTreeMap<String, String>,
+    served: Served,
+    control: Option<Control>,
+    exit: Option<ExitWatch>,
+    restarts: Restarts,
+    /// Wakes this thread. Weak, because the thread ends with the last sender.
+    sender: Weak<mpsc::Sender<Order>>,
+    /// What the process has not heard yet.
+    news: News,
+}
+
+#[derive(Debug, Default)]
+struct News {
+    table: bool,
+    certificates: bool,
+    tasks: BTreeMap<String, BTreeSet<SocketAddr>>,
+}
+
+impl Door {
+    fn run(mut self, orders: &Receiver<Order>, serves: &watch::Sender<Served>) {
+        let mut retry = None;
+        loop {
+            let has_log = self.table.as_ref().is_some_and(|table| table.log.is_some());
+            let order = match (retry, has_log) {
+                (Some(delay), _) => orders.recv_timeout(delay),
+                (None, true) => orders.recv_timeout(LOG_LOOK),
+                (None, false) => orders.recv().map_err(|_| RecvTimeoutError::Disconnected),
+            };
+            let mut closed = Vec::new();
+            match order {
+                Ok(order) => self.take(order, &mut closed),
+                Err(RecvTimeoutError::Timeout) => {}
+                Err(RecvTimeoutError::Disconnected) => return,
+            }
+            while let Ok(order) = orders.try_recv() {
+                self.take(order, &mut closed);
+            }
+            if self.exit.as_ref().is_some_and(ExitWatch::has_exited) {
+                self.schedule_restart();
+            }
+            retry = self.serve().err().map(|error| self.complain(&error));
+            if retry.is_none() {
+                self.failure = None;
+            }
+            // A node that cannot serve holds up no order of a certificate.
+            serves.send_replace(self.served.clone());
+            for closed in closed {
+                let _ = closed.send(());
+            }
+        }
+    }
+
+    /// Logs an error once. Returns the delay before the next try.
+    fn complain(&mut self, error: &DoorError) -> Duration {
+        let text = match std::error::Error::source(error) {
+            Some(source) => format!("{error}: {source}"),
+            None => error.to_string(),
+        };
+        if self.failure.as_ref().is_none_or(|(last, _)| *last != text) {
+            tracing::warn!(error = %text, "services with names are not served on this node");
+            self.failure = Some((text.clone(), self.status.degrade(text)));
+        }
+        match error {
+            DoorError::Control(_) | DoorError::Start(_) => self.schedule_restart(),
+            DoorError::CrashLoop(remaining) => *remaining,
+            DoorError::Log(_) | DoorError::Port(..) => RETRY,
+        }
+    }
+
+    /// Gives up the connection to the process. Returns the delay before the next one starts.
+    fn schedule_restart(&mut self) -> Duration {
+        self.control = None;
+        let uptime = self.exit.take().map(|exit| exit.uptime());
+        let delay = self
+            .restarts
+            .schedule(uptime.unwrap_or_default(), Instant::now());
+        if uptime.is_some() {
+            tracing::warn!(
+                ?delay,
+                "the reverse proxy process is lost, and is restarted"
+            );
+        }
+        delay
+    }
+
+    /// Connects to a process, and watches it.
+    fn connect(&mut self) -> Result<(), DoorError> {
+        let remaining = self.restarts.remaining(Instant::now());
+        if !remaining.is_zero() {
+            return Err(DoorError::CrashLoop(remaining));
+        }
+        let control = self.reach()?;
+        let sender = self.sender.clone();
+        let wake = move || drop(sender.upgrade().map(|it| it.send(Order::Check)));
+        let exit = ExitWatch::spawn(&self.home.join(SOCKET), wake);
+        self.exit = Some(exit.map_err(DoorError::Start)?);
+        self.control = Some(control);
+        Ok(())
+    }
+
+    fn take(&mut self, order: Order, closed: &mut Vec<oneshot::Sender<()>>) {
+        match order {
+            Order::Serve(table) => {
+                self.table = Some(*table);
+                self.news.table = true;
+                self.news.tasks.clear();
+            }
+            Order::Move { service, tasks } => {
+                let services = self.table.as_mut().map(|table| &mut table.services);
+                if let Some(known) = services.and_then(|it| it.get_mut(&service)) {
+                    known.tasks.clone_from(&tasks);
+                }
+                self.news.tasks.insert(service, tasks);
+            }
+            Order::Certify(certificates) => {
+                self.certificates = Some(certificates);
+                self.news.certificates = true;
+            }
+            Order::Answer {
+                challenges,
+                version,
+            } => {
+                self.news.table |= self.challenges != challenges;
+                self.challenges = challenges;
+                self.served.version = version;
+            }
+            Order::Close(done) => {
+                self.table = Some(Table::default());
+                self.news.table = true;
+                closed.push(done);
+            }
+            Order::Check => {}
+        }
+    }
+
+    /// Brings the process to what is to be served.
+    fn serve(&mut self) -> Result<(), DoorError> {
+        let Some(table) = &mut self.table else {
+            return Ok(());
+        };
+        if table.entries.is_empty() {
+            return self.end();
+        }
+        table.challenges.clone_from(&self.challenges);
+        if self.control.is_none() {
+            self.connect()?;
+            self.news.table = true;
+            self.news.certificates = true;
+            self.log.begin();
+        }
+        let (Some(control), Some(table)) = (&mut self.control, &self.table) else {
+            return Ok(());
+        };
+        if self.news.certificates
+            && let Some(certificates) = &self.certificates
+        {
+            control.ask(&Command::Certificates(certificates.clone()))?;
+            self.news.certificates = false;
+        }
+        let file = table.log.and_then(|_| self.log.next_file().transpose());
+        if let Some(Ok(file)) = &file {
+            control.log_to(file)?;
+        }
+        if self.news.table {
+            control.ask(&Command::Table(Box::new(table.clone())))?;
+            self.news.table = false;
+            self.news.tasks.clear();
+        }
+        for (service, tasks) in std::mem::take(&mut self.news.tasks) {
+            control.ask(&Command::Tasks { service, tasks })?;
+        }
+        // Last, so that a new process accepts no connection before it has routes and certificates.
+        self.open_ports()?;
+        file.transpose().map(drop).map_err(DoorError::Log)
+    }
+
+    /// The process that is there, if it is of this version; else a new one, while the old one finishes its requests.
+    fn reach(&mut self) -> Result<Control, DoorError> {
+        let socket = self.home.join(SOCKET);
+        if let Ok(mut control) = Control::connect(&socket) {
+            let described = control.ask(&Command::Describe);
+            if matches!(&described, Ok(Reply::Description { version, .. }) if version == skep_objects::commit())
+            {
+                return Ok(control);
+            }
+            let _ = control.ask(&Command::Leave);
+        }
+        start(&socket).map_err(DoorError::Start)?;
+        Ok(Control::connect(&socket)?)
+    }
+
+    fn open_ports(&mut self) -> Result<(), DoorError> {
+        let Some(control) = &mut self.control else {
+            return Ok(());
+        };
+        let Reply::Description { ports, .. } = control.ask(&Command::Describe)? else {
+            return Ok(());
+        };
+        let entries = self.table.iter().flat_map(|table| table.entries.keys());
+        let wanted: BTreeSet<u16> = entries.copied().collect();
+        for port in ports.difference(&wanted) {
+            control.ask(&Command::Close(*port))?;
+        }
+        let mut failed = Ok(());
+        self.served.closed_ports.clear();
+        for port in wanted.difference(&ports) {
+            match listen(*port) {
+                Ok(listener) => control.open(*port, &listener)?,
+                // The others are served meanwhile.
+                Err(error) => {
+                    self.served.closed_ports.push((*port).into());
+                    failed = Err(DoorError::Port(*port, error));
+                }
+            }
+        }
+        failed
+    }
+
+    /// Ends the process, also one that an earlier daemon started.
+    fn end(&mut self) -> Result<(), DoorError> {
+        let socket = self.home.join(SOCKET);
+        self.exit = None;
+        let known = self.control.take();
+        let known = known.or_else(|| Control::connect(&socket).ok());
+        if let Some(mut control) = known {
+            control.ask(&Command::Leave)?;
+        }
+        remove(&socket);
+        self.news = News::default();
+        self.served.closed_ports.clear();
+        Ok(())
+    }
+}
+
+fn remove(socket: &Path) {
+    match std::fs::remove_file(socket) {
+        Err(error) if error.kind() != io::ErrorKind::NotFound => {
+            tracing::debug!(%error, "the socket of the front door is still there");
+        }
+        _ => {}
+    }
+}
+
+fn start(socket: &Path) -> io::Result<()> {
+    remove(socket);
+    let listener = UnixListener::bind(socket)?;
+    std::fs::set_permissions(socket, std::fs::Permissions::from_mode(0o600))?;
+    let mut child = Program::new("/proc/self/exe")
+        .arg("front-door")
+        // Whoever looks at processes sees whose it is, and a lab ends it with the rest.
+        .arg(socket)
+        .env_clear()
+        .current_dir("/")
+        .stdin(Stdio::from(OwnedFd::from(listener)))
+        .stdout(Stdio::null())
+        // This user has no rights, and its connections are routed into the ingress network.
+        .uid(PROXY_UID)
+        .gid(PROXY_UID)
+        .process_group(0)
+        .spawn()?;
+    // It ends with its last connection. The kernel keeps its number until somebody has waited.
+    let waiter = std::thread::Builder::new().name("front door ends".to_owned());
+    let wait = move || match child.wait() {
+        Ok(status) if !status.success() => {
+            tracing::error!(pid = child.id(), reason = %status, "the reverse proxy process has failed");
+        }
+        _ => {}
+    };
+    waiter.spawn(wait).map(drop)
+}
+
+/// Listens for both families, also while an older process of ours still does.
+fn listen(port: u16) -> io::Result<TcpListener> {
+    let bind = |domain: Domain, address: SocketAddr| -> io::Result<TcpListener> {
+        let socket = Socket::new(domain, Type::STREAM, None)?;
+        if domain == Domain::IPV6 {
+            socket.set_only_v6(false)?;
+        }
+        socket.set_reuse_address(true)?;
+        socket.set_reuse_port(true)?;
+        socket.bind(&address.into())?;
+        socket.listen(BACKLOG)?;
+        Ok(TcpListener::from(socket))
+    };
+    match bind(Domain::IPV6, (Ipv6Addr::UNSPECIFIED, port).into()) {
+        // A host without IPv6.
+        Err(error) if error.kind() != io::ErrorKind::AddrInUse => {
+            bind(Domain::IPV4, (Ipv4Addr::UNSPECIFIED, port).into())
+        }
+        bound => bound,
+    }
+}

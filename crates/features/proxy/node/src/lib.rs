@@ -1,0 +1,222 @@
+//! This node's front door: services answer by their names on its ports 80 and 443, wherever their tasks run.
+//!
+//! The managers say which services have names, and give the certificates; the endpoint tables say where tasks are.
+//!
+//! - `tables`: what of it the front door is to serve.
+//! - `door`: a thread that tells the process, and starts and ends it; `access_log`: the file that the process writes.
+
+mod access_log;
+mod door;
+mod tables;
+
+use std::convert::Infallible;
+use std::sync::{Arc, mpsc};
+use std::time::Duration;
+
+use async_trait::async_trait;
+use skep_agent::{Executor, ManagerSession, NodeService, ServiceContext};
+use skep_objects::skep_v1::{EndpointsMessage, FrontAck, FrontCertificate, FrontState};
+use skep_proxy::table::Certificate;
+use skep_rpc::skep_v1::front_client::FrontClient;
+use skep_supervisor::{Degradation, StatusHandle};
+use tokio::sync::{Mutex, watch};
+use tokio_stream::wrappers::ReceiverStream;
+use tonic::Status;
+
+use door::{Order, Served};
+use tables::Tables;
+
+/// How long a node that leaves the swarm waits for its front door to close.
+const CLOSE: Duration = Duration::from_secs(2);
+/// How long a manager may take to send the first route table.
+const TABLE_TIMEOUT: Duration = Duration::from_secs(10);
+
+struct FrontDoor {
+    tables: Mutex<Tables>,
+    /// None if its thread could not be started.
+    orders: Option<Arc<mpsc::Sender<Order>>>,
+    served: watch::Receiver<Served>,
+    executor: Arc<dyn Executor>,
+    status: StatusHandle,
+}
+
+/// An open `Front.Watch` call that has delivered its first state.
+struct Subscription {
+    first: FrontState,
+    states: tonic::Streaming<FrontState>,
+    acks: tokio::sync::mpsc::Sender<FrontAck>,
+}
+
+/// Starts the node service. The proxy process starts when the first service has a domain.
+pub fn start(context: &ServiceContext<'_>, status: StatusHandle) -> Arc<dyn NodeService> {
+    let config = context.engine.config();
+    let log = config.data_root.join("front/access.log");
+    let (serves, served) = watch::channel(Served::default());
+    Arc::new(FrontDoor {
+        tables: Mutex::default(),
+        orders: door::spawn(config.exec_root.clone(), Some(log), serves, status.clone()),
+        served,
+        executor: Arc::clone(context.executor),
+        status,
+    })
+}
+
+#[async_trait]
+impl NodeService for FrontDoor {
+    async fn run_session(self: Arc<Self>, session: &ManagerSession) -> Status {
+        let follow = async {
+            let subscribed = tokio::time::timeout(TABLE_TIMEOUT, subscribe(session)).await;
+            let silent = |_| Status::deadline_exceeded("the manager does not answer");
+            self.follow(subscribed.map_err(silent)??).await
+        };
+        let Err(error) = follow.await;
+        Status::new(
+            error.code(),
+            format!("cannot get the route table: {}", error.message()),
+        )
+    }
+
+    async fn on_endpoints(&self, message: &EndpointsMessage) {
+        let mut tables = self.tables.lock().await;
+        tables.merge(message);
+        self.tell(&mut tables);
+    }
+
+    /// Ends the process, so that its ports are free.
+    async fn leave(self: Arc<Self>) {
+        let (closed, is_closed) = tokio::sync::oneshot::channel();
+        self.order(Order::Close(closed));
+        let _ = tokio::time::timeout(CLOSE, is_closed).await;
+    }
+}
+
+impl FrontDoor {
+    /// Hands over what has changed. Whoever holds the tables does it, so that nothing is told in another order.
+    fn tell(&self, tables: &mut Tables) {
+        for order in tables.take_orders() {
+            self.order(order);
+        }
+    }
+
+    fn order(&self, order: Order) {
+        if let Some(orders) = &self.orders {
+            // It ends with the agent only.
+            let _ = orders.send(order);
+        }
+    }
+
+    async fn follow(&self, subscription: Subscription) -> Result<Infallible, Status> {
+        let Subscription {
+            first,
+            mut states,
+            acks,
+        } = subscription;
+        let mut undecodable = self.take(first, None).await;
+        let mut served = self.served.clone();
+        loop {
+            tokio::select! {
+                state = states.message() => {
+                    undecodable = self.take(state?.ok_or_else(closed)?, undecodable).await;
+                }
+                Ok(()) = served.changed() => {
+                    let Served { version, closed_ports, .. } = served.borrow_and_update().clone();
+                    let ack = FrontAck { session_id: String::new(), version, closed_ports };
+                    acks.send(ack).await.map_err(|_| closed())?;
+                }
+            }
+        }
+    }
+
+    /// `undecodable` is set while the last route table could not be decoded. Returns its new value.
+    async fn take(
+        &self,
+        state: FrontState,
+        mut undecodable: Option<Degradation>,
+    ) -> Option<Degradation> {
+        if let Some(certificates) = state.certificates {
+            let all = certificates.all.into_iter().map(certificate);
+            self.order(Order::Certify(all.collect()));
+        }
+        if let Some(sites) = state.sites {
+            // What endpoint tables say meanwhile is newer, and waits.
+            let mut tables = self.tables.lock().await;
+            let set = tables.set_sites(sites);
+            if let Ok(Some(network)) = &set {
+                tables.load(&self.executor.endpoints_of(network).await);
+            }
+            undecodable = set.err().map(|error| {
+                tracing::warn!(%error, "the route table cannot be decoded");
+                self.status
+                    .degrade(format!("the route table cannot be decoded: {error}"))
+            });
+            self.tell(&mut tables);
+        }
+        self.order(Order::Answer {
+            challenges: state.challenges.into_iter().collect(),
+            version: state.version,
+        });
+        self.status.succeeded();
+        undecodable
+    }
+}
+
+async fn subscribe(session: &ManagerSession) -> Result<Subscription, Status> {
+    let (acks, outgoing) = tokio::sync::mpsc::channel(4);
+    let hello = FrontAck {
+        session_id: session.id.clone(),
+        ..FrontAck::default()
+    };
+    acks.send(hello).await.map_err(|_| closed())?;
+    let mut client =
+        FrontClient::new(session.channel.clone()).max_decoding_message_size(usize::MAX);
+    let states = client.watch(ReceiverStream::new(outgoing)).await?;
+    let mut states = states.into_inner();
+    let first = states.message().await?.ok_or_else(closed)?;
+    Ok(Subscription {
+        first,
+        states,
+        acks,
+    })
+}
+
+fn closed() -> Status {
+    Status::unavailable("the stream is closed")
+}
+
+fn certificate(told: FrontCertificate) -> Certificate {
+    Certificate {
+        names: told.names,
+        chain: told.chain,
+        key: told.key,
+        is_challenge: told.is_challenge,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use skep_agent::testing::FakeExecutor;
+    use tonic::transport::Channel;
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_node_that_gets_no_route_table_reports_it() {
+        let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let address = format!("http://{}", silent.local_addr().unwrap());
+        let channel = Channel::from_shared(address).unwrap().connect_lazy();
+        let proxy = Arc::new(FrontDoor {
+            tables: Mutex::default(),
+            orders: None,
+            served: watch::channel(Served::default()).1,
+            executor: Arc::new(FakeExecutor::default()),
+            status: skep_supervisor::Supervisor::default().register("test"),
+        });
+        let (id, begun) = ("session".to_owned(), tokio::time::Instant::now());
+        let error = proxy.run_session(&ManagerSession { channel, id }).await;
+        assert_eq!(
+            error.message(),
+            "cannot get the route table: the manager does not answer"
+        );
+        assert!(begun.elapsed() >= TABLE_TIMEOUT);
+    }
+}

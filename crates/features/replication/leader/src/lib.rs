@@ -1,0 +1,170 @@
+//! Volumes with copies: on which nodes each lies, and who may write to it. It runs on the leader only.
+//!
+//! Such a volume is one of the store, with a [`Ledger`] as a note. The scheduler places its task, and the ledger follows.
+//!
+//! - `run`: writes the next ledger, which [`skep_lease::plan`] makes, when the store or a report changes.
+//! - `server`: tells the nodes, and hears their requests and reports.
+
+mod metrics;
+mod run;
+mod server;
+mod service;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use parking_lot::Mutex;
+use skep_lease::VolumeRecord as _;
+use skep_lease::ledger::{self, STATUS_NOTE};
+use skep_lease::messages::{Reports, Sheet};
+use skep_lease::{Ledger, status};
+use skep_objects::records::notes;
+use skep_objects::swarmkit::{Task, TaskState, Volume};
+use skep_store::{Store, StoreObject as _};
+use tokio::sync::{Notify, watch};
+
+pub use self::service::ReplicationLeader;
+
+/// What the leader knows of volumes with copies beside the store.
+#[derive(Debug)]
+struct CopiedVolumes {
+    store: Store,
+    /// As the nodes are told, by id.
+    sheets: watch::Sender<BTreeMap<String, Sheet>>,
+    heard: Mutex<Heard>,
+    /// Something was added to [`Heard::marked`].
+    news: Notify,
+}
+
+#[derive(Debug, Default)]
+struct Heard {
+    /// By volume.
+    reports: BTreeMap<String, Reports>,
+    /// The ports that copies are sent to, by node.
+    addrs: BTreeMap<String, SocketAddr>,
+    /// Volumes to look at.
+    marked: BTreeSet<String>,
+}
+
+/// The figures of one volume.
+#[derive(Debug, Clone, PartialEq, Eq)]
+struct CopyFigures {
+    pub volume: String,
+    /// On how many nodes it lies, no older than promised.
+    pub copies: u32,
+    /// The age of the newest copy, in milliseconds.
+    pub age: Option<u64>,
+    pub has_problem: bool,
+}
+
+impl CopiedVolumes {
+    pub fn new(store: Store) -> Arc<Self> {
+        let view = store.view();
+        let sheets = view.volumes().filter_map(|volume| sheet_of(volume));
+        let sheets = sheets.map(|sheet| (sheet.id.clone(), sheet));
+        Arc::new(Self {
+            sheets: watch::Sender::new(sheets.collect()),
+            store,
+            heard: Mutex::default(),
+            news: Notify::new(),
+        })
+    }
+
+    fn reports(&self, volume: &str) -> Reports {
+        let reports = self.heard.lock().reports.get(volume).cloned();
+        reports.unwrap_or_default()
+    }
+
+    /// Adds how its copies are to a volume that a client gets.
+    pub fn describe(&self, volume: &mut Volume) {
+        if let Err(error) = Ledger::of(volume) {
+            let status = serde_json::json!({"Problem": error.to_string()});
+            notes::set(volume, STATUS_NOTE, Some(&status.to_string()));
+        } else if let Some((ledger, copies)) = read(volume) {
+            let mut status = status::of(&ledger, copies, &self.reports(&volume.id), now());
+            if volume.pending_delete {
+                status["Problem"] = "it is being removed, and waits for these nodes".into();
+            }
+            notes::set(volume, STATUS_NOTE, Some(&status.to_string()));
+        }
+    }
+
+    /// What people should know of a running task's volumes: with which moment it began, and what is wrong with copies.
+    pub fn remarks(&self, task: &Task) -> Option<String> {
+        if task.wanted_state() > TaskState::Complete {
+            return None;
+        }
+        let (view, mut remarks) = (self.store.view(), Vec::new());
+        for volume in task.volumes.iter().filter_map(|it| view.volume(&it.id)) {
+            let name = volume.name();
+            remarks.extend(
+                Ledger::of(volume)
+                    .err()
+                    .map(|it| format!("volume {name}: {it}")),
+            );
+            let Some((ledger, copies)) = read(volume) else {
+                continue;
+            };
+            let takeover = ledger.takeover.as_ref();
+            if let Some(takeover) = takeover.filter(|it| it.task.as_ref() == Some(&task.id)) {
+                let (time, from) = (status::time(takeover.at), &takeover.from);
+                remarks.push(format!("volume {name} is as of {time}: {from} was lost"));
+            }
+            let problem = status::problem(&ledger, copies, &self.reports(&volume.id));
+            remarks.extend(problem.map(|problem| format!("volume {name}: {problem}")));
+        }
+        (!remarks.is_empty()).then(|| remarks.join("; "))
+    }
+
+    /// Of all volumes that lie somewhere.
+    pub fn figures(&self) -> Vec<CopyFigures> {
+        let view = self.store.view();
+        let figures = view.volumes().filter_map(|volume| {
+            let (ledger, copies) = read(volume)?;
+            let (holder, reports) = (ledger.holder()?, self.reports(&volume.id));
+            let others = ledger.members.iter().filter(|it| it.node != holder);
+            let moments = others.filter_map(|it| status::moment_of(&ledger, &it.node, &reports));
+            let up = ledger.members.iter().filter(|it| !it.is_down);
+            let good =
+                up.filter(|it| it.node == holder || status::is_fresh(&ledger, &it.node, &reports));
+            Some(CopyFigures {
+                volume: volume.name().to_owned(),
+                copies: u32::try_from(good.count()).unwrap_or(u32::MAX),
+                age: moments.max().map(|moment| now().saturating_sub(moment)),
+                has_problem: status::problem(&ledger, copies, &reports).is_some(),
+            })
+        });
+        figures.collect()
+    }
+}
+
+/// A volume's replication state and its number of replicas. None also if the state cannot be decoded: such a volume is
+/// left as it is.
+fn read(volume: &Volume) -> Option<(Ledger, u8)> {
+    Some((
+        Ledger::of(volume).ok()??,
+        ledger::options_of(volume)?.copies,
+    ))
+}
+
+fn sheet_of(volume: &Volume) -> Option<Sheet> {
+    let spec = volume.spec.as_ref()?;
+    let state = Ledger::of(volume).transpose()?;
+    Some(Sheet {
+        is_unreadable: state.is_err(),
+        ledger: state.unwrap_or_default(),
+        id: volume.id.clone(),
+        name: volume.name().to_owned(),
+        labels: spec.annotations.as_ref()?.labels.clone(),
+        options: spec.driver.as_ref()?.options.clone(),
+        is_removed: volume.pending_delete,
+    })
+}
+
+/// Milliseconds since 1970.
+fn now() -> u64 {
+    let since = SystemTime::now().duration_since(UNIX_EPOCH);
+    since.map_or(0, |since| u64::try_from(since.as_millis()).unwrap_or(0))
+}

@@ -1,0 +1,248 @@
+//! Writes the ledgers of volumes with copies, when the store or a report changes.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use skep_lease::VolumeRecord as _;
+use skep_lease::plan::{NodeFacts, Situation, Surroundings};
+use skep_lease::{Ledger, ledger};
+use skep_manager::support::{affects_tasks, availability, meets_constraints};
+use skep_manager::volumes::{VolumeUsers, with_copies as nodes};
+use skep_objects::swarmkit::node_spec::Availability;
+use skep_objects::swarmkit::{Node, Task, TaskState, node_status::State};
+use skep_store::{Event, Object, StoreObject as _, Tx, TxError, View};
+use skep_supervisor::StatusHandle;
+use tokio::time::Instant;
+use tokio_util::sync::CancellationToken;
+use tracing::{debug, error, warn};
+
+use super::{CopiedVolumes, read, sheet_of};
+
+/// How long a node may be down or drained before its copies are made elsewhere: longer than it takes to restart.
+const AWAY_DELAY: Duration = Duration::from_secs(5 * 60);
+/// How long to wait before the store is written to again.
+const WRITE_RETRY_DELAY: Duration = Duration::from_millis(200);
+
+struct Planner {
+    copies: Arc<CopiedVolumes>,
+    users: VolumeUsers,
+    /// Nodes that are down or drained, with the time from which their copies are replaced.
+    away: BTreeMap<String, Instant>,
+}
+
+/// The swarm around one volume.
+struct Around<'a> {
+    planner: &'a Planner,
+    view: &'a View,
+    task: Option<&'a Task>,
+}
+
+/// Runs until `stop` is cancelled.
+pub(crate) async fn run(
+    copies: Arc<CopiedVolumes>,
+    status: &StatusHandle,
+    stop: CancellationToken,
+) {
+    let (view, mut watch) = copies.store.watch();
+    let mut planner = Planner {
+        copies: Arc::clone(&copies),
+        users: VolumeUsers::default(),
+        away: BTreeMap::new(),
+    };
+    for task in view.tasks() {
+        planner.users.apply(task);
+    }
+    view.nodes().for_each(|node| planner.note_node(node));
+    let known: Vec<String> = copies.sheets.borrow().keys().cloned().collect();
+    let all = view.volumes().map(|volume| volume.id.clone());
+    all.chain(known).for_each(|id| planner.note_volume(&id));
+    drop(view);
+    let mut wake = Some(Instant::now());
+    loop {
+        let marked = std::mem::take(&mut copies.heard.lock().marked);
+        for id in marked {
+            let write = |tx: &mut Tx| planner.write(tx, &id);
+            if planner.change(&copies.store.view(), &id).is_some()
+                && let Err(error) = copies.store.update(write).await
+            {
+                debug!(%error, "ledger of a volume is not stored, trying again");
+                wake = Some(Instant::now() + WRITE_RETRY_DELAY);
+            }
+        }
+        status.succeeded();
+        tokio::select! {
+            () = stop.cancelled() => return,
+            () = copies.news.notified() => {}
+            event = watch.recv() => match event {
+                Some(event) if planner.observe(&event) => wake = Some(Instant::now()),
+                Some(_) => {}
+                None => return,
+            },
+            () = tokio::time::sleep_until(wake.unwrap_or_else(Instant::now)), if wake.is_some() => {
+                let all: Vec<String> = copies.sheets.borrow().keys().cloned().collect();
+                copies.heard.lock().marked.extend(all);
+                let now = Instant::now();
+                wake = planner.away.values().copied().filter(|at| *at > now).min();
+            }
+        }
+    }
+}
+
+impl Planner {
+    /// Marks what an event concerns. Returns whether that may be any volume.
+    fn observe(&mut self, event: &Event) -> bool {
+        let is_removal = matches!(event, Event::Removed(_));
+        match event.object() {
+            Some(Object::Task(task)) if !task.volumes.is_empty() => {
+                match is_removal {
+                    true => self.users.forget(task),
+                    false => self.users.apply(task),
+                };
+                let volumes = task.volumes.iter().map(|volume| volume.id.clone());
+                self.copies.heard.lock().marked.extend(volumes);
+            }
+            Some(Object::Volume(volume)) => self.note_volume(&volume.id),
+            Some(Object::Node(node)) if is_removal => {
+                self.away.remove(&node.id);
+                self.copies.heard.lock().addrs.remove(&node.id);
+                return true;
+            }
+            Some(Object::Node(node)) => {
+                self.note_node(node);
+                return !matches!(event, Event::Updated { old: Object::Node(old), .. }
+                    if !affects_tasks(old, node));
+            }
+            _ => {}
+        }
+        false
+    }
+
+    fn note_node(&mut self, node: &Node) {
+        if nodes::state(node) == State::Down || availability(node) == Availability::Drain {
+            let away = self.away.entry(node.id.clone());
+            away.or_insert_with(|| Instant::now() + AWAY_DELAY);
+        } else {
+            self.away.remove(&node.id);
+        }
+    }
+
+    /// Tells the nodes how the store has a volume, and forgets the reports of those that have it no more.
+    fn note_volume(&self, id: &str) {
+        let view = self.copies.store.view();
+        let sheet = view.volume(id).and_then(|volume| sheet_of(volume));
+        let mut heard = self.copies.heard.lock();
+        match &sheet {
+            Some(sheet) if sheet.is_unreadable => {
+                error!(
+                    volume.name = sheet.name,
+                    "replication state of a volume cannot be decoded, it does not fail over"
+                );
+            }
+            Some(sheet) => {
+                let reports = heard.reports.entry(id.to_owned()).or_default();
+                reports.retain(|node, _| sheet.ledger.member(node).is_some());
+                heard.marked.insert(id.to_owned());
+            }
+            None => drop(heard.reports.remove(id)),
+        }
+        drop(heard);
+        self.copies.sheets.send_if_modified(|sheets| match sheet {
+            Some(sheet) => sheets.insert(id.to_owned(), sheet.clone()) != Some(sheet),
+            None => sheets.remove(id).is_some(),
+        });
+    }
+
+    /// The ledger that a volume should have, if that is another one. The inner none: the volume is to be forgotten.
+    fn change(&self, view: &View, id: &str) -> Option<Option<Ledger>> {
+        let volume = view.volume(id)?;
+        let (ledger, copies) = read(volume)?;
+        let mut tasks = self.users.of(id).filter_map(|(task, _)| view.task(task));
+        let task = tasks.find(|task| task.wanted_state() <= TaskState::Complete);
+        let task = task.map(|task| &**task);
+        let situation = Situation {
+            copies: usize::from(copies),
+            is_removed: volume.pending_delete,
+            task: task.map(|task| (task.id.as_str(), task.node_id.as_str())),
+            reports: &self.copies.reports(id),
+            swarm: &Around {
+                planner: self,
+                view,
+                task,
+            },
+        };
+        let next = situation.next(ledger.clone());
+        (next != Some(ledger)).then_some(next)
+    }
+
+    fn write(&self, tx: &mut Tx, id: &str) -> Result<(), TxError> {
+        match self.change(tx, id) {
+            None => Ok(()),
+            Some(None) => tx.remove_volume(id).map(drop),
+            Some(Some(ledger)) => write(tx, id, &ledger),
+        }
+    }
+}
+
+/// Stores a volume's ledger.
+pub(super) fn write(tx: &mut Tx, id: &str, ledger: &Ledger) -> Result<(), TxError> {
+    let before = tx.volume(id).and_then(|it| read(it)).map(|it| it.0);
+    let volume = tx.edit_volume(id, |volume| ledger.write(volume))?;
+    let moment = |ledger: &Ledger| Some(ledger.takeover.as_ref()?.at);
+    if before.as_ref().and_then(moment) != moment(ledger) {
+        warn!(
+            volume.name = volume.name(),
+            node.id = ledger.holder(),
+            "a copy takes the place of a volume whose node is lost, without its last changes"
+        );
+    }
+    Ok(())
+}
+
+impl Surroundings for Around<'_> {
+    fn node(&self, id: &str) -> Option<NodeFacts> {
+        let node = self.view.node(id)?;
+        let away = self.planner.away.get(id);
+        Some(NodeFacts {
+            host: nodes::host(node).to_owned(),
+            addr: self.planner.copies.heard.lock().addrs.get(id).copied(),
+            architecture: nodes::architecture(node).to_owned(),
+            is_down: nodes::state(node) == State::Down,
+            is_drained: availability(node) == Availability::Drain,
+            is_spent: nodes::obstacle(node).is_some()
+                || away.is_some_and(|at| *at <= Instant::now()),
+        })
+    }
+
+    /// One on which the task can run, that has the task's other volumes, or the fewest.
+    fn spare(&self, wanting: &Ledger) -> Option<String> {
+        let own: BTreeSet<&str> = self
+            .task
+            .iter()
+            .flat_map(|it| &it.volumes)
+            .map(|it| &*it.id)
+            .collect();
+        let (mut counts, mut siblings) = (BTreeMap::<String, usize>::new(), BTreeSet::new());
+        for volume in self.view.volumes().filter(|it| ledger::has_copies(it)) {
+            for member in read(volume).into_iter().flat_map(|(it, _)| it.members) {
+                if own.contains(&*volume.id) {
+                    siblings.insert(member.node.clone());
+                }
+                *counts.entry(member.node).or_default() += 1;
+            }
+        }
+        let spec = self.task.and_then(|task| task.spec.as_deref());
+        let candidates = self.view.nodes().filter(|node| {
+            nodes::state(node) == State::Ready
+                && availability(node) == Availability::Active
+                && nodes::can_have(node, &wanting.architecture)
+                && wanting.member(&node.id).is_none()
+        });
+        let best = candidates.min_by_key(|node| {
+            let is_unfit = spec.is_some_and(|spec| !meets_constraints(node, spec));
+            let count = counts.get(&node.id).copied().unwrap_or(0);
+            (is_unfit, !siblings.contains(&node.id), count)
+        });
+        best.map(|node| node.id.clone())
+    }
+}

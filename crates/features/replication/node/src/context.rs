@@ -1,0 +1,107 @@
+//! What all volumes with copies of a node share.
+
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use parking_lot::Mutex;
+use skep_engine::Engine;
+use skep_engine::volume::Volumes;
+use skep_lease::messages::Word;
+use skep_rpc::{CALL_TIMEOUT, NodeIdentity, skep_v1::copies_client::CopiesClient};
+use skep_supervisor::StatusHandle;
+use tokio::runtime::Handle;
+use tokio::sync::Notify;
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
+use tonic::Status;
+use tonic::transport::Channel;
+use tracing::debug;
+
+pub(super) struct Context {
+    pub identity: NodeIdentity,
+    pub node: String,
+    /// Where other nodes reach this one.
+    pub addr: SocketAddr,
+    pub volumes: Volumes,
+    /// The folder with a file for each volume.
+    pub records: PathBuf,
+    /// The folder with a socket for each guard.
+    pub sockets: PathBuf,
+    pub runtime: Handle,
+    /// The way to the managers, while there is a session.
+    pub managers: Mutex<Option<Channel>>,
+    /// A volume has another report.
+    pub news: Notify,
+    /// Held while orders are taken up, and while a volume that they do not list is forgotten.
+    pub listing: Mutex<()>,
+    pub stop: CancellationToken,
+    pub threads: TaskTracker,
+    pub status: StatusHandle,
+}
+
+impl Context {
+    pub fn new(
+        engine: &Engine,
+        identity: &NodeIdentity,
+        addr: SocketAddr,
+        status: StatusHandle,
+    ) -> Self {
+        Self {
+            status,
+            identity: identity.clone(),
+            node: identity.node_id().to_owned(),
+            addr,
+            volumes: engine.volumes().clone(),
+            records: engine.config().data_root.join("volume-copies"),
+            sockets: engine.config().exec_root.join("guards"),
+            runtime: Handle::current(),
+            managers: Mutex::default(),
+            news: Notify::new(),
+            listing: Mutex::default(),
+            stop: CancellationToken::new(),
+            threads: TaskTracker::new(),
+        }
+    }
+
+    /// Starts a thread that the agent's end waits for.
+    pub fn spawn(&self, name: &str, work: impl FnOnce() + Send + 'static) -> Result<(), String> {
+        let (token, runtime) = (self.threads.token(), self.runtime.clone());
+        let thread = std::thread::Builder::new().name(name.to_owned());
+        let started = thread.spawn(move || {
+            let _inside = runtime.enter();
+            work();
+            drop(token);
+        });
+        started
+            .map(drop)
+            .map_err(|error| format!("no thread can be started: {error}"))
+    }
+
+    /// Tells the managers, and does not wait: who needs an answer asks again.
+    pub fn tell_soon(&self, word: Word) {
+        let Some(channel) = self.managers.lock().clone() else {
+            return;
+        };
+        self.runtime.spawn(async move {
+            if let Err(error) = tell(channel, &word).await {
+                debug!(%error, "managers have not heard a request for a volume");
+            }
+        });
+    }
+}
+
+pub(super) async fn tell(channel: Channel, word: &Word) -> Result<(), Status> {
+    let word = serde_json::to_vec(word).map_err(|error| Status::internal(error.to_string()))?;
+    let mut client = CopiesClient::new(channel);
+    match tokio::time::timeout(CALL_TIMEOUT, client.tell(word)).await {
+        Ok(answer) => answer.map(drop),
+        Err(_) => Err(Status::deadline_exceeded("the managers do not answer")),
+    }
+}
+
+/// Milliseconds since 1970.
+pub(super) fn wall_clock() -> u64 {
+    let since = SystemTime::now().duration_since(UNIX_EPOCH);
+    since.map_or(0, |since| u64::try_from(since.as_millis()).unwrap_or(0))
+}

@@ -1,0 +1,283 @@
+//! The keeper's work on the node that holds a volume: mounts it while it may be written to, has the copies kept up to
+//! date, and passes it on when its task is elsewhere.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use rustix::fs::StatVfsMountFlags;
+use skep_blocks::{ImageCopy, Moment};
+use skep_engine::volume::Gate;
+use skep_lease::messages::Sheet;
+use skep_lease::{Message, Writing};
+use skep_runtime::device_mount::is_mounted;
+use skep_runtime::image_disk::{
+    self,
+    guard::{self, Guard},
+};
+use tokio_util::sync::CancellationToken;
+use tracing::{error, info, warn};
+
+use super::original::Original;
+use super::receiver;
+use super::sender::Sender;
+use super::volume::Volume;
+
+const NO_LOAN: &str = "this node reaches neither the managers nor the node that could take over";
+
+/// A volume that this node holds. Dropping it ends the copying, and leaves a mount as it is.
+pub(super) struct Holding {
+    volume: Arc<Volume>,
+    original: Arc<Original>,
+    senders: BTreeMap<String, CancellationToken>,
+    /// The number of the terms under which the managers were asked to give the volume to another node.
+    passed: Option<u64>,
+    /// Set from the exit of the watchdog until the volume is mounted with a new one.
+    fenced: Option<skep_supervisor::Degradation>,
+}
+
+impl Holding {
+    /// Takes the image as it is: a copy, what an earlier daemon has mounted, or what a crash has left.
+    pub fn begin(volume: &Arc<Volume>) -> Result<Self, String> {
+        let (image, data) = (volume.place.image(), volume.place.data());
+        let guard = Guard::find(&volume.guard_socket()).filter(|_| is_mounted(&data));
+        let original = if guard.is_some() {
+            volume.state.lock().guard = guard;
+            Original::in_use(image, data)
+        } else {
+            unmount(volume)?;
+            let _files = volume.files.lock();
+            let copy = receiver::open(volume).map_err(|error| error.to_string())?;
+            Original::at_rest(image, data, copy.moment().map(|moment| moment.at))
+        };
+        volume.facts.lock().refusal = None;
+        Ok(Self {
+            volume: Arc::clone(volume),
+            original: original.map_err(|error| format!("its image cannot be watched: {error}"))?,
+            senders: BTreeMap::new(),
+            passed: None,
+            fenced: None,
+        })
+    }
+
+    /// Does what is due. After an error this is of no use any more.
+    pub fn step(&mut self, sheet: &Sheet) -> Result<Gate, String> {
+        let volume = Arc::clone(&self.volume);
+        self.send_to_members(sheet)?;
+        if self.original.resting().is_none() && volume.state.lock().guard.is_none() {
+            volume.place.set_gate(Err(NO_LOAN.to_owned()));
+            // The guard has done it, unless it failed or was killed.
+            if fence(&volume) {
+                warn!(volume.name = %volume.name, "writing to a volume was ended, because another node might take over");
+            }
+            let cause = format!(
+                "volume {} is fenced: its lease expired, or its watchdog exited",
+                volume.name
+            );
+            self.fenced = Some(volume.context.status.degrade(cause));
+            self.original.rest()?;
+            volume.bell.ring();
+        }
+        let ledger = &sheet.ledger;
+        let elsewhere = ledger.wanted.as_deref();
+        let elsewhere = elsewhere.filter(|node| *node != volume.context.node);
+        if elsewhere.is_some() || volume.is_ending() {
+            let gate = Err("it is on its way to another node".to_owned());
+            volume.place.set_gate(gate.clone());
+            if volume.place.users().is_empty() {
+                self.hand_over(elsewhere)?;
+            }
+            return Ok(gate);
+        }
+        if !volume.state.lock().may_write() {
+            return Ok(Err(NO_LOAN.to_owned()));
+        }
+        if volume.has_user_left.swap(false, Ordering::Relaxed) {
+            self.unmount_if_failed()?;
+        }
+        if self.original.resting().is_some() {
+            if !volume.place.users().is_empty() {
+                return Ok(Err("the task before has not ended yet".to_owned()));
+            }
+            self.mount()?;
+            if self.fenced.take().is_some() {
+                volume.context.status.restarted();
+            }
+        }
+        let mut state = volume.state.lock();
+        state.tell_guard();
+        let is_open = state.guard.is_some() && state.may_write();
+        Ok(is_open.then_some(()).ok_or_else(|| NO_LOAN.to_owned()))
+    }
+
+    /// A file system that has given up, as on a full host, stays so until it is mounted anew.
+    fn unmount_if_failed(&self) -> Result<(), String> {
+        let place = &self.volume.place;
+        let is_read_only = |it: rustix::fs::StatVfs| it.f_flag.contains(StatVfsMountFlags::RDONLY);
+        let has_failed = self.original.resting().is_none()
+            && place.users().is_empty()
+            && (image_disk::sync(&place.data()).is_err()
+                || rustix::fs::statvfs(place.data()).is_ok_and(is_read_only));
+        if has_failed {
+            place.set_gate(Err("it is mounted anew".to_owned()));
+            if place.users().is_empty() {
+                self.original.rest()?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Whether the daemon can end without harm: nobody can take over, or who can has everything.
+    pub fn is_ready_to_end(&self) -> bool {
+        let Some(at) = self.original.resting() else {
+            return self.volume.state.lock().part.writing(guard::now()) == Writing::Allowed;
+        };
+        let copies = self.volume.copies();
+        let mut copies = copies.values();
+        copies.all(|copy| copy.moment == Some(at) || copy.failure.is_some()) && self.is_noted(at)
+    }
+
+    /// Whether the image's own moment is on disk, as far as any copy has it.
+    fn is_noted(&self, at: u64) -> bool {
+        let own = ImageCopy::at(&self.volume.place.dir()).moment();
+        let copies = self.volume.copies();
+        own.is_some_and(|own| own.at == at) || copies.values().all(|copy| copy.moment != Some(at))
+    }
+
+    fn send_to_members(&mut self, sheet: &Sheet) -> Result<(), String> {
+        let (volume, ledger) = (&self.volume, &sheet.ledger);
+        self.senders.retain(|node, stop| {
+            if !ledger.has(node) {
+                stop.cancel();
+                volume.facts.lock().copies.remove(node);
+            }
+            ledger.has(node)
+        });
+        for node in ledger.members.iter().map(|member| &member.node) {
+            if ledger.has(node) && *node != volume.context.node && !self.senders.contains_key(node)
+            {
+                let stop = volume.stop.child_token();
+                volume.facts.lock().copies.entry(node.clone()).or_default();
+                let sender = Sender::new(volume, node, self.original.follow(), stop.clone());
+                volume.context.spawn("volume sender", || sender.run())?;
+                self.senders.insert(node.clone(), stop);
+            }
+        }
+        Ok(())
+    }
+
+    fn mount(&self) -> Result<(), String> {
+        let volume = &self.volume;
+        let mut state = volume.state.lock();
+        state.record.is_original = true;
+        volume.save(&mut state)?;
+        drop(state);
+        volume.facts.lock().moment = None;
+        let copy = ImageCopy::at(&volume.place.dir());
+        copy.become_original().map_err(|error| error.to_string())?;
+        // A copy has holes where the image had zeros. Without the room it is still of use.
+        let _ = volume.place.reserve(volume.options.size);
+        // Only one connection to a guard is heard at a time.
+        volume.state.lock().guard = None;
+        let name = volume.name.clone();
+        let failed = move |status| {
+            error!(volume.name = %name, %status, "fencing process of a replicated volume failed");
+        };
+        let guard = std::fs::create_dir_all(&volume.context.sockets)
+            .and_then(|()| Guard::start(&volume.guard_socket(), &volume.place.data(), failed));
+        let guard = guard.map_err(|error| format!("its guard cannot be started: {error}"))?;
+        let mut state = volume.state.lock();
+        state.guard = Some(guard);
+        state.tell_guard();
+        if !state.may_write() {
+            drop(state);
+            return release_guard(volume);
+        }
+        drop(state);
+        self.original.mount()?;
+        info!(volume.name = %volume.name, "volume with copies is written to on this node");
+        Ok(())
+    }
+
+    /// Unmounts, and gives the volume to a node as soon as that has all of it.
+    fn hand_over(&mut self, to: Option<&str>) -> Result<(), String> {
+        let volume = &self.volume;
+        let Some(at) = self.original.resting() else {
+            self.original.rest()?;
+            volume.bell.ring();
+            return release_guard(volume);
+        };
+        let number = volume.state.lock().part.terms().map_or(0, |it| it.number);
+        let copies = volume.copies();
+        if !self.is_noted(at) {
+            // From here on it is as good as that copy, and need not be compared or set aside.
+            let noted = ImageCopy::at(&volume.place.dir()).confirm(Moment { number, at });
+            noted.map_err(|error| error.to_string())?;
+        }
+        let has_all = |node: &&str| {
+            let copy = copies.get(*node);
+            copy.is_some_and(|it| it.moment == Some(at) && it.failure.is_none() && it.is_fresh)
+        };
+        if let Some(to) = to.filter(has_all).filter(|_| self.passed != Some(number)) {
+            let mut state = volume.state.lock();
+            let message = state.part.pass_on(to);
+            volume.save(&mut state)?;
+            drop(state);
+            // The loan's thread repeats it until the managers have heard.
+            self.passed = Some(number);
+            if let Some(Message::Change(request)) = message {
+                volume.request(request);
+            }
+        }
+        Ok(())
+    }
+}
+
+impl Drop for Holding {
+    fn drop(&mut self) {
+        self.senders.values().for_each(CancellationToken::cancel);
+        self.volume.facts.lock().copies.clear();
+        self.volume.bell.ring();
+        self.original.close();
+    }
+}
+
+/// Ends all writing to the volume, and logs a failure. Returns whether it worked. The caller unmounts in either case.
+fn fence(volume: &Volume) -> bool {
+    let data = volume.place.data();
+    match guard::end_use(&data) {
+        Err(error) if is_mounted(&data) => {
+            error!(volume.name = %volume.name, %error, "fencing of a replicated volume failed, its task may still write");
+            false
+        }
+        Ok(()) | Err(_) => true,
+    }
+}
+
+/// Makes sure that nothing writes to the image, whatever has it. There must be no [`Holding`].
+pub(super) fn unmount(volume: &Volume) -> Result<(), String> {
+    let (image, data) = (volume.place.image(), volume.place.data());
+    if is_mounted(&data) {
+        if !volume.place.users().is_empty() {
+            fence(volume);
+        }
+        match image_disk::unmount(&image, &data) {
+            Err(error) if !error.is_of_last_writes() => return Err(error.to_string()),
+            _ => {}
+        }
+    } else if image.exists() {
+        image_disk::end_others(&image).map_err(|error| error.to_string())?;
+    }
+    release_guard(volume)
+}
+
+/// For a volume that is not mounted.
+fn release_guard(volume: &Volume) -> Result<(), String> {
+    let (socket, guard) = (volume.guard_socket(), volume.state.lock().guard.take());
+    if let Some(guard) = guard.or_else(|| Guard::find(&socket)) {
+        let released = guard.release();
+        released.map_err(|error| format!("its guard does not end: {error}"))?;
+    }
+    let _ = std::fs::remove_file(socket);
+    Ok(())
+}

@@ -1,0 +1,198 @@
+//! Volumes with copies on this node: written here and sent to others, or received. docs/internals/volume-copies.md has
+//! the reasons.
+//!
+//! - `managers`: hears their orders, and tells them how the volumes are.
+//! - `volume`: what the threads of one volume share, and what of it is on disk.
+//! - `loan`: the thread that has the loan prolonged, or takes over.
+//! - `keeper`: the thread that brings the image to what the ledger says; `holding` is its work where this node writes.
+//! - `original`: the image that is written to, and what was written.
+//! - `sender`, `receiver`, `wire`: copies and promises between two nodes.
+//!
+//! They are threads because nearly all they do waits for a disk.
+//!
+//! **Invariants.** An image is mounted only with a guard that knows the end of the loan. An image that may have changes
+//! which the next writer lacks is never written over or deleted, unless the volume is removed.
+
+mod bell;
+mod context;
+mod holding;
+mod keeper;
+mod loan;
+mod managers;
+mod original;
+mod receiver;
+mod sender;
+mod volume;
+mod wire;
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use skep_agent::{ManagerSession, NodeService, ServiceContext};
+use skep_lease::messages::Orders;
+use skep_rpc::{CopiesStream, NodeStream};
+use skep_supervisor::StatusHandle;
+use tokio::sync::oneshot;
+use tokio::task::JoinHandle;
+use tokio::time::timeout;
+use tracing::{error, warn};
+
+use self::context::Context;
+use self::volume::{AllVolumes, Record, Volume};
+use self::wire::Wire;
+
+/// How long a daemon that ends waits for its last changes to arrive, and for the managers to hear of its end.
+const STOP_TIMEOUT: Duration = Duration::from_secs(5);
+/// The same for a node that leaves the swarm.
+const LEAVE_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// The volumes with copies of a node.
+struct NodeCopies {
+    context: Arc<Context>,
+    all: AllVolumes,
+    /// Wakes the keepers when a container has given a volume back.
+    users: JoinHandle<()>,
+}
+
+/// Starts the node service with the volumes that an earlier daemon left, also without managers.
+pub fn start(context: &ServiceContext<'_>, status: StatusHandle) -> Arc<dyn NodeService> {
+    NodeCopies::spawn(Context::new(
+        context.engine,
+        context.identity,
+        context.port.addr(),
+        status,
+    ))
+}
+
+#[async_trait]
+impl NodeService for NodeCopies {
+    async fn run_session(self: Arc<Self>, session: &ManagerSession) -> tonic::Status {
+        self.attend(session).await
+    }
+
+    fn accepts(&self, stream: &NodeStream) -> bool {
+        skep_rpc::is_for_copies(stream)
+    }
+
+    async fn serve(self: Arc<Self>, stream: NodeStream, node: String) {
+        self.receive(stream.into(), node).await;
+    }
+
+    /// Mounts stay, and the next agent finds them.
+    async fn stop(&self) {
+        self.wind_down(STOP_TIMEOUT).await;
+        self.end_threads().await;
+    }
+
+    /// Sends the last changes, and turns the replicas here into local volumes.
+    async fn leave(self: Arc<Self>) {
+        self.wind_down(LEAVE_TIMEOUT).await;
+        let (volumes, copies) = (self.volumes(), Arc::clone(&self));
+        let _ = tokio::task::spawn_blocking(move || copies.apply(Orders::default())).await;
+        let retired = volumes.iter().map(|volume| volume.stop.cancelled());
+        let _ = timeout(LEAVE_TIMEOUT, futures::future::join_all(retired)).await;
+        self.end_threads().await;
+    }
+}
+
+impl NodeCopies {
+    fn spawn(context: Context) -> Arc<Self> {
+        let context = Arc::new(context);
+        let all = AllVolumes::default();
+        let (mut leaving, woken) = (context.volumes.users_leaving(), Arc::clone(&all));
+        let users = tokio::spawn(async move {
+            while leaving.changed().await.is_ok() {
+                woken
+                    .lock()
+                    .values()
+                    .for_each(|volume| volume.note_user_left());
+            }
+        });
+        let copies = Arc::new(Self {
+            context,
+            all,
+            users,
+        });
+        for record in Record::load_all(&copies.context.records) {
+            copies.start(record);
+        }
+        copies
+    }
+
+    fn start(&self, record: Record) {
+        let name = record.sheet.name.clone();
+        let started = Volume::new(&self.context, record).and_then(|volume| {
+            self.all.lock().insert(volume.id.clone(), volume.clone());
+            let (keeper, loan, all) = (volume.clone(), volume.clone(), self.all.clone());
+            let context = &self.context;
+            context.spawn("volume keeper", move || keeper::run(&keeper, &all))?;
+            context.spawn("volume loan", move || loan::run(&loan))
+        });
+        if let Err(error) = started {
+            error!(volume.name = %name, %error, "volume with copies cannot be kept on this node");
+        }
+    }
+
+    fn volumes(&self) -> Vec<Arc<Volume>> {
+        self.all.lock().values().cloned().collect()
+    }
+
+    /// Takes up what the managers say. Blocks.
+    fn apply(&self, orders: Orders) {
+        let turn = self.context.listing.lock();
+        let listed: BTreeSet<&String> = orders.volumes.iter().map(|sheet| &sheet.id).collect();
+        for volume in self.volumes() {
+            if !listed.contains(&volume.id) && !orders.unreadable.contains(&volume.id) {
+                volume.unlist();
+            }
+        }
+        for sheet in orders.volumes {
+            let known = self.all.lock().get(&sheet.id).cloned();
+            match known {
+                Some(volume) => volume.take(sheet),
+                None => self.start(Record::new(sheet)),
+            }
+        }
+        drop(turn);
+        self.context.volumes.set_names_of_swarm(orders.names);
+    }
+
+    /// Answers another node until it goes.
+    async fn receive(&self, stream: CopiesStream, node: String) {
+        let wire = Wire::new(stream, &self.context, self.context.stop.clone());
+        let (done, ended) = oneshot::channel::<()>();
+        let all = self.all.clone();
+        let serving = self.context.spawn("volume receiver", move || {
+            receiver::serve(wire, &node, &all);
+            drop(done);
+        });
+        if serving.is_ok() {
+            let _ = ended.await;
+        }
+    }
+
+    /// Leaves each volume so that the end of this daemon neither stops a writer nor loses a change.
+    async fn wind_down(&self, patience: Duration) {
+        let volumes = self.volumes();
+        volumes.iter().for_each(|volume| volume.begin_end());
+        let ready = volumes.iter().map(|volume| volume.ready_to_end.cancelled());
+        if timeout(patience, futures::future::join_all(ready))
+            .await
+            .is_err()
+        {
+            warn!("volumes with copies are left before other nodes have heard of it");
+        }
+    }
+
+    async fn end_threads(&self) {
+        self.users.abort();
+        self.context.stop.cancel();
+        self.volumes().iter().for_each(|volume| volume.bell.ring());
+        self.context.threads.close();
+        // One that reads a whole image ends when it has, and sends nothing.
+        let _ = timeout(STOP_TIMEOUT, self.context.threads.wait()).await;
+        self.all.lock().clear();
+    }
+}

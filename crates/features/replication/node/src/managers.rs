@@ -1,0 +1,81 @@
+//! Hears the managers' orders for volumes with copies, and tells them how the volumes are.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use skep_agent::ManagerSession;
+use skep_lease::messages::{Hello, Orders, Word};
+use skep_rpc::skep_v1::copies_client::CopiesClient;
+use tonic::transport::Channel;
+use tonic::{Status, Streaming};
+
+use super::NodeCopies;
+use super::context::{Context, tell};
+
+/// Forgets the channel when the session ends.
+struct Leave<'a>(&'a Context);
+
+impl Drop for Leave<'_> {
+    fn drop(&mut self) {
+        *self.0.managers.lock() = None;
+    }
+}
+
+impl NodeCopies {
+    /// Listens and reports until the stream breaks.
+    pub(crate) async fn attend(self: &Arc<Self>, session: &ManagerSession) -> Status {
+        let channel = &session.channel;
+        *self.context.managers.lock() = Some(channel.clone());
+        let _leave = Leave(&self.context);
+        let (session_id, addr) = (session.id.clone(), self.context.addr);
+        let hello = serde_json::to_vec(&Hello { session_id, addr }).unwrap_or_default();
+        let mut client = CopiesClient::new(channel.clone());
+        match client.watch(hello).await {
+            Ok(orders) => tokio::select! {
+                error = self.listen(orders.into_inner()) => error,
+                error = self.report(channel) => error,
+            },
+            Err(error) => error,
+        }
+    }
+
+    async fn listen(self: &Arc<Self>, mut stream: Streaming<Vec<u8>>) -> Status {
+        loop {
+            let orders: Orders = match stream.message().await {
+                Ok(Some(text)) => match serde_json::from_slice(&text) {
+                    Ok(orders) => orders,
+                    Err(error) => return Status::invalid_argument(error.to_string()),
+                },
+                Ok(None) => return Status::unavailable("the manager has ended the stream"),
+                Err(error) => return error,
+            };
+            let copies = Arc::clone(self);
+            let _ = tokio::task::spawn_blocking(move || copies.apply(orders)).await;
+            self.context.status.succeeded();
+        }
+    }
+
+    /// Tells of all volumes, and then of each that changes.
+    async fn report(&self, channel: &Channel) -> Status {
+        let mut told = BTreeMap::new();
+        loop {
+            let mut before = std::mem::take(&mut told);
+            for volume in self.volumes() {
+                let Some(report) = volume.report.lock().clone() else {
+                    continue;
+                };
+                if before.remove(&volume.id).as_ref() != Some(&report) {
+                    let word = Word::Report {
+                        volume: volume.id.clone(),
+                        report: Box::new(report.clone()),
+                    };
+                    if let Err(error) = tell(channel.clone(), &word).await {
+                        return error;
+                    }
+                }
+                told.insert(volume.id.clone(), report);
+            }
+            self.context.news.notified().await;
+        }
+    }
+}

@@ -1,0 +1,67 @@
+//! What is wrong with the swarm, by a manager's store and what the features say.
+
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use skep_lease::{Ledger, VolumeRecord as _};
+use skep_objects::TaskRow;
+use skep_objects::problems::{NodeFacts, Problem, ServiceFacts, problems};
+use skep_objects::skep_v1::NodeLoad;
+use skep_objects::swarmkit::Node;
+use skep_store::records::Record as _;
+use skep_store::{StoreObject as _, View};
+
+use crate::orchestrator::rebalance::RebalanceRequest;
+use crate::plugin_records::{Grant, Lease};
+use crate::service::LeaderServices;
+
+impl LeaderServices {
+    /// The worst first. `nodes` say which managers are reachable, and `loads` how full the disks are.
+    #[must_use]
+    pub fn problems(&self, view: &View, nodes: &[Node], loads: &[NodeLoad]) -> Vec<Problem> {
+        let nodes: Vec<NodeFacts> = nodes.iter().map(|node| facts(node, loads)).collect();
+        let services: Vec<_> = view.services().map(|it| ServiceFacts::of(it)).collect();
+        let tasks: Vec<_> = view.tasks().map(|task| TaskRow::of(task)).collect();
+        let mut found = problems(&nodes, &services, &tasks, now());
+        found.extend(self.iter().flat_map(|service| service.problems(view)));
+        found.sort_by_key(|problem| problem.level);
+        found
+    }
+
+    /// The stored records that this version cannot decode, as `swarm doctor` prints them.
+    #[must_use]
+    pub fn unreadable_records(&self, view: &View) -> Vec<String> {
+        let volumes = view.volumes().filter_map(|volume| {
+            let error = Ledger::of(volume).err()?;
+            Some(format!("volume {}: {error}", volume.name()))
+        });
+        let own = [
+            Grant::unreadable(view),
+            Lease::unreadable(view),
+            RebalanceRequest::unreadable(view),
+        ];
+        let records = own
+            .into_iter()
+            .chain(self.iter().map(|it| it.unreadable_records(view)));
+        volumes
+            .chain(records.flatten().map(|it| it.to_string()))
+            .collect()
+    }
+}
+
+fn facts(node: &Node, loads: &[NodeLoad]) -> NodeFacts {
+    let load = loads.iter().find(|load| load.node_id == node.id);
+    let load = load.and_then(|load| load.load).unwrap_or_default();
+    let used = load.disk_used_bytes.saturating_mul(100);
+    NodeFacts {
+        disk_used_percent: used.checked_div(load.disk_bytes).unwrap_or(0),
+        ..NodeFacts::of(node)
+    }
+}
+
+/// Milliseconds since 1970.
+fn now() -> i64 {
+    let since = SystemTime::now().duration_since(UNIX_EPOCH);
+    since.map_or(0, |since| {
+        i64::try_from(since.as_millis()).unwrap_or(i64::MAX)
+    })
+}

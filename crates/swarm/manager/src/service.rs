@@ -1,0 +1,121 @@
+//! How a feature plugs into the manager.
+
+use std::fmt::Debug;
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use skep_objects::problems::Problem;
+use skep_objects::swarmkit::{Service, Task, Volume};
+use skep_rpc::swarmkit::control_server::Control;
+use skep_store::records::UnreadableRecord;
+use skep_store::{Store, Tx, TxError, View};
+use skep_supervisor::{ServiceError, StatusHandle, Supervisor};
+use tokio_util::sync::CancellationToken;
+use tonic::Status;
+use tonic::service::RoutesBuilder;
+
+use crate::dispatcher::Dispatcher;
+use crate::engines::Engines;
+use crate::leader_part::LeaderPart;
+use crate::metrics::MetricFamily;
+
+/// The part of a feature that runs on the leader. It lives as long as the daemon, and keeps what belongs to one term in
+/// a [`LeaderPart`]. Only `name` and `run` are required.
+#[async_trait]
+pub trait LeaderService: Debug + Send + Sync + 'static {
+    /// What `swarm doctor` and the log call it.
+    fn name(&self) -> &'static str;
+
+    /// Adds its gRPC services to the manager's port. Their `.proto` files say who may call them.
+    fn add_routes(&self, _routes: &mut RoutesBuilder, _sessions: &Sessions) {}
+
+    /// Called after an election, before any node has a session.
+    fn begin_term(&self, _store: &Store) {}
+
+    /// Works until `term.stop` is cancelled. After an error it is called again, with backoff.
+    async fn run(&self, term: &Term, status: &StatusHandle) -> Result<(), ServiceError>;
+
+    /// Called when this manager no longer leads.
+    fn end_term(&self) {}
+
+    /// Runs in the transaction that removes a service.
+    fn on_service_removal(&self, _tx: &mut Tx, _service: &Service) -> Result<(), TxError> {
+        Ok(())
+    }
+
+    /// Runs in the transaction that has changed the swarm's settings.
+    fn on_swarm_update(&self, _tx: &mut Tx) -> Result<(), TxError> {
+        Ok(())
+    }
+
+    /// Adds to a volume that a client gets.
+    fn describe_volume(&self, _volume: &mut Volume) {}
+
+    /// What `docker service ps` shows as the error of a task that runs.
+    fn task_warning(&self, _task: &Task) -> Option<String> {
+        None
+    }
+
+    /// For `swarm doctor`, the dashboard and alerts. Any manager is asked.
+    fn problems(&self, _view: &View) -> Vec<Problem> {
+        Vec::new()
+    }
+
+    /// Its records that cannot be decoded. Any manager is asked.
+    fn unreadable_records(&self, _view: &View) -> Vec<UnreadableRecord> {
+        Vec::new()
+    }
+
+    /// Any manager is asked.
+    fn metrics(&self) -> Vec<MetricFamily> {
+        Vec::new()
+    }
+}
+
+/// The leader services of a daemon. A cheap clone.
+#[derive(Debug, Clone, Default)]
+pub struct LeaderServices {
+    pub(crate) supervisor: Supervisor,
+    all: Arc<[Arc<dyn LeaderService>]>,
+}
+
+/// What a service has while this manager leads.
+#[derive(Clone)]
+pub struct Term {
+    pub store: Store,
+    /// The control API, which also knows which managers are reachable.
+    pub control: Arc<dyn Control>,
+    /// The nodes' engines, and their load.
+    pub engines: Arc<Engines>,
+    pub services: LeaderServices,
+    /// Cancelled when the term ends.
+    pub stop: CancellationToken,
+}
+
+/// The nodes' sessions with the dispatcher.
+#[derive(Debug, Clone)]
+pub struct Sessions(pub(crate) LeaderPart<Dispatcher>);
+
+impl LeaderServices {
+    pub fn new(supervisor: Supervisor, all: Vec<Arc<dyn LeaderService>>) -> Self {
+        let all = all.into();
+        Self { supervisor, all }
+    }
+
+    pub(crate) fn iter(&self) -> impl Iterator<Item = &Arc<dyn LeaderService>> {
+        self.all.iter()
+    }
+}
+
+impl Debug for Term {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Term").finish_non_exhaustive()
+    }
+}
+
+impl Sessions {
+    /// Checks that this is the node's session. The token is cancelled when that ends.
+    pub fn check(&self, node: &str, session: &str) -> Result<CancellationToken, Status> {
+        Ok(self.0.get()?.session(node, session)?.ended)
+    }
+}
