@@ -5,6 +5,7 @@
 
 mod buildkit;
 mod messages;
+mod methods;
 mod services;
 
 use std::path::{Path, PathBuf};

@@ -12,6 +12,8 @@ pub mod endpoints_client {
     use tonic::codegen::http::Uri;
     /// Served beside docker.swarmkit.v1.Dispatcher, same authorisation; agents treat Unimplemented as
     /// "the manager is dockerd".
+    /// @callers members
+    /// @forward always
     #[derive(Debug, Clone)]
     pub struct EndpointsClient<T> {
         inner: tonic::client::Grpc<T>,
@@ -139,6 +141,8 @@ pub mod endpoints_server {
     }
     /// Served beside docker.swarmkit.v1.Dispatcher, same authorisation; agents treat Unimplemented as
     /// "the manager is dockerd".
+    /// @callers members
+    /// @forward always
     #[derive(Debug)]
     pub struct EndpointsServer<T> {
         inner: Arc<T>,
@@ -316,6 +320,8 @@ pub mod engines_client {
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
     /// Served by skep managers. Agents treat Unimplemented as "the manager is dockerd".
+    /// @callers managers
+    /// @forward always
     #[derive(Debug, Clone)]
     pub struct EnginesClient<T> {
         inner: tonic::client::Grpc<T>,
@@ -385,6 +391,7 @@ pub mod engines_client {
             self.inner = self.inner.max_encoding_message_size(limit);
             self
         }
+        /// @callers members
         pub async fn attend(
             &mut self,
             request: impl tonic::IntoStreamingRequest<
@@ -410,6 +417,7 @@ pub mod engines_client {
             req.extensions_mut().insert(GrpcMethod::new("skep.v1.Engines", "Attend"));
             self.inner.streaming(req, path, codec).await
         }
+        /// @callers members
         pub async fn serve(
             &mut self,
             request: impl tonic::IntoStreamingRequest<
@@ -505,6 +513,7 @@ pub mod engines_server {
             >
             + std::marker::Send
             + 'static;
+        /// @callers members
         async fn attend(
             &self,
             request: tonic::Request<
@@ -520,6 +529,7 @@ pub mod engines_server {
             >
             + std::marker::Send
             + 'static;
+        /// @callers members
         async fn serve(
             &self,
             request: tonic::Request<
@@ -550,6 +560,8 @@ pub mod engines_server {
         >;
     }
     /// Served by skep managers. Agents treat Unimplemented as "the manager is dockerd".
+    /// @callers managers
+    /// @forward always
     #[derive(Debug)]
     pub struct EnginesServer<T> {
         inner: Arc<T>,
@@ -872,6 +884,8 @@ pub mod front_client {
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
     /// Served beside docker.swarmkit.v1.Dispatcher.
+    /// @callers members
+    /// @forward always
     #[derive(Debug, Clone)]
     pub struct FrontClient<T> {
         inner: tonic::client::Grpc<T>,
@@ -996,6 +1010,8 @@ pub mod front_server {
         ) -> std::result::Result<tonic::Response<Self::WatchStream>, tonic::Status>;
     }
     /// Served beside docker.swarmkit.v1.Dispatcher.
+    /// @callers members
+    /// @forward always
     #[derive(Debug)]
     pub struct FrontServer<T> {
         inner: Arc<T>,
@@ -1172,6 +1188,8 @@ pub mod images_client {
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
     /// Served by skep managers. Agents treat Unimplemented as "the manager is dockerd".
+    /// @callers members
+    /// @forward always
     #[derive(Debug, Clone)]
     pub struct ImagesClient<T> {
         inner: tonic::client::Grpc<T>,
@@ -1372,6 +1390,8 @@ pub mod images_server {
         >;
     }
     /// Served by skep managers. Agents treat Unimplemented as "the manager is dockerd".
+    /// @callers members
+    /// @forward always
     #[derive(Debug)]
     pub struct ImagesServer<T> {
         inner: Arc<T>,
@@ -1687,6 +1707,8 @@ pub mod probes_client {
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
     /// Served by skep managers. Agents treat Unimplemented as "the manager is dockerd".
+    /// @callers managers
+    /// @forward always
     #[derive(Debug, Clone)]
     pub struct ProbesClient<T> {
         inner: tonic::client::Grpc<T>,
@@ -1756,6 +1778,7 @@ pub mod probes_client {
             self.inner = self.inner.max_encoding_message_size(limit);
             self
         }
+        /// @callers members
         pub async fn attend(
             &mut self,
             request: impl tonic::IntoStreamingRequest<
@@ -1826,6 +1849,7 @@ pub mod probes_server {
             >
             + std::marker::Send
             + 'static;
+        /// @callers members
         async fn attend(
             &self,
             request: tonic::Request<
@@ -1841,6 +1865,8 @@ pub mod probes_server {
         >;
     }
     /// Served by skep managers. Agents treat Unimplemented as "the manager is dockerd".
+    /// @callers managers
+    /// @forward always
     #[derive(Debug)]
     pub struct ProbesServer<T> {
         inner: Arc<T>,
@@ -2066,6 +2092,8 @@ pub mod copies_client {
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
     /// Served by skep managers. Nodes treat Unimplemented as "the manager is dockerd".
+    /// @callers members
+    /// @forward always
     #[derive(Debug, Clone)]
     pub struct CopiesClient<T> {
         inner: tonic::client::Grpc<T>,
@@ -2209,6 +2237,8 @@ pub mod copies_server {
         ) -> std::result::Result<tonic::Response<()>, tonic::Status>;
     }
     /// Served by skep managers. Nodes treat Unimplemented as "the manager is dockerd".
+    /// @callers members
+    /// @forward always
     #[derive(Debug)]
     pub struct CopiesServer<T> {
         inner: Arc<T>,
@@ -2428,6 +2458,8 @@ pub mod networks_client {
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
     /// Served by skep managers. Nodes treat Unimplemented as "the manager is dockerd".
+    /// @callers members
+    /// @forward always
     #[derive(Debug, Clone)]
     pub struct NetworksClient<T> {
         inner: tonic::client::Grpc<T>,
@@ -2546,6 +2578,8 @@ pub mod networks_server {
         >;
     }
     /// Served by skep managers. Nodes treat Unimplemented as "the manager is dockerd".
+    /// @callers members
+    /// @forward always
     #[derive(Debug)]
     pub struct NetworksServer<T> {
         inner: Arc<T>,
@@ -2721,6 +2755,8 @@ pub mod quorum_client {
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
+    /// @callers managers
+    /// @forward never
     #[derive(Debug, Clone)]
     pub struct QuorumClient<T> {
         inner: tonic::client::Grpc<T>,
@@ -2852,6 +2888,8 @@ pub mod quorum_server {
             >,
         ) -> std::result::Result<tonic::Response<Self::MessagesStream>, tonic::Status>;
     }
+    /// @callers managers
+    /// @forward never
     #[derive(Debug)]
     pub struct QuorumServer<T> {
         inner: Arc<T>,

@@ -10,6 +10,8 @@ pub mod ca_client {
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
+    /// @callers managers
+    /// @forward always
     #[derive(Debug, Clone)]
     pub struct CaClient<T> {
         inner: tonic::client::Grpc<T>,
@@ -79,6 +81,7 @@ pub mod ca_client {
             self.inner = self.inner.max_encoding_message_size(limit);
             self
         }
+        /// @callers anyone
         pub async fn get_root_ca_certificate(
             &mut self,
             request: impl tonic::IntoRequest<
@@ -148,6 +151,7 @@ pub mod ca_server {
     /// Generated trait containing gRPC methods that should be implemented for use with CaServer.
     #[async_trait]
     pub trait Ca: std::marker::Send + std::marker::Sync + 'static {
+        /// @callers anyone
         async fn get_root_ca_certificate(
             &self,
             request: tonic::Request<
@@ -165,6 +169,8 @@ pub mod ca_server {
             tonic::Status,
         >;
     }
+    /// @callers managers
+    /// @forward always
     #[derive(Debug)]
     pub struct CaServer<T> {
         inner: Arc<T>,
@@ -388,6 +394,8 @@ pub mod node_ca_client {
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
+    /// @callers anyone
+    /// @forward always
     #[derive(Debug, Clone)]
     pub struct NodeCaClient<T> {
         inner: tonic::client::Grpc<T>,
@@ -547,6 +555,8 @@ pub mod node_ca_server {
             tonic::Status,
         >;
     }
+    /// @callers anyone
+    /// @forward always
     #[derive(Debug)]
     pub struct NodeCaServer<T> {
         inner: Arc<T>,
@@ -771,6 +781,8 @@ pub mod control_client {
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
+    /// @callers managers
+    /// @forward from-here
     #[derive(Debug, Clone)]
     pub struct ControlClient<T> {
         inner: tonic::client::Grpc<T>,
@@ -2255,6 +2267,8 @@ pub mod control_server {
             tonic::Status,
         >;
     }
+    /// @callers managers
+    /// @forward from-here
     #[derive(Debug)]
     pub struct ControlServer<T> {
         inner: Arc<T>,
@@ -4446,6 +4460,8 @@ pub mod dispatcher_client {
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
+    /// @callers members
+    /// @forward always
     #[derive(Debug, Clone)]
     pub struct DispatcherClient<T> {
         inner: tonic::client::Grpc<T>,
@@ -4757,6 +4773,8 @@ pub mod dispatcher_server {
             tonic::Status,
         >;
     }
+    /// @callers members
+    /// @forward always
     #[derive(Debug)]
     pub struct DispatcherServer<T> {
         inner: Arc<T>,
@@ -5176,6 +5194,8 @@ pub mod health_client {
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
+    /// @callers managers
+    /// @forward never
     #[derive(Debug, Clone)]
     pub struct HealthClient<T> {
         inner: tonic::client::Grpc<T>,
@@ -5294,6 +5314,8 @@ pub mod health_server {
             tonic::Status,
         >;
     }
+    /// @callers managers
+    /// @forward never
     #[derive(Debug)]
     pub struct HealthServer<T> {
         inner: Arc<T>,
@@ -5469,6 +5491,8 @@ pub mod logs_client {
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
+    /// @callers managers
+    /// @forward from-here
     #[derive(Debug, Clone)]
     pub struct LogsClient<T> {
         inner: tonic::client::Grpc<T>,
@@ -5598,6 +5622,8 @@ pub mod logs_server {
             tonic::Status,
         >;
     }
+    /// @callers managers
+    /// @forward from-here
     #[derive(Debug)]
     pub struct LogsServer<T> {
         inner: Arc<T>,
@@ -5774,6 +5800,8 @@ pub mod log_broker_client {
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
+    /// @callers members
+    /// @forward always
     #[derive(Debug, Clone)]
     pub struct LogBrokerClient<T> {
         inner: tonic::client::Grpc<T>,
@@ -5943,6 +5971,8 @@ pub mod log_broker_server {
             tonic::Status,
         >;
     }
+    /// @callers members
+    /// @forward always
     #[derive(Debug)]
     pub struct LogBrokerServer<T> {
         inner: Arc<T>,
@@ -6170,6 +6200,8 @@ pub mod raft_client {
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
+    /// @callers managers
+    /// @forward never
     #[derive(Debug, Clone)]
     pub struct RaftClient<T> {
         inner: tonic::client::Grpc<T>,
@@ -6358,6 +6390,8 @@ pub mod raft_server {
             tonic::Status,
         >;
     }
+    /// @callers managers
+    /// @forward never
     #[derive(Debug)]
     pub struct RaftServer<T> {
         inner: Arc<T>,
@@ -6631,6 +6665,8 @@ pub mod raft_membership_client {
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
+    /// @callers managers
+    /// @forward always
     #[derive(Debug, Clone)]
     pub struct RaftMembershipClient<T> {
         inner: tonic::client::Grpc<T>,
@@ -6778,6 +6814,8 @@ pub mod raft_membership_server {
             tonic::Status,
         >;
     }
+    /// @callers managers
+    /// @forward always
     #[derive(Debug)]
     pub struct RaftMembershipServer<T> {
         inner: Arc<T>,
@@ -6999,6 +7037,8 @@ pub mod resource_allocator_client {
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
+    /// @callers members
+    /// @forward always
     #[derive(Debug, Clone)]
     pub struct ResourceAllocatorClient<T> {
         inner: tonic::client::Grpc<T>,
@@ -7160,6 +7200,8 @@ pub mod resource_allocator_server {
             tonic::Status,
         >;
     }
+    /// @callers members
+    /// @forward always
     #[derive(Debug)]
     pub struct ResourceAllocatorServer<T> {
         inner: Arc<T>,
@@ -7385,6 +7427,8 @@ pub mod watch_client {
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
+    /// @callers managers
+    /// @forward never
     #[derive(Debug, Clone)]
     pub struct WatchClient<T> {
         inner: tonic::client::Grpc<T>,
@@ -7509,6 +7553,8 @@ pub mod watch_server {
             request: tonic::Request<::skep_objects::swarmkit::WatchRequest>,
         ) -> std::result::Result<tonic::Response<Self::WatchStream>, tonic::Status>;
     }
+    /// @callers managers
+    /// @forward never
     #[derive(Debug)]
     pub struct WatchServer<T> {
         inner: Arc<T>,
