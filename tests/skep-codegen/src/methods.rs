@@ -11,8 +11,16 @@ use prost_types::{FileDescriptorProto, FileDescriptorSet};
 const SERVICE: i32 = 6;
 const METHOD: i32 = 2;
 
-const CALLERS: [(&str, &str); 3] = [("anyone", "Anyone"), ("members", "Members"), ("managers", "Managers")];
-const FORWARD: [(&str, &str); 3] = [("always", "Always"), ("from-here", "FromHere"), ("never", "Never")];
+const CALLERS: [(&str, &str); 3] = [
+    ("anyone", "Anyone"),
+    ("members", "Members"),
+    ("managers", "Managers"),
+];
+const FORWARD: [(&str, &str); 3] = [
+    ("always", "Always"),
+    ("from-here", "FromHere"),
+    ("never", "Never"),
+];
 
 /// Rust code, sorted by service and method.
 pub(crate) fn table(descriptors: &FileDescriptorSet) -> Result<String> {
@@ -21,10 +29,17 @@ pub(crate) fn table(descriptors: &FileDescriptorSet) -> Result<String> {
         for (number, service) in (0..).zip(&file.service) {
             let full_name = format!("{}.{}", file.package(), service.name());
             for (index, method) in (0..).zip(&service.method) {
-                let comments = [comment(file, &[SERVICE, number, METHOD, index]), comment(file, &[SERVICE, number])];
+                let comments = [
+                    comment(file, &[SERVICE, number, METHOD, index]),
+                    comment(file, &[SERVICE, number]),
+                ];
                 let (name, streams_in) = (method.name(), method.client_streaming());
-                let rule = |key, values| rule(&comments, key, values).with_context(|| format!("{full_name}/{name} has no valid {key}"));
-                let (allowed, forwarding) = (rule("@callers", &CALLERS)?, rule("@forward", &FORWARD)?);
+                let rule = |key, values| {
+                    rule(&comments, key, values)
+                        .with_context(|| format!("{full_name}/{name} has no valid {key}"))
+                };
+                let (allowed, forwarding) =
+                    (rule("@callers", &CALLERS)?, rule("@forward", &FORWARD)?);
                 let row = format!(
                     "    Method {{ service: {full_name:?}, name: {name:?}, allowed: AllowedCallers::{allowed}, \
                      forwarding: Forwarding::{forwarding}, streams_in: {streams_in} }},\n"
@@ -39,7 +54,9 @@ pub(crate) fn table(descriptors: &FileDescriptorSet) -> Result<String> {
 
 fn comment<'a>(file: &'a FileDescriptorProto, path: &[i32]) -> &'a str {
     let mut locations = file.source_code_info.iter().flat_map(|it| &it.location);
-    locations.find(|it| it.path == path).map_or("", |it| it.leading_comments())
+    locations
+        .find(|it| it.path == path)
+        .map_or("", |it| it.leading_comments())
 }
 
 /// The variant for the first line with this key.
@@ -56,8 +73,14 @@ mod tests {
     #[test]
     fn a_method_overrides_its_service_and_a_wrong_or_missing_rule_is_none() {
         let callers = |comments: [&str; 2]| rule(&comments, "@callers", &CALLERS);
-        assert_eq!(callers(["", " Text.\n @callers members\n"]), Some("Members"));
-        assert_eq!(callers([" @callers managers", " @callers members"]), Some("Managers"));
+        assert_eq!(
+            callers(["", " Text.\n @callers members\n"]),
+            Some("Members")
+        );
+        assert_eq!(
+            callers([" @callers managers", " @callers members"]),
+            Some("Managers")
+        );
         assert_eq!(callers([" @callers manager", " @callers members"]), None);
         assert_eq!(callers(["", ""]), None);
     }

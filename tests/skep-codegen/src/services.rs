@@ -19,8 +19,15 @@ pub(crate) fn generate(root: &Path) -> Result<Vec<GeneratedFile>> {
     files.sort();
     let descriptors = protox::compile(&files, [&messages, &own])?;
     let out = tempfile::tempdir()?;
-    std::fs::write(out.path().join("methods.rs"), crate::methods::table(&descriptors)?)?;
-    let methods = generated_file(out.path(), "methods.rs", "crates/swarm/rpc/src/generated/methods.rs");
+    std::fs::write(
+        out.path().join("methods.rs"),
+        crate::methods::table(&descriptors)?,
+    )?;
+    let methods = generated_file(
+        out.path(),
+        "methods.rs",
+        "crates/swarm/rpc/src/generated/methods.rs",
+    );
     tonic_prost_build::configure()
         .out_dir(out.path())
         .extern_path(".docker.swarmkit.v1", "::skep_objects::swarmkit")

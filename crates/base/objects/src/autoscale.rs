@@ -17,8 +17,6 @@ use crate::go_duration;
 /// The prefix of all labels for autoscaling.
 pub const PREFIX: &str = "skep.autoscale.";
 
-pub const KEYS: [&str; 6] = ["min", "max", "cpu", "memory", "connections", "cooldown"];
-
 /// The cooldown of services that do not set one.
 pub const DEFAULT_COOLDOWN: Duration = Duration::from_secs(5 * 60);
 
@@ -92,7 +90,7 @@ impl Autoscale {
                         }
                     })?;
                 }
-                key if KEYS.contains(&key) => {
+                key if crate::labels::below(PREFIX).any(|it| it.0 == key) => {
                     numbers.insert(key, number(key, value)?);
                 }
                 _ => {

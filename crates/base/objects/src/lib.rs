@@ -28,17 +28,18 @@ pub mod encoding;
 pub mod error_kind;
 pub mod explain;
 pub mod extras;
-mod front_door;
 pub mod go_bool;
 pub mod go_duration;
 pub mod go_pattern;
 pub mod ids;
 pub mod kernel;
+pub mod labels;
 pub mod platform;
 pub mod problems;
 pub mod records;
 mod secrecy;
 mod shared;
+pub mod similar_word;
 mod strategy;
 mod task;
 mod task_row;
@@ -51,26 +52,13 @@ pub mod volume_notes;
 
 pub use commit::{build_time, commit, set_build_time, set_commit};
 pub use error_kind::ErrorKind;
-pub use front_door::{
-    ACME_DNS_LABEL, ACME_EMAIL_LABEL, ACME_KEY_ID_LABEL, ACME_SERVER_LABEL, CERTIFICATE_LABEL,
-    HTTP_CONNECTIONS_LABEL, HTTP_LABEL, HTTP_LABELS_LABEL, HTTP_LOG_LABEL, HTTP_PAGE_LABEL,
-    HTTP_PROXY_PROTOCOL_LABEL, HTTP_TRUST_LABEL, MIDDLEWARES_LABEL,
-};
+pub use labels::table::*;
 pub use shared::Shared;
-pub use strategy::{STRATEGY_LABEL, Strategy};
+pub use strategy::Strategy;
 pub use task_row::TaskRow;
 pub use text::Text;
 
 pub mod reference;
-
-/// Engine label by which a node tells the address of its data path where it is not the one that it
-/// calls its managers from.
-pub const DATA_PATH_LABEL: &str = "skep.data-path-addr";
-/// Engine label with the base64 of a node's WireGuard public key.
-pub const WIREGUARD_LABEL: &str = "skep.wireguard-key";
-/// Engine label with the subnets that a node uses for itself, which swarm networks avoid:
-/// `192.0.2.0/24,198.51.100.0/24 via 10.0.0.0/8`.
-pub const SUBNETS_LABEL: &str = "skep.subnets";
 
 /// The version of Docker Engine whose API and behaviour skep answers with; clients decide by it what
 /// they may ask.

@@ -2,8 +2,7 @@
 
 use std::collections::BTreeMap;
 
-/// Label, on a service or on the swarm, that names how nodes are chosen for tasks.
-pub const STRATEGY_LABEL: &str = "skep.placement.strategy";
+use crate::STRATEGY_LABEL;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Strategy {

@@ -1,10 +1,8 @@
 //! The notes on a CSI volume: what its driver was asked for and has answered, for whoever leads next.
 
+pub use crate::SNAPSHOT_LABEL as SNAPSHOT;
 use crate::records::notes;
 use crate::swarmkit::Volume;
-
-/// How the labels and notes of snapshots begin.
-pub const SNAPSHOT: &str = "skep.snapshot.";
 
 /// The subject of a note.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

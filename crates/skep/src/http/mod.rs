@@ -29,6 +29,7 @@ mod distribution;
 mod dump;
 mod events;
 mod exec;
+mod label_warnings;
 mod logs;
 mod names;
 mod networks;

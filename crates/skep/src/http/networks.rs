@@ -6,11 +6,13 @@ use skep_objects::api::network::{
     Network, NetworkConnect, NetworkCreate, NetworkDisconnect, NetworkPrune, NetworkStatus,
 };
 use skep_objects::go_bool;
+use skep_objects::labels::Kind;
 
 use super::Api;
 use super::call::{self, Call, Response};
 use super::cluster::{addresses, networks as swarm};
 use super::error::{ApiError, Result};
+use super::label_warnings;
 use super::version::{answers, requests};
 
 /// Filters that Docker knows.
@@ -143,6 +145,7 @@ async fn attachable(api: &Api, reference: &str) -> Result<String> {
 async fn create(mut call: Call) -> Result<Response> {
     let mut request: NetworkCreate = call.json().await?;
     requests::network(call.version, &mut request);
+    let label_warnings = label_warnings::of(Kind::Network, &request);
     let taken = || {
         let text = format!("network with name {} already exists", request.name);
         ApiError::new(skep_objects::ErrorKind::AlreadyExists, text)
@@ -166,7 +169,7 @@ async fn create(mut call: Call) -> Result<Response> {
     } else {
         call.api.engine.networks().create(request).await?
     };
-    call::json(StatusCode::CREATED, &created)
+    label_warnings::created(&created, label_warnings)
 }
 
 /// The one network that `reference` means: full ids first, then names, then beginnings of ids.

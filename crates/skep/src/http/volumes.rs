@@ -3,11 +3,13 @@
 use http::StatusCode;
 use skep_objects::ErrorKind;
 use skep_objects::api::volume::{Volume, VolumeCreate};
+use skep_objects::labels::Kind;
 
 use super::backups;
 use super::call::{self, Call, Response};
 use super::cluster;
 use super::error::{ApiError, Result};
+use super::label_warnings;
 
 pub async fn route(mut call: Call, path: &[&str]) -> Result<Response> {
     let engine = call.api.engine.clone();
@@ -30,6 +32,7 @@ pub async fn route(mut call: Call, path: &[&str]) -> Result<Response> {
         }
         ("POST", ["volumes", "create"]) => {
             let mut request: VolumeCreate = call.json_or_default().await?;
+            let label_warnings = label_warnings::of(Kind::Volume, &request);
             let created = match request.cluster_volume_spec.take() {
                 Some(spec) => cluster::volumes::create(&call, request, spec).await?,
                 None if cluster::volumes::asks_for_copies(&call, &request).await => {
@@ -37,7 +40,7 @@ pub async fn route(mut call: Call, path: &[&str]) -> Result<Response> {
                 }
                 None => volumes.create(request).await?,
             };
-            call::json(StatusCode::CREATED, &created)
+            label_warnings::created(&created, label_warnings)
         }
         ("POST", ["volumes", "prune"]) => {
             let mut filters = call.query.filters()?;

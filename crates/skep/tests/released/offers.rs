@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use serde_json::json;
 use skep::settings::{file, flags};
-use skep_objects::{STRATEGY_LABEL, autoscale, extras::Extra};
 use skep_testkit::{Host, Lab, LabSpec, get_in};
 
 /// The commit of each release, and its list.
@@ -46,26 +45,8 @@ fn tables() -> Vec<String> {
         );
     }
     lines.extend(file::keys().map(|key| format!("daemon-json {key}")));
-    lines.extend(Extra::ALL.map(|extra| format!("label {}", extra.label())));
-    let scaling = autoscale::KEYS.map(|key| format!("label {}{key}", autoscale::PREFIX));
-    lines.extend(scaling);
-    lines.push(format!("label {STRATEGY_LABEL}"));
-    lines.push(format!("label {}", skep_manager::parts::rebalance::LABEL));
+    lines.extend(skep_objects::labels::all().map(|label| format!("label {}", label.name)));
     lines
-}
-
-/// The labels that the manual documents. The tests of their features check what they do.
-fn documented_labels() -> Vec<String> {
-    let pages = [
-        include_str!("../../../../docs/manual/labels.md"),
-        include_str!("../../../../docs/manual/names.md"),
-    ];
-    let quoted = pages.into_iter().flat_map(|page| page.split('`'));
-    let names = quoted.filter_map(|text| text.split('=').next());
-    let is_name = |it: char| it.is_ascii_lowercase() || ".-".contains(it);
-    let labels =
-        names.filter(|it| it.starts_with("skep.") && !it.ends_with('.') && it.chars().all(is_name));
-    labels.map(|label| format!("label {label}")).collect()
 }
 
 /// Names of the figures that a manager serves.
@@ -125,7 +106,7 @@ fn all_that_was_offered_is_offered() {
     let init = json!({"ListenAddr": "0.0.0.0:2377", "AdvertiseAddr": host.address.to_string(), "Spec": {}});
     let answer = host.api("POST", "/swarm/init", Some(&init)).unwrap();
     assert_eq!(answer.status, 200, "{}", answer.text());
-    let lists = [tables(), documented_labels(), metrics(host), routes(host)];
+    let lists = [tables(), metrics(host), routes(host)];
     let today: BTreeSet<String> = lists.into_iter().flatten().collect();
     let [.., (newest, list)] = OFFERED;
     if std::env::var_os("SKEP_RECORD").is_some() {

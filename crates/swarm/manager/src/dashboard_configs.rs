@@ -1,10 +1,8 @@
 //! The configs in which the dashboard keeps its users and its signing key. They are not shown among other configs,
 //! and no service can refer to them.
 
+pub use skep_objects::DASHBOARD_LABEL as LABEL;
 use skep_objects::swarmkit::{Config, ConfigSpec};
-
-/// The label that marks them.
-pub const LABEL: &str = "skep.dashboard";
 
 /// Whether a config with this spec is one of the dashboard's.
 pub fn is_dashboard_spec(spec: &ConfigSpec) -> bool {

@@ -6,14 +6,11 @@
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE;
 use serde_json::json;
+pub use skep_objects::REGISTRY_LABEL;
+pub use skep_objects::REGISTRY_USER_LABEL as USER_LABEL;
 use skep_objects::reference::{DEFAULT_DOMAIN, Reference};
 use skep_objects::swarmkit::{Secret, Task, task_spec::Runtime};
 use skep_store::{StoreObject as _, View};
-
-/// The label with the registry's address.
-pub const REGISTRY_LABEL: &str = "skep.registry";
-/// The label with the account's name. The secret itself is the password.
-pub const USER_LABEL: &str = "skep.registry.user";
 
 fn label<'a>(secret: &'a Secret, name: &str) -> Option<&'a str> {
     let annotations = secret.spec.as_ref()?.annotations.as_ref()?;

@@ -47,22 +47,22 @@ impl Extra {
         Self::SecurityOpt,
     ];
 
-    /// The name in labels, the heading in `service inspect --pretty`, and the key in a stack file.
-    fn names(self) -> [&'static str; 3] {
+    /// The label, and the heading in `service inspect --pretty`.
+    fn names(self) -> [&'static str; 2] {
         match self {
-            Self::Privileged => ["privileged", "Privileged", "privileged"],
-            Self::Device => ["device", "Devices", "devices"],
-            Self::Gpus => ["gpus", "GPUs", "gpus"],
-            Self::Pid => ["pid", "Pid Mode", "pid"],
-            Self::Ipc => ["ipc", "Ipc Mode", "ipc"],
-            Self::ShmSize => ["shm-size", "Shm Size", "shm_size"],
-            Self::SecurityOpt => ["security-opt", "Security Options", "security_opt"],
+            Self::Privileged => [crate::PRIVILEGED_LABEL, "Privileged"],
+            Self::Device => [crate::DEVICE_LABEL, "Devices"],
+            Self::Gpus => [crate::GPUS_LABEL, "GPUs"],
+            Self::Pid => [crate::PID_LABEL, "Pid Mode"],
+            Self::Ipc => [crate::IPC_LABEL, "Ipc Mode"],
+            Self::ShmSize => [crate::SHM_SIZE_LABEL, "Shm Size"],
+            Self::SecurityOpt => [crate::SECURITY_OPT_LABEL, "Security Options"],
         }
     }
 
-    /// The name in flags and labels: `shm-size`.
+    /// The name in flags: `shm-size`.
     pub fn name(self) -> &'static str {
-        self.names()[0]
+        crate::labels::find(self.names()[0]).map_or("", |it| it.flag)
     }
 
     /// The heading in `service inspect --pretty`: `Shm Size`.
@@ -72,12 +72,12 @@ impl Extra {
 
     /// The key of a service in a stack file: `shm_size`.
     pub fn compose_key(self) -> &'static str {
-        self.names()[2]
+        crate::labels::find(self.names()[0]).map_or("", |it| it.stack_key)
     }
 
     /// The label that asks for the feature: `skep.shm-size`.
     pub fn label(self) -> String {
-        format!("skep.{}", self.name())
+        self.names()[0].to_owned()
     }
 
     pub fn from_name(name: &str) -> Option<Self> {
@@ -87,7 +87,7 @@ impl Extra {
 
 /// A label with an invalid value.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("invalid value {value:?} of label skep.{}: {reason}", .extra.name())]
+#[error("invalid value {value:?} of label {}: {reason}", .extra.label())]
 pub struct ExtraError {
     pub extra: Extra,
     pub value: String,

@@ -9,13 +9,11 @@ mod services;
 
 use std::collections::BTreeMap;
 
+pub use crate::WEBHOOK_LABEL;
 use serde::{Deserialize, Serialize};
 
 pub use self::facts::{NodeFacts, ServiceFacts};
 use crate::task_row::TaskRow;
-
-/// Label of the swarm with the address that is told what is wrong.
-pub const WEBHOOK_LABEL: &str = "skep.webhook";
 
 /// Whether a problem is shown in red, and told to the webhook.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]

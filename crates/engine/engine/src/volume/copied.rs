@@ -12,15 +12,13 @@ use serde_json::Value;
 use skep_lease::DRIVER;
 use skep_lease::messages::Sheet;
 use skep_objects::ErrorKind;
+pub use skep_objects::SET_ASIDE_LABEL;
 use skep_runtime::image_disk;
 use tokio::sync::watch;
 
 use super::{VolumeRecord, Volumes, image, validate_name};
 use crate::error::{EngineError, Result};
 use crate::timestamp;
-
-/// The label of a volume with what a node had of one with copies. Its value is the id of that one.
-pub const SET_ASIDE_LABEL: &str = "skep.set-aside";
 
 /// Whether tasks can have a volume, or why not.
 pub type Gate = std::result::Result<(), String>;

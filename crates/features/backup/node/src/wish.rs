@@ -2,10 +2,9 @@
 
 use std::collections::BTreeMap;
 
+pub(super) use skep_objects::BACKUP_LABEL as LABEL;
+use skep_objects::{BACKUP_AFTER_LABEL, BACKUP_BEFORE_LABEL, BACKUP_KEEP_LABEL, BACKUP_TO_LABEL};
 use skep_restic::{Keep, Place, Schedule};
-
-/// The labels begin with it.
-pub(super) const LABEL: &str = "skep.backup";
 
 pub(super) type Labels = BTreeMap<String, String>;
 
@@ -29,15 +28,15 @@ impl Wish {
     pub fn read(labels: &Labels, default_place: Option<&str>) -> Option<Self> {
         let get = |name: &str| labels.get(name).map(|value| value.trim().to_owned());
         let schedule = get(LABEL).filter(|text| !matches!(text.as_str(), "" | "false" | "none"))?;
-        let part = |name: &str| get(&format!("{LABEL}.{name}")).unwrap_or_default();
+        let part = |name: &str| get(name).unwrap_or_default();
         let mut wish = Self {
-            place: match part("to") {
+            place: match part(BACKUP_TO_LABEL) {
                 place if place.is_empty() => default_place.unwrap_or_default().to_owned(),
                 place => place,
             },
-            keep: part("keep"),
-            before: part("before"),
-            after: part("after"),
+            keep: part(BACKUP_KEEP_LABEL),
+            before: part(BACKUP_BEFORE_LABEL),
+            after: part(BACKUP_AFTER_LABEL),
             schedule,
             ..Self::default()
         };
@@ -49,12 +48,16 @@ impl Wish {
     }
 
     fn check(&self, labels: &Labels) -> Result<Schedule, String> {
-        const KNOWN: [&str; 4] = ["to", "keep", "before", "after"];
-        let mut parts = labels
+        let is_own = |name: &&String| {
+            name.strip_prefix(LABEL)
+                .is_some_and(|rest| rest.starts_with('.'))
+        };
+        if let Some(unknown) = labels
             .keys()
-            .filter_map(|name| name.strip_prefix("skep.backup."));
-        if let Some(unknown) = parts.find(|part| !KNOWN.contains(part)) {
-            return Err(format!("unknown label {LABEL}.{unknown}"));
+            .filter(is_own)
+            .find(|name| skep_objects::labels::find(name).is_none())
+        {
+            return Err(format!("unknown label {unknown}"));
         }
         if self.place.is_empty() {
             let text =

@@ -5,19 +5,14 @@ use std::collections::BTreeMap;
 use skep_csi::capability;
 use skep_csi::messages as csi;
 use skep_csi::names::is_same;
+use skep_objects::VOLUME_FROM_LABEL as SOURCE_LABEL;
+use skep_objects::VOLUME_FROM_SNAPSHOT_LABEL as SNAPSHOT_LABEL;
+pub(super) use skep_objects::VOLUME_ID_LABEL as EXISTING_LABEL;
 use skep_objects::swarmkit::{Driver, NodeCsiInfo, Volume, VolumeInfo, VolumeSpec};
 use skep_objects::volume_notes::{self, Note};
 use skep_store::{StoreObject as _, View};
 
 use super::CallError;
-
-/// The label with the driver's id of a volume that exists already. Such a volume is neither created nor deleted, and so the
-/// label never changes (`control::volume`).
-pub(super) const EXISTING_LABEL: &str = "skep.volume.id";
-/// The label with the cluster volume that a new one is a copy of.
-const SOURCE_LABEL: &str = "skep.volume.from";
-/// The label with the snapshot that a new volume is a copy of: `VOLUME@SNAPSHOT`, or the driver's id.
-const SNAPSHOT_LABEL: &str = "skep.volume.from-snapshot";
 
 fn refuse(text: String) -> CallError {
     CallError {

@@ -30,6 +30,7 @@ pub mod terms;
 pub use ledger::{Ledger, Member, Takeover};
 pub use options::{DRIVER, VolumeOptions};
 pub use part::{Message, Part, Saved, Writing};
+pub use skep_objects::OBSTACLE_LABEL;
 pub use skep_objects::records::notes::VolumeRecord;
 pub use terms::{Request, Terms};
 
@@ -44,5 +45,3 @@ pub const KEPT: Duration = Duration::from_millis(5750);
 pub const PAUSE: Duration = Duration::from_secs(1);
 /// A lender that is silent for this long is struck off.
 pub const SILENCE: Duration = Duration::from_millis(2500);
-/// The label of an engine that cannot have volumes with copies. Its value says why.
-pub const OBSTACLE_LABEL: &str = "skep.copies.obstacle";

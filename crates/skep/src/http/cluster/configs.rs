@@ -5,11 +5,13 @@ use http::StatusCode;
 use skep_manager::dashboard_configs::{LABEL, is_dashboard_config, is_dashboard_spec};
 use skep_objects::api::config::ConfigSpec;
 use skep_objects::api::secret::IdResponse;
+use skep_objects::labels::Kind;
 use skep_objects::swarmkit as proto;
 
 use super::{Manager, ask, filters, lookup};
 use crate::http::call::{self, Call, Response};
 use crate::http::error::{ApiError, Result};
+use crate::http::label_warnings;
 use skep_objects::convert::secret;
 
 /// The configs that a route reaches.
@@ -76,6 +78,7 @@ async fn list(call: &Call, scope: Scope) -> Result<Response> {
 
 async fn create(mut call: Call, scope: Scope) -> Result<Response> {
     let spec: ConfigSpec = call.json().await?;
+    let label_warnings = label_warnings::of(Kind::Config, &spec);
     // A config with such a name would keep the dashboard from creating its own. Names are unique in any case.
     let name = spec.name.to_lowercase();
     if scope == Scope::Docker
@@ -90,7 +93,7 @@ async fn create(mut call: Call, scope: Scope) -> Result<Response> {
     let created = ask!(manager, create_config, request)?
         .config
         .unwrap_or_default();
-    call::json(StatusCode::CREATED, &IdResponse { id: created.id })
+    label_warnings::created(&IdResponse { id: created.id }, label_warnings)
 }
 
 async fn remove(call: &Call, scope: Scope, id: &str) -> Result<Response> {

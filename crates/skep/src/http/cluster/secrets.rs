@@ -2,11 +2,13 @@
 
 use http::StatusCode;
 use skep_objects::api::secret::{IdResponse, SecretSpec};
+use skep_objects::labels::Kind;
 use skep_objects::swarmkit as proto;
 
 use super::{ask, filters, lookup};
 use crate::http::call::{self, Call, Response};
 use crate::http::error::{ApiError, Result};
+use crate::http::label_warnings;
 use skep_objects::convert::secret;
 
 pub async fn route(call: Call, path: &[&str]) -> Result<Response> {
@@ -32,6 +34,7 @@ async fn list(call: &Call) -> Result<Response> {
 
 async fn create(mut call: Call) -> Result<Response> {
     let spec: SecretSpec = call.json().await?;
+    let label_warnings = label_warnings::of(Kind::Secret, &spec);
     let manager = call.api.manager()?;
     let request = proto::CreateSecretRequest {
         spec: Some(secret::to_secret_spec(spec)),
@@ -39,7 +42,7 @@ async fn create(mut call: Call) -> Result<Response> {
     let created = ask!(manager, create_secret, request)?
         .secret
         .unwrap_or_default();
-    call::json(StatusCode::CREATED, &IdResponse { id: created.id })
+    label_warnings::created(&IdResponse { id: created.id }, label_warnings)
 }
 
 async fn remove(call: &Call, id: &str) -> Result<Response> {

@@ -9,11 +9,13 @@ use proto::task_spec::Runtime;
 use proto::update_service_request::Rollback;
 use skep_engine::Filters;
 use skep_objects::api::service as api;
+use skep_objects::labels::Kind;
 use skep_objects::swarmkit as proto;
 
 use super::{Manager, ask, filters, logs, lookup, networks, pin, rebalance, volume_names};
 use crate::http::call::{self, Call, Response};
 use crate::http::error::{ApiError, Result};
+use crate::http::label_warnings;
 use crate::http::version;
 use skep_objects::convert::service;
 
@@ -149,6 +151,7 @@ fn container(spec: Option<&mut proto::ServiceSpec>) -> Option<&mut proto::Contai
 
 async fn create(mut call: Call) -> Result<Response> {
     let mut body: api::ServiceSpec = call.json().await?;
+    let label_warnings = label_warnings::of(Kind::Service, &body);
     let manager = call.api.manager()?;
     if body.name.is_empty() {
         body.name = crate::http::names::random();
@@ -166,6 +169,7 @@ async fn create(mut call: Call) -> Result<Response> {
         warnings = pin::pin(&call, &mut task.image).await;
     }
     warnings.extend(without_effect(&spec));
+    warnings.extend(label_warnings);
     let request = proto::CreateServiceRequest { spec: Some(spec) };
     let created = ask!(manager, create_service, request)?
         .service
@@ -179,6 +183,7 @@ async fn create(mut call: Call) -> Result<Response> {
 
 async fn update(mut call: Call, id: &str) -> Result<Response> {
     let body: api::ServiceSpec = call.json().await?;
+    let label_warnings = label_warnings::of(Kind::Service, &body);
     let index = call.query.version("service")?;
     let rollback = match call.query.get("rollback") {
         "" | "none" => Rollback::None,
@@ -208,6 +213,7 @@ async fn update(mut call: Call, id: &str) -> Result<Response> {
         warnings = vec![kept];
     }
     warnings.extend(without_effect(&spec));
+    warnings.extend(label_warnings);
     let request = proto::UpdateServiceRequest {
         service_id: current.id,
         service_version: Some(proto::Version { index }),

@@ -8,6 +8,7 @@ use async_trait::async_trait;
 use parking_lot::Mutex;
 use skep_csi_node::VolumeHolders;
 use skep_engine::{CreateContainer, Engine, Phase};
+use skep_objects::CSI_SOCKET_LABEL as SOCKET_LABEL;
 use skep_objects::api::container as api;
 use skep_objects::swarmkit::mount::Type;
 use skep_objects::swarmkit::{ContainerSpec, Task};
@@ -15,9 +16,6 @@ use skep_objects::swarmkit::{ContainerSpec, Task};
 use super::Host;
 use super::copied::has_copies;
 use crate::executor::TaskError;
-
-/// The label of services that are storage drivers: where the driver makes its socket, in its container.
-const SOCKET_LABEL: &str = "skep.csi.socket";
 
 /// The containers of tasks with cluster volumes.
 #[derive(Debug)]

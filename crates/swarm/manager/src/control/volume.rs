@@ -135,9 +135,15 @@ pub fn list(view: &View, request: ListVolumesRequest) -> Answer<ListVolumesRespo
 
 /// The labels that say what a volume is made of. Whether it is deleted depends on them.
 fn origin(spec: &VolumeSpec) -> Vec<(&String, &String)> {
+    use skep_objects::{VOLUME_FROM_LABEL, VOLUME_FROM_SNAPSHOT_LABEL, VOLUME_ID_LABEL};
+    const ORIGIN: [&str; 3] = [
+        VOLUME_ID_LABEL,
+        VOLUME_FROM_LABEL,
+        VOLUME_FROM_SNAPSHOT_LABEL,
+    ];
     let labels = spec.annotations.iter().flat_map(|it| &it.labels);
     labels
-        .filter(|(label, _)| label.starts_with("skep.volume."))
+        .filter(|(label, _)| ORIGIN.contains(&label.as_str()))
         .collect()
 }
 

@@ -13,6 +13,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
+pub use skep_objects::REBALANCE_LABEL as LABEL;
 use skep_objects::swarmkit::{Cluster, Service, Task, TaskState};
 use skep_objects::{STRATEGY_LABEL, Strategy};
 use skep_store::records::{Empty, Record};
@@ -25,9 +26,6 @@ use super::slot::{self, SlotKey, Tasks};
 use super::update::is_task_outdated;
 use crate::clock::MonotonicTime;
 use crate::pass::Pass;
-
-/// The label that turns on automatic rebalancing with the value `auto`.
-pub const LABEL: &str = "skep.rebalance";
 
 /// How long the new task of a move may take to run. After that the old task stays.
 const MOVE_TIMEOUT: Duration = Duration::from_secs(5 * 60);

@@ -1,0 +1,75 @@
+//! Checks the values of labels. A feature that needs more than syntax, such as a schedule or a route, parses the value
+//! again, and reports its errors in its own status.
+
+use crate::extras::Extras;
+use crate::{Strategy, go_duration};
+
+type Checked = Result<(), String>;
+
+fn require(is_valid: bool, wanted: &str) -> Checked {
+    is_valid
+        .then_some(())
+        .ok_or_else(|| format!("must be {wanted}"))
+}
+
+pub(super) fn any(_: &str, _: &str) -> Checked {
+    Ok(())
+}
+
+pub(super) fn extra(name: &str, value: &str) -> Checked {
+    let labels = [(name.to_owned(), value.to_owned())].into();
+    Extras::read(&labels, None)
+        .map(drop)
+        .map_err(|error| error.reason)
+}
+
+pub(super) fn strategy(_: &str, value: &str) -> Checked {
+    require(
+        Strategy::from_name(value).is_some(),
+        &format!("one of {}", Strategy::names()),
+    )
+}
+
+pub(super) fn count(_: &str, value: &str) -> Checked {
+    require(
+        value.trim().parse::<u64>().is_ok_and(|it| it > 0),
+        "a whole number from 1",
+    )
+}
+
+pub(super) fn duration(_: &str, value: &str) -> Checked {
+    require(
+        go_duration::parse_length(value).is_some(),
+        "a duration like 90s, 5m or 1h30m",
+    )
+}
+
+/// `true` and `8080` are valid host names, and never what was meant.
+pub(super) fn domains(_: &str, value: &str) -> Checked {
+    let is_mistake = |it: &str| matches!(it, "true" | "false") || it.parse::<u16>().is_ok();
+    require(
+        !value.split(',').map(str::trim).any(is_mistake),
+        "domains, such as shop.example.com:8080",
+    )
+}
+
+pub(super) fn url(_: &str, value: &str) -> Checked {
+    require(
+        value.starts_with("https://") || value.starts_with("http://"),
+        "an http or https URL",
+    )
+}
+
+pub(super) fn acme_server(name: &str, value: &str) -> Checked {
+    require(
+        value == "off" || url(name, value).is_ok(),
+        "the URL of an ACME directory, or off",
+    )
+}
+
+pub(super) fn dns_hook(name: &str, value: &str) -> Checked {
+    require(
+        value.starts_with('/') || url(name, value).is_ok(),
+        "a URL, or the absolute path of a program on the managers",
+    )
+}

@@ -1,0 +1,163 @@
+//! Every `skep.*` label. A name that ends with a dot is a prefix. Columns: the constant and the name, the kinds of
+//! objects, the parser, the flag, the key in a stack file, and the help.
+
+use super::Kind::{Config, Engine, Node, Secret, Service, ServiceContainer, Swarm, Volume};
+use super::{Label, Section, parsers};
+
+macro_rules! table {
+    ($($title:literal, $page:literal {
+        $($constant:ident = $name:literal, $on:expr, $parser:ident, $flag:literal, $key:literal, $help:literal;)*
+    })*) => {
+        $($(
+            #[doc = $help]
+            pub const $constant: &str = $name;
+        )*)*
+
+        /// The labels by subject.
+        pub const SECTIONS: &[Section] = &[$(Section {
+            title: $title,
+            page: $page,
+            labels: &[$(Label {
+                name: $name,
+                on: &$on,
+                parser: parsers::$parser,
+                flag: $flag,
+                stack_key: $key,
+                help: $help,
+            }),*],
+        }),*];
+    };
+}
+
+table! {
+    "Containers of services", "labels.md#container-options-for-services" {
+        PRIVILEGED_LABEL = "skep.privileged", [ServiceContainer, Service], extra, "privileged", "privileged",
+            "`true` or `false`";
+        DEVICE_LABEL = "skep.device", [ServiceContainer, Service], extra, "device", "devices",
+            "`/dev/x[:/dev/y[:rwm]]`, or a CDI device (`vendor.com/class=name`); several with commas";
+        GPUS_LABEL = "skep.gpus", [ServiceContainer, Service], extra, "gpus", "gpus",
+            "`all`, a number, or pairs as in `docker run`: `\"device=0,1\",driver=nvidia`";
+        PID_LABEL = "skep.pid", [ServiceContainer, Service], extra, "pid", "pid",
+            "`host`";
+        IPC_LABEL = "skep.ipc", [ServiceContainer, Service], extra, "ipc", "ipc",
+            "`host`, `none`, `private` or `shareable`";
+        SHM_SIZE_LABEL = "skep.shm-size", [ServiceContainer, Service], extra, "shm-size", "shm_size",
+            "A size, such as `256m`";
+        SECURITY_OPT_LABEL = "skep.security-opt", [ServiceContainer, Service], extra, "security-opt", "security_opt",
+            "Options as in `docker run`, with commas or as a JSON array";
+    }
+    "Placement", "services.md" {
+        STRATEGY_LABEL = "skep.placement.strategy", [Service, Swarm], strategy, "placement-strategy", "",
+            "`spread`, `binpack` or `random`. The swarm's is the default for all services";
+        REBALANCE_LABEL = "skep.rebalance", [Service, Swarm], any, "", "",
+            "`auto` rebalances replicated services whenever a node joins, returns or changes";
+    }
+    "Autoscaling", "services.md" {
+        AUTOSCALE_MIN_LABEL = "skep.autoscale.min", [Service], count, "", "",
+            "The least number of replicas. Required";
+        AUTOSCALE_MAX_LABEL = "skep.autoscale.max", [Service], count, "", "",
+            "The greatest number of replicas. Required";
+        AUTOSCALE_CPU_LABEL = "skep.autoscale.cpu", [Service], count, "", "",
+            "Target CPU use, in per cent of a task's limit, or else of its reservation, or else of one CPU";
+        AUTOSCALE_MEMORY_LABEL = "skep.autoscale.memory", [Service], count, "", "",
+            "Target memory use, in per cent of a task's limit, or else of its reservation. One of them must be set";
+        AUTOSCALE_CONNECTIONS_LABEL = "skep.autoscale.connections", [Service], count, "", "",
+            "Target number of open TCP connections to the ports that a task listens on";
+        AUTOSCALE_COOLDOWN_LABEL = "skep.autoscale.cooldown", [Service], duration, "", "",
+            "How long the load must stay lower before replicas are removed. The default is `5m`";
+    }
+    "Reverse proxy", "reverse-proxy.md" {
+        HTTP_LABEL = "skep.http", [Service], domains, "http", "x-http",
+            "Domains, with optional ports and paths";
+        TLS_LABEL = "skep.tls", [Service], domains, "", "",
+            "Domains of TCP services, for which the proxy terminates TLS";
+        TLS_PASSTHROUGH_LABEL = "skep.tls-passthrough", [Service], domains, "", "",
+            "Domains of TCP services that terminate TLS themselves";
+        CERTIFICATE_LABEL = "skep.certificate", [Secret], any, "", "",
+            "The secret is a certificate with its key, in PEM";
+        ACME_KEY_ID_LABEL = "skep.acme.key-id", [Secret], any, "", "",
+            "The key id for external account binding (EAB). The secret is the key";
+        MIDDLEWARES_LABEL = "skep.http.middlewares", [Config], any, "", "",
+            "The config is a file with Traefik middlewares";
+        ACME_EMAIL_LABEL = "skep.acme.email", [Swarm], any, "acme-email", "",
+            "Contact address of the ACME account";
+        ACME_SERVER_LABEL = "skep.acme.server", [Swarm], acme_server, "acme-server", "",
+            "URL of the CA's ACME directory, or `off`. The default is Let's Encrypt";
+        ACME_DNS_LABEL = "skep.acme.dns", [Swarm], dns_hook, "acme-dns", "",
+            "URL, or path of a program on the managers, that sets DNS-01 records. Wildcard domains need it";
+        HTTP_LABELS_LABEL = "skep.http.labels", [Swarm], any, "http-labels", "",
+            "Also route by the labels of `traefik`, `caddy` or `traefik,caddy`";
+        HTTP_LOG_LABEL = "skep.http.log", [Swarm], any, "http-log", "",
+            "Access log on each node: `combined`, `json` or `off`";
+        HTTP_TRUST_LABEL = "skep.http.trust", [Swarm], any, "http-trust", "",
+            "Trusted proxies (CIDRs) whose X-Forwarded-For is accepted";
+        HTTP_PROXY_PROTOCOL_LABEL = "skep.http.proxy-protocol", [Swarm], any, "http-proxy-protocol", "",
+            "`true` if the trusted proxies use the PROXY protocol";
+        HTTP_PAGE_LABEL = "skep.http.page", [Swarm], any, "http-page", "",
+            "Name of the config with the error page";
+        HTTP_CONNECTIONS_LABEL = "skep.http.connections", [Swarm], count, "http-connections", "",
+            "Limit of connections from one client to one node";
+    }
+    "Alerts", "monitoring.md" {
+        WEBHOOK_LABEL = "skep.webhook", [Swarm], url, "webhook", "",
+            "Webhook URL for alerts";
+    }
+    "Volume backups", "volume-backups.md#scheduled-backups" {
+        BACKUP_LABEL = "skep.backup", [Volume], any, "", "",
+            "The schedule: a cron expression, or a word such as `@daily`";
+        BACKUP_TO_LABEL = "skep.backup.to", [Volume], any, "", "",
+            "The destination. The default is `backup-to` of daemon.json";
+        BACKUP_KEEP_LABEL = "skep.backup.keep", [Volume], any, "", "",
+            "The retention policy";
+        BACKUP_BEFORE_LABEL = "skep.backup.before", [Volume], any, "", "",
+            "A command to run in the container before each backup";
+        BACKUP_AFTER_LABEL = "skep.backup.after", [Volume], any, "", "",
+            "A command to run in the container after each backup";
+    }
+    "Cluster volumes (CSI)", "cluster-volumes.md" {
+        CSI_SOCKET_LABEL = "skep.csi.socket", [Service, ServiceContainer], any, "", "",
+            "The path of a CSI driver's socket in its container";
+        VOLUME_ID_LABEL = "skep.volume.id", [Volume], any, "", "",
+            "The driver's id of an existing volume to use";
+        VOLUME_FROM_LABEL = "skep.volume.from", [Volume], any, "", "",
+            "The cluster volume to clone";
+        VOLUME_FROM_SNAPSHOT_LABEL = "skep.volume.from-snapshot", [Volume], any, "", "",
+            "The snapshot to create the volume from";
+        SNAPSHOT_LABEL = "skep.snapshot.", [Volume], any, "", "",
+            "The volume has a snapshot with this name";
+    }
+    "Registry credentials", "images.md" {
+        REGISTRY_LABEL = "skep.registry", [Secret], any, "", "",
+            "Address of the registry that the secret is the password for";
+        REGISTRY_USER_LABEL = "skep.registry.user", [Secret], any, "", "",
+            "The user name at that registry";
+    }
+    "Set by skep", "" {
+        VERSION_OF_LABEL = "skep.version.of", [Secret, Config], any, "", "",
+            "The name that this is a version of";
+        VERSION_LABEL = "skep.version", [Secret, Config], any, "", "",
+            "The number of that version";
+        DASHBOARD_LABEL = "skep.dashboard", [Config], any, "", "",
+            "The config is a dashboard user, or the key that signs their sessions";
+        DASHBOARD_RECORD_LABEL = "skep.dashboard.record", [Config], any, "", "",
+            "That user's record";
+        DASHBOARD_STACK_LABEL = "skep.dashboard.stack", [Config], any, "", "",
+            "The stack, deployed in the dashboard, whose file the config holds";
+        DASHBOARD_VARIABLES_LABEL = "skep.dashboard.variables", [Config], any, "", "",
+            "The stack whose variables the config holds";
+        DASHBOARD_STOPPED_LABEL = "skep.dashboard.stopped", [Service], any, "", "",
+            "What the dashboard restores when a stopped stack is started";
+        SET_ASIDE_LABEL = "skep.set-aside", [Volume], any, "", "",
+            "The volume has changes of a former primary that no replica received";
+        ADOPT_DRAINED_LABEL = "skep.adopt.drained", [Node], any, "", "",
+            "`skep adopt` has drained the node, and will activate it again";
+        OBSTACLE_LABEL = "skep.copies.obstacle", [Engine], any, "", "",
+            "Why the node cannot store replicated volumes";
+        DATA_PATH_LABEL = "skep.data-path-addr", [Engine], any, "", "",
+            "The node's address for overlay networks, if it is not its advertised one";
+        WIREGUARD_LABEL = "skep.wireguard-key", [Engine], any, "", "",
+            "The node's WireGuard public key, in base64";
+        SUBNETS_LABEL = "skep.subnets", [Engine], any, "", "",
+            "The subnets of the host, which swarm networks avoid: `192.0.2.0/24,198.51.100.0/24 via 10.0.0.0/8`";
+    }
+}

@@ -1,0 +1,152 @@
+//! Finds `skep.*` labels that are unknown, on the wrong kind of object, or have an invalid value. They are not refused:
+//! a newer version may know them.
+
+use serde_json::Value;
+
+use super::{Kind, PREFIX, all, find};
+use crate::similar_word::nearest;
+
+/// The rest is counted.
+const MAX_WARNINGS: usize = 20;
+/// A longer name is not compared with the known ones, and is shown in part.
+const MAX_NAME_CHARS: usize = 64;
+
+/// The warnings for the spec of an object, as the Engine API has it. For a service, that includes the labels of its
+/// containers and volumes.
+#[must_use]
+pub fn warnings(kind: Kind, spec: &Value) -> Vec<String> {
+    let container = &spec["TaskTemplate"]["ContainerSpec"];
+    let mounts = container["Mounts"].as_array().into_iter().flatten();
+    let volumes = mounts.map(|mount| (Kind::Volume, &mount["VolumeOptions"]));
+    let objects = [(kind, spec), (Kind::ServiceContainer, container)];
+    let mut found = objects
+        .into_iter()
+        .chain(volumes)
+        .flat_map(|(kind, object)| {
+            let labels = object["Labels"].as_object().into_iter().flatten();
+            labels.filter_map(move |(name, value)| {
+                warning(kind, name, value.as_str().unwrap_or_default())
+            })
+        });
+    let mut first: Vec<String> = found.by_ref().take(MAX_WARNINGS).collect();
+    first.extend(found.next().map(|_| "more labels have mistakes".to_owned()));
+    first
+}
+
+/// The value is left out: it may be a secret.
+fn warning(kind: Kind, name: &str, value: &str) -> Option<String> {
+    name.get(..PREFIX.len())
+        .filter(|it| it.eq_ignore_ascii_case(PREFIX))?;
+    let Some(label) = find(name) else {
+        return Some(unknown(kind, name));
+    };
+    let name = label.name;
+    if !label.on.contains(&kind) {
+        let hint = match (kind, label.on) {
+            (Kind::ServiceContainer, [Kind::Service, ..]) => {
+                " (--label, or deploy.labels in a stack file)"
+            }
+            _ => "",
+        };
+        let (here, places) = (kind.name(), label.places());
+        return Some(format!(
+            "label {name} has no effect on {here}: set it on {places}{hint}"
+        ));
+    }
+    let error = label.check(value).err()?;
+    Some(format!("invalid value of label {name}: {error}"))
+}
+
+fn unknown(kind: Kind, name: &str) -> String {
+    let name: String = name.chars().take(MAX_NAME_CHARS).collect();
+    let lower = name.to_ascii_lowercase();
+    let names = |is_here: bool| {
+        all()
+            .filter(move |it| it.on.contains(&kind) == is_here)
+            .map(|it| it.name)
+    };
+    let parent = || {
+        names(true)
+            .filter(|it| lower.starts_with(it))
+            .max_by_key(|it| it.len())
+    };
+    let similar = nearest(&lower, names(true))
+        .or_else(parent)
+        .or_else(|| nearest(&lower, names(false)));
+    let hint = similar.map(|it| format!("; did you mean {it}?"));
+    format!(
+        "unknown label {name:?} on {}{}",
+        kind.name(),
+        hint.unwrap_or_default()
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_misspelled_label_gets_the_nearest_name() {
+        for (kind, name, meant) in [
+            (Kind::Service, "skep.htpp", "skep.http"),
+            (Kind::Service, "skep.https", "skep.http"),
+            (Kind::Service, "Skep.HTTP", "skep.http"),
+            (Kind::Service, "skep.http.port", "skep.http"),
+            (Kind::Service, "skep.shm_size", "skep.shm-size"),
+            (Kind::Volume, "skep.backups", "skep.backup"),
+            (Kind::Volume, "skep.backup.kep", "skep.backup.keep"),
+            (Kind::Network, "skep.bakup", "skep.backup"),
+        ] {
+            let expected = format!(
+                "unknown label {name:?} on {}; did you mean {meant}?",
+                kind.name()
+            );
+            assert_eq!(warning(kind, name, "x"), Some(expected));
+        }
+    }
+
+    #[test]
+    fn the_labels_of_a_service_its_containers_and_its_volumes_are_checked() {
+        let volume = json!({"VolumeOptions": {"Labels": {"skep.backup": "@daily", "skep.zzzzzzzzzzzz": ""}}});
+        let container = json!({"Labels": {"skep.http": "a.example", "skep.pid": "host"}, "Mounts": [{}, volume]});
+        let labels = json!({"skep.backup": "@daily", "skep.http": "8080", "skeptic": "1", "é": ""});
+        let spec = json!({"Labels": labels, "TaskTemplate": {"ContainerSpec": container}});
+        assert_eq!(
+            warnings(Kind::Service, &spec),
+            [
+                "label skep.backup has no effect on a service: set it on a volume",
+                "invalid value of label skep.http: must be domains, such as shop.example.com:8080",
+                "label skep.http has no effect on a service's containers: set it on a service (--label, or deploy.labels in a stack file)",
+                "unknown label \"skep.zzzzzzzzzzzz\" on a volume",
+            ]
+        );
+    }
+
+    #[test]
+    fn no_label_warns_where_it_belongs_and_the_number_of_warnings_is_limited() {
+        for label in all() {
+            assert_eq!(
+                all().filter(|it| it.name == label.name).count(),
+                1,
+                "{}",
+                label.name
+            );
+            assert!(
+                label
+                    .on
+                    .iter()
+                    .all(|kind| warning(*kind, label.name, "").is_none())
+            );
+        }
+        assert_eq!(warning(Kind::Volume, "skep.snapshot.monday", ""), None);
+        let many: serde_json::Map<_, _> = (0..1000)
+            .map(|it| (format!("skep.{it}"), json!("")))
+            .collect();
+        assert_eq!(
+            warnings(Kind::Config, &json!({"Labels": many})).len(),
+            MAX_WARNINGS + 1
+        );
+    }
+}
