@@ -104,6 +104,7 @@ fn a_name_wins_over_the_beginning_of_an_id(site: &Site) {
     );
     ok(site, 3, "rm -f first");
     ok(site, 4, "rm -f second");
+    soon(site, 0, &format!("network rm {name}"));
 }
 
 /// By whatever name the network and the container are called.
