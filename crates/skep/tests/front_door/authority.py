@@ -1,9 +1,9 @@
-"""A certificate authority that looks whether names are whose they are said to be (acme2certifier), the name server that
-it asks, and whoever sets records there.
+"""An ACME CA that validates challenges (acme2certifier), the name server that it queries, and a hook that sets records
+there.
 
-Arguments: a folder, the address to serve on, and the addresses that all names lead to, with commas.
+Arguments: a folder, the address to serve on, and the addresses that all domains resolve to, with commas.
 
-Names that begin with "brief." are proven over TLS alone. Their first certificate has a third of its life left after a few seconds.
+Domains that begin with "brief." get only TLS-ALPN-01. Their first certificate has a third of its life left after a few seconds.
 """
 
 import datetime
@@ -28,7 +28,7 @@ socket.getfqdn = lambda name="": name
 
 
 def serve_names():
-    """Every name leads to the nodes; texts are what was set."""
+    """Every name resolves to the nodes; TXT records are those that were set."""
     server = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
     server.bind((own, 53))
     while True:
@@ -60,7 +60,7 @@ class Hook(http.server.BaseHTTPRequestHandler):
 
 
 def make_root():
-    """The authority's own certificate and key, as files."""
+    """The CA's own certificate and key, as files."""
     key = rsa.generate_private_key(public_exponent=65537, key_size=2048)
     name = x509.Name([x509.NameAttribute(x509.NameOID.COMMON_NAME, "Test Authority")])
     now = datetime.datetime.now(datetime.timezone.utc)
@@ -125,7 +125,7 @@ def sign_briefly(builder, *arguments, **named):
 
 
 def with_one_way(request, begin):
-    """Leaves the other ways out of what is offered for a brief name."""
+    """Offers no other challenge for a brief domain."""
     head = []
     body = b"".join(application(request, lambda *said: head.extend(said)))
     if b'"challenges"' in body and b'"brief.' in body:

@@ -1,5 +1,4 @@
-//! Certificates of an authority that looks whether names are ours: over HTTP, over TLS alone, and by records in the
-//! DNS. It knows its customers by a key.
+//! Certificates from an ACME CA, with HTTP-01, TLS-ALPN-01 and DNS-01 challenges, and external account binding.
 
 use std::io::{BufRead as _, BufReader};
 use std::path::{Path, PathBuf};
@@ -23,7 +22,7 @@ pub fn script(name: &str) -> PathBuf {
         .join(name)
 }
 
-/// It runs on one of the hosts, and finds names at all of them.
+/// The test CA. It runs on one of the hosts, and resolves every domain to all of them.
 struct Authority {
     _process: ChildGuard,
     root: PathBuf,
@@ -46,7 +45,7 @@ impl Authority {
         let mut process = ChildGuard(process.unwrap());
         let mut lines = BufReader::new(process.0.stdout.take().unwrap()).lines();
         assert!(lines.any(|line| line.unwrap() == "ready"));
-        // What it says later is nobody's business, and may not hold it up.
+        // Its later output is not needed, and must not block it.
         std::thread::spawn(move || lines.for_each(drop));
         Self {
             _process: process,
@@ -56,7 +55,7 @@ impl Authority {
         }
     }
 
-    /// Asks for a page as somebody who trusts the authority. Returns the certificates that were shown.
+    /// Requests a page as a client that trusts the CA. Returns the certificates that were presented.
     fn get(&self, host: &Host, name: &str) -> Result<String, String> {
         let mut curl = host.inside("curl");
         curl.args([
@@ -116,14 +115,14 @@ fn an_authority_finds_the_swarm_at_its_names() {
     assert!(names.contains("https://shop.example.com"), "{names}");
     assert!(names.contains("Test Authority"), "{names}");
 
-    // For this name the authority offers no other way than TLS, and its first certificate is soon to be renewed.
+    // For this domain the CA offers only TLS-ALPN-01, and its first certificate is soon due for renewal.
     create(&hosts[0], "brief", "brief.example.com");
     let first = eventually("a name is proven over TLS", || {
         authority.get(&hosts[3], "brief.example.com")
     });
     assert!(first.contains("brief.example.com"), "{first}");
 
-    // A whole domain needs a record, and somebody who sets it.
+    // A wildcard needs DNS-01, and a hook that sets the record.
     create(&hosts[0], "all", "*.example.org");
     eventually("the service says who is missing", || {
         let trouble = trouble(&hosts[0], "all");
@@ -139,7 +138,7 @@ fn an_authority_finds_the_swarm_at_its_names() {
     );
     assert!(!trouble(&hosts[0], "all").contains("certificate"));
 
-    // The change of the settings has ended the minute for which an authority is left alone after an order.
+    // Changing the settings has ended the one-minute pause after an order.
     for host in hosts {
         eventually("the brief certificate is renewed", || {
             let shown = authority.get(host, "brief.example.com")?;

@@ -1,4 +1,4 @@
-//! Names are served after the loss of the leader, and of a node's reverse proxy process.
+//! Domains are still served after the loss of the leader, and of a node's reverse proxy process.
 
 use std::process::Command;
 

@@ -1,4 +1,5 @@
-//! Services answer by their names on every node, over HTTPS: with a label, and with nothing else to install or publish.
+//! The reverse proxy serves services by domain on every node, over HTTPS: with one label, and nothing to install or
+//! publish.
 
 #![allow(clippy::unwrap_used)] // helpers of tests panic as tests do
 
@@ -20,11 +21,11 @@ use browser::Browser;
 use skep_testkit::{ChildGuard, Cluster, Host, eventually, images};
 
 const NAME: &str = "shop.test";
-/// A second name of the same service.
+/// A second domain of the same service.
 const LOCAL_NAME: &str = "shop.localhost";
 
-/// A browser for which all names below `localhost` lead to a host. Make its namespace early: a new one is still getting
-/// its IPv6 address.
+/// A browser that resolves all names below `localhost` to a host. Create its namespace early: a new one is still
+/// getting its IPv6 address.
 fn browser_for(client: &Path, host: &Host) -> Browser {
     let names = format!("--host-resolver-rules=MAP *.localhost {}", host.address);
     Browser::start_with(client, &[&names])
@@ -122,7 +123,7 @@ fn a_browser_shows_the_page(browser: &Browser) {
     );
 }
 
-/// Some clients say an address where TLS has a name, to the front door and to a manager.
+/// Some clients send an IP address as SNI, to the reverse proxy and to a manager.
 fn odd_greetings_stay_out_of_the_log(manager: &Host) {
     for port in [443, 2377] {
         let (name, place) = (manager.address, format!("{}:{port}", manager.address));
@@ -136,8 +137,8 @@ fn odd_greetings_stay_out_of_the_log(manager: &Host) {
     assert!(!log.contains("rustls"), "{log}");
 }
 
-/// The only task of the service is replaced while clients ask without a pause: one on a new connection each time, one on
-/// a connection that it keeps.
+/// The service's only task is replaced while clients send requests continuously: one on a new connection each time, one
+/// on a keep-alive connection.
 fn updates_lose_no_request(hosts: &[Host]) {
     let is_over = AtomicBool::new(false);
     let answers = |ask: &dyn Fn() -> String| {

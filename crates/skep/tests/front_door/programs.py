@@ -1,4 +1,4 @@
-"""Servers and clients that people have, behind and before the front door: `programs.py ROLE FOLDER`.
+"""Real servers and clients for both sides of the reverse proxy: `programs.py ROLE FOLDER`.
 
 FOLDER has `door.pem`, the certificate that the nodes show, and `own.pem` with `own.key`, that of a server which ends TLS itself.
 """

@@ -1,5 +1,5 @@
-//! What else people serve by names, with the servers and clients that they have: gRPC, WebSockets, events, uploads, what
-//! is not HTTP, and a load balancer in front.
+//! Other protocols through the reverse proxy, with real servers and clients: gRPC, WebSockets, server-sent events,
+//! uploads, TCP, and a load balancer in front.
 
 use std::io::{BufRead as _, BufReader};
 use std::path::Path;
@@ -19,7 +19,7 @@ const LABELS: [&str; 3] = [
 ];
 const METRICS: &str = "127.0.0.1:9323";
 
-/// What a program says, if it succeeds.
+/// A program's output, if it succeeds.
 fn run(command: &mut Command) -> Result<String, String> {
     let output = command.output().unwrap();
     let [said, error] =
@@ -30,7 +30,7 @@ fn run(command: &mut Command) -> Result<String, String> {
     }
 }
 
-/// Asks a node for a name as somebody who trusts one certificate.
+/// Requests a domain from a node, trusting one certificate.
 fn curl(host: &Host, trusted: &Path, name: &str, path: &str) -> Command {
     let mut curl = host.inside("curl");
     curl.args(["--silent", "--show-error", "--max-time", "120", "--cacert"]);
@@ -186,7 +186,7 @@ fn names_in_tls_lead_to_other_protocols(node: &Host, folder: &Path) {
     let heard = run(openssl.stdin(std::fs::File::open(said).unwrap()));
     assert_eq!(heard.unwrap(), "ready\nHELLO");
 
-    // The server's own certificate is shown, and nobody has read the request on its way.
+    // Passthrough: the server's own certificate is presented, and the proxy has not seen the request.
     let own = run(&mut curl(
         node,
         &folder.join("own.pem"),

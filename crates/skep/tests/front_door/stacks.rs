@@ -1,5 +1,5 @@
-//! Stacks with labels of Traefik and Caddy, in the shapes that people publish most, answer as they would behind those
-//! proxies: `stacks/expected.tsv` has a request in each line.
+//! Stacks with the most common Traefik and Caddy labels respond as they would behind those proxies:
+//! `stacks/expected.tsv` has one request per line.
 
 use std::path::PathBuf;
 
@@ -11,7 +11,7 @@ fn folder() -> PathBuf {
     PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("tests/front_door/stacks")
 }
 
-/// A line of the table. `-` says that something is not looked at.
+/// A line of the table. `-` marks a value that is not checked.
 struct Row<'a> {
     file: &'a str,
     method: &'a str,
@@ -41,7 +41,7 @@ impl<'a> Row<'a> {
         }
     }
 
-    /// What of the answer is not as the table says.
+    /// How the response differs from the table.
     fn check(&self, host: &Host) -> Result<(), String> {
         let (_, rest) = self.url.split_once("://").unwrap();
         let name = rest.split('/').next().unwrap();
@@ -133,10 +133,10 @@ fn published_stacks_answer_as_behind_their_proxies() {
     let mut files: Vec<&str> = rows.iter().map(|row| row.file).collect();
     files.dedup();
     assert_eq!(files.len(), 10);
-    // This one brings a Traefik, whose arguments are about all names.
+    // This one includes a Traefik, whose arguments apply to all routes.
     let (alone, together): (Vec<&str>, Vec<&str>) =
         files.into_iter().partition(|file| file.starts_with("06"));
-    // Services that run already get their names too.
+    // Services that already run get their routes too.
     together[..2].iter().for_each(|file| deploy(host, file));
     let labels = [
         "swarm",
@@ -158,7 +158,7 @@ fn published_stacks_answer_as_behind_their_proxies() {
     check(&together);
     let said = trouble(host, "stack10_vault");
     assert!(
-        said.contains("there is no middleware \"login@file\": it stays closed"),
+        said.contains("middleware \"login@file\" not found: the route is disabled"),
         "{said}"
     );
     for file in &together {

@@ -1,4 +1,4 @@
-//! The addresses by which clients reach services, for people.
+//! The URLs at which clients reach services, for display.
 
 use std::collections::BTreeSet;
 
@@ -15,7 +15,7 @@ pub struct Address {
 }
 
 impl Sites {
-    /// All of them. Routes that only lead to another address have none, nor have those that stay closed.
+    /// All addresses. Redirects and disabled routes have none.
     #[must_use]
     pub fn addresses(&self) -> Vec<Address> {
         let services = |target: &Target| match target {
@@ -56,7 +56,7 @@ impl Sites {
         addresses.into_iter().collect()
     }
 
-    /// Ids of the services whose clients come to this port of the nodes, if only to be led to HTTPS.
+    /// Ids of the services whose clients use this node port, if only to be redirected to HTTPS.
     #[must_use]
     pub fn services_at(&self, port: u16) -> BTreeSet<String> {
         let entry = self.table.entries.get(&port);
@@ -75,7 +75,7 @@ impl Sites {
     }
 }
 
-/// The names of a rule, each with the first path that it wants.
+/// The domains of a rule, each with its first path.
 fn places(rule: &Rule) -> Vec<(&str, &str)> {
     match rule {
         Rule::Host(name) => vec![(name.as_str(), "")],

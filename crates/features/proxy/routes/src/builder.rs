@@ -1,4 +1,4 @@
-//! Puts what labels say into one table.
+//! Builds one routing table from the labels of all services.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -21,7 +21,7 @@ pub(crate) struct Door {
     pub has_tls: bool,
 }
 
-/// Where names are served if nothing says it.
+/// The default listeners: HTTP on port 80 and HTTPS on port 443.
 pub(crate) fn usual_doors() -> Vec<Door> {
     let door = |port: u16| Door {
         port,
@@ -62,7 +62,7 @@ impl Builder {
         self.sites.table.entries.entry(port).or_default()
     }
 
-    /// Adds a route at each of these doors. `target` None keeps it closed.
+    /// Adds a route at each of these listeners. It is disabled if `target` is `None`.
     pub fn route(
         &mut self,
         name: &str,
@@ -86,13 +86,13 @@ impl Builder {
         }
     }
 
-    /// Adds what is told apart by its name in TLS alone.
+    /// Adds a TCP route, selected by SNI.
     pub fn stream(&mut self, stream: Stream) {
         self.entry(stream.port);
         self.sites.table.streams.push(stream);
     }
 
-    /// Keeps names closed that a label has which cannot be read: what it was to guard may be served by another one.
+    /// Disables the domains in a label that cannot be parsed: another route might serve what it was meant to protect.
     pub fn close(&mut self, name: &str, doors: &[Door], text: &str) {
         for host in hosts_in(text) {
             let rule = Rule::Host(host.to_ascii_lowercase());
@@ -104,7 +104,7 @@ impl Builder {
         &mut self.sites.account
     }
 
-    /// Asks for a certificate. Names that one of them has already are not asked for again.
+    /// Requests a certificate, unless others already cover all its domains.
     pub fn certificate(&mut self, names: &[&str], from: Authority) {
         let mut names: Vec<String> = names.iter().map(|name| (*name).to_owned()).collect();
         names.dedup();
@@ -114,11 +114,11 @@ impl Builder {
     }
 
     pub fn finish(mut self) -> Sites {
-        // Where nothing has a name, no port is taken.
+        // Without routes, no port is opened.
         if self.sites.table.routes.is_empty() && self.sites.table.streams.is_empty() {
             self.sites.table.entries.clear();
         }
-        // Authorities ask there whether a name is ours.
+        // The CA validates HTTP-01 challenges on this port.
         if self
             .sites
             .certificates
@@ -137,7 +137,7 @@ impl Builder {
     }
 }
 
-/// Where the entry points of other tools are, by name.
+/// Traefik's entry points, by name.
 #[derive(Debug, Clone)]
 pub(crate) struct EntryPoints(pub BTreeMap<String, EntryPoint>);
 

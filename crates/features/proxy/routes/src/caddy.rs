@@ -1,4 +1,4 @@
-//! Labels of caddy-docker-proxy: `caddy`, or `caddy_0`, `caddy_1` for several sites.
+//! Parses caddy-docker-proxy labels: `caddy`, or `caddy_0`, `caddy_1` for several sites.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -52,7 +52,7 @@ fn site(
     let wrong = |directive: &str, text: &str| (directive.to_owned(), text.to_owned());
     let names = directives.get("").copied().unwrap_or_default();
     if names.starts_with('(') {
-        return Err(wrong("", "snippets are not read"));
+        return Err(wrong("", "snippets are not supported"));
     }
     let mut parts = Parts::default();
     let read = directives
@@ -63,7 +63,7 @@ fn site(
         if let Err(error) = parts.take(directive, value) {
             closed = Some((
                 (*directive).to_owned(),
-                format!("{error}: the site stays closed"),
+                format!("{error}: the site is disabled"),
             ));
         }
     }
@@ -134,7 +134,7 @@ fn site(
 #[derive(Default)]
 struct Parts {
     port: Option<u16>,
-    /// Paths that are cut off, with their ports.
+    /// Path prefixes that are stripped, with their ports.
     paths: BTreeMap<String, Option<u16>>,
     steps: Vec<Step>,
     is_internal: bool,
@@ -173,7 +173,7 @@ impl Parts {
                 pattern: "^.*$".to_owned(),
                 replacement: words
                     .first()
-                    .ok_or("it names no address")?
+                    .ok_or("the redirect target is missing")?
                     .replace("{uri}", ""),
                 redirect: match words.get(1) {
                     Some(&("permanent" | "301" | "308")) => Redirect::Moved,
@@ -200,12 +200,12 @@ impl Parts {
                 });
             }
             name if name.starts_with("tls.dns") => {}
-            _ => return Err("it is not understood".to_owned()),
+            _ => return Err("unsupported directive".to_owned()),
         }
         Ok(())
     }
 
-    /// The site's own route, and one for each path that is cut off.
+    /// The site's own route, and one for each stripped prefix.
     fn routes(&self, host: &Rule) -> Vec<(Rule, Extra)> {
         let usual = self.port.unwrap_or(HTTP);
         let path = |(path, port): (&String, &Option<u16>)| {
@@ -243,6 +243,6 @@ fn upstream(value: &str) -> Result<u16, String> {
     }
     match words.last() {
         None | Some("http") => Ok(HTTP),
-        Some(port) => port.parse().map_err(|_| format!("{port:?} is no port")),
+        Some(port) => port.parse().map_err(|_| format!("invalid port {port:?}")),
     }
 }

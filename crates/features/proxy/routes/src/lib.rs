@@ -1,14 +1,14 @@
-//! What services ask of the front door, read from their labels.
+//! Builds the reverse proxy's routes from service labels.
 //!
-//! Pure: services in, a [`Table`] out, with a [`Problem`] for each label that is not understood. Such a label never
-//! opens a door: what it was to guard stays closed.
+//! Pure: services in, a [`Table`] out, with a [`Problem`] for each label that is not supported. Such a label fails
+//! closed: the routes that it may have protected are disabled.
 //!
 //! - [`own`] - `skep.http`; [`streams`] - `skep.tls`, for what is not HTTP.
 //! - [`traefik`] - labels of Traefik's versions 1 to 3, its arguments, and middlewares that are kept in a file.
 //! - [`caddy`] - labels of caddy-docker-proxy.
-//! - `settings` - what the swarm's labels say of all names.
-//! - `names` - names as labels write them.
-//! - `addresses` - what came of it, for people.
+//! - `settings` - the swarm-wide settings, from the swarm's labels.
+//! - `names` - validation of domains, and the choice of their issuer.
+//! - `addresses` - the resulting URLs, for display.
 //! - `builder` - puts routes and services of all of them into one table.
 
 mod addresses;
@@ -34,7 +34,7 @@ pub use settings::Settings;
 /// The labels of services that are skep's own.
 pub const OWN_LABELS: [&str; 3] = [own::LABEL, streams::ENDED, streams::PASSED_ON];
 
-/// A service as far as the front door is concerned.
+/// The parts of a service that routing depends on.
 #[derive(Clone, Debug, Default)]
 pub struct Labelled {
     pub id: String,
@@ -43,7 +43,7 @@ pub struct Labelled {
     /// The lowest port that its image exposes, where that is known.
     pub exposed_port: Option<u16>,
     pub image: String,
-    /// Command and arguments: a Traefik among the services says there how it is set up.
+    /// Command and arguments. A Traefik service has its configuration there.
     pub arguments: Vec<String>,
     /// `NAME=value`
     pub environment: Vec<String>,
@@ -62,12 +62,12 @@ pub struct Sites {
     /// By the name that the table has for a service.
     pub backends: BTreeMap<String, Backend>,
     pub certificates: BTreeSet<Wanted>,
-    /// What a Traefik's arguments say of the authority.
+    /// The ACME account from a Traefik's arguments.
     pub account: Account,
     pub problems: Vec<Problem>,
 }
 
-/// How an authority is asked, where the swarm's own labels do not say it.
+/// ACME settings that apply unless the swarm's own labels set them.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Account {
     pub server: Option<String>,
@@ -82,7 +82,7 @@ pub struct Backend {
     pub port: Option<u16>,
 }
 
-/// A certificate that has all these names.
+/// A certificate that is needed, for all these domains.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Wanted {
     pub names: Vec<String>,
@@ -91,13 +91,13 @@ pub struct Wanted {
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Authority {
-    /// Whichever the swarm has.
+    /// The swarm's ACME CA.
     Usual,
-    /// One made here, which browsers do not know.
+    /// Self-signed, so browsers do not trust it.
     SelfSigned,
 }
 
-/// A label that does not do what somebody wrote it for.
+/// A label that is invalid or not supported.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Problem {
     pub service_id: String,
@@ -126,10 +126,10 @@ pub fn read(services: &[Labelled], settings: &Settings) -> Sites {
     sites
 }
 
-/// Why the value of one of [`OWN_LABELS`] cannot be served.
+/// Validates the value of one of [`OWN_LABELS`].
 ///
 /// # Errors
-/// In the words that whoever wrote it reads.
+/// A message for the user who wrote the label.
 pub fn check(label: &str, value: &str) -> Result<(), String> {
     match label {
         own::LABEL => own::check(value),
@@ -137,7 +137,7 @@ pub fn check(label: &str, value: &str) -> Result<(), String> {
     }
 }
 
-/// Whether a service asks for the front door at all. Its tasks then need an address that every node reaches.
+/// Whether a service uses the reverse proxy. Its tasks then need an address that every node reaches.
 #[must_use]
 pub fn is_served(labels: &BTreeMap<String, String>, settings: &Settings) -> bool {
     OWN_LABELS.iter().any(|label| labels.contains_key(*label))

@@ -1,8 +1,8 @@
-//! Names as labels write them, and who certifies them.
+//! Validates domains and ports in labels, and chooses each domain's certificate issuer.
 
 use crate::Authority;
 
-/// Endings that no authority certifies (RFC 2606, 6761, 6762, 8375, and ICANN's `.internal`).
+/// Suffixes for which no public CA issues certificates (RFC 2606, 6761, 6762, 8375, and ICANN's `.internal`).
 const PRIVATE: [&str; 10] = [
     "localhost",
     "local",
@@ -16,7 +16,7 @@ const PRIVATE: [&str; 10] = [
     "intranet",
 ];
 
-/// Public authorities certify no private names.
+/// Private domains get a self-signed certificate, since no public CA issues one.
 pub(crate) fn authority(name: &str) -> Authority {
     let is_private = |ending: &str| {
         let before = name.strip_suffix(ending);
@@ -41,7 +41,7 @@ pub(crate) fn check_name(name: &str) -> Result<(), String> {
         !label.is_empty() && label.len() <= 63 && label.bytes().all(fits)
     };
     if plain.len() > 253 || !plain.split('.').all(is_label) {
-        return Err(format!("invalid name {name:?}"));
+        return Err(format!("invalid domain {name:?}"));
     }
     Ok(())
 }

@@ -1,4 +1,4 @@
-//! `skep.http`: the names under which a service answers.
+//! Parses `skep.http`: the domains that are routed to a service.
 
 use std::collections::BTreeSet;
 
@@ -17,10 +17,10 @@ struct Site {
     port: Option<u16>,
 }
 
-/// Why the label's value cannot be served.
+/// Validates the label's value.
 ///
 /// # Errors
-/// In the words that whoever wrote it reads.
+/// A message for the user who wrote the label.
 pub(crate) fn check(value: &str) -> Result<(), String> {
     parse(value).map(drop)
 }
@@ -54,7 +54,7 @@ pub(crate) fn read(service: &Labelled, builder: &mut Builder) {
             let paths = Rule::Any(vec![Rule::Path(site.path.clone()), below]);
             rule = Rule::All(vec![rule, paths]);
         }
-        // A longer path goes before a shorter one, and a name before all names of its domain.
+        // A longer path wins over a shorter one, and an exact domain over a wildcard.
         let is_own_name = u64::from(!site.name.starts_with("*."));
         let priority = 1_000 * is_own_name + site.path.len() as u64 + 1;
         let secure = Door {
@@ -101,7 +101,9 @@ fn parse(value: &str) -> Result<Vec<Site>, String> {
             continue;
         }
         if let Some((_, rest)) = item.split_once("://") {
-            return Err(format!("write {rest:?}: HTTP and HTTPS are both served"));
+            return Err(format!(
+                "write {rest:?} without a scheme: HTTP and HTTPS are both served"
+            ));
         }
         let (host, path) = item.split_once('/').unwrap_or((item, ""));
         let (name, port) = match host.split_once(':') {
@@ -121,13 +123,13 @@ fn parse(value: &str) -> Result<Vec<Site>, String> {
         };
         if let Some(odd) = path.chars().find(|char| !char.is_ascii_graphic()) {
             return Err(format!(
-                "invalid path {path:?}: {odd:?} cannot stand in an address"
+                "invalid path {path:?}: {odd:?} is not allowed in a URL"
             ));
         }
         sites.push(Site { name, path, port });
     }
     if sites.is_empty() {
-        return Err("needs a name, such as shop.example.com".to_owned());
+        return Err("needs a domain, such as shop.example.com".to_owned());
     }
     for site in &mut sites {
         site.port = site.port.or(port_of_all);
@@ -168,16 +170,16 @@ mod tests {
     #[test]
     fn what_cannot_be_served_is_refused_with_its_reason() {
         for (value, reason) in [
-            ("", "needs a name, such as shop.example.com"),
-            (":8080", "needs a name, such as shop.example.com"),
+            ("", "needs a domain, such as shop.example.com"),
+            (":8080", "needs a domain, such as shop.example.com"),
             (
                 "https://a.b",
-                "write \"a.b\": HTTP and HTTPS are both served",
+                "write \"a.b\" without a scheme: HTTP and HTTPS are both served",
             ),
-            ("a..b", "invalid name \"a..b\""),
-            ("*", "invalid name \"*\""),
+            ("a..b", "invalid domain \"a..b\""),
+            ("*", "invalid domain \"*\""),
             ("a.b:0", "invalid port \"0\""),
-            ("a/ä", "invalid path \"/ä\": 'ä' cannot stand in an address"),
+            ("a/ä", "invalid path \"/ä\": 'ä' is not allowed in a URL"),
         ] {
             assert_eq!(parse(value).unwrap_err(), reason, "{value}");
         }

@@ -1,4 +1,4 @@
-//! What the swarm's labels say of all front doors.
+//! Swarm-wide settings of the reverse proxy, from the swarm's labels.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +9,7 @@ use skep_objects::{
 };
 use skep_proxy::table::{LogFormat, Table};
 
-/// What is read beside `skep.http`, and how all of it is served.
+/// Which label syntaxes are read besides `skep.http`, and options for all routes.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Settings {
     pub reads_traefik: bool,
@@ -17,19 +17,19 @@ pub struct Settings {
     /// Traefik's files with middlewares (`auth@file`), as YAML.
     pub files: Vec<String>,
     pub log: Option<LogFormat>,
-    /// Proxies in front, whose word about their clients counts.
+    /// Trusted proxies, whose `X-Forwarded-*` headers and PROXY protocol are accepted.
     pub trusted: Vec<IpNet>,
     pub has_proxy_protocol: bool,
-    /// A page for what is missing or down.
+    /// The error page for unknown domains and unavailable services.
     pub error_page: Option<String>,
     pub connections_of_client: Option<usize>,
 }
 
 impl Settings {
-    /// Reads the swarm's labels. Texts of configs are left to whoever has them.
+    /// Reads the swarm's labels. The caller fills in the contents of configs.
     ///
     /// # Errors
-    /// Names the label that is wrong, and what it may be.
+    /// Names the invalid label and its allowed values.
     pub fn of(labels: &BTreeMap<String, String>) -> Result<Self, String> {
         let mut settings = Self::default();
         for (label, value) in labels {
@@ -60,7 +60,7 @@ impl Settings {
                     for range in items(value) {
                         match crate::traefik::range(range) {
                             Ok(range) => settings.trusted.push(range),
-                            Err(_) => return wrong("networks such as 192.0.2.0/24, with commas"),
+                            Err(_) => return wrong("comma-separated CIDRs, such as 192.0.2.0/24"),
                         }
                     }
                 }
@@ -78,13 +78,13 @@ impl Settings {
         }
         if settings.has_proxy_protocol && settings.trusted.is_empty() {
             return Err(format!(
-                "label {HTTP_PROXY_PROTOCOL_LABEL} needs {HTTP_TRUST_LABEL}: the networks of the proxies in front"
+                "label {HTTP_PROXY_PROTOCOL_LABEL} needs {HTTP_TRUST_LABEL}: the CIDRs of the trusted proxies"
             ));
         }
         Ok(settings)
     }
 
-    /// Applies what concerns all names to a table that has them.
+    /// Applies the settings to a finished table.
     pub(crate) fn apply(&self, table: &mut Table) {
         table.log = self.log;
         table.error_page.clone_from(&self.error_page);

@@ -1,4 +1,4 @@
-//! `skep.tls`: names of services that speak something else than HTTP, told apart by what clients say in TLS.
+//! Parses `skep.tls`: TCP routes for protocols other than HTTP, selected by SNI.
 
 use std::collections::BTreeSet;
 
@@ -8,9 +8,9 @@ use crate::builder::{Builder, HTTPS};
 use crate::names::{authority, check_name, read_port};
 use crate::{Backend, Labelled};
 
-/// TLS ends at the front door.
+/// The proxy terminates TLS.
 pub(crate) const ENDED: &str = "skep.tls";
-/// The service has a certificate of its own.
+/// TLS passthrough: the service has its own certificate.
 pub(crate) const PASSED_ON: &str = "skep.tls-passthrough";
 
 #[derive(Debug, PartialEq, Eq)]
@@ -82,7 +82,7 @@ fn parse(value: &str) -> Result<Vec<Named>, String> {
     });
     let named: Vec<Named> = named.collect::<Result<_, String>>()?;
     match named.is_empty() {
-        true => Err("needs a name, such as db.example.com:5432".to_owned()),
+        true => Err("needs a domain, such as db.example.com:5432".to_owned()),
         false => Ok(named),
     }
 }
@@ -107,10 +107,10 @@ mod tests {
             ]
         );
         for (value, reason) in [
-            ("", "needs a name, such as db.example.com:5432"),
+            ("", "needs a domain, such as db.example.com:5432"),
             ("a:1:2:3", "\"a:1:2:3\" has more than two ports"),
             ("a:x", "invalid port \"x\""),
-            ("a/b", "invalid name \"a/b\""),
+            ("a/b", "invalid domain \"a/b\""),
         ] {
             assert_eq!(parse(value).unwrap_err(), reason, "{value}");
         }

@@ -1,4 +1,4 @@
-//! Which certificate a client sees: the one for the name that it asks for.
+//! Selects the certificate for a TLS connection by SNI.
 
 use std::collections::HashMap;
 use std::io;
@@ -14,13 +14,13 @@ use rustls_pki_types::{CertificateDer, PrivateKeyDer};
 
 use crate::table::Certificate;
 
-/// The protocol by which an authority looks whether a name is ours (RFC 8737).
+/// The ALPN protocol of the ACME TLS-ALPN-01 challenge (RFC 8737).
 pub(crate) const CHALLENGE_PROTOCOL: &[u8] = b"acme-tls/1";
 
 #[derive(Debug)]
 pub(crate) struct Certificates {
     known: ArcSwap<ByName>,
-    /// For names without one, so that they get an answer at all: browsers warn of it.
+    /// A self-signed fallback for domains without a certificate, so that they get a response. Browsers warn about it.
     stand_in: Option<Arc<CertifiedKey>>,
 }
 
@@ -32,9 +32,9 @@ struct ByName {
 
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum CertificateError {
-    #[error("read its text")]
+    #[error("invalid PEM")]
     Pem(#[from] rustls_pki_types::pem::Error),
-    #[error("it does not belong to its key")]
+    #[error("the private key is invalid or does not match the certificate")]
     Key(#[from] rustls::Error),
 }
 
@@ -42,7 +42,7 @@ impl Certificates {
     pub fn new(provider: &CryptoProvider) -> Self {
         let stand_in = stand_in(provider);
         if stand_in.is_none() {
-            tracing::warn!("no certificate could be made for names that have none");
+            tracing::warn!("failed to generate the fallback certificate");
         }
         Self {
             known: ArcSwap::default(),
@@ -50,7 +50,7 @@ impl Certificates {
         }
     }
 
-    /// Takes these in the place of all that were there. One that is damaged is left out.
+    /// Replaces all certificates. An invalid one is skipped.
     pub fn set(&self, certificates: &[Certificate], provider: &CryptoProvider) {
         let mut known = ByName::default();
         for certificate in certificates {
@@ -58,7 +58,7 @@ impl Certificates {
                 Ok(key) => Arc::new(key),
                 Err(error) => {
                     let error = &error as &dyn std::error::Error;
-                    tracing::warn!(names = ?certificate.names, error, "a certificate cannot be used");
+                    tracing::warn!(names = ?certificate.names, error, "failed to load a certificate");
                     continue;
                 }
             };
@@ -95,10 +95,10 @@ impl ResolvesServerCert for Certificates {
     }
 }
 
-/// What is spoken in TLS, the best first.
+/// ALPN protocols, in order of preference.
 pub(crate) const HTTP: [&[u8]; 3] = [b"h2", b"http/1.1", CHALLENGE_PROTOCOL];
 
-/// How clients are greeted that speak one of these protocols; whichever they speak if none is named.
+/// The TLS configuration for these ALPN protocols, or for any if the list is empty.
 pub(crate) fn server(
     certificates: &Arc<Certificates>,
     provider: &Arc<CryptoProvider>,
@@ -110,7 +110,7 @@ pub(crate) fn server(
     let resolver = Arc::clone(certificates);
     let mut config = builder.with_no_client_auth().with_cert_resolver(resolver);
     config.alpn_protocols = protocols.iter().map(|protocol| protocol.to_vec()).collect();
-    // A client that comes back needs no new handshake.
+    // Session resumption saves a returning client the full handshake.
     config.ticketer = rustls::crypto::ring::Ticketer::new().map_err(io::Error::other)?;
     config.send_tls13_tickets = 1;
     Ok(Arc::new(config))
@@ -124,7 +124,7 @@ fn read(
     let chain = chain.collect::<Result<Vec<_>, _>>()?;
     let key = PrivateKeyDer::from_pem_slice(certificate.key.as_bytes())?;
     if certificate.is_challenge {
-        // What it says to the authority is nothing that others have to understand, and cannot be checked here.
+        // Its critical ACME extension is only for the CA, and would fail the check here.
         let key = provider.key_provider.load_private_key(key)?;
         return Ok(CertifiedKey::new(chain, key));
     }

@@ -1,4 +1,4 @@
-//! Asks tasks whether they are well, where their service says how, and leaves out those that are not.
+//! Active health checks: probes the tasks of services that have one, and marks those that fail.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,7 +11,7 @@ use crate::services::{Service, Task};
 use crate::shared::Shared;
 use crate::table::Check;
 
-/// How often the table is looked at for services with checks.
+/// How often the table is scanned for due checks.
 const LOOK: Duration = Duration::from_secs(1);
 
 /// Runs for as long as the process does.

@@ -1,4 +1,4 @@
-//! One connection: who is at its other end, TLS, and what is spoken in it.
+//! Accepts one connection: PROXY protocol, TLS, and protocol detection.
 
 use std::io;
 use std::net::SocketAddr;
@@ -20,7 +20,7 @@ use crate::rewound::Rewound;
 use crate::services::Service;
 use crate::streams::{greeting, pass_on};
 
-/// Until a client has said hello, with TLS or to the load balancer in front.
+/// For the PROXY protocol header and for the TLS handshake.
 const GREETING: Duration = Duration::from_secs(10);
 /// The first byte of TLS.
 const HANDSHAKE: u8 = 0x16;
@@ -32,16 +32,16 @@ pub(crate) struct Host {
     pub tls: Arc<ServerConfig>,
     /// For what is not HTTP.
     pub stream_tls: Arc<ServerConfig>,
-    /// Turns true when the process goes.
+    /// Turns true when the process shuts down.
     pub is_leaving: watch::Receiver<bool>,
 }
 
 impl Host {
-    /// Serves a connection to its end. What breaks it is the client's affair.
+    /// Serves a connection to its end. Errors are the client's, and only traced.
     pub async fn serve(self, stream: TcpStream, peer: SocketAddr, port: u16) {
         let greeted = Box::pin(self.greet(stream, peer, port)).await;
         if let Err(error) = async { greeted?.await }.await {
-            tracing::trace!(%peer, %error, "a connection broke");
+            tracing::trace!(%peer, %error, "connection failed");
         }
     }
 
@@ -88,7 +88,7 @@ impl Host {
             let found = self.stream_of(port, greeting.name.as_deref());
             match found {
                 Some((service, false)) => return Ok(self.stream_to(service, stream)),
-                // An authority that looks whether the name is ours is answered here.
+                // A TLS-ALPN-01 challenge is answered by the proxy itself.
                 Some((service, true)) if !greeting.is_challenge => {
                     let acceptor = TlsAcceptor::from(Arc::clone(&self.stream_tls));
                     let inside = tokio::time::timeout(GREETING, acceptor.accept(stream)).await??;
@@ -109,20 +109,20 @@ impl Host {
         let stream = tokio::time::timeout(GREETING, acceptor.accept(stream)).await??;
         match stream.get_ref().1.alpn_protocol() {
             Some(b"h2") => requests.of_any_version(Rewound::new(stream)).await,
-            // An authority has seen what it wanted to see.
+            // The handshake was all that the CA needed.
             Some(CHALLENGE_PROTOCOL) => Ok(Box::pin(std::future::ready(Ok(())))),
             _ => Ok(requests.of_version_1(stream)),
         }
     }
 
-    /// Who has a port of its own, for clients with TLS or without.
+    /// The service that has this port to itself, with or without TLS.
     fn anybody_s(&self, port: u16) -> Option<Arc<Service>> {
         let serving = self.proxy.shared.serving();
         let stream = serving.stream(port, None).filter(|stream| !stream.ends_tls);
         serving.service_of(&stream?.target).cloned()
     }
 
-    /// Whose name a client said, and whether its TLS ends here.
+    /// The service for an SNI name, and whether the proxy terminates TLS for it.
     fn stream_of(&self, port: u16, name: Option<&str>) -> Option<(Arc<Service>, bool)> {
         let serving = self.proxy.shared.serving();
         let stream = serving.stream(port, name)?;
@@ -130,13 +130,13 @@ impl Host {
         Some((Arc::clone(service), stream.ends_tls))
     }
 
-    /// Passes on what is not HTTP.
+    /// Forwards a TCP stream.
     fn stream_to(self, service: Arc<Service>, stream: impl Stream) -> Serving {
         Box::pin(async move { pass_on(&self.proxy, &service, stream).await })
     }
 }
 
-/// Reads what a load balancer says of its client.
+/// Reads the client's address from the PROXY protocol header.
 async fn client_behind(mut stream: Rewound) -> io::Result<(Option<SocketAddr>, Rewound)> {
     let mut bytes = Vec::new();
     loop {
@@ -146,7 +146,7 @@ async fn client_behind(mut stream: Rewound) -> io::Result<(Option<SocketAddr>, R
                 return Ok((client, stream));
             }
             Header::Wrong => {
-                let wrong = "no header of the PROXY protocol";
+                let wrong = "invalid PROXY protocol header";
                 return Err(io::Error::new(io::ErrorKind::InvalidData, wrong));
             }
             Header::Partial if stream.read_buf(&mut bytes).await? == 0 => {

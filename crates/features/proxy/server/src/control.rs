@@ -1,4 +1,4 @@
-//! What a daemon tells the front door, and how.
+//! The control protocol between the daemon and the reverse proxy process.
 //!
 //! One message each way: its length in four bytes, with a descriptor beside them if it brings one, then
 //! JSON.
@@ -31,15 +31,15 @@ pub enum Command {
         tasks: BTreeSet<SocketAddr>,
     },
     Certificates(Vec<Certificate>),
-    /// Serves this port; its listener comes along.
+    /// Serves this port; its listener is passed with the message.
     Open(u16),
     Close(u16),
-    /// Writes the access log to the file that comes along.
+    /// Writes the access log to the file that is passed with the message.
     Log,
-    /// What there is to say: ports and version.
+    /// Returns the open ports and the version.
     Describe,
     Figures,
-    /// Takes no more connections, and ends with the last one.
+    /// Stops accepting connections, and exits after the last one.
     Leave,
 }
 
@@ -59,11 +59,11 @@ pub enum Reply {
 
 #[derive(Debug, thiserror::Error)]
 pub enum ControlError {
-    #[error("connect to the front door at {0}")]
+    #[error("connect to the reverse proxy at {0}")]
     Connect(String, #[source] io::Error),
-    #[error("ask the front door")]
+    #[error("send a command to the reverse proxy")]
     Ask(#[source] io::Error),
-    #[error("the front door refuses: {0}")]
+    #[error("the reverse proxy rejected the command: {0}")]
     Refused(String),
 }
 

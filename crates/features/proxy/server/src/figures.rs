@@ -1,4 +1,4 @@
-//! What each service had to do, for Prometheus.
+//! Per-service request metrics, for Prometheus.
 
 use std::fmt::Write as _;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -37,7 +37,7 @@ impl Figures {
     }
 }
 
-/// The figures of all services, in Prometheus' text format.
+/// The metrics of all services, in Prometheus' text format.
 pub(crate) fn write<'a>(services: impl Iterator<Item = (&'a str, &'a Figures)> + Clone) -> String {
     let mut text = String::new();
     let mut family =
@@ -51,7 +51,7 @@ pub(crate) fn write<'a>(services: impl Iterator<Item = (&'a str, &'a Figures)> +
     family(
         "skep_front_requests_total",
         "counter",
-        "Requests by the first digit of their answer's status.",
+        "Requests by status class.",
         &|service, figures| {
             let line = |(class, count): (usize, &AtomicU64)| {
                 let (code, count) = (class + 1, value(count));
@@ -65,7 +65,7 @@ pub(crate) fn write<'a>(services: impl Iterator<Item = (&'a str, &'a Figures)> +
     family(
         "skep_front_open_requests",
         "gauge",
-        "Requests that are being answered.",
+        "Requests in flight.",
         &|service, figures| {
             let open = value(&figures.open);
             format!("skep_front_open_requests{{service=\"{service}\"}} {open}\n")
@@ -74,7 +74,7 @@ pub(crate) fn write<'a>(services: impl Iterator<Item = (&'a str, &'a Figures)> +
     family(
         "skep_front_sent_bytes_total",
         "counter",
-        "Bytes of answers' contents.",
+        "Bytes sent in response bodies.",
         &|service, figures| {
             let sent = value(&figures.sent_bytes);
             format!("skep_front_sent_bytes_total{{service=\"{service}\"}} {sent}\n")
@@ -83,13 +83,13 @@ pub(crate) fn write<'a>(services: impl Iterator<Item = (&'a str, &'a Figures)> +
     family(
         "skep_front_request_seconds",
         "histogram",
-        "Time from a request's head to the end of its answer.",
+        "Time from the request header to the end of the response.",
         &histogram,
     );
     text
 }
 
-#[allow(clippy::cast_precision_loss)] // sums of microseconds, for people
+#[allow(clippy::cast_precision_loss)] // sums of microseconds, for display
 fn histogram(service: &str, figures: &Figures) -> String {
     const NAME: &str = "skep_front_request_seconds";
     let mut text = String::new();

@@ -1,6 +1,6 @@
 //! Entry points for the fuzzer only.
 
-/// A load balancer's header, an expression of a label, and a path.
+/// A PROXY protocol header, a label's regular expression, and a path.
 pub fn front(bytes: &[u8]) {
     let _ = crate::proxy_header::read(bytes);
     if let Ok(text) = std::str::from_utf8(bytes) {

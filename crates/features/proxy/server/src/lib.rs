@@ -1,17 +1,17 @@
-//! The front door: HTTP and HTTPS by name, for whatever serves behind it.
+//! The reverse proxy: routes HTTP and HTTPS requests to services by domain.
 //!
 //! It knows nothing of a swarm but a [`Table`](table::Table): which requests go to which addresses, and what happens to
-//! them on the way. It runs as a process without rights ([`run`]), so that a fault in it takes nothing along. A daemon
-//! opens the ports and tells it the table ([`Control`]); while the daemon is away, it serves on.
+//! them on the way. It runs as an unprivileged process ([`run`]), so that a fault in it affects nothing else. A daemon
+//! opens the ports and sends it the table ([`Control`]); while the daemon is away, it keeps serving.
 //!
 //! A module uses only those below it:
 //!
-//! - `process` - the process: its workers, and what the daemon tells it; `control` - the daemon's side of that.
+//! - `process` - the process: its workers, and the daemon's commands; `control` - the daemon's side of that.
 //! - `worker`, `connection` - one thread with its connections; `proxy_header`, `rewound` - what comes before HTTP.
 //! - `requests` - HTTP on one connection; `exchange` - one request; `streams` - what is not HTTP.
-//! - `proxy` - the way to a service's tasks.
+//! - `proxy` - forwarding to a service's tasks.
 //! - `shared` - the table, ready to be used; `services`, `routes`, `certificates` - its parts.
-//! - `steps` - what happens between a client and a service; `visit` - what is known of a client.
+//! - `middlewares` - the middlewares; `visit` - what is known of a request.
 //! - `response_body`, `record`, `figures`, `pool`, `request_body`, `request_path`, `trust`, `place`, `pattern`
 //! - `table` - plain data.
 

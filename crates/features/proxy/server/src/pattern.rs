@@ -1,4 +1,4 @@
-//! Regular expressions as Go reads them: whoever wrote the labels had Go's in mind.
+//! Regular expressions with Go's syntax, which labels for Traefik and Caddy assume.
 
 use std::borrow::Cow;
 
@@ -43,7 +43,7 @@ impl Pattern {
 }
 
 #[derive(Debug, thiserror::Error)]
-#[error("the regular expression {pattern:?}")]
+#[error("invalid regular expression {pattern:?}")]
 pub struct PatternError {
     pattern: String,
     source: regex::Error,

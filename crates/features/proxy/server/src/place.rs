@@ -1,9 +1,9 @@
-//! Limits on how many requests or connections there are at a time.
+//! [`Permit`]: limits the number of concurrent requests or connections.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-/// One of those that are counted, until it is dropped.
+/// Counts against a limit until it is dropped.
 #[derive(Debug)]
 pub(crate) struct Place(Arc<AtomicUsize>);
 

@@ -1,4 +1,4 @@
-//! Connections to tasks, kept for the next request.
+//! The pool of keep-alive connections to tasks.
 
 use std::collections::HashMap;
 use std::io;
@@ -19,9 +19,9 @@ use crate::request_body::Question;
 use crate::table::Scheme;
 use crate::trust;
 
-/// A task that does not accept by then is passed over.
+/// A task that does not accept within this time is skipped.
 const CONNECT: Duration = Duration::from_secs(2);
-/// A host that is gone is noticed after this time, also while a request waits for its answer.
+/// A host that is gone is noticed after this time, also while a request waits for its response.
 const HOST_GONE: Duration = Duration::from_secs(30);
 const IDLE_FOR_EACH: usize = 256;
 const IDLE: Duration = Duration::from_secs(60);
@@ -50,7 +50,7 @@ struct Idle {
     since: Instant,
 }
 
-/// A connection in use. Whoever drops it closes it.
+/// A connection in use. Dropping it closes it.
 #[derive(Debug)]
 pub(crate) struct Lease {
     pool: Arc<Pool>,
@@ -82,7 +82,7 @@ pub(crate) enum SendError {
         source: io::Error,
         request: Box<Request<Question>>,
     },
-    #[error("ask {address}")]
+    #[error("send a request to {address}")]
     Broken {
         address: SocketAddr,
         source: hyper::Error,
@@ -90,7 +90,7 @@ pub(crate) enum SendError {
 }
 
 impl Pool {
-    /// Sends a request; the lease goes with the answer's content.
+    /// Sends a request; the lease goes with the response's content.
     pub async fn send(
         self: &Arc<Self>,
         to: Upstream,
@@ -216,7 +216,7 @@ impl Pool {
         None
     }
 
-    /// Closes what leads to tasks that are gone, and what nobody has used for long.
+    /// Closes connections to tasks that are gone, and idle ones.
     pub fn sweep(&self, is_known: impl Fn(&SocketAddr) -> bool) {
         self.idle.lock().retain(|to, idle| {
             idle.retain(|kept| kept.since.elapsed() < IDLE && !kept.sender.is_closed());
@@ -245,7 +245,7 @@ async fn begin(
 ) -> io::Result<http1::SendRequest<Question>> {
     let handshake = http1::handshake(TokioIo::new(stream)).await;
     let (sender, connection) = handshake.map_err(io::Error::other)?;
-    // It ends with its sender; what broke it is told to whoever waits for an answer.
+    // It ends with its sender, which also receives its errors.
     tokio::spawn(connection.with_upgrades());
     Ok(sender)
 }

@@ -1,4 +1,4 @@
-//! The process: a worker for each processor, and a thread that hears what the daemon says.
+//! The proxy process: one worker per CPU, and a thread for the daemon's commands.
 
 use std::io;
 use std::net::TcpListener;
@@ -13,8 +13,8 @@ use crate::control::{Command, Reply, receive, send};
 use crate::shared::Shared;
 use crate::worker::{self, Orders, Ports};
 
-/// Serves until it is told to leave. The socket on which it hears of that is its standard input, so that it needs no
-/// right to make one.
+/// Serves until it receives [`Command::Leave`]. The control socket is its standard input, so that it needs no privilege
+/// to create one.
 ///
 /// # Errors
 /// It was started in another way, or no thread can be started.
@@ -60,7 +60,7 @@ pub fn run(version: &str) -> io::Result<()> {
         .spawn(move || Arc::new(door).listen(&socket))?;
     for worker in workers {
         if worker.join().is_err() {
-            return Err(io::Error::other("a worker of the front door has failed"));
+            return Err(io::Error::other("a reverse proxy worker failed"));
         }
     }
     Ok(())
@@ -74,7 +74,7 @@ struct Door {
 }
 
 impl Door {
-    /// A thread for each connection of the daemon: one that tells changes, and those that ask for figures.
+    /// Starts a thread for each control connection: one sends changes, others fetch metrics.
     fn listen(self: Arc<Self>, socket: &UnixListener) {
         loop {
             match socket.accept() {
@@ -82,16 +82,16 @@ impl Door {
                     let door = Arc::clone(&self);
                     let hear = move || {
                         if let Err(error) = door.hear(&mut stream) {
-                            tracing::warn!(%error, "the connection to the daemon broke");
+                            tracing::warn!(%error, "the control connection to the daemon failed");
                         }
                     };
                     let thread = std::thread::Builder::new().name("front daemon".to_owned());
                     if let Err(error) = thread.spawn(hear) {
-                        tracing::error!(%error, "a daemon is not heard");
+                        tracing::error!(%error, "failed to start a thread for a control connection");
                     }
                 }
                 Err(error) => {
-                    tracing::error!(%error, "the front door no longer hears of changes");
+                    tracing::error!(%error, "failed to accept a control connection, the reverse proxy receives no more updates");
                     return;
                 }
             }
@@ -115,12 +115,13 @@ impl Door {
             Command::Tasks { service, tasks } => self.shared.set_tasks(&service, &tasks),
             Command::Certificates(certificates) => self.shared.set_certificates(&certificates),
             Command::Log => {
-                let missing = || io::Error::other("no file came along");
+                let missing = || io::Error::other("the command has no file descriptor for the log");
                 let file = std::fs::File::from(descriptor.ok_or_else(missing)?);
                 self.shared.log.write_to(file);
             }
             Command::Open(port) => {
-                let missing = || io::Error::other("no listener came along");
+                let missing =
+                    || io::Error::other("the command has no file descriptor for the listener");
                 let listener = TcpListener::from(descriptor.ok_or_else(missing)?);
                 listener.set_nonblocking(true)?;
                 self.ports.send_modify(|ports| {

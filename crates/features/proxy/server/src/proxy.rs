@@ -1,4 +1,4 @@
-//! Brings requests to tasks: to another one where the first does not answer.
+//! Forwards requests to tasks, and retries with another task if one does not respond.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -18,7 +18,7 @@ use crate::table::Scheme;
 /// Tasks that are tried at most while none accepts a connection.
 const MAX_CONNECTS: usize = 5;
 
-/// One worker's way to the tasks.
+/// One worker's client for the tasks.
 #[derive(Debug)]
 pub(crate) struct Proxy {
     pub shared: Arc<Shared>,
@@ -29,7 +29,7 @@ pub(crate) struct Proxy {
 #[derive(Debug, Default)]
 pub(crate) struct Wishes<'a> {
     pub cookie: Option<&'a str>,
-    /// Tasks that may have seen the request, if it changes nothing.
+    /// How many tasks may receive an idempotent request.
     pub attempts: u32,
 }
 
@@ -60,7 +60,7 @@ impl Proxy {
         }
     }
 
-    /// Closes connections to tasks that are gone, and those that nobody has used for long.
+    /// Closes connections to tasks that are gone, and idle ones.
     pub fn sweep(&self) {
         let serving = self.shared.serving();
         let tasks = serving.services.values().map(|service| service.tasks());
@@ -75,7 +75,7 @@ impl Proxy {
         self.pool.sweep(|address| known.contains(address));
     }
 
-    /// The answer of one of the service's tasks, or the status that says why there is none.
+    /// The response of one of the service's tasks, or the status that says why there is none.
     pub async fn send(
         &self,
         service: &Arc<Service>,
@@ -116,7 +116,7 @@ impl Proxy {
             tracing::debug!(
                 service.name = %service.name,
                 error = &error as &dyn std::error::Error,
-                "a task did not answer"
+                "request to a task failed"
             );
             request = match (error, &copy) {
                 (SendError::Connect { request, .. }, _) if tried.len() < MAX_CONNECTS => *request,
@@ -165,7 +165,7 @@ impl Proxy {
         }
     }
 
-    /// The same for requests of the front door's own.
+    /// The same for the proxy's own subrequests.
     pub async fn ask(
         &self,
         service: &Arc<Service>,
@@ -175,7 +175,7 @@ impl Proxy {
         Some(sent.response.map(|body| Answer::passed(body, sent.lease)))
     }
 
-    /// The status with which one task answers, whatever its turn is.
+    /// The response status of one task, bypassing load balancing.
     pub async fn ask_task(
         &self,
         task: &Task,
@@ -186,7 +186,7 @@ impl Proxy {
         sent.ok().map(|(response, _)| response.status())
     }
 
-    /// Asks whoever is at the request's address: a service of the table, or another host.
+    /// Sends a request to the host in its URI: a service of the table, or an external host.
     pub async fn ask_address(&self, mut request: Request<Question>) -> Option<Response<Answer>> {
         let uri = request.uri().clone();
         let host = uri.host()?;
@@ -245,7 +245,7 @@ fn address_to(request: &mut Request<Question>, to: &Upstream, hides_host: bool) 
     }
 }
 
-/// A request that changes nothing and has no content, kept for another task.
+/// An idempotent request without a body, kept for a retry.
 struct Copy(Parts);
 
 impl Copy {

@@ -1,4 +1,4 @@
-//! The header by which a load balancer in front says who its client is: the PROXY protocol, versions 1 and 2.
+//! Parses the PROXY protocol header, versions 1 and 2, in which a load balancer passes on its client's address.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
@@ -68,7 +68,7 @@ fn binary(bytes: &[u8]) -> Option<Header> {
         Some(u16::from_be_bytes([port[0], port[1]]))
     };
     let client = match (kind & 15, family >> 4) {
-        // The balancer's own question whether we are there.
+        // The balancer's own health check.
         (0, _) | (1, 0 | 3) => return Some(Header::Whole(end, None)),
         (1, 1) => addresses
             .first_chunk::<4>()

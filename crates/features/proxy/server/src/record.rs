@@ -1,4 +1,4 @@
-//! What is written of a request when its answer has ended: in the figures, and in the log.
+//! Records a finished request in the metrics and the access log.
 
 use std::fmt::Write as _;
 use std::io::Write as _;
@@ -25,13 +25,13 @@ pub(crate) struct Record {
     pub figures: Option<Arc<Figures>>,
     pub status: u16,
     pub sent_bytes: u64,
-    /// What the request held until its answer had ended.
+    /// Held until the response has ended.
     pub places: Vec<Place>,
     started: Instant,
     line: Option<(Line, Log)>,
 }
 
-/// What a line of the log says, beside the answer.
+/// What a line of the log says, beside the response.
 #[derive(Debug)]
 pub(crate) struct Line {
     pub format: LogFormat,
@@ -127,7 +127,7 @@ impl Log {
 
     fn write(&self, entry: Entry) {
         if let Err(TrySendError::Full(_)) = self.0.try_send(News::Line(Box::new(entry))) {
-            tracing::debug!("a line of the access log was left out, because the disk is too slow");
+            tracing::debug!("dropped an access log line because the disk is too slow");
         }
     }
 }

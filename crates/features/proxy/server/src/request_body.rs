@@ -1,4 +1,4 @@
-//! The content of a request on its way to a task.
+//! The body of a request that is forwarded to a task.
 
 use std::pin::Pin;
 use std::task::{Context, Poll};
@@ -18,7 +18,7 @@ pub(crate) enum Question {
 
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum QuestionError {
-    #[error("the client's request broke off")]
+    #[error("failed to read the client's request body")]
     Client(#[from] hyper::Error),
     #[error("the request is larger than allowed")]
     TooLarge,

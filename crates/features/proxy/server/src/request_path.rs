@@ -1,4 +1,4 @@
-//! The one form of a request's path that rules, middlewares and services all see (RFC 3986, 6.2.2).
+//! Normalises a request's path, so that rules, middlewares and services all see the same one (RFC 3986, 6.2.2).
 
 use std::borrow::Cow;
 

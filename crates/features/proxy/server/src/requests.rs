@@ -1,4 +1,4 @@
-//! The requests of one connection: one after the other, or side by side.
+//! Serves HTTP/1 or HTTP/2 on one connection.
 
 use std::convert::Infallible;
 use std::io;
@@ -18,7 +18,7 @@ use crate::exchange::{From, Tunnel, answer};
 use crate::proxy::Proxy;
 use crate::rewound::Rewound;
 
-/// Until the head of a request is there, and how long a connection is kept without one.
+/// For reading a request's head, and for an idle connection.
 const HEAD: Duration = Duration::from_secs(60);
 const MAX_HEAD_BYTES: u16 = u16::MAX;
 /// Requests on one connection at a time.
@@ -30,15 +30,15 @@ pub(crate) trait Stream: AsyncRead + AsyncWrite + Unpin + Send + 'static {}
 
 impl<S: AsyncRead + AsyncWrite + Unpin + Send + 'static> Stream for S {}
 
-/// What serves a connection to its end. It is on the heap, so that a connection takes the memory of its own protocol, and
-/// none for its greeting.
+/// The future that serves a connection. It is boxed, so that a connection takes only the memory of its own protocol,
+/// and none for its handshake.
 pub(crate) type Serving = Pin<Box<dyn Future<Output = io::Result<()>> + Send>>;
 
 /// Answers the requests of one client.
 pub(crate) struct Requests {
     pub proxy: Arc<Proxy>,
     pub from: From,
-    /// Turns true when the process goes.
+    /// Turns true when the process shuts down.
     pub is_leaving: watch::Receiver<bool>,
 }
 
@@ -72,7 +72,7 @@ impl Requests {
                 request.extensions_mut().insert(Tunnel { _open });
             }
             let proxy = Arc::clone(&proxy);
-            // Or the connection would keep room for it while it is idle.
+            // Boxed, or an idle connection would reserve memory for it.
             Box::pin(async move { Ok::<_, Infallible>(answer(&proxy, from, request).await) })
         });
         let mut connection = http1::Builder::new()
@@ -123,8 +123,8 @@ impl Requests {
     }
 }
 
-/// Waits until the process goes.
+/// Waits until the process shuts down.
 pub(crate) async fn left(is_leaving: &mut watch::Receiver<bool>) {
-    // An error means that nobody can say so any more, which is the same.
+    // An error means that the sender is gone, which is a shutdown too.
     let _ = is_leaving.wait_for(|is_leaving| *is_leaving).await;
 }

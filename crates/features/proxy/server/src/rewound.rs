@@ -1,4 +1,4 @@
-//! A connection whose first bytes were read already, and are read again.
+//! A stream whose first bytes can be put back and read again.
 
 use std::io;
 use std::pin::Pin;

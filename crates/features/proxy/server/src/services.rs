@@ -1,4 +1,4 @@
-//! Whoever answers: which task has the next turn, and which one is left out.
+//! Load balancing: picks a service's next task, and skips failing ones.
 
 use std::collections::HashMap;
 use std::net::SocketAddr;
@@ -36,14 +36,14 @@ pub(crate) struct Service {
 pub(crate) enum Wait {
     Ready,
     TooLong,
-    /// The table has changed: its service of this name knows more.
+    /// The table has changed: look the service up again.
     Retired,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Task {
     pub upstream: Upstream,
-    /// What a cookie says of it: an address inside is nobody's business.
+    /// Its value in the sticky cookie, which must not reveal the internal address.
     pub mark: String,
 }
 
@@ -155,7 +155,7 @@ fn mark(service: &str, address: SocketAddr) -> String {
 #[derive(Debug, Default)]
 pub(crate) struct Failing {
     until: Mutex<HashMap<SocketAddr, Instant>>,
-    /// Most of the time there are none, and nobody takes the lock.
+    /// Avoids the lock in the usual case that there are none.
     is_any: AtomicBool,
 }
 

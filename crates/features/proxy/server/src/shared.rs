@@ -1,4 +1,4 @@
-//! What all workers look at: the table, ready to be used, and what was learned while serving.
+//! State that all workers share: the compiled table, certificates, metrics and failing tasks.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::net::{IpAddr, SocketAddr};
@@ -35,7 +35,7 @@ pub(crate) struct Serving {
     pub table: Table,
     pub services: HashMap<String, Arc<Service>>,
     routes: Arc<HashMap<(u16, bool), Routes>>,
-    /// By port, and by the name that clients say: `a.example`, `*.example`; anybody's has none.
+    /// By port and SNI name: `a.example`, `*.example`, or empty for any client.
     streams: HashMap<u16, HashMap<String, Stream>>,
 }
 
@@ -48,12 +48,12 @@ impl Serving {
         self.table.entries.get(&port)
     }
 
-    /// Whether clients of this port are told apart by the name that they say in TLS.
+    /// Whether this port has TCP routes.
     pub fn has_streams(&self, port: u16) -> bool {
         self.streams.contains_key(&port)
     }
 
-    /// What belongs to a client that said this name in TLS, or none.
+    /// The TCP route for an SNI name, or for a client without one.
     pub fn stream(&self, port: u16, name: Option<&str>) -> Option<&Stream> {
         let streams = self.streams.get(&port)?;
         let Some(name) = name else {
@@ -107,7 +107,7 @@ impl Shared {
         self.serving.load_full()
     }
 
-    /// Routes that did not change keep what they know of clients: rates, and passwords that were right.
+    /// Unchanged routes keep their state: rate limits and the password cache.
     pub fn set_table(&self, table: Table) {
         let before = self.serving.load();
         let routes = match before.table.routes == table.routes {
@@ -147,7 +147,7 @@ impl Shared {
         }));
         // Requests that wait for a task look for it in the new table.
         replaced.iter().for_each(|service| service.retire());
-        // Whoever hears of no task looks at all of them.
+        // An empty list makes the workers check all their connections.
         let _ = self.gone.send(Arc::default());
     }
 
@@ -158,7 +158,7 @@ impl Shared {
             let before = before.iter().map(|task| task.upstream.address);
             let gone: Vec<SocketAddr> = before.filter(|task| !tasks.contains(task)).collect();
             service.set_tasks(tasks.iter().copied());
-            // Nobody hears it where no worker runs yet.
+            // There is no receiver until a worker runs.
             let _ = self.gone.send(Arc::new(gone));
         }
     }

@@ -1,4 +1,4 @@
-//! What is not HTTP: connections that are passed on, told apart by the name that clients say in TLS.
+//! TCP streams: connections that are not HTTP, routed by SNI.
 
 use std::io;
 use std::sync::Arc;
@@ -12,18 +12,18 @@ use crate::proxy::Proxy;
 use crate::rewound::Rewound;
 use crate::services::Service;
 
-/// A greeting with many keys and a long session ticket has some thousands.
+/// A ClientHello with many keys and a long session ticket has a few thousand bytes.
 const MAX_GREETING_BYTES: usize = 64 << 10;
 
-/// What a client says when it begins TLS.
+/// The fields of a TLS ClientHello that routing needs.
 #[derive(Debug)]
 pub(crate) struct Greeting {
     pub name: Option<String>,
-    /// It is an authority that looks whether the name is ours.
+    /// The client is a CA that validates a TLS-ALPN-01 challenge.
     pub is_challenge: bool,
 }
 
-/// Reads how a client begins TLS. What was read is read again.
+/// Reads the ClientHello, and puts its bytes back into the stream.
 pub(crate) async fn greeting(stream: &mut Rewound) -> io::Result<Greeting> {
     let mut acceptor = Acceptor::default();
     let mut seen = Vec::new();
@@ -50,7 +50,7 @@ pub(crate) async fn greeting(stream: &mut Rewound) -> io::Result<Greeting> {
             }
         }
     }
-    let long = "a client's greeting has no end";
+    let long = "the TLS ClientHello is too large";
     Err(io::Error::new(io::ErrorKind::InvalidData, long))
 }
 

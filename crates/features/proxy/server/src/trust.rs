@@ -1,4 +1,4 @@
-//! Whether the certificate of a task that speaks TLS has to be trusted.
+//! TLS client configuration for upstreams, with or without certificate verification.
 
 use std::io;
 use std::sync::{Arc, OnceLock};
@@ -39,7 +39,7 @@ fn make(verifies_certificate: bool) -> Result<Arc<ClientConfig>, Error> {
     Ok(Arc::new(builder.with_no_client_auth()))
 }
 
-/// Takes every certificate: tasks have some of their own making, and the swarm's network leads to nobody else.
+/// Accepts every certificate: tasks use self-signed ones, and the swarm's network reaches nothing else.
 #[derive(Debug)]
 struct AnyCertificate(Arc<CryptoProvider>);
 

@@ -1,4 +1,4 @@
-//! Who asks, and for what: what is known of a request beside its head.
+//! [`Visit`]: what is known of a request besides its head, and the `X-Forwarded-*` headers.
 
 use std::net::{IpAddr, SocketAddr};
 
@@ -15,22 +15,22 @@ const REAL: HeaderName = HeaderName::from_static("x-real-ip");
 
 #[derive(Debug)]
 pub(crate) struct Visit {
-    /// The client, as far as whoever connected is believed.
+    /// The client's address: the peer's, or the one that a trusted proxy reports.
     pub client: IpAddr,
     pub peer: SocketAddr,
-    /// What the peer says of its clients counts.
+    /// Whether the peer is a trusted proxy.
     pub is_trusted: bool,
     pub port: u16,
     pub has_tls: bool,
     /// In lower case, without port.
     pub host: String,
     pub user: Option<String>,
-    /// The `Host` that the service sees, where a step says another one.
+    /// The `Host` that the service sees, where a middleware says another one.
     pub sent_host: Option<HeaderValue>,
     pub max_body_bytes: u64,
     /// How many tasks may be tried.
     pub attempts: u32,
-    /// Given back when the answer has ended.
+    /// Released when the response has ended.
     pub places: Vec<Place>,
 }
 
@@ -60,7 +60,7 @@ impl Visit {
         }
     }
 
-    /// Takes away what a stranger says of itself, before steps say something in the same headers.
+    /// Removes the forwarding headers of an untrusted peer, before middlewares set the same headers.
     pub fn drop_claims(&self, headers: &mut HeaderMap) {
         if self.is_trusted || !headers.keys().any(forwarded) {
             return;
@@ -71,7 +71,7 @@ impl Visit {
         }
     }
 
-    /// Tells the service who asked for what.
+    /// Sets the forwarding headers for the service.
     pub fn forward(&self, headers: &mut HeaderMap) {
         // Or the map would grow twice.
         let _ = headers.try_reserve(6);

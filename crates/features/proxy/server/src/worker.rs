@@ -1,4 +1,4 @@
-//! One thread with connections of its own: it shares nothing with the others that changes with each request.
+//! A worker thread with its own connections. It shares no per-request state with the others.
 
 use std::collections::{BTreeMap, HashMap};
 use std::net::{IpAddr, SocketAddr, TcpListener as Listener};
@@ -18,14 +18,14 @@ use crate::proxy::Proxy;
 use crate::requests::left;
 use crate::shared::Shared;
 
-/// How often connections are closed that nobody has used for long.
+/// How often idle connections are closed.
 const SWEEP: Duration = Duration::from_secs(15);
-/// After an error that goes on, as when all descriptors are taken.
+/// After a persistent error, such as running out of file descriptors.
 const ACCEPT_AGAIN: Duration = Duration::from_millis(100);
-/// Connections that end on their own when the process goes.
+/// How long connections may take to finish at shutdown.
 const LEAVE: Duration = Duration::from_secs(300);
 
-/// A client that is gone, or has taken nothing of an answer, for this long loses its connection.
+/// A client that is gone, or has taken nothing of a response, for this long loses its connection.
 const CLIENT_GONE: Duration = Duration::from_secs(120);
 
 /// What all workers follow while they serve.
@@ -61,7 +61,7 @@ impl Clients {
     }
 }
 
-/// Serves until the process goes and its connections have ended.
+/// Serves until the process shuts down and its connections have ended.
 pub(crate) async fn run(shared: Arc<Shared>, mut orders: Orders) {
     let host = Host {
         proxy: Arc::new(Proxy::new(&shared)),
@@ -139,7 +139,7 @@ fn listen(
                 let task = tokio::spawn(accept(own, *port, accepted.clone()));
                 accepting.insert(*port, (Arc::clone(listener), task.abort_handle()));
             }
-            Err(error) => tracing::error!(port, %error, "a port cannot be served"),
+            Err(error) => tracing::error!(port, %error, "failed to listen on a port"),
         }
     }
 }
@@ -164,7 +164,7 @@ async fn accept(listener: TcpListener, port: u16, accepted: tokio::sync::mpsc::S
                 }
             }
             Err(error) => {
-                tracing::debug!(port, %error, "a connection was not accepted");
+                tracing::debug!(port, %error, "failed to accept a connection");
                 tokio::time::sleep(ACCEPT_AGAIN).await;
             }
         }

@@ -30,7 +30,7 @@ fn sites(services: &[Labelled]) -> Sites {
     read(services, &settings)
 }
 
-/// Port, with TLS or without, steps and the backend's port of each route.
+/// Port, with TLS or without, middlewares and the backend's port of each route.
 fn routes(sites: &Sites) -> Vec<(u16, bool, usize, Option<Option<u16>>)> {
     let backend = |target: &Target| match target {
         Target::Service(name) => Some(sites.backends[name].port),
@@ -97,7 +97,7 @@ fn a_rule_that_cannot_be_read_closes_the_names_in_it() {
         .filter(|route| route.target == Target::Closed);
     let closed: Vec<_> = closed.map(|route| (route.port, route.priority)).collect();
     assert_eq!(closed, [(80, u64::MAX), (443, u64::MAX)]);
-    let text = "there is no matcher \"PathPrefx\": it stays closed";
+    let text = "unknown matcher \"PathPrefx\": the route is disabled";
     assert!(
         problems(&sites)[0].ends_with(text),
         "{:?}",
@@ -173,17 +173,17 @@ fn a_label_that_is_not_understood_never_opens_a_door() {
         (
             "traefik.http.routers.a.midlewares",
             "login",
-            "\"midlewares\" is not understood: it stays closed",
+            "\"midlewares\" is not supported: the route is disabled",
         ),
         (
             "traefik.http.routers.a.middlewares",
             "login@file",
-            "there is no middleware \"login@file\": it stays closed",
+            "middleware \"login@file\" not found: the route is disabled",
         ),
         (
             "traefik.http.routers.a.middlewares",
             "odd",
-            "middleware \"odd\": basicauth.userz is not understood: it stays closed",
+            "middleware \"odd\": basicauth.userz is not supported: the route is disabled",
         ),
     ] {
         let odd = ("traefik.http.middlewares.odd.basicauth.userz", "x");
@@ -193,7 +193,7 @@ fn a_label_that_is_not_understood_never_opens_a_door() {
         let problems = problems(&sites);
         assert!(problems[0].ends_with(problem), "{problems:?}");
     }
-    // Nobody asked for a database to be served.
+    // A service without a router label is not exposed.
     let database = service("db", &[("traefik.docker.network", "front")]);
     assert_eq!(routes(&sites(&[database])), []);
     let enabled = service("a", &[rule, ("traefik.enable", "yes")]);
@@ -284,7 +284,7 @@ fn older_labels_and_caddy_s_are_read_too() {
     assert!(routes(&sites).iter().all(|route| route.3.is_none()));
     assert_eq!(
         problems(&sites),
-        ["caddy.basic_auth: it is not understood: the site stays closed"]
+        ["caddy.basic_auth: unsupported directive: the site is disabled"]
     );
 }
 

@@ -192,7 +192,7 @@ fn tls_options_that_ask_for_client_certificates_disable_their_routes() {
         &[],
         "tls.options.staff.clientauth",
     );
-    check(&proxy, using("other@file"), &[], "there are no TLS options");
+    check(&proxy, using("other@file"), &[], "unknown TLS options");
     check(&proxy, using("modern@file"), &[80, 443], "");
     check(&proxy, using("default"), &[80, 443], "");
     let at_entry_point = with_dynamic("--entrypoints.websecure.http.tls.options=staff@file", &file);

@@ -1,5 +1,5 @@
-//! What Traefik's own service in the swarm knows: its entry points, its authority, and who takes part. It goes on
-//! counting when that service is scaled to 0.
+//! Reads the configuration of Traefik's own service in the swarm: entry points, ACME account, and which services it
+//! exposes. It still applies when that service is scaled to 0.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -29,7 +29,7 @@ pub(super) struct Arguments {
     pub files: Vec<(String, String)>,
     /// Ids of services by name.
     services: BTreeMap<String, String>,
-    /// Whose `X-Forwarded-…` headers count, by entry point.
+    /// Trusted proxies, by entry point.
     trusted: BTreeMap<String, Vec<String>>,
     /// Entry points at which connections begin with the PROXY protocol.
     proxied: Vec<String>,
@@ -210,7 +210,7 @@ impl Arguments {
         Ok(())
     }
 
-    /// Resolves which port each redirection of an entry point leads to; those without one have none.
+    /// Resolves the target port of each entry point's redirect, and drops redirects without a target.
     fn lead_on(&mut self, given: &BTreeMap<String, String>) {
         let ports: BTreeMap<String, u16> = self
             .entry_points
@@ -234,7 +234,7 @@ impl Arguments {
         }
     }
 
-    /// Has the ports served as Traefik's entry points are.
+    /// Configures the proxy's ports like Traefik's entry points.
     pub fn open_entries(&self, builder: &mut Builder) {
         for (name, point) in &self.entry_points.0 {
             let trusted = self.trusted.get(name).into_iter().flatten();
@@ -250,7 +250,7 @@ impl Arguments {
         }
     }
 
-    /// The service that another one of its stack, or anybody, knows by this name.
+    /// Looks a service up by name, first in the stack of `near`, then in the whole swarm.
     pub fn service_named(&self, near: &Labelled, name: &str) -> Option<&str> {
         let in_stack = near
             .labels
@@ -271,8 +271,8 @@ fn ports(service: &Labelled) -> BTreeSet<u16> {
     }
 }
 
-/// Where clients reach a port of Traefik's container: where it is published. One that is not stays inside. If none is,
-/// somebody has taken them off to make room, or it has the host's network.
+/// The published port of a port in Traefik's container, or 0. If no port is published, the user has removed them to
+/// free them for the proxy, or Traefik uses the host's network.
 fn outside(service: &Labelled, port: u16) -> u16 {
     let published = service.published.get(&port).copied();
     let is_usual = service.published.is_empty() && [HTTP, HTTPS].contains(&port);

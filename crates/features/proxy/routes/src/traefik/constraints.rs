@@ -1,4 +1,4 @@
-//! A provider's `constraints`: which services a Traefik takes, by their labels.
+//! A provider's `constraints`: which services a Traefik selects, by their labels.
 
 use std::collections::BTreeMap;
 
@@ -30,7 +30,7 @@ fn matcher(function: &str, values: &[String]) -> Result<Rule, String> {
             name,
             pattern: value,
         }),
-        _ => Err(format!("there is no function {function:?}")),
+        _ => Err(format!("unknown function {function:?}")),
     }
 }
 

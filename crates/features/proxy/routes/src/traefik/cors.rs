@@ -1,4 +1,4 @@
-//! The part of the middleware `headers` that is about scripts of other sites.
+//! The CORS options of the `headers` middleware.
 
 use skep_proxy::table::{Cors, Step};
 
@@ -16,7 +16,7 @@ pub(super) fn read(options: &mut Options<'_>) -> Result<Option<Step>, String> {
         with_credentials: options.is_true("accesscontrolallowcredentials")?,
         max_age_seconds: max_age
             .transpose()
-            .map_err(|_| "accesscontrolmaxage is no number")?,
+            .map_err(|_| "accesscontrolmaxage is not a number")?,
     };
     Ok((cors != Cors::default()).then_some(Step::Cors(cors)))
 }

@@ -101,7 +101,7 @@ fn define_middlewares(
     builder: &mut Builder,
 ) {
     for (name, mut keys) in members(file, "http", "middlewares") {
-        // Names without a place are those of the same file.
+        // A name without a provider refers to the same file.
         if let Some(chain) = keys.get_mut("chain.middlewares") {
             let names = list(chain).into_iter();
             let names = names.map(|name| match name.contains('@') {
@@ -115,7 +115,7 @@ fn define_middlewares(
             builder.problem_of(
                 service_id,
                 &name,
-                "two files define it differently: nobody gets it",
+                "two files define it differently, so it is disabled",
             );
         }
     }

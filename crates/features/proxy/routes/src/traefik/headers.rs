@@ -1,4 +1,4 @@
-//! The middleware `headers`: those that somebody chose, and those that keep browsers safe.
+//! The `headers` middleware: custom headers and security headers.
 
 use skep_proxy::table::{HeaderChange, Step, StrictTransport};
 
@@ -47,7 +47,7 @@ pub(super) fn read(options: &mut Options<'_>) -> Result<Option<Step>, String> {
         is_preloaded: options.is_true("stspreload")?,
         is_forced: options.is_true("forcestsheader")?,
     };
-    // Without effect in version 3, and names lead to HTTPS by themselves.
+    // These have no effect in version 3, and domains are redirected to HTTPS anyway.
     for key in [
         "sslredirect",
         "ssltemporaryredirect",

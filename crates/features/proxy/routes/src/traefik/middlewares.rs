@@ -1,4 +1,4 @@
-//! Middlewares: what happens to requests on their way. One that is not understood closes the routers that name it.
+//! Parses Traefik's middlewares. An unsupported one disables the routers that use it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,7 +8,7 @@ use super::tree::{Keys, Tree};
 use super::{boolean, cors, duration_ms, headers, list, reference, rule};
 use crate::builder::Builder;
 
-/// A chain in a chain, and so on.
+/// Nesting limit for chains.
 const MAX_DEPTH: usize = 16;
 
 #[derive(Debug, Default)]
@@ -17,7 +17,7 @@ pub(super) struct Middlewares(BTreeMap<String, Defined>);
 #[derive(Debug)]
 struct Defined {
     keys: Keys,
-    /// Two services differ on it.
+    /// Two services define it differently.
     is_disputed: bool,
 }
 
@@ -26,7 +26,7 @@ impl Middlewares {
         for (name, keys) in &tree.middlewares {
             if !self.define(name, keys) {
                 let label = format!("traefik.http.middlewares.{name}");
-                let text = "another service defines it differently: nobody gets it";
+                let text = "another service defines it differently, so it is disabled";
                 builder.problem_of(service_id, &label, text);
             }
         }
@@ -45,23 +45,23 @@ impl Middlewares {
         !defined.is_disputed
     }
 
-    /// The steps of a router's list of middlewares, in order.
+    /// Resolves a router's list of middlewares, in order.
     pub fn steps(&self, names: &str) -> Result<Vec<Step>, String> {
         self.nested(names, 0)
     }
 
     fn nested(&self, names: &str, depth: usize) -> Result<Vec<Step>, String> {
         if depth > MAX_DEPTH {
-            return Err("chains lead in a circle".to_owned());
+            return Err("middleware chains form a cycle".to_owned());
         }
         let mut steps = Vec::new();
         for name in list(names) {
             let name = reference(&name);
             let Some(defined) = self.0.get(&name) else {
-                return Err(format!("there is no middleware {name:?}"));
+                return Err(format!("middleware {name:?} not found"));
             };
             if defined.is_disputed {
-                return Err(format!("services differ on the middleware {name:?}"));
+                return Err(format!("middleware {name:?} has conflicting definitions"));
             }
             if let Some(chain) = defined.keys.get("chain.middlewares")
                 && defined.keys.len() == 1
@@ -76,7 +76,7 @@ impl Middlewares {
     }
 }
 
-/// The keys of one middleware, each of which has to be understood.
+/// The keys of one middleware, each of which has to be supported.
 pub(super) struct Options<'a> {
     keys: BTreeMap<&'a str, &'a str>,
     read: BTreeSet<String>,
@@ -102,14 +102,14 @@ impl<'a> Options<'a> {
             return Ok(default);
         };
         let number = value.trim().parse();
-        number.map_err(|_| format!("{key}={value} is no number"))
+        number.map_err(|_| format!("{key}={value} is not a number"))
     }
 
     pub fn duration_ms(&mut self, key: &str, default: u64) -> Result<u64, String> {
         let Some(value) = self.text(key) else {
             return Ok(default);
         };
-        duration_ms(value).ok_or_else(|| format!("{key}={value} is no duration"))
+        duration_ms(value).ok_or_else(|| format!("{key}={value} is not a duration"))
     }
 
     /// All keys below one: `customrequestheaders.x-team`.
@@ -136,7 +136,7 @@ fn read(keys: &Keys) -> Result<Vec<Step>, String> {
     let kinds: BTreeSet<&str> = kinds.collect();
     let mut kinds = kinds.into_iter();
     let (Some(kind), None) = (kinds.next(), kinds.next()) else {
-        return Err("it is of several kinds".to_owned());
+        return Err("it has more than one type".to_owned());
     };
     let prefix = format!("{kind}.");
     let own = keys.iter().filter_map(|(key, value)| {
@@ -153,7 +153,7 @@ fn read(keys: &Keys) -> Result<Vec<Step>, String> {
         .keys()
         .find(|key| !options.read.contains(**key));
     match unknown {
-        Some(unknown) => Err(format!("{kind}.{unknown} is not understood")),
+        Some(unknown) => Err(format!("{kind}.{unknown} is not supported")),
         None => Ok(steps),
     }
 }
@@ -200,7 +200,7 @@ fn step(kind: &str, options: &mut Options<'_>) -> Result<Vec<Step>, String> {
             ),
             query: options.text("query").unwrap_or("/{status}.html").to_owned(),
         },
-        // The front door keeps what services say of their contents, and leaves out tasks that fail.
+        // The proxy already keeps services' content types, and skips failing tasks.
         "contenttype" | "circuitbreaker" => {
             options.pass_over(&[
                 "autodetect",
@@ -211,7 +211,7 @@ fn step(kind: &str, options: &mut Options<'_>) -> Result<Vec<Step>, String> {
             options.pass_over(&["recoveryduration", "responsecode"]);
             return Ok(Vec::new());
         }
-        _ => return Err(format!("{kind} is not served")),
+        _ => return Err(format!("{kind} is not supported")),
     };
     Ok(vec![step])
 }
@@ -225,7 +225,7 @@ fn redirect(kind: &str, options: &mut Options<'_>) -> Result<Step, String> {
         let needed = |value: Option<&str>| {
             value
                 .map(str::to_owned)
-                .ok_or("regex and replacement are needed")
+                .ok_or("regex and replacement are required")
         };
         return Ok(Step::ToAddress {
             pattern: needed(options.text("regex"))?,
@@ -239,7 +239,7 @@ fn redirect(kind: &str, options: &mut Options<'_>) -> Result<Step, String> {
             .text("scheme")
             .unwrap_or("https")
             .to_ascii_lowercase(),
-        port: port.transpose().map_err(|_| "port is no number")?,
+        port: port.transpose().map_err(|_| "port is not a number")?,
         redirect,
     })
 }
@@ -252,7 +252,7 @@ fn guard(kind: &str, options: &mut Options<'_>) -> Result<Step, String> {
                 return Err("basicauth.users is missing".to_owned());
             }
             Step::Password {
-                // Outside of stack files nobody takes the second `$` away.
+                // Only stack files unescape `$$`.
                 users: users.iter().map(|user| user.replace("$$", "$")).collect(),
                 realm: options.text("realm").unwrap_or("traefik").to_owned(),
                 is_removed: options.is_true("removeheader")?,
@@ -323,7 +323,7 @@ fn limit(kind: &str, options: &mut Options<'_>) -> Result<Step, String> {
 fn codes(items: &[String]) -> Result<Vec<(u16, u16)>, String> {
     let code = |text: &str| {
         text.parse::<u16>()
-            .map_err(|_| format!("{text:?} is no status"))
+            .map_err(|_| format!("invalid status code {text:?}"))
     };
     let range = |item: &String| {
         let (from, to) = item.split_once('-').unwrap_or((item, item));
@@ -332,7 +332,7 @@ fn codes(items: &[String]) -> Result<Vec<(u16, u16)>, String> {
     items.iter().map(range).collect()
 }
 
-/// The names that a rule has, for certificates.
+/// The domains of a rule, for certificates.
 pub(super) fn names(rule: &Rule) -> Vec<&str> {
     match rule {
         Rule::Host(name) => vec![name],

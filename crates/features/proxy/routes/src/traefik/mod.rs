@@ -1,7 +1,7 @@
-//! Labels written for Traefik, versions 2 and 3; [`version1`] has the older ones.
+//! Parses labels written for Traefik 2 and 3; [`version1`] has the older ones.
 //!
-//! Names of routers, services and middlewares belong to the whole swarm. Two services that define one in the same way
-//! share it; where they differ, nobody gets it.
+//! Names of routers, services and middlewares are swarm-wide. Two services that define one identically share it; if
+//! they differ, it is disabled.
 
 mod allow_list;
 mod arguments;
@@ -74,7 +74,7 @@ pub(crate) fn read(services: &[Labelled], files: &[String], builder: &mut Builde
     }
 }
 
-/// A label of which nobody can tell which routes of its service it was to protect.
+/// An unsupported label that cannot be attributed to one route, and so may protect any route of its service.
 fn not_understood(tree: &Tree) -> Option<String> {
     // `traefik.http.router.a.middlewares` lacks one letter.
     let unknown = tree.unknown.iter().find(|it| !allow_list::has_label(it));
@@ -83,7 +83,7 @@ fn not_understood(tree: &Tree) -> Option<String> {
     let router = routers.find(|(_, keys)| keys.get("rule").is_some_and(has_no_host));
     let rule = router.map(|(name, _)| format!("traefik.http.routers.{name}.rule"));
     let label = unknown.cloned().or(rule)?;
-    Some(format!("{label} is not understood"))
+    Some(format!("{label} is not supported"))
 }
 
 /// Whether labels ask for a route, or say how others reach a service. Case does not matter.
@@ -135,7 +135,7 @@ fn below<'a>(label: &'a str, start: &str) -> Option<&'a str> {
     before.eq_ignore_ascii_case(start).then_some(rest)
 }
 
-/// A service without a router's label is not served, whatever the default is: databases would come out.
+/// A service without a router label is never served, whatever the default is: that would expose databases.
 fn takes_part(service: &Labelled, arguments: &Arguments, builder: &mut Builder) -> bool {
     let labels: BTreeMap<String, &String> = service
         .labels
@@ -148,7 +148,7 @@ fn takes_part(service: &Labelled, arguments: &Arguments, builder: &mut Builder) 
     let mut ports = arguments.entry_points.0.values().map(|point| point.port);
     if !ports.any(|port| port != 0 && arguments.restrictions.admits(service, port)) {
         if arguments.restrictions.is_selected(service) {
-            let text = "the constraints of two Traefik providers at the same ports differ: the service is not served";
+            let text = "two Traefik providers on the same ports have constraints that differ: the service is not served";
             builder.problem(service, "traefik", text);
         }
         return false;
@@ -206,7 +206,7 @@ fn duration_ms(value: &str) -> Option<u64> {
     Some(sum)
 }
 
-/// A reference without the place where it is defined: `login@docker`. Those of files keep it.
+/// A reference without its provider, as in `login@docker`. References to files keep it.
 fn reference(name: &str) -> String {
     let name = name.trim().to_ascii_lowercase();
     match name.rsplit_once('@') {

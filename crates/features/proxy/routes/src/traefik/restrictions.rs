@@ -1,5 +1,5 @@
-//! What Traefik's own configuration takes away from the routes that labels define. Every route of every label syntax
-//! passes [`Restrictions::apply`].
+//! Restrictions that Traefik's own configuration puts on the routes that labels define. Every route of every label
+//! syntax passes [`Restrictions::apply`].
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -36,7 +36,7 @@ pub(super) enum Ports {
 #[derive(Debug)]
 pub(super) enum Scope {
     Everything,
-    /// What Traefik would end TLS for.
+    /// Routes for which Traefik would terminate TLS.
     Tls,
     Hosts(Vec<String>),
     /// The requests that a router of a file would take.
@@ -111,14 +111,14 @@ impl Restrictions {
         match self.tls_options.get(name) {
             Some(Some(key)) => Err(format!("tls.options.{name}.{key} is not supported")),
             None if !["", "default"].contains(&name) => {
-                Err(format!("there are no TLS options {reference:?}"))
+                Err(format!("unknown TLS options {reference:?}"))
             }
             Some(None) | None => Ok(()),
         }
     }
 
-    /// Has `read` add a service's routes, then removes or closes those that are restricted, and reports why. `own` is a
-    /// reason to close all of them.
+    /// Has `read` add a service's routes, then removes or disables the restricted ones, and reports why. `own` is a
+    /// reason to disable all of them.
     pub fn apply(
         &self,
         service: &Labelled,

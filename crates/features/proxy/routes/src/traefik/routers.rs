@@ -1,4 +1,4 @@
-//! Routers: which requests go to which service, by which middlewares.
+//! Parses Traefik's HTTP routers: which requests go to which service, through which middlewares.
 
 use std::collections::BTreeSet;
 
@@ -26,7 +26,7 @@ pub(super) fn read(
         .iter()
         .filter(|it| allow_list::has_label(it) || tree.routers.is_empty())
     {
-        builder.problem(service, label, "is not understood, and without effect");
+        builder.problem(service, label, "is not supported and has no effect");
     }
     for (name, keys) in &tree.routers {
         let router = Router {
@@ -62,17 +62,17 @@ impl Router<'_> {
         let (rule, priority) = match rule::parse(&text).and_then(|rule| Ok((rule, priority?))) {
             Ok(read) => read,
             Err(error) => {
-                // Another router may serve what this one was to guard.
+                // Another router may serve what this one was meant to protect.
                 let doors = self.doors(arguments).unwrap_or_else(|_| usual_doors());
                 builder.close(self.name, &doors, &text);
-                return self.problem(builder, "rule", &format!("{error}: it stays closed"));
+                return self.problem(builder, "rule", &format!("{error}: the route is disabled"));
             }
         };
         let doors = match self.doors(arguments) {
             Ok(doors) => doors,
             Err(error) => {
                 builder.close(self.name, &usual_doors(), &text);
-                let text = format!("{error}: it stays closed");
+                let text = format!("{error}: the route is disabled");
                 return self.problem(builder, "entrypoints", &text);
             }
         };
@@ -90,7 +90,9 @@ impl Router<'_> {
         });
         match served {
             Ok(found) => target = found,
-            Err((key, error)) => self.problem(builder, key, &format!("{error}: it stays closed")),
+            Err((key, error)) => {
+                self.problem(builder, key, &format!("{error}: the route is disabled"))
+            }
         }
         self.add_helpers(&steps, arguments, backends, builder);
         let name = format!("{}@traefik", self.name);
@@ -105,7 +107,7 @@ impl Router<'_> {
         builder.problem(self.service, &label, text);
     }
 
-    /// Every key has to be known: one letter too many in `middlewares` would open what was to be guarded.
+    /// Every key has to be known: a typo in `middlewares` would expose what it was meant to protect.
     fn unknown(&self) -> Result<(), String> {
         let is_known = |key: &str| {
             [
@@ -123,7 +125,7 @@ impl Router<'_> {
                 || key.starts_with("observability.")
         };
         match self.keys.keys().find(|key| !is_known(key)) {
-            Some(unknown) => Err(format!("{unknown:?} is not understood")),
+            Some(unknown) => Err(format!("{unknown:?} is not supported")),
             None => Ok(()),
         }
     }
@@ -162,7 +164,7 @@ impl Router<'_> {
             Some(names) => {
                 for name in names {
                     let point = points.get(&name.to_ascii_lowercase());
-                    add(point.ok_or_else(|| format!("there is no entry point {name:?}"))?);
+                    add(point.ok_or_else(|| format!("entry point {name:?} not found"))?);
                 }
             }
             None => {
@@ -202,17 +204,21 @@ impl Router<'_> {
                 match (own.next(), own.next()) {
                     (Some(only), None) => only.clone(),
                     (None, _) => self.service.name.clone(),
-                    _ => return Err("there are several services, and none is named".to_owned()),
+                    _ => {
+                        return Err(
+                            "several services are defined, and the router names none".to_owned()
+                        );
+                    }
                 }
             }
         };
         let served = backends.serve(&name, builder);
         served
             .map(Some)
-            .ok_or_else(|| format!("there is no service {name:?}"))
+            .ok_or_else(|| format!("service {name:?} not found"))
     }
 
-    /// Services that steps ask, which need no router of their own.
+    /// Adds the services that middlewares call, which need no router of their own.
     fn add_helpers(
         &self,
         steps: &[Step],
@@ -225,7 +231,7 @@ impl Router<'_> {
                 Step::ErrorPages { service, .. } => {
                     let name = service.trim_end_matches("@traefik").to_owned();
                     if backends.serve(&name, builder).is_none() {
-                        let text = format!("there is no service {name:?} for errors");
+                        let text = format!("error page service {name:?} not found");
                         self.problem(builder, "middlewares", &text);
                     }
                 }
@@ -236,11 +242,12 @@ impl Router<'_> {
                     let id = arguments.service_named(self.service, host);
                     if id.is_none() && !host.contains('.') {
                         let text = format!(
-                            "{host:?} is no service with labels of its own, such as skep.http: nobody gets past it"
+                            "forwardAuth host {host:?} is not a service with routing labels, such as skep.http: all \
+                             requests are denied"
                         );
                         self.problem(builder, "middlewares", &text);
                     }
-                    // Another host is asked as it is.
+                    // Any other host is contacted directly.
                     if let Some(id) = id {
                         let backend = Backend {
                             service_ids: BTreeSet::from([id.to_owned()]),

@@ -1,4 +1,4 @@
-//! Rules of routers, in the syntax of versions 2 and 3. Nothing in a label says which it is: several values for one
+//! Parses router rules in the syntax of Traefik 2 and 3. A label does not state its version: several values for one
 //! matcher, or `{name:`, mean version 2.
 
 use ipnet::IpNet;
@@ -7,7 +7,7 @@ use skep_proxy::table::Rule;
 
 use super::templates;
 
-/// Nested deeper than anybody writes.
+/// Deeper than any real rule.
 const MAX_DEPTH: usize = 32;
 
 /// Makes a rule of a function's name and arguments.
@@ -26,7 +26,7 @@ pub(super) fn parse_with(text: &str, matcher: Matcher) -> Result<Rule, String> {
     let rule = parser.any()?;
     match parser.rest.trim_start() {
         "" => Ok(rule),
-        rest => Err(format!("{rest:?} is not expected there")),
+        rest => Err(format!("unexpected {rest:?}")),
     }
 }
 
@@ -103,7 +103,10 @@ impl Parser<'_> {
     /// Text in back quotes as it is, in double quotes with what Go escapes.
     fn value(&mut self) -> Result<String, String> {
         if self.takes("`") {
-            let (value, rest) = self.rest.split_once('`').ok_or("a back quote is missing")?;
+            let (value, rest) = self
+                .rest
+                .split_once('`')
+                .ok_or("a closing backtick is missing")?;
             self.rest = rest;
             return Ok(value.to_owned());
         }
@@ -144,7 +147,7 @@ pub(super) fn priority(given: Option<&String>, rule: &str) -> Result<u64, String
     match given.map_or(Ok(0), |given| given.trim().parse::<i64>()) {
         Ok(0) => Ok(rule.len() as u64),
         Ok(given) => Ok(u64::try_from(given).unwrap_or(0)),
-        Err(_) => Err("the priority is no number".to_owned()),
+        Err(_) => Err("the priority is not a number".to_owned()),
     }
 }
 
@@ -185,7 +188,7 @@ fn matcher(name: &str, values: &[String]) -> Result<Rule, String> {
             pair("QueryRegexp").map(|(name, pattern)| Rule::QueryPattern { name, pattern })
         }
         "query" => query(values),
-        _ => Err(format!("there is no matcher {name:?}")),
+        _ => Err(format!("unknown matcher {name:?}")),
     }
 }
 
@@ -275,11 +278,11 @@ mod tests {
     #[test]
     fn a_rule_with_a_mistake_says_where() {
         for (text, reason) in [
-            ("Host(`a`) Host(`b`)", "\"Host(`b`)\" is not expected there"),
+            ("Host(`a`) Host(`b`)", "unexpected \"Host(`b`)\""),
             ("Host('a')", "\"\\\"\" is missing before \"'a')\""),
             ("Host(`a`", "\")\" is missing before \"\""),
-            ("Hots(`a`)", "there is no matcher \"Hots\""),
-            ("Host(`${DOMAIN}`)", "invalid name \"${domain}\""),
+            ("Hots(`a`)", "unknown matcher \"Hots\""),
+            ("Host(`${DOMAIN}`)", "invalid domain \"${domain}\""),
             ("", "\"(\" is missing before \"\""),
         ] {
             assert_eq!(parse(text).unwrap_err(), reason, "{text}");

@@ -1,4 +1,4 @@
-//! Where requests go: ports of services, and how their tasks are spoken to.
+//! Parses Traefik's services: backend ports and load balancer options.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,7 +14,7 @@ const COOKIE: &str = "skep_task";
 const CHECK_INTERVAL_MS: u64 = 30_000;
 const CHECK_TIMEOUT_MS: u64 = 5_000;
 
-/// By name. None: nobody can use it, because it is not understood or two services differ on it.
+/// By name. `None`: disabled, because it is not supported or two services define it differently.
 #[derive(Debug, Default)]
 pub(super) struct Services(BTreeMap<String, Option<(Backend, Service)>>);
 
@@ -65,7 +65,7 @@ impl Services {
             _ => {
                 *known = None;
                 let label = format!("traefik.http.services.{name}");
-                let text = "another service defines it differently: nobody gets it";
+                let text = "another service defines it differently, so it is disabled";
                 builder.problem(service, &label, text);
             }
         }
@@ -101,25 +101,25 @@ fn read(keys: &Keys) -> Result<(Option<u16>, Service), (String, String)> {
     for (key, value) in keys {
         let wrong = |text: &str| (key.clone(), format!("{value:?} {text}"));
         let is_true = || boolean(value).ok_or_else(|| wrong("is neither true nor false"));
-        let millis = || duration_ms(value).ok_or_else(|| wrong("is no duration"));
+        let millis = || duration_ms(value).ok_or_else(|| wrong("is not a duration"));
         let Some(key) = key.strip_prefix("loadbalancer.") else {
-            return Err(wrong("belongs to a kind of service that is not served"));
+            return Err(wrong("belongs to an unsupported type of service"));
         };
         match key {
             "server.port" => {
                 let number = value.trim().parse().ok().filter(|port| *port != 0);
-                port = Some(number.ok_or_else(|| wrong("is no port"))?);
+                port = Some(number.ok_or_else(|| wrong("is not a valid port"))?);
             }
             "server.scheme" => {
                 service.scheme = match value.to_ascii_lowercase().as_str() {
                     "http" => Scheme::Http,
                     "https" => Scheme::Https,
                     "h2c" => Scheme::H2c,
-                    _ => return Err(wrong("is no scheme: http, https or h2c")),
+                    _ => return Err(wrong("is not a valid scheme: use http, https or h2c")),
                 };
             }
             "passhostheader" => service.hides_host = !is_true()?,
-            // Traefik takes the first one for nothing; whoever writes it means the cookie.
+            // Traefik ignores the first one, but a user who writes it means the cookie.
             "sticky" | "sticky.cookie" => {
                 if is_true()? {
                     sticky.get_or_insert_with(usual_cookie);
@@ -149,7 +149,7 @@ fn read(keys: &Keys) -> Result<(Option<u16>, Service), (String, String)> {
             | "strategy"
             | "server.weight"
             | "serverstransport" => {}
-            _ => return Err(wrong("is not understood")),
+            _ => return Err(wrong("is not supported")),
         }
     }
     service.sticky = sticky;

@@ -1,5 +1,5 @@
-//! What a Traefik in the swarm is set up with: arguments, variables, and the file that says the same. A file that it
-//! may have and that cannot be read is an error.
+//! Reads the static configuration of a Traefik in the swarm: arguments, environment variables and file. A file that may
+//! exist but cannot be read is an error.
 
 use super::file::{flatten, get, parse};
 use super::tree::Keys;
@@ -97,7 +97,7 @@ pub(super) fn dynamic_files(service: &Labelled, given: &Keys) -> Result<Vec<Stri
 
 fn read<'a>(service: &'a Labelled, path: &str) -> Result<&'a str, String> {
     if path.ends_with(".toml") && paths(service).any(|has| has == path) {
-        return Err(format!("file {path} is TOML, and only YAML is read"));
+        return Err(format!("file {path} is TOML, and only YAML is supported"));
     }
     if let Some((_, text)) = service.files.iter().find(|(at, _)| absolute(at) == path) {
         return Ok(text);

@@ -1,4 +1,4 @@
-//! TCP routers: what is told apart by its name in TLS, or has a port of its own.
+//! Parses Traefik's TCP routers, which are selected by SNI or have a port of their own.
 
 use std::collections::BTreeSet;
 
@@ -15,7 +15,7 @@ pub(super) fn read(service: &Labelled, tree: &Tree, arguments: &Arguments, build
     for (name, keys) in &tree.streams.routers {
         if let Err((key, error)) = router(service, tree, name, keys, arguments, builder) {
             let label = format!("traefik.tcp.routers.{name}.{key}");
-            builder.problem(service, &label, format!("{error}: it stays closed"));
+            builder.problem(service, &label, format!("{error}: the route is disabled"));
         }
     }
 }
@@ -40,7 +40,7 @@ fn router(
         "priority",
     ];
     if let Some(unknown) = keys.keys().find(|key| !KNOWN.contains(&key.as_str())) {
-        return Err(("rule", format!("{unknown:?} is not understood")));
+        return Err(("rule", format!("{unknown:?} is not supported")));
     }
     let is_true = |key: &str| keys.get(key).and_then(|value| boolean(value)) == Some(true);
     let has_tls = keys.keys().any(|key| key.starts_with("tls"));
@@ -50,7 +50,7 @@ fn router(
         .ok_or(("rule", "it is missing".to_owned()))?;
     let hosts = hosts(text).map_err(|error| ("rule", error))?;
     if !has_tls && hosts.iter().any(Option::is_some) {
-        let error = "without TLS a client names nobody: HostSNI(`*`) is needed";
+        let error = "there is no SNI without TLS: use HostSNI(`*`)";
         return Err(("rule", error.to_owned()));
     }
     let port = port(tree, keys)?;
@@ -68,7 +68,7 @@ fn router(
         let missing = || {
             (
                 "entrypoints",
-                format!("clients reach no entry point {point:?}"),
+                format!("entry point {point:?} is unknown or not published"),
             )
         };
         let outer = known.ok_or_else(missing)?.port;
@@ -98,10 +98,10 @@ fn port(tree: &Tree, keys: &Keys) -> Result<Option<u16>, Wrong> {
     let port = keys.and_then(|keys| keys.get("loadbalancer.server.port"));
     let port = port.map(|port| port.trim().parse::<u16>());
     port.transpose()
-        .map_err(|_| ("service", "its port is no number".to_owned()))
+        .map_err(|_| ("service", "its port is not a number".to_owned()))
 }
 
-/// ``HostSNI(`a`) || HostSNI(`b`)``. None: anybody.
+/// ``HostSNI(`a`) || HostSNI(`b`)``. `None` matches any client.
 pub(super) fn hosts(text: &str) -> Result<Vec<Option<String>>, String> {
     if text
         .replace([' ', '"', '`'], "")
@@ -113,7 +113,7 @@ pub(super) fn hosts(text: &str) -> Result<Vec<Option<String>>, String> {
     let rule = rule::parse(&as_http)?;
     let host = |rule: &Rule| match rule {
         Rule::Host(name) => Ok(Some(name.clone())),
-        _ => Err("only HostSNI is served".to_owned()),
+        _ => Err("only HostSNI is supported".to_owned()),
     };
     match &rule {
         Rule::Any(rules) => rules.iter().map(host).collect(),

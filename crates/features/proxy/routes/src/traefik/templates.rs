@@ -1,8 +1,8 @@
-//! Names and paths of version 2 with places for anything: `{name}`, `{name:[a-z]+}`.
+//! Host and path templates of Traefik 2, with placeholders: `{name}`, `{name:[a-z]+}`.
 
 use skep_proxy::table::Rule;
 
-/// An expression for whole names. One of version 3 has no such places, and stays as it is.
+/// A regular expression for whole domains. One of version 3 has no placeholders, and is returned unchanged.
 pub(super) fn host(text: &str) -> Result<String, String> {
     let translated = translate(text, "[^.]+")?;
     Ok(translated.map_or_else(|| text.to_owned(), |it| format!("^{it}$")))
@@ -21,7 +21,7 @@ fn translate(text: &str, any: &str) -> Result<Option<String>, String> {
     let mut rest = text;
     let mut is_template = false;
     while let Some(begin) = rest.find('{') {
-        let end = closing(&rest[begin..]).ok_or_else(|| format!("a brace is open in {text:?}"))?;
+        let end = closing(&rest[begin..]).ok_or_else(|| format!("unclosed brace in {text:?}"))?;
         let place = &rest[begin + 1..begin + end];
         let (name, pattern) = place.split_once(':').unwrap_or((place, any));
         let is_name = name.starts_with(|char: char| char.is_ascii_alphabetic() || char == '_')

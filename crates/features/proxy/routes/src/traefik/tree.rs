@@ -1,4 +1,4 @@
-//! Labels below `traefik.http.` by what they describe. Keys ignore case.
+//! Groups Traefik's labels by router, service and middleware. Keys ignore case.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! Labels of Traefik's version 1, where a service has none of the later ones.
+//! Parses Traefik 1 labels, for services that have none of the later ones.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -34,12 +34,12 @@ pub(super) fn read(service: &Labelled, arguments: &Arguments, builder: &mut Buil
             if let Some(rule) = keys.get("frontend.rule") {
                 builder.close(&word, &usual_doors(), rule);
             }
-            builder.problem(service, &label, format!("{error}: it stays closed"));
+            builder.problem(service, &label, format!("{error}: the route is disabled"));
         }
     }
 }
 
-/// The labels of each router: those without a word, and those with one (`traefik.web.port`).
+/// The labels of each frontend: those without a segment name, and those with one (`traefik.web.port`).
 fn frontends(service: &Labelled) -> BTreeMap<String, BTreeMap<String, String>> {
     let mut frontends: BTreeMap<String, BTreeMap<String, String>> = BTreeMap::new();
     let mut shared = BTreeMap::new();
@@ -109,7 +109,11 @@ impl Frontend<'_> {
             }
             Err((key, error)) => {
                 let label = format!("traefik.{key}");
-                builder.problem(self.service, &label, format!("{error}: it stays closed"));
+                builder.problem(
+                    self.service,
+                    &label,
+                    format!("{error}: the route is disabled"),
+                );
                 None
             }
         };
@@ -129,11 +133,12 @@ impl Frontend<'_> {
         let door = |name: &String| {
             let point = arguments.entry_points.0.get(&name.to_ascii_lowercase());
             let point = point.filter(|point| point.port != 0);
-            let point = point.ok_or_else(|| format!("clients reach no entry point {name:?}"))?;
+            let point =
+                point.ok_or_else(|| format!("entry point {name:?} is unknown or not published"))?;
             let mut all = arguments.entry_points.0.values();
             if all.any(|it| it.port == point.port && !it.middlewares.is_empty()) {
                 return Err(format!(
-                    "the middlewares of entry point {name:?} need labels of version 2"
+                    "the middlewares of entry point {name:?} need Traefik 2 labels"
                 ));
             }
             Ok(Door {
@@ -146,7 +151,7 @@ impl Frontend<'_> {
 
     fn backend(&self) -> Result<(Backend, Service), String> {
         let port = self.keys.get("port").map(|port| port.trim().parse::<u16>());
-        let port = port.transpose().map_err(|_| "it is no port".to_owned())?;
+        let port = port.transpose().map_err(|_| "invalid port".to_owned())?;
         let is_sticky = [
             "backend.loadbalancer.stickiness",
             "backend.loadbalancer.sticky",
@@ -170,7 +175,7 @@ impl Frontend<'_> {
         Ok((backend, service))
     }
 
-    /// What happens on the way. A label that is not known may be a guard: then the door stays closed.
+    /// The frontend's middlewares. An unknown label may restrict access, so it disables the route.
     fn guard(&self, arguments: &Arguments) -> Result<Vec<Step>, Wrong> {
         let mut steps = Vec::new();
         for (key, value) in self.keys {
@@ -189,7 +194,7 @@ impl Frontend<'_> {
                 }),
                 "frontend.redirect.entrypoint" => {
                     let point = arguments.entry_points.0.get(&value.to_ascii_lowercase());
-                    let missing = || (key.clone(), format!("there is no entry point {value:?}"));
+                    let missing = || (key.clone(), format!("entry point {value:?} not found"));
                     steps.push(Step::ToScheme {
                         scheme: "https".to_owned(),
                         port: Some(point.ok_or_else(missing)?.port),
@@ -197,7 +202,7 @@ impl Frontend<'_> {
                     });
                 }
                 key if PASSED_OVER.contains(&key) => {}
-                key => return Err((key.to_owned(), "it is not understood".to_owned())),
+                key => return Err((key.to_owned(), "unsupported label".to_owned())),
             }
         }
         Ok(steps)
@@ -226,7 +231,7 @@ fn rule_of(text: &str) -> Result<(Rule, Vec<Step>), String> {
             "path" | "pathstrip" => path(value, true),
             "pathprefix" | "pathprefixstrip" => path(value, false),
             "method" => Ok(Rule::Method(value.clone())),
-            _ => Err(format!("there is no rule {name:?}")),
+            _ => Err(format!("unknown rule {name:?}")),
         };
         let found = values
             .iter()

@@ -1,10 +1,11 @@
-//! What the front door costs, beside nginx and haproxy in the same run, and Traefik if it is installed: small answers over
-//! TLS, new connections, the time that a request takes longer, and memory. All ask the same server behind them.
+//! Benchmarks the reverse proxy against nginx, haproxy and, if installed, Traefik in the same run: small responses over
+//! TLS, new connections, added latency, and memory. All use the same backend.
 //!
-//! The door is that of the program as packages ship it, or the one in this program where that is not built. A swarm of the
-//! shipped program, or of `SKEP_PROGRAM`, shows how soon a new name answers. `SKEP_BENCH_QUICK=1` only shows that it runs.
+//! The proxy is the one in the packaged binary, or the one in this program if that is not built. A swarm of the
+//! packaged binary, or of `SKEP_PROGRAM`, measures how soon a new domain is served. `SKEP_BENCH_QUICK=1` only checks
+//! that it runs.
 
-#![allow(clippy::print_stdout, clippy::print_stderr)] // figures are for a terminal
+#![allow(clippy::print_stdout, clippy::print_stderr)] // results are for a terminal
 
 mod names;
 mod proxies;
@@ -57,7 +58,7 @@ fn main() -> Result<()> {
     let shipped = std::env::current_exe()?.with_file_name("../../dist/skep");
     let shipped = shipped.canonicalize().ok();
     if shipped.is_none() {
-        eprintln!("the profile dist is not built: the door is the one in this program");
+        eprintln!("the profile dist is not built: using the proxy in this program");
     }
     let place = Place::new()?;
     let mut proxies = vec![
@@ -176,7 +177,7 @@ fn micros(text: &str) -> Result<f64> {
     Ok(text[..end].parse::<f64>()? * factor)
 }
 
-/// Waits until somebody listens there.
+/// Waits until the address accepts connections.
 fn await_listener(address: SocketAddr) -> Result<()> {
     let late = Instant::now() + Duration::from_secs(10);
     while let Err(error) = TcpStream::connect(address) {

@@ -15,7 +15,7 @@ use skep_proxy::{Command as Order, Control};
 use crate::await_listener;
 
 pub const NAME: &str = "bench.test";
-/// How this program calls itself for the process that serves.
+/// The argument with which this program runs as the proxy process.
 pub const DOOR: &str = "front-door";
 
 /// Ends with its owner.
@@ -152,7 +152,7 @@ pub struct Proxy {
 }
 
 impl Proxy {
-    /// The front door's process, as a node's agent starts it.
+    /// The reverse proxy's process, as a node's agent starts it.
     pub fn skep(place: &Place, program: Option<&Path>) -> Result<Self> {
         let socket = place.path().join("front.sock");
         let hears = UnixListener::bind(&socket)?;

@@ -1,4 +1,4 @@
-//! A client of HTTPS that takes any certificate, and can hold many connections.
+//! An HTTPS client that accepts any certificate and can hold many connections.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -32,7 +32,7 @@ pub struct Open {
     _runtime: Runtime,
 }
 
-/// Opens that many, each of which has had an answer.
+/// Opens that many, each of which has had a response.
 pub fn open(address: SocketAddr, count: usize) -> Result<Open> {
     let runtime = runtime()?;
     let connections = runtime.block_on(async {
@@ -57,7 +57,7 @@ fn runtime() -> Result<Runtime> {
     Ok(builder.enable_all().build()?)
 }
 
-/// How many clients a second get an answer that were never there before.
+/// Requests per second from new clients, each with a full handshake.
 pub fn handshakes(address: SocketAddr, time: Duration) -> Result<f64> {
     let started = Instant::now();
     let client = move || async move {

@@ -1,4 +1,4 @@
-//! What other services have to say while a request is answered.
+//! Subrequests to other services: forward auth and error pages.
 
 use http::request::Parts;
 use http::{HeaderValue, Request, Response, StatusCode, Uri, header};
@@ -9,10 +9,10 @@ use crate::response_body::Answer;
 use crate::steps::{Ask, plain};
 use crate::visit::Visit;
 
-/// A page of theirs is not larger.
+/// Size limit for the body of a subrequest's response.
 const MAX_PAGE_BYTES: usize = 1 << 20;
 
-/// Whether a request may pass. Any answer but a success goes to the client; silence is a refusal.
+/// Forward auth. Any response but a success goes to the client; no response denies the request.
 pub(super) async fn before(
     proxy: &Proxy,
     ask: &Ask,
@@ -38,7 +38,7 @@ pub(super) async fn before(
     Some(Response::from_parts(parts, Answer::whole(content)))
 }
 
-/// What a service has to show in the place of an error; the error itself if it has nothing.
+/// Replaces an error response with a service's error page, if it has one.
 pub(super) async fn error_page(
     proxy: &Proxy,
     service: &str,

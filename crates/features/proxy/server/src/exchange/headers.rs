@@ -18,10 +18,10 @@ pub(super) fn normalize(parts: &mut Parts) {
     join_cookies(&mut parts.headers);
 }
 
-/// The protocol that the client wants to go on with, if it may.
+/// The protocol that the client wants to upgrade to, if that is allowed.
 pub(super) fn upgrade(parts: &Parts) -> Option<HeaderValue> {
     let upgrade = parts.headers.get(header::UPGRADE).cloned();
-    // A task that took up HTTP/2 here would be asked past all routes.
+    // A task that upgraded to HTTP/2 here would get requests that bypass all routes.
     let is_http2 = |protocol: &HeaderValue| {
         let protocol = protocol.as_bytes().to_ascii_lowercase();
         protocol.windows(2).any(|letters| letters == b"h2")
@@ -29,7 +29,7 @@ pub(super) fn upgrade(parts: &Parts) -> Option<HeaderValue> {
     upgrade.filter(|it| parts.version == Version::HTTP_11 && !is_http2(it))
 }
 
-/// Headers that belong to one connection (RFC 9110, 7.6.1).
+/// Removes hop-by-hop headers (RFC 9110, 7.6.1).
 pub(super) fn drop_hop_headers(headers: &mut HeaderMap) {
     let named = headers.get_all(header::CONNECTION).iter();
     let named: Vec<HeaderName> = named

@@ -1,4 +1,4 @@
-//! One request, from its head to the head of its answer.
+//! Handles one HTTP request, from its head to the head of its response.
 
 mod asked;
 mod headers;
@@ -35,7 +35,7 @@ pub(crate) struct From {
     pub has_tls: bool,
 }
 
-/// Comes with a request that may go on without HTTP. Its connection counts as open until this is dropped.
+/// Attached to a request that may be upgraded. Its connection counts as open until this is dropped.
 #[derive(Clone, Debug)]
 pub(crate) struct Tunnel {
     pub _open: tokio::sync::watch::Receiver<()>,
@@ -93,7 +93,7 @@ pub(crate) async fn answer(
     answer
 }
 
-/// Reads who asks for what, and normalises path and headers for all that follows. None: the request can be read in more than one way.
+/// Builds the request's context, and normalises its path and headers. `None`: the request is ambiguous.
 fn visit(serving: &Serving, from: From, parts: &mut Parts) -> Option<Visit> {
     let mut hosts = parts.headers.get_all(header::HOST).iter();
     let named = hosts.next().cloned();
@@ -101,7 +101,7 @@ fn visit(serving: &Serving, from: From, parts: &mut Parts) -> Option<Visit> {
     let address = parts.uri.authority();
     let address = address.map(|it| HeaderValue::from_str(it.as_str()));
     let address = address.transpose().ok()?;
-    // An address may have the name too, and then has to have the same.
+    // If the URI has a host too, it must match the `Host` header.
     let differs = address
         .as_ref()
         .zip(named.as_ref())
@@ -141,7 +141,7 @@ fn visit(serving: &Serving, from: From, parts: &mut Parts) -> Option<Visit> {
     Some(visit)
 }
 
-/// What is answered ahead of all routes: an authority that looks whether a name is ours, and the way to HTTPS.
+/// Responses that precede all routes: ACME HTTP-01 challenges, and the redirect to HTTPS.
 fn own(serving: &Serving, parts: &Parts, visit: &Visit) -> Option<Response<Answer>> {
     if let Some(token) = parts.uri.path().strip_prefix(CHALLENGES)
         && let Some(expected) = serving.table.challenges.get(token)
@@ -196,7 +196,7 @@ fn route(
     Ok((Arc::clone(route), Arc::clone(service)))
 }
 
-/// Takes a request through the steps of its route, and the answer back.
+/// Takes a request through the middlewares of its route, and the response back.
 async fn serve(
     proxy: &Proxy,
     route: &Route,
@@ -284,7 +284,7 @@ async fn forward(
     answer
 }
 
-/// The answer as the client gets it. Where both sides go on without HTTP, their bytes are passed on.
+/// The response for the client. After a protocol upgrade, bytes are copied in both directions.
 fn take_over(sent: Sent, client: Option<(OnUpgrade, Tunnel)>) -> Response<Answer> {
     let mut response = sent.response;
     if response.status() != StatusCode::SWITCHING_PROTOCOLS {
@@ -328,7 +328,7 @@ fn new_cookie(sticky: &Sticky, mark: &str) -> String {
     cookie
 }
 
-/// Shows the page that the swarm has for errors of the front door's own.
+/// Applies the swarm's error page to errors that the proxy itself generated.
 fn show_page(serving: &Serving, answer: &mut Response<Answer>) {
     let Some(page) = &serving.table.error_page else {
         return;

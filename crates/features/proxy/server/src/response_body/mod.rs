@@ -1,4 +1,4 @@
-//! The content of an answer on its way to a client.
+//! The body of a response that is sent to a client.
 
 mod packed;
 

@@ -1,4 +1,4 @@
-//! An answer that is compressed while it travels.
+//! Streaming gzip compression of a response body.
 
 use std::io::Write as _;
 use std::pin::Pin;

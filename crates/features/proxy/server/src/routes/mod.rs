@@ -1,4 +1,4 @@
-//! Finds the route of a request, without looking at those of other names.
+//! Matches a request to a route, using an index by domain.
 
 use std::collections::HashMap;
 use std::net::IpAddr;
@@ -11,7 +11,7 @@ use crate::request_path::normalize_encoding;
 use crate::steps::Action;
 use crate::table::{Route as RouteSpec, Rule, Step, Table, Target};
 
-/// What of a request rules look at.
+/// The parts of a request that rules match.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Asked<'a> {
     /// In lower case, without port.
@@ -27,7 +27,7 @@ pub(crate) struct Asked<'a> {
 pub(crate) struct Route {
     pub name: String,
     pub steps: Vec<Action>,
-    /// Without one the route stays closed, and keeps its requests from others.
+    /// Without one the route is disabled, and still keeps its requests from other routes.
     pub service: Option<String>,
     matcher: Matcher,
 }
@@ -37,12 +37,12 @@ pub(crate) struct Route {
 pub(crate) struct Routes {
     all: Vec<Arc<Route>>,
     by_host: HashMap<String, Vec<usize>>,
-    /// Those that no name leads to.
+    /// Routes that are not limited to exact domains.
     others: Vec<usize>,
 }
 
 impl Routes {
-    /// The routes of all ports. A route that cannot be understood stays closed.
+    /// The routes of all ports. An invalid route is disabled.
     pub fn of_table(table: &Table) -> HashMap<(u16, bool), Self> {
         let mut specs: Vec<&RouteSpec> = table.routes.iter().collect();
         specs.sort_by(|a, b| b.priority.cmp(&a.priority).then(a.name.cmp(&b.name)));
@@ -59,7 +59,7 @@ impl Routes {
             Ok(matcher) => matcher,
             Err(error) => {
                 let error = &error as &dyn std::error::Error;
-                tracing::warn!(route.name = %spec.name, error, "a route has a rule that nothing can meet");
+                tracing::warn!(route.name = %spec.name, error, "skipped a route with an invalid rule");
                 return;
             }
         };
@@ -68,7 +68,7 @@ impl Routes {
             (Ok(_), Target::Service(service)) => Some(service.clone()),
             (Err(error), _) => {
                 let error = error as &dyn std::error::Error;
-                tracing::warn!(route.name = %spec.name, error, "a route stays closed");
+                tracing::warn!(route.name = %spec.name, error, "disabled a route with an invalid middleware");
                 None
             }
             (Ok(_), Target::Closed) => None,

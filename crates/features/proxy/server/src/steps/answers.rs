@@ -1,4 +1,4 @@
-//! Answers of the front door's own, and what steps do to those of a service.
+//! Responses that the proxy generates, and the response phase of middlewares.
 
 use http::request::Parts;
 use http::{HeaderMap, HeaderValue, Method, Response, StatusCode, header};
@@ -8,7 +8,7 @@ use crate::response_body::Answer;
 use crate::table::Redirect;
 use crate::visit::Visit;
 
-/// An answer with nothing but its status, as text.
+/// A response with nothing but its status, as text.
 pub(crate) fn plain(status: StatusCode) -> Response<Answer> {
     let text = format!("{}\n", status.canonical_reason().unwrap_or("Error"));
     let mut answer = Response::new(Answer::whole(text));
@@ -56,7 +56,7 @@ pub(super) fn to_scheme(
     Some(redirect_to(&parts.method, &to, redirect))
 }
 
-/// What the request said that steps have to know when its answer comes.
+/// What the request said that middlewares have to know when its response comes.
 #[derive(Debug)]
 pub(crate) struct Before {
     takes_gzip: bool,
@@ -77,7 +77,7 @@ impl Before {
     }
 }
 
-/// Changes an answer on its way back, after the service or a later step.
+/// Changes a response on its way back, after the service or a later middleware.
 pub(crate) fn after(
     action: &Action,
     before: &Before,

@@ -1,4 +1,4 @@
-//! Another service says whether a request may pass (`forwardAuth`): Authelia, Authentik, oauth2-proxy.
+//! Forward auth (`forwardAuth`): another service, such as Authelia, Authentik or oauth2-proxy, authorises each request.
 
 use http::request::Parts;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Request, Uri, header};
@@ -50,7 +50,7 @@ impl Ask {
         })
     }
 
-    /// What the other service is asked.
+    /// The request to the auth service.
     pub fn question(&self, parts: &Parts, visit: &Visit) -> Request<Question> {
         let mut question = Request::new(Question::Whole(bytes::Bytes::new()));
         *question.method_mut() = Method::GET;
@@ -86,8 +86,8 @@ impl Ask {
         headers
     }
 
-    /// Takes headers over from an answer that lets the request pass. The client cannot bring them itself: what it sent
-    /// under their names is gone either way.
+    /// Copies headers from the auth service's response. A client cannot forge them: what it sent under those names is
+    /// always removed.
     pub fn copy(&self, from: &HeaderMap, to: &mut HeaderMap) {
         let stale = to.keys().filter(|name| self.is_copied(name));
         for name in stale.cloned().collect::<Vec<_>>() {

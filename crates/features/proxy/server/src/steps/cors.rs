@@ -1,4 +1,4 @@
-//! What scripts of other sites may do (Fetch standard, CORS protocol).
+//! The CORS middleware (Fetch standard, CORS protocol).
 
 use http::request::Parts;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Response, StatusCode, header};
@@ -14,7 +14,7 @@ pub(crate) struct CorsRules {
     patterns: Vec<Pattern>,
     /// The same for every origin that is allowed.
     always: Vec<(HeaderName, HeaderValue)>,
-    /// For the browser's question ahead of a request.
+    /// For preflight requests.
     ahead: Vec<(HeaderName, HeaderValue)>,
 }
 
@@ -53,7 +53,7 @@ impl CorsRules {
         })
     }
 
-    /// Answers a browser that asks ahead of a request.
+    /// Answers a preflight request.
     pub fn before(&self, parts: &Parts) -> Option<Response<Answer>> {
         let is_ahead = parts.method == Method::OPTIONS
             && parts

@@ -1,4 +1,4 @@
-//! Headers that a request or its answer gets or loses.
+//! The middleware that sets and removes request and response headers.
 
 use http::request::Parts;
 use http::{HeaderMap, HeaderName, HeaderValue, Response, header};

@@ -1,4 +1,4 @@
-//! Steps between a client and a service, ready to be taken: what [`Step`] describes.
+//! Middlewares, compiled from the table's [`Step`].
 
 mod answers;
 mod ask;
@@ -72,9 +72,9 @@ pub(crate) enum Action {
 pub(crate) enum StepError {
     #[error(transparent)]
     Pattern(#[from] PatternError),
-    #[error("the header {0:?}")]
+    #[error("invalid header {0:?}")]
     Header(String),
-    #[error("the address {0:?}")]
+    #[error("invalid address {0:?}")]
     Address(String),
 }
 
@@ -159,8 +159,7 @@ impl Action {
         })
     }
 
-    /// Changes a request, or answers it in the place of the service. What another service has to say of it
-    /// ([`Action::asks`]) comes before.
+    /// Changes a request, or responds instead of the service. The caller handles forward auth ([`Action::asks`]).
     pub async fn before(&self, parts: &mut Parts, visit: &mut Visit) -> Option<Response<Answer>> {
         match self {
             Self::ToScheme {
@@ -219,7 +218,7 @@ impl Action {
 }
 
 impl Action {
-    /// Who has to let a request pass.
+    /// The forward auth that has to allow a request.
     pub fn asks(&self) -> Option<&Ask> {
         match self {
             Self::AskAbout(ask) => Some(ask),
@@ -227,7 +226,7 @@ impl Action {
         }
     }
 
-    /// The service and the path of what is shown in the place of an answer with this status.
+    /// The service and the path of what is shown in the place of a response with this status.
     pub fn error_page(&self, status: StatusCode) -> Option<(&str, String)> {
         let Self::ErrorPages {
             codes,

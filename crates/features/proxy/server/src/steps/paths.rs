@@ -1,5 +1,5 @@
-//! Changes of a request's path. The service finds what was cut off in `X-Forwarded-Prefix`, and a replaced path in
-//! `X-Replaced-Path`.
+//! Middlewares that rewrite a request's path. The service gets a stripped prefix in `X-Forwarded-Prefix`, and a
+//! replaced path in `X-Replaced-Path`.
 
 use http::request::Parts;
 use http::{HeaderName, HeaderValue, Uri};

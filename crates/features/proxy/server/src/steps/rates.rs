@@ -1,4 +1,4 @@
-//! How many requests a client may send in a time.
+//! Per-client rate limiting.
 
 use std::collections::HashMap;
 use std::net::IpAddr;
@@ -13,7 +13,7 @@ const CLIENTS: usize = 65_536;
 pub(crate) struct Rates {
     /// The time that one request costs.
     cost: Duration,
-    /// How far ahead of its time a client may be.
+    /// The burst: how far ahead of its rate a client may be.
     ahead: Duration,
     /// When the client will have paid for all its requests.
     paid: Mutex<HashMap<IpAddr, Instant>>,

@@ -1,4 +1,5 @@
-//! What the front door serves, as plain data: a daemon makes it of its swarm, and sends it as JSON.
+//! The routing table, as plain data. The daemon builds it from the swarm and sends it as JSON, possibly to a process of
+//! another release, so the serialised names must not change.
 
 mod rule;
 mod step;
@@ -12,7 +13,7 @@ use serde::{Deserialize, Serialize};
 pub use rule::Rule;
 pub use step::{Cors, HeaderChange, Step, StrictTransport};
 
-/// Everything that a request is held against.
+/// Everything that is needed to route a request.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Table {
@@ -23,12 +24,12 @@ pub struct Table {
     pub streams: Vec<Stream>,
     /// By the name that routes have for them.
     pub services: BTreeMap<String, Service>,
-    /// What a certificate authority expects below `/.well-known/acme-challenge/`, by token (RFC 8555, 8.3).
+    /// Responses to ACME HTTP-01 challenges below `/.well-known/acme-challenge/`, by token (RFC 8555, 8.3).
     pub challenges: BTreeMap<String, String>,
     /// Connections that one client may have; more are closed at once.
     pub connections_of_client: usize,
     pub log: Option<LogFormat>,
-    /// A page for names that nobody serves, and for services that are down.
+    /// The error page for unknown domains and unavailable services.
     pub error_page: Option<String>,
 }
 
@@ -50,9 +51,9 @@ impl Default for Table {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Entry {
-    /// Requests without TLS are led to this port with it, ahead of all routes.
+    /// Redirects requests without TLS to this HTTPS port, ahead of all routes.
     pub to_https: Option<ToHttps>,
-    /// Whose `X-Forwarded-…` headers and PROXY protocol count.
+    /// Trusted proxies, whose `X-Forwarded-*` headers and PROXY protocol are accepted.
     pub trusted: Vec<IpNet>,
     /// Connections of `trusted` begin with the PROXY protocol's header.
     pub proxy_protocol: bool,
@@ -64,26 +65,26 @@ pub struct ToHttps {
     pub redirect: Redirect,
 }
 
-/// How a client is led to another address.
+/// The kind of a redirect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Redirect {
-    /// For this time: 302, or 307 for methods other than GET.
+    /// Temporary: 302, or 307 for methods other than GET.
     Found,
-    /// For good: 301, or 308 for methods other than GET.
+    /// Permanent: 301, or 308 for methods other than GET.
     Moved,
-    /// For good: 308, whatever the method.
+    /// Permanent: 308, whatever the method.
     Permanent,
 }
 
-/// The requests that fit a rule, at one port, and who answers them.
+/// Sends the requests that match a rule, at one port, to a target.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Route {
     pub name: String,
     pub port: u16,
     pub has_tls: bool,
     pub rule: Rule,
-    /// The highest one that fits is taken.
+    /// The matching route with the highest priority wins.
     pub priority: u64,
     #[serde(default)]
     pub steps: Vec<Step>,
@@ -94,35 +95,35 @@ pub struct Route {
 #[serde(rename_all = "snake_case")]
 pub enum Target {
     Service(String),
-    /// The route stays closed, so that no other one opens what was meant to be guarded.
+    /// The route is disabled. It still matches, so that no other route exposes what it was meant to protect.
     Closed,
 }
 
-/// Connections that are passed on as they are, told apart by the name that clients say in TLS.
+/// A TCP route, selected by SNI.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Stream {
     pub name: String,
     pub port: u16,
-    /// In lower case. `*.example.com` is each name one level below. None: whoever connects, with TLS or without.
+    /// In lower case. `*.example.com` matches one level below. `None`: any client, with or without TLS.
     pub host: Option<String>,
-    /// The service gets what is inside. Otherwise it has a certificate of its own.
+    /// The proxy terminates TLS. Otherwise it is passed through, and the service has its own certificate.
     pub ends_tls: bool,
     pub target: Target,
 }
 
-/// Whoever answers.
+/// A backend: its tasks, and how to reach them.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Service {
     pub tasks: BTreeSet<SocketAddr>,
-    /// Nobody knows at which port its tasks answer: requests are refused at once.
+    /// The tasks' port is unknown, so requests fail at once.
     pub has_no_port: bool,
     pub scheme: Scheme,
     /// Whether the certificate of tasks that speak TLS has to be trusted by this host.
     pub verifies_certificate: bool,
-    /// Tasks see their own address as the name that was asked for.
+    /// Tasks get their own address in the `Host` header.
     pub hides_host: bool,
-    /// Clients keep their task by this cookie.
+    /// Sticky sessions: clients keep their task by this cookie.
     pub sticky: Option<Sticky>,
     pub check: Option<Check>,
 }
@@ -146,7 +147,7 @@ pub struct Sticky {
     pub is_http_only: bool,
 }
 
-/// A request that each task is asked now and then; one that fails it is left out.
+/// An active health check. A task that fails it is skipped.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Check {
     pub path: String,
@@ -169,7 +170,7 @@ pub struct Certificate {
     pub names: Vec<String>,
     pub chain: String,
     pub key: String,
-    /// Shown to an authority only, which looks whether the name is ours (RFC 8737).
+    /// Only for a CA that validates a TLS-ALPN-01 challenge (RFC 8737).
     #[serde(default)]
     pub is_challenge: bool,
 }

@@ -1,4 +1,4 @@
-//! Which requests a route takes.
+//! [`Rule`]: which requests a route matches.
 
 use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
@@ -39,8 +39,7 @@ pub enum Rule {
 }
 
 impl Rule {
-    /// The names of which a request must have one; nothing if it may have any. By them a route is found
-    /// without looking at those of other names.
+    /// The domains of which a request must have one, or `None` if it may have any. Routes are indexed by them.
     #[must_use]
     pub fn hosts(&self) -> Option<Vec<&str>> {
         match self {

@@ -1,4 +1,4 @@
-//! What happens to a request on its way to a service, and to the answer on its way back.
+//! [`Step`]: the configuration of what a route does to a request and its response.
 
 use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
@@ -14,7 +14,7 @@ pub enum Step {
         port: Option<u16>,
         redirect: Redirect,
     },
-    /// Replaces in the whole address, and leads there if that changes it.
+    /// Replaces in the whole URL, and redirects if that changes it.
     ToAddress {
         pattern: String,
         replacement: String,
@@ -34,12 +34,12 @@ pub enum Step {
         answer: Vec<HeaderChange>,
         strict_transport: Option<StrictTransport>,
     },
-    /// What scripts of other sites may do, as browsers ask for it.
+    /// Cross-origin resource sharing.
     Cors(Cors),
-    /// Another service says whether a request may pass.
+    /// Another service authorises each request.
     AskAbout {
         address: String,
-        /// Headers of its answer that the request gets.
+        /// Headers of its response that the request gets.
         copied: Vec<String>,
         copied_pattern: Option<String>,
         /// Headers of the request that it sees; all if none is named.
@@ -70,14 +70,14 @@ pub enum Step {
     },
     AtOnce(usize),
     BodyLimit(u64),
-    /// Answers with these codes are replaced by what a service says at this address.
+    /// Responses with these status codes are replaced by a service's page at this path.
     ErrorPages {
         codes: Vec<(u16, u16)>,
         service: String,
         /// `/{status}.html`
         query: String,
     },
-    /// Tasks to try in all; requests that change nothing are tried again without it too.
+    /// Tasks to try in all. Idempotent requests are retried even without it.
     Retry(u32),
 }
 

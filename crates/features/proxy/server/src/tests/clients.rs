@@ -1,4 +1,4 @@
-//! What is known of clients, and how much one may have.
+//! Tests of client addresses and connection limits.
 
 use super::*;
 

@@ -1,4 +1,4 @@
-//! Requests that are refused, and tasks that do not answer.
+//! Tests of rejected requests and failing tasks.
 
 use std::time::{Duration, Instant};
 
@@ -23,7 +23,7 @@ async fn a_request_that_can_be_read_in_two_ways_is_refused() {
         let answer = door.ask(&request).await;
         assert!(answer.starts_with("HTTP/1.1 400"), "{request}\n{answer}");
     }
-    // Of two lengths only the chunks count, and the task never hears of the other.
+    // Of two lengths only the chunks count, and the task never sees the other.
     let both = "POST / HTTP/1.1\r\nHost: a.test\r\nContent-Length: 4\r\nTransfer-Encoding: chunked\r\nConnection: close\r\n\r\n0\r\n\r\n";
     let answer = door.ask(both).await.to_lowercase();
     assert!(!answer.contains("content-length: 4\r"), "{answer}");
@@ -61,7 +61,7 @@ async fn only_a_task_that_takes_no_connection_is_left_out() {
     let post = format!(
         "POST / HTTP/1.1\r\nHost: {NAME}\r\nConnection: close\r\nContent-Length: 1\r\n\r\nx"
     );
-    // Nobody knows whether the task has done what it was asked: it is not asked again.
+    // The task may have processed the request, so it is not retried.
     let answer = door.ask(&post).await;
     assert!(answer.starts_with("HTTP/1.1 502"), "{answer}");
     assert!(!door.shared.failing.has(&breaks));

@@ -1,4 +1,4 @@
-//! A worker with its table, asked over real connections. Tasks are small servers in the same process.
+//! Tests a worker over real connections. Tasks are small servers in the same process.
 
 mod access;
 mod clients;
@@ -140,7 +140,7 @@ async fn serve<F: Future<Output = ()> + Send + 'static>(
     address
 }
 
-/// An address at which nobody listens.
+/// An address without a listener.
 async fn nobody() -> SocketAddr {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     listener.local_addr().unwrap()

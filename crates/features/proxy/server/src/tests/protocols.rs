@@ -1,4 +1,4 @@
-//! HTTP/2, gRPC, and protocols that begin as HTTP.
+//! Tests of HTTP/2, gRPC and WebSockets.
 
 use std::convert::Infallible;
 

@@ -1,4 +1,4 @@
-//! Services that speak something else than HTTP.
+//! Tests of TCP routes.
 
 use rustls::pki_types::ServerName;
 use tokio_rustls::{TlsAcceptor, TlsConnector};
@@ -44,7 +44,7 @@ async fn secure_talker(name: &'static str) -> SocketAddr {
     .await
 }
 
-/// What a client hears that says this name, and whose certificate it sees.
+/// What a client with this SNI name receives, and the certificate that it sees.
 async fn heard(door: &Door, name: &'static str) -> (String, Vec<u8>) {
     let connector = TlsConnector::from(trust::client(false).unwrap());
     let stream = door.connect().await;
