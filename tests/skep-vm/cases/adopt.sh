@@ -47,7 +47,7 @@ tell BEFORE "$(bash all)"
 ### a dry run tells, and changes nothing
 skep adopt --dry-run >said
 says "Nothing has changed yet" cat said
-silent "systemd does not run Docker" cat said
+silent "Docker is not managed by systemd" cat said
 [ "$(bash all)" = "$BEFORE" ]
 page
 
@@ -105,7 +105,7 @@ docker start plain
 ### it moves for good
 skep adopt
 skep adopt --finish --force >said
-says "Docker does not start" cat said
+says "prevented from starting" cat said
 [ "$(ls /var/lib/docker)" = volumes ]
 says kept cat /var/lib/docker/volumes/data/_data/file
 systemctl restart docker.socket docker.service

@@ -1,10 +1,10 @@
-//! A host with containers of all kinds moves in and goes back, and nothing about it is different then.
+//! A host with containers of all kinds is migrated and rolled back, and is unchanged afterwards.
 
 use crate::docker_host::DockerHost;
 use crate::facts::{assert_same, everything};
 use crate::killed::kill_at_each_step;
 
-/// Containers with what there is to lose.
+/// Containers with every kind of state that could be lost.
 const RUN: [&str; 15] = [
     "network create --subnet 10.77.0.0/24 --label team=a back",
     "volume create --label team=a data",
@@ -42,7 +42,7 @@ const NAMES: [&str; 15] = [
 /// Images beside the one of all containers.
 const MORE_IMAGES: usize = 19;
 
-/// A project of `docker compose`, with what it compares before it makes a container anew.
+/// A `docker compose` project, with the settings that Compose compares before it re-creates a container.
 const PROJECT: &str = r#"
 services:
   shop:
@@ -100,14 +100,14 @@ fn a_host_moves_in_and_goes_back_as_it_is() {
     compose_up(&host, false);
     let before = everything(&host, false, &NAMES);
     let said = host.adopt(&["--dry-run"]);
-    assert!(said.contains("15 containers come along."), "{said}");
+    assert!(said.contains("15 containers will be migrated."), "{said}");
     assert_same(&before, &everything(&host, false, &NAMES));
 
     let said = host.adopt(&[]);
     assert!(said.contains("This host runs skep."), "{said}");
     assert_same(&before, &everything(&host, true, &NAMES));
     let said = compose_up(&host, true);
-    assert!(!said.contains("reat"), "containers are made anew: {said}");
+    assert!(!said.contains("reat"), "containers were re-created: {said}");
     let fixed = "exec fixed ls /data/one /anon/two /three";
     host.skep(fixed).ok();
     let routes = host.skep("exec fixed ip route").ok();
@@ -115,7 +115,7 @@ fn a_host_moves_in_and_goes_back_as_it_is() {
     host.skep("exec linked wget -q -O /dev/null http://front/bin/busybox")
         .ok();
 
-    // What changes meanwhile goes back too.
+    // Changes made meanwhile are rolled back too.
     host.skep("exec fixed touch /data/since /since").ok();
     host.skep("exec talks sh -c echo>/proc/1/fd/1").ok();
     host.skep("rm -f rotates").ok();
@@ -159,7 +159,7 @@ fn a_move_that_is_killed_goes_on_and_loses_nothing() {
     for said in [
         "Linking images",
         "Stopping Docker",
-        "Moving what containers wrote",
+        "Moving container data",
         "Starting skep",
     ] {
         host.adopt_until(&[], said);
@@ -168,14 +168,18 @@ fn a_move_that_is_killed_goes_on_and_loses_nothing() {
     }
     host.adopt(&[]);
     host.skep("exec db ls /data/a /anon/b /c").ok();
-    for said in ["Stopping skep", "Giving Docker", "Starting Docker"] {
+    for said in [
+        "Stopping skep",
+        "Moving container data back",
+        "Starting Docker",
+    ] {
         host.adopt_until(&["--undo"], said);
         host.restart_skep();
     }
     host.adopt(&["--undo"]);
     host.docker("exec db ls /data/a /anon/b /c");
 
-    // Docker's data can go. What has moved does not need them.
+    // Docker's data can be removed: what was migrated does not need it.
     host.adopt(&[]);
     let said = host.adopt(&["--finish", "--force"]);
     assert_eq!(host.entries("docker"), ["volumes"], "{said}");

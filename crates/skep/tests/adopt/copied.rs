@@ -1,5 +1,5 @@
-//! Hosts whose data cannot be renamed move in and go back: they lie on another file system, are kept in another form, or
-//! belong to other ids.
+//! Migration and rollback of hosts whose data cannot be renamed: it is on another file system, in another format, or
+//! has remapped owners.
 
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
 use std::path::Path;
@@ -17,7 +17,7 @@ const CHANGE: &str = "exec db sh -c echo>/data/since;echo>/since;echo>/proc/1/fd
 const LATER: &str = "run -d --stop-signal KILL --name later -v more:/more box sh -c \
     echo>/more/file;echo>/file;exec${IFS}sleep${IFS}9999";
 
-/// Moves there and back; the containers find their files each time.
+/// Migrates and rolls back; the containers find their files each time.
 fn moves_and_returns(host: &DockerHost, why: &str) {
     host.docker(RUN);
     host.docker("network create own");
@@ -31,7 +31,7 @@ fn moves_and_returns(host: &DockerHost, why: &str) {
         false => host.docker(LOOK),
     };
     let said = host.adopt(&[]);
-    assert!(said.contains("Copying what containers wrote"), "{said}");
+    assert!(said.contains("Copying container data"), "{said}");
     assert_same(&before, &everything(host, true, &names));
     let files = seen(true);
     assert!(files.contains("33:33\n0:0\n"), "{files}");
@@ -84,7 +84,7 @@ fn skep_goes_on_when_docker_s_disk_is_too_small_for_the_way_back() {
         let size = (disk.f_blocks - disk.f_bfree) * disk.f_frsize + (megabytes << 20);
         mount(&["-o", &format!("remount,size={size}")], &host.at("docker"));
     };
-    for (megabytes, why) in [(8, "and the way back needs 32"), (64, "No space left")] {
+    for (megabytes, why) in [(8, "and the rollback needs 32"), (64, "No space left")] {
         leave_free(megabytes);
         let refused = host.adoption(&["--undo"]).output().unwrap();
         let said = String::from_utf8_lossy(&refused.stderr);
@@ -102,7 +102,7 @@ fn skep_goes_on_when_docker_s_disk_is_too_small_for_the_way_back() {
 #[test]
 fn a_host_moves_in_from_another_file_system_and_storage_driver() {
     let host = on_another_file_system();
-    moves_and_returns(&host, "is on another file system than Docker's data");
+    moves_and_returns(&host, "and Docker's data are on different file systems");
     kill_at_each_step(&host);
 }
 
@@ -110,7 +110,7 @@ fn a_host_moves_in_from_another_file_system_and_storage_driver() {
 fn a_host_moves_in_whose_containers_have_other_ids() {
     let dockerd = skep_testkit::dockerd().unwrap();
     let host = DockerHost::prepared(&dockerd, &["--userns-remap", "daemon"], |host| {
-        // The containers' root is nobody on this host, and has to get to its files.
+        // The containers' root is unprivileged on this host, and has to reach its files.
         for folder in [host.lab.dir(), &host.host().dir] {
             let open = std::fs::Permissions::from_mode(0o711);
             std::fs::set_permissions(folder, open).unwrap();

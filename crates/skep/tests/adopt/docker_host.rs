@@ -11,7 +11,7 @@ const DEADLINE: std::time::Duration = std::time::Duration::from_secs(60);
 
 pub struct DockerHost {
     pub lab: Lab,
-    /// What a shell does before dockerd and `skep adopt`, which see mounts that nobody else does.
+    /// A shell prelude for dockerd and `skep adopt`, which gives them private mounts.
     prelude: Option<String>,
 }
 
@@ -126,7 +126,7 @@ impl DockerHost {
         said
     }
 
-    /// Runs it until it says this, and kills it then. False where it came to its end.
+    /// Runs it until it prints this, then kills it. False if it finished first.
     pub fn adopt_until(&self, flags: &[&str], text: &str) -> bool {
         let mut child = self.adoption(flags).stdout(Stdio::piped()).spawn().unwrap();
         let lines = BufReader::new(child.stdout.take().unwrap()).lines();

@@ -1,4 +1,5 @@
-//! All that an engine says of a host, but for what the manual names: places of files, and what belongs to one run.
+//! Everything that an engine reports about a host, except the differences that the manual names: file paths, and what
+//! belongs to one run.
 
 use std::collections::BTreeMap;
 
@@ -6,7 +7,7 @@ use serde_json::{Map, Value, json};
 
 use crate::docker_host::{DockerHost, output};
 
-/// What nobody can note and find again.
+/// Fields that are not expected to survive a migration.
 const OWN: [&str; 22] = [
     // Places of files.
     "GraphDriver",
@@ -68,7 +69,7 @@ pub fn everything(host: &DockerHost, of_skep: bool, names: &[&str]) -> Facts {
     }
     for network in host.ask(of_skep, "/v1.41/networks").as_array().unwrap() {
         let mut fields = vec!["Name", "Driver", "Labels", "Internal", "Scope", "Options"];
-        // dockerd makes the default bridge anew at each start.
+        // dockerd re-creates the default bridge at each start.
         if network["Name"] != "bridge" {
             fields.extend(["Id", "Created"]);
         }

@@ -1,4 +1,4 @@
-//! Images of both of Docker's stores move in while dockerd runs, as they are.
+//! Images of both of Docker's stores are migrated unchanged while dockerd runs.
 
 use std::collections::BTreeMap;
 use std::io::Read as _;
@@ -20,7 +20,7 @@ const CHANGES: &str =
 const LOOK: &str = "for file in /odd /odd/* /odd/*/* /opaque /opaque/*; do \
     stat -c '%n %a %u %g %Y %F' \"$file\"; test ! -f \"$file\" || cat \"$file\"; done; ls /gone";
 
-/// One host with dockerd, and beside it one where its images move to.
+/// One host with dockerd, and another that its images are migrated to.
 struct Move {
     lab: Lab,
     runtime: tokio::runtime::Runtime,

@@ -1,4 +1,4 @@
-//! The steps of a real move, killed after each of them, there and back.
+//! The steps of a real migration and its rollback, killed after each step.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -10,16 +10,16 @@ use skep_adopt::journal::{Journal, Step};
 
 use crate::docker_host::DockerHost;
 
-/// Where the move of this host has noted its steps.
+/// The folder of this host's migration journal.
 const JOURNAL: &str = "adopt/moved";
 
 /// Files of both engines, with owners and content.
 type Files = BTreeMap<String, (u32, Vec<u8>)>;
 
-/// Kills a process in its own way: whoever comes next finds what is on the disk.
+/// Simulates a killed process: the next run finds only what is on disk.
 struct Killed;
 
-/// Does or undoes a move, and calls back before each step.
+/// Performs or undoes a migration, and calls back before each step.
 type Work<'a> = &'a dyn Fn(&mut Journal, &mut dyn FnMut(&Step));
 
 /// Does or undoes until so many steps are done, and dies; the next one goes on. Whether there were so many.
@@ -39,7 +39,7 @@ fn killed(folder: &Path, steps: usize, work: Work<'_>) -> bool {
     true
 }
 
-/// Moves a host in, stops both engines, and does the steps again and again.
+/// Migrates a host, stops both engines, and repeats the steps.
 pub fn kill_at_each_step(host: &DockerHost) {
     host.adopt(&[]);
     host.end_skep();
@@ -66,7 +66,7 @@ pub fn kill_at_each_step(host: &DockerHost) {
             "{number}"
         );
         killed(&folder, number, &undo);
-        assert!(of_docker == files(), "{number} on the way back");
+        assert!(of_docker == files(), "{number} in the rollback");
         if !died {
             break;
         }
@@ -83,7 +83,7 @@ fn files(roots: &[&Path]) -> Files {
         for entry in fs::read_dir(&folder).unwrap() {
             let entry = entry.unwrap();
             let (path, kind) = (entry.path(), entry.file_type().unwrap());
-            // The move's own, and images, which are no steps.
+            // The migration's own state, and images, which the journal does not cover.
             if path.ends_with("data/adopt") || path.ends_with("data/image") {
                 continue;
             }

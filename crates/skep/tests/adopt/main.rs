@@ -1,4 +1,4 @@
-//! A host that runs dockerd moves in.
+//! Tests of `skep adopt`: migrating a host that runs dockerd.
 
 #![allow(clippy::unwrap_used)] // helpers of tests panic as tests do
 

@@ -1,4 +1,4 @@
-//! Containers that outlive dockerd move one after the other.
+//! `live-restore` containers are migrated one at a time.
 
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
@@ -76,7 +76,7 @@ fn one_after_the_other(dockerd: &Path) {
     });
     let said = host.adopt(&[]);
     let [[_, first_with_skep], [second_with_docker, _]] = asking.map(answers);
-    assert!(said.contains("one after the other"), "{said}");
+    assert!(said.contains("one at a time"), "{said}");
     let (back, gone) = (first_with_skep.first(), second_with_docker.last());
     assert!(back.is_some() && back <= gone, "{back:?} {gone:?}\n{said}");
 
@@ -89,7 +89,7 @@ fn one_after_the_other(dockerd: &Path) {
     for trace in ["--to-destination", "addrtype"] {
         assert!(!left.contains(trace), "{left}");
     }
-    // One that is killed between two containers goes on, and dockerd can have everything again.
+    // A migration that is killed between two containers resumes, and can be rolled back.
     host.adopt(&["--undo"]);
     assert!(host.adopt_until(&[], "Starting skep"));
     host.restart_skep();

@@ -1,4 +1,4 @@
-//! A move that be4ad317 made is read, undone and finished by today's program.
+//! A migration that be4ad317 made is read, undone and finished by today's program.
 
 use std::fs;
 use std::io::Write as _;
@@ -77,7 +77,7 @@ fn the_move_of_be4ad317_is_finished_with_a_warning_where_a_purge_deletes_it() {
     let prelude = format!("mount --bind {} /var/lib", host.at("lib").display());
     let host = host.with_prelude(prelude);
 
-    // The question names what would go, and the answer counts.
+    // The prompt lists what would be removed, and the answer is respected.
     let terminal = nix::pty::openpty(None, None).unwrap();
     let mut keyboard = fs::File::from(terminal.master);
     keyboard.write_all(b"n\n").unwrap();

@@ -64,7 +64,7 @@ fn finish_removes_only_what_dockerd_made_and_old_volume_paths_lead_to_the_data()
         "docker/network\n",
         "docker/photos (not known to be dockerd's)",
         "docker/appdata (container db mounts",
-        "docker/volumes/archive (a volume that did not move)",
+        "docker/volumes/archive (a volume that was not migrated)",
     ] {
         assert!(said.contains(line), "{line}: {said}");
     }
@@ -119,7 +119,7 @@ fn an_undo_that_fails_leaves_an_engine_running_and_can_be_repeated() {
     host.docker("run --rm -v new:/n box ls /n/table");
     assert_eq!(host.docker("volume ls -q"), "new\nvol\n");
 
-    // Nothing moves into a directory that Docker's packages delete.
+    // Nothing is migrated into a directory that Docker's packages delete.
     fs::create_dir(host.at("lib")).unwrap();
     std::os::unix::fs::symlink(&host.host().dir, host.at("lib/docker")).unwrap();
     let prelude = format!("mount --bind {} /var/lib", host.at("lib").display());

@@ -1,11 +1,11 @@
-//! Swarms of dockerd move to skep host by host, with everything in them, and go back.
+//! dockerd swarms are migrated to skep host by host, with everything in them, and rolled back.
 
 use serde_json::{Value, json};
 use skep_testkit::eventually;
 
 use crate::swarm_hosts::SwarmHosts;
 
-/// Says what it was given, and ends when told to.
+/// Prints its secret and config, and exits on SIGTERM.
 const TALK: &str = "cat /run/secrets/word /saying; trap 'exit 0' TERM; sleep 9999 & wait";
 
 impl SwarmHosts {
@@ -75,7 +75,7 @@ impl SwarmHosts {
         facts["nodes"] = list("/nodes", &["ID", "Spec"]);
         let pool = &mut facts["swarm"]["DefaultAddrPool"];
         if pool.is_null() {
-            // Where nobody has set one, dockerd names it from its next start on.
+            // If none is set, dockerd reports the default from its next start on.
             *pool = json!(["10.0.0.0/8"]);
         }
         plain(&mut facts);
@@ -92,7 +92,7 @@ impl SwarmHosts {
         ids
     }
 
-    /// A host moves, and the swarm is the same afterwards.
+    /// A host is migrated, and the swarm is the same afterwards.
     fn check_move(&mut self, host: usize, manager: usize, before: &Value) {
         let said = self.adopt(host);
         assert!(said.contains("This host runs skep."), "{said}");
@@ -136,7 +136,7 @@ fn a_locked_manager_and_its_worker_move_and_the_manager_returns() {
     swarm.check_move(0, 0, &before);
     assert_eq!(swarm.single_tasks(0), tasks);
     swarm.check_move(1, 0, &before);
-    // What changes with skep goes back too.
+    // Changes made under skep are rolled back too.
     swarm.docker(0, "service scale -d web=2");
     swarm.docker(0, "service rm limited");
     swarm.await_services(0);

@@ -1,4 +1,4 @@
-//! Hosts with dockerd move while clients ask their services all the time.
+//! Hosts with dockerd are migrated while clients send requests to their services continuously.
 //!
 //! The kernel of a test may lack IPVS. Then dockerd serves no published ports and no addresses of services. So the clients
 //! ask the ports of a node that has run skep from the start, and services find each other by the addresses of their tasks

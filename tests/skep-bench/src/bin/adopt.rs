@@ -118,7 +118,7 @@ fn adopt(host: &Host) -> Result<Figures> {
         Ok(())
     })?;
     let pause = said
-        .split("stood still for up to ")
+        .split("were down for up to ")
         .nth(1)
         .and_then(|rest| rest.split(' ').next());
     let pause = pause.with_context(|| format!("no pause in {said}"))?;

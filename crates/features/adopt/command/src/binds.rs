@@ -1,4 +1,4 @@
-//! [`Bind`]: the paths of the host that an engine's containers and volumes mount.
+//! [`Bind`]: host paths that an engine's containers and volumes mount.
 
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
@@ -23,7 +23,7 @@ pub(crate) fn all(engine: &Api) -> Result<Vec<Bind>> {
     let containers = engine.get(asked)?;
     let containers = containers.as_array().ok_or_else(|| AdoptError::Api {
         asked: asked.to_owned(),
-        why: "the answer is no list".to_owned(),
+        why: "the response is not a list".to_owned(),
     })?;
     let mut binds = Vec::new();
     for container in containers {

@@ -1,4 +1,4 @@
-//! `skep adopt` on the command line.
+//! The `skep adopt` command: its flags, prompts and output.
 
 use std::path::PathBuf;
 
@@ -18,12 +18,12 @@ use crate::moving::{self, Outcome, Parts};
 use crate::site::{Site, Stage};
 use crate::{discovery, finishing, fleet, guard, start, systemd, turn, undoing};
 
-/// What the command line has for the move.
+/// The commands that this crate adds to the CLI.
 pub const COMMANDS: &[Command] = &[Command {
     path: "adopt",
     aliases: &[],
     usage: "[OPTIONS]",
-    about: "Take over this host from Docker: images, containers, volumes, networks",
+    about: "Migrate this host from Docker: images, containers, volumes, networks",
     arity: Arity::None,
     stops_at_argument: false,
     flags: "--docker-host string=unix:///var/run/docker.sock\n--dry-run\n--finish\n-f, --force\n--swarm\n--undo",
@@ -32,25 +32,25 @@ pub const COMMANDS: &[Command] = &[Command {
 
 async fn run(context: &Context, matches: &Matches) -> Result<(), CliError> {
     if !geteuid().is_root() {
-        return Err(CliError::new("skep adopt has to be run by root"));
+        return Err(CliError::new("skep adopt must be run as root"));
     }
     let flags = ["dry-run", "undo", "finish"].map(|name| matches.flag(name));
     if flags.iter().filter(|given| **given).count() > 1 {
         return Err(CliError::new(
-            "--dry-run, --undo and --finish exclude each other",
+            "--dry-run, --undo and --finish are mutually exclusive",
         ));
     }
     let [dry_run, undo, finish] = flags;
     let swarm = matches.flag("swarm");
     if swarm && (undo || finish) {
         return Err(CliError::new(
-            "--undo and --finish are for each host on its own, without --swarm",
+            "--undo and --finish cannot be used with --swarm: run them on each host",
         ));
     }
     let address = matches.text("docker-host").to_owned();
     let (client, runtime) = (context.client.another(), Handle::current());
     let force = matches.flag("force");
-    // It waits for files and processes.
+    // The migration blocks on files and processes.
     let done = tokio::task::spawn_blocking(move || {
         let skep = Api::new(client, runtime.clone());
         let _turn = turn::take(&discovery::socket(&skep)?)?;
@@ -101,14 +101,14 @@ fn adopt(
     if let Some(mut site) = known {
         if site.stage != Stage::Begun {
             return refuse(
-                "This host has moved in already. `skep adopt --undo` goes back to Docker",
+                "This host is already migrated. `skep adopt --undo` rolls back to Docker",
             );
         }
-        // It was started anew since.
+        // The daemon may have been restarted since.
         let skepd = Daemon::serving(&discovery::socket(skep)?, "skep")?;
         if !site.journal()?.is_empty() {
             site.skepd = skepd;
-            say("Going on where the last move broke off");
+            say("Resuming the interrupted migration");
             let outcome = moving::complete(&mut site, skep, &mut Parts::new(say), None)?;
             return conclude(&outcome);
         }
@@ -127,13 +127,13 @@ fn adopt(
     let is_hindered = moving::is_hindered(&findings);
     if dry_run && !is_hindered {
         println!(
-            "\nContainers stand still for their own stop and start, and about 2 seconds more. Docker's data stay until\n\
-             `skep adopt --finish`. Nothing has changed yet."
+            "\nContainers will be down for their own stop and start, plus about 2 seconds. Docker's data is kept \
+             until\n`skep adopt --finish`. Nothing has changed yet."
         );
         return Ok(());
     }
     if is_hindered {
-        return refuse("Nothing has changed. Settle the first points of the list, and try again");
+        return refuse("Nothing has changed. Fix the blockers listed above and try again");
     }
     let outcome = moving::adopt(&mut site, &host, skep, say)?;
     conclude(&outcome)
@@ -141,19 +141,19 @@ fn adopt(
 
 fn go_back(site: Option<Site>, skep: &Api, runtime: Handle) -> Result<()> {
     let Some(mut site) = site else {
-        return refuse("This host has not moved in from Docker");
+        return refuse("This host was not migrated from Docker");
     };
     if site.stage == Stage::Finished {
-        return refuse("Docker's data are removed: there is no way back");
+        return refuse("Cannot roll back: Docker's data has been removed");
     }
     if !guard::is_docker_installed(site.dockerd.command.first()) {
         return refuse(
-            "Docker is not installed: install its packages first. It does not start before it has its data",
+            "Docker is not installed: install its packages first. It will not start until it has its data back",
         );
     }
     if !site.docker.join("containers").exists() {
         let why = format!(
-            "Docker's data in {} are removed: there is no way back",
+            "Cannot roll back: Docker's data in {} has been removed",
             site.docker.display()
         );
         return refuse(&why);
@@ -162,32 +162,30 @@ fn go_back(site: Option<Site>, skep: &Api, runtime: Handle) -> Result<()> {
     let host = site.host(discovery::dockerd(&site.docker_host, runtime));
     let findings = undoing::undo(&mut site, &host, skep, say)?;
     show(&findings);
-    println!("Docker runs again, with everything that was written since.");
+    println!("Docker runs again, with all data written since the migration.");
     Ok(())
 }
 
 fn end(site: Option<Site>, skep: &Api, runtime: Handle, force: bool) -> Result<()> {
-    // One that was broken off goes on.
+    // An interrupted `--finish` is resumed.
     let Some(mut site) = site.filter(|site| site.stage != Stage::Begun) else {
-        return refuse("There is no move to finish");
+        return refuse("There is no migration to finish");
     };
     if site.has_returned()? {
-        return refuse(
-            "Docker has its data back, or gets them: `skep adopt --undo` completes that",
-        );
+        return refuse("A rollback to Docker has started: run `skep adopt --undo` to complete it");
     }
     let host = site.host(discovery::dockerd(&site.docker_host, runtime));
     let (stayed, _) = left_behind(&host)?;
     if !stayed.is_empty() {
         println!(
-            "These containers stayed with Docker, and go with its data: {}.",
+            "These containers were not migrated and will be removed with Docker's data: {}.",
             stayed.join(", ")
         );
     }
     if !force && !confirm(&plan_cleanup(&site, &host, skep)?.0)? {
         return Ok(());
     }
-    // Files and containers may have been added while the question was open.
+    // Files and containers may have been added while the prompt was waiting.
     let (cleanup, binds) = plan_cleanup(&site, &host, skep)?;
     finishing::finish(&mut site, &cleanup)?;
     show_cleanup(&cleanup, "Removed", "Kept");
@@ -197,7 +195,7 @@ fn end(site: Option<Site>, skep: &Api, runtime: Handle, force: bool) -> Result<(
     let containerd = site.containerd.as_ref();
     if let Some(root) = containerd.filter(|root| !root.starts_with(&site.docker)) {
         println!(
-            "{} belongs to containerd: it goes with its package.",
+            "{} belongs to containerd and is removed with its package.",
             root.display()
         );
     }
@@ -224,12 +222,12 @@ fn show_cleanup(cleanup: &Cleanup, removed: &str, kept: &str) {
     }
 }
 
-/// Names what goes and what stays, and asks.
+/// Lists what will be removed and kept, and asks for confirmation.
 fn confirm(cleanup: &Cleanup) -> Result<bool> {
     show_cleanup(cleanup, "Will remove", "Will keep");
-    println!("There is no way back to Docker then.");
+    println!("After this you cannot roll back to Docker.");
     let answer = prompt("Are you sure you want to continue? [y/N] ", Echo::On);
-    let unasked = "there is no terminal to confirm at: use --force to finish without a question";
+    let unasked = "cannot ask for confirmation without a terminal: use --force";
     let answer = answer.map_err(|_| AdoptError::Refused(unasked.to_owned()))?;
     Ok(answer.eq_ignore_ascii_case("y"))
 }
@@ -246,22 +244,22 @@ fn conclude(outcome: &Outcome) -> Result<()> {
     show(&outcome.failed);
     if let Some(pause) = outcome.pause {
         println!(
-            "Containers stood still for up to {:.1} seconds, their own stop and start among them.",
+            "Containers were down for up to {:.1} seconds, including their own stop and start.",
             pause.as_secs_f64()
         );
     }
     println!(
-        "This host runs skep. Docker's data are still there: `skep adopt --undo` goes back, `skep adopt --finish` removes them."
+        "This host runs skep. Docker's data is kept: `skep adopt --undo` rolls back, `skep adopt --finish` removes it."
     );
     Ok(())
 }
 
-/// Prints findings: what hinders first, and what comes along last.
+/// Prints findings: blockers first, migrated objects last.
 fn show(findings: &[Finding]) {
     for (fate, title) in [
-        (Fate::Hinders, "To be settled first:"),
-        (Fate::Stays, "Stays behind, or changes:"),
-        (Fate::Comes, "Comes along:"),
+        (Fate::Hinders, "Blockers (fix these first):"),
+        (Fate::Stays, "Not migrated, or changed:"),
+        (Fate::Comes, "To be migrated:"),
     ] {
         let mut all = findings.iter().filter(|it| it.fate == fate).peekable();
         if all.peek().is_some() {

@@ -1,4 +1,4 @@
-//! [`Daemon`]: a running engine's daemon, by systemd's unit or as a plain process: stopped, and started as it was.
+//! [`Daemon`]: stops an engine's daemon and restarts it the same way, as a systemd unit or a plain process.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -19,7 +19,7 @@ use crate::error::{AdoptError, Result};
 use crate::systemd;
 
 pub(crate) const DOCKERS_SETTINGS: &str = "/etc/docker/daemon.json";
-/// How long a daemon may take to stop, with all containers: each has its own time, ten seconds where nobody said another.
+/// How long a daemon may take to stop, with all containers. Each has its own stop timeout, ten seconds by default.
 const STOP_TIMEOUT: Timespec = Timespec {
     tv_sec: 600,
     tv_nsec: 0,
@@ -42,7 +42,7 @@ impl Daemon {
     pub fn serving(socket: &Path, unit: &str) -> Result<Self> {
         let stream = UnixStream::connect(socket).map_err(FileError::on("connect to", socket))?;
         let peer = rustix::net::sockopt::socket_peercred(&stream);
-        let peer = peer.map_err(FileError::on("ask who serves", socket))?;
+        let peer = peer.map_err(FileError::on("get the peer process of", socket))?;
         let mut pid = peer.pid.as_raw_pid();
         let units = systemd::units_of(pid, unit)?;
         if let Some(service) = units.last() {
@@ -174,14 +174,14 @@ impl Daemon {
             return Ok(());
         };
         let program = PathBuf::from(&self.command[0]);
-        // After a restart of the host somebody else may have its number.
+        // After a reboot another process may have its pid.
         if program_of(self.pid).as_ref() != Some(&self.command[0]) {
             return Ok(());
         }
         kill_process(pid, Signal::TERM).map_err(FileError::on("stop", &program))?;
         let mut ended = [PollFd::new(&handle, PollFlags::IN)];
         match poll(&mut ended, Some(&STOP_TIMEOUT)) {
-            Ok(0) => Err(self.failed("stop", "it goes on")),
+            Ok(0) => Err(self.failed("stop", "timed out waiting for it to exit")),
             Err(error) => Err(FileError::on("wait for", program)(error).into()),
             Ok(_) => Ok(()),
         }
@@ -225,7 +225,7 @@ impl Daemon {
 
     fn as_command(&self) -> Result<Command> {
         let Some((program, arguments)) = self.command.split_first() else {
-            return Err(self.failed("start", "it is not known how"));
+            return Err(self.failed("start", "its command line is unknown"));
         };
         let mut command = Command::new(program);
         command.args(arguments).current_dir(&self.folder);

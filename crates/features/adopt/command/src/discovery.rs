@@ -1,4 +1,4 @@
-//! Finds both engines of a host, and what of dockerd's settings skep does not read.
+//! Discovers both engines of a host, and the dockerd settings that skep does not read.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -44,7 +44,7 @@ pub(crate) fn data_root(skep: &Api) -> Result<PathBuf> {
     match root.join("engine.lock").exists() {
         true => Ok(root),
         false => Err(AdoptError::Refused(
-            "DOCKER_HOST, or the context, leads to Docker: skep adopt speaks to skep's daemon"
+            "DOCKER_HOST or the current context points to Docker: skep adopt needs skep's daemon"
                 .to_owned(),
         )),
     }
@@ -55,18 +55,18 @@ pub(crate) fn socket(engine: &Api) -> Result<PathBuf> {
     match engine.client().endpoint() {
         Ok(Endpoint::Unix(path)) => Ok(path.clone()),
         _ => Err(AdoptError::Refused(
-            "skep adopt works on the host that moves: name a socket of it".to_owned(),
+            "skep adopt must run on the host to be migrated: use a local Unix socket".to_owned(),
         )),
     }
 }
 
-/// Everything that the move has to know of both.
+/// Everything that the migration has to know of both.
 pub(crate) fn site(skep: &Api, root: PathBuf, dockerd: &Api, address: &str) -> Result<Site> {
     let info = dockerd.get("/info")?;
     let docker = PathBuf::from(info["DockerRootDir"].as_str().unwrap_or_default());
     if docker == root {
         return Err(AdoptError::Refused(format!(
-            "Docker does not run: skep answers at {address}"
+            "Docker is not running: {address} is served by skep"
         )));
     }
     let dockerd_itself = Daemon::serving(&socket(dockerd)?, "docker")?;
@@ -115,7 +115,7 @@ fn containerd_root(info: &Value, docker: &Path) -> Option<PathBuf> {
     Some(root.unwrap_or_else(|| "/var/lib/containerd".into()))
 }
 
-/// What dockerd was told in a way that skep does not hear.
+/// dockerd settings in places that skep does not read.
 pub(crate) fn settings(command: &[String]) -> Vec<Finding> {
     let mut found = Vec::new();
     let mut words = command.iter().skip(1).peekable();
@@ -127,10 +127,10 @@ pub(crate) fn settings(command: &[String]) -> Vec<Finding> {
             let given: Vec<&str> = given.map(String::as_str).collect();
             found.push(Finding::stays(
                 format!(
-                    "Docker was started with {}, which skep does not know of.",
+                    "Docker was started with {}, and skep does not read Docker's flags.",
                     given.join(" ")
                 ),
-                format!("Write it into {DOCKERS_SETTINGS}, which skep reads too"),
+                format!("Put the setting in {DOCKERS_SETTINGS}, which skep reads too"),
             ));
         }
     }
@@ -147,8 +147,8 @@ pub(crate) fn settings(command: &[String]) -> Vec<Finding> {
 pub(crate) fn start_by_others(dockerd: &Daemon) -> Option<Finding> {
     (!dockerd.has_unit()).then(|| {
         Finding::stays(
-            "systemd does not run Docker, so nothing keeps it from starting while skep has its containers.",
-            "Switch off what starts it",
+            "Docker is not managed by systemd, so nothing prevents it from starting while skep has its containers.",
+            "Disable whatever starts it",
         )
     })
 }

@@ -1,4 +1,4 @@
-//! Why a move cannot begin, or broke off.
+//! Errors that prevent or interrupt a migration.
 
 use std::path::PathBuf;
 
@@ -10,13 +10,13 @@ pub type Result<T, E = AdoptError> = std::result::Result<T, E>;
 pub enum AdoptError {
     #[error(transparent)]
     File(#[from] FileError),
-    /// A file of Docker's, or the journal, that does not say what it should.
+    /// One of Docker's files, or the journal, has invalid content.
     #[error("read {}: {why}", path.display())]
     Content { path: PathBuf, why: String },
     /// A request to dockerd or skep that failed.
     #[error("{asked}: {why}")]
     Api { asked: String, why: String },
-    /// Both places of a rename have something, or neither.
+    /// Both paths of a rename exist, or neither.
     #[error("move {} to {}: {why}", from.display(), to.display())]
     Rename {
         from: PathBuf,
@@ -42,7 +42,7 @@ pub enum AdoptError {
     /// A node's settings.
     #[error(transparent)]
     Node(#[from] skep_node::StateError),
-    /// What the user has to settle.
+    /// A problem that the user has to fix.
     #[error("{0}")]
     Refused(String),
 }

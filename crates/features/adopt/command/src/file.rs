@@ -1,4 +1,4 @@
-//! Copies a single file, link or node with all that belongs to it: holes, owner, mode, times, extended attributes.
+//! Copies a single file, link or device node with its holes, owner, mode, times and extended attributes.
 
 use std::fs::{self, File, Metadata};
 use std::io::{self, Read as _, Seek as _};
@@ -21,7 +21,7 @@ pub(crate) fn copy(from: &Path, to: &Path, meta: &Metadata, owners: Owners<'_>) 
         let target = fs::read_link(from).map_err(FileError::on("read", from))?;
         std::os::unix::fs::symlink(target, to).map_err(FileError::on("create", to))?;
     } else if kind.is_file() {
-        // Whoever runs may have put a link or a FIFO there meanwhile.
+        // A running container may have put a link or a FIFO there meanwhile.
         let flags = OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
         let source = rustix::fs::open(from, flags, Mode::empty());
         let source = File::from(source.map_err(FileError::on("open", from))?);
@@ -56,7 +56,7 @@ fn copy_content(mut source: &File, mut target: &File) -> io::Result<()> {
             start => start?,
         };
         at = match rustix::fs::seek(source, SeekFrom::Hole(start)) {
-            // Whoever runs has shortened it meanwhile.
+            // A running container has truncated it meanwhile.
             Err(Errno::NXIO) => break,
             end => end?,
         };

@@ -1,9 +1,9 @@
-//! What a dry run says of each thing on the host: it comes along, it stays behind, or it hinders the move.
+//! [`Finding`]: the dry run's verdict on each object of the host: migrated, left behind, or a blocker.
 
-/// Whether something comes along.
+/// What happens to an object in the migration.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Fate {
-    /// The move does not begin before this is settled.
+    /// The migration does not start until this is fixed.
     Hinders,
     /// It stays with Docker, or loses something.
     Stays,
@@ -16,7 +16,7 @@ pub struct Finding {
     pub fate: Fate,
     /// What it is about and what happens to it, as a sentence: `Container db logs to splunk.`
     pub what: String,
-    /// What to do instead; empty for what comes along.
+    /// What to do instead; empty for what is migrated.
     pub advice: String,
     /// Content that has to be copied, because it cannot be linked or renamed.
     pub copied_bytes: u64,

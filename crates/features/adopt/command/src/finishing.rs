@@ -1,4 +1,4 @@
-//! The end of a move: Docker's data go, later its packages, or skep's.
+//! Finishes a migration: removes Docker's data, and handles the later removal of Docker's or skep's packages.
 
 use std::path::Path;
 
@@ -10,7 +10,7 @@ use crate::purge::purged_with_docker;
 use crate::site::{Site, Stage};
 use crate::{guard, tree};
 
-/// Removes Docker's data. There is no way back then.
+/// Removes Docker's data. No rollback is possible afterwards.
 pub(crate) fn finish(site: &mut Site, cleanup: &Cleanup) -> Result<()> {
     site.stage = Stage::Finished;
     site.save()?;
@@ -19,8 +19,9 @@ pub(crate) fn finish(site: &mut Site, cleanup: &Cleanup) -> Result<()> {
     tree::remove(&adoption(&site.skep).join("copies"))
 }
 
-/// After the end of a move dockerd stays off while it is installed: it would begin anew beside skep's containers, and take
-/// the socket by which clients reach them. Nothing is kept once it is gone. Says whether it is there.
+/// Keeps dockerd disabled after `--finish` while it is installed: it would start empty beside skep's containers, and
+/// take the socket by which clients reach them. Removes all state once it is uninstalled. Returns whether it is
+/// installed.
 pub(crate) fn stay_finished(site: &Site) -> Result<bool> {
     let units = site.dockerd.units();
     if guard::is_docker_installed(site.dockerd.command.first()) {
@@ -34,15 +35,15 @@ pub(crate) fn stay_finished(site: &Site) -> Result<bool> {
     Ok(false)
 }
 
-/// What is true of Docker once its data are removed, and how to have it again.
+/// Describes Docker's state after its data is removed, and how to use it again.
 pub(crate) fn what_holds(site: &Site) -> String {
     let mut text = match site.dockerd.has_unit() {
-        true => "Docker does not start on this host while it is installed.",
-        false => "Docker is installed, and nothing keeps it from starting.",
+        true => "Docker is still installed, but is prevented from starting on this host.",
+        false => "Docker is still installed, and nothing prevents it from starting.",
     }
     .to_owned();
-    text += " Remove its packages (`apt remove`), or install skep-docker, which stands in for them.\n\
-             Installed again after that, Docker begins anew, beside skep.";
+    text += " Remove its packages (`apt remove`), or install skep-docker, which replaces them.\nIf you reinstall Docker after \
+     that, it starts empty, beside skep.";
     text
 }
 
@@ -70,7 +71,7 @@ pub(crate) fn purge_warning(site: &Site, cleanup: &Cleanup, binds: &[Bind]) -> O
     })
 }
 
-/// Called when skep's packages go, while its data stay.
+/// Called when skep's packages are removed and its data is kept.
 pub fn leave(skep: &Path) -> Result<()> {
     let Some(site) = Site::load(skep)? else {
         return Ok(());
@@ -80,8 +81,8 @@ pub fn leave(skep: &Path) -> Result<()> {
     }
     if !site.journal()?.is_empty() {
         println!(
-            "Docker does not start, because what it ran is in {}. Install skep again and call \
-             `skep adopt --undo` to give it back.",
+            "Docker will not start, because its containers and volumes are in {}. Reinstall skep and run `skep adopt \
+             --undo` to roll back.",
             site.skep.display()
         );
     }

@@ -11,7 +11,7 @@ pub fn bolt(bytes: &[u8]) {
     }
 }
 
-/// Goes through buckets in buckets: damaged ones can hold each other more often than anybody waits for.
+/// Walks nested buckets. The walk is bounded, because damaged buckets can contain each other.
 fn walk(bucket: &Bucket<'_>, entries_left: &mut u32) -> Result<(), BoltError> {
     for entry in bucket.iter() {
         let (key, entry) = entry?;

@@ -1,10 +1,10 @@
-//! Keeps dockerd from starting while its data are here, or removed: after a reboot, an upgrade of its package, a request to
-//! its socket, or for a service that needs it.
+//! Prevents dockerd from starting while skep has its data, or after that was removed: at a reboot, a package upgrade, a
+//! request to its socket, or the start of a service that needs it.
 //!
 //! ```text
 //! /etc/systemd/system/<unit>.d/skep-adopt.conf   lets dockerd's units start only while there is neither of these:
 //! <skep>/adopt/moved/journal                     with its first line skep has the containers
-//! /run/skep/adopts                               a move begins; a reboot takes this mark away
+//! /run/skep/adopts                               a migration begins; a reboot takes this mark away
 //! ```
 
 use std::fs;
@@ -35,7 +35,7 @@ fn folder(unit: &str) -> PathBuf {
     Path::new("/etc/systemd/system").join(format!("{unit}.d"))
 }
 
-/// What a unit is told. A percent sign would begin a specifier.
+/// The drop-in for a unit. A percent sign would begin a specifier.
 fn settings(unit: &str, journal: &Path) -> String {
     let journal = journal.display().to_string().replace('%', "%%");
     let mut text = format!(
@@ -75,7 +75,7 @@ pub(crate) fn keep(units: &[String], journal: &Path) -> Result<()> {
     reload(is_changed)
 }
 
-/// The journal alone says who has the containers.
+/// Removes the mark, so that the journal alone decides which engine runs.
 pub(crate) fn open() -> Result<()> {
     tree::remove(Path::new(MARK))
 }

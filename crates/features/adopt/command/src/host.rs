@@ -1,4 +1,4 @@
-//! [`Host`]: where both engines keep their data, and how to ask them.
+//! [`Host`]: the data roots and API clients of both engines.
 
 use std::path::{Path, PathBuf};
 
@@ -9,7 +9,7 @@ use tokio::runtime::Handle;
 
 use crate::error::{AdoptError, Result};
 
-/// The host that moves, as its parts see it.
+/// The host being migrated, as its parts see it.
 #[derive(Debug)]
 pub struct Host {
     /// dockerd's data root. With `userns-remap` it is the folder below it that has the ids' name.
@@ -18,7 +18,7 @@ pub struct Host {
     pub containerd: Option<PathBuf>,
     /// skep's data root.
     pub skep: PathBuf,
-    /// What `docker info` said before the move.
+    /// What `docker info` said before the migration.
     pub info: Value,
     /// With `userns-remap`, the host's ids that dockerd's containers have.
     pub owners: Option<OwnerMap>,
@@ -27,13 +27,13 @@ pub struct Host {
 }
 
 impl Host {
-    /// A folder on the file system of skep's data, for what is made before a step gives it its place. It is empty when a
-    /// move or a return begins, and removed at its end.
+    /// A folder on skep's file system for files that a later step puts in place. It is empty when a migration or
+    /// rollback begins, and removed at its end.
     pub fn staging(&self) -> PathBuf {
         self.adoption().join("staging")
     }
 
-    /// The same on the file system of Docker's data, for the way back. Whatever is to go lies there too until its end.
+    /// The same on Docker's file system, for a rollback. It also holds what is to be removed, until the rollback ends.
     pub(crate) fn docker_staging(&self) -> PathBuf {
         self.docker.join("skep-adopt")
     }
@@ -43,18 +43,18 @@ impl Host {
         self.adoption().join("copies")
     }
 
-    /// What the move itself keeps, until `--finish` or the end of `--undo`.
+    /// What the migration itself keeps, until `--finish` or the end of `--undo`.
     pub(crate) fn adoption(&self) -> PathBuf {
         adoption(&self.skep)
     }
 }
 
-/// Below skep's data root, what a move keeps.
+/// Below skep's data root, what a migration keeps.
 pub(crate) fn adoption(skep: &Path) -> PathBuf {
     skep.join("adopt")
 }
 
-/// Requests to an engine, from the thread that does the move.
+/// Requests to an engine, from the thread that does the migration.
 #[derive(Debug)]
 pub struct Api {
     client: Client,

@@ -1,26 +1,26 @@
-//! `skep adopt`: a host that runs Docker moves in, with all its data, and can go back.
+//! `skep adopt`: migrates a Docker host to skep with all its data, and can roll back.
 //!
 //! Each of these modules uses only those above it:
 //!
-//! - [`error`], [`finding`], [`host`]: what went wrong, what comes along, where things are.
+//! - [`error`], [`finding`], [`host`]: errors, dry-run findings, data roots.
 //! - `layout`, `binds`, `purge`: what dockerd creates, what containers mount, what Docker's packages delete.
 //! - [`bolt`]: reads the databases of dockerd and containerd.
 //! - `owners`, `file`: one file with all that belongs to it, for the other engine's users.
 //! - `mounts`, `tree`: folders, which are linked, and removed without what is mounted in them.
-//! - `copies`: what cannot be renamed; `meter` says how far copying is.
-//! - [`journal`]: what was changed, on disk before it happens, so that a killed move goes on or goes back. `step` does and
+//! - `copies`: what cannot be renamed; `meter` reports copy progress.
+//! - [`journal`]: what was changed, on disk before it happens, to resume or roll back after a crash. `step` does and
 //!   undoes each change, and `undo_check` finds what would keep it from being undone.
 //! - `cleanup`: what `--finish` removes and keeps.
-//! - [`part`]: what moves in on its own, and when it is asked.
+//! - [`part`]: the trait for one kind of data, and the phases of a migration.
 //! - `systemd`, `daemon`: an engine's daemon as a service or a process.
-//! - `drain`: a node's tasks go to other nodes before its host moves.
+//! - `drain`: a node's tasks go to other nodes before its host is migrated.
 //! - [`images`], [`swarm`], [`containers`]: the parts.
 //! - `guard`, `traces`, `overlays`: what keeps dockerd from starting, and what it leaves in the kernel.
-//! - `site`, `discovery`: what is known of a move.
+//! - `site`, `discovery`: the persistent state of a migration.
 //! - `handover`: containers that outlive dockerd, one after the other.
-//! - `finishing`, `moving`, `undoing`: the end of a move, and the order of steps, there and back.
+//! - `finishing`, `moving`, `undoing`: `--finish`, and the sequence of a migration and of a rollback.
 //! - [`fleet`]: the other hosts of a swarm, over SSH.
-//! - [`command`]: the command line; `turn` lets one call of it work at a time.
+//! - [`command`]: the command line; `turn` allows one run at a time.
 
 mod binds;
 pub mod bolt;

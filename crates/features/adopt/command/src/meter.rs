@@ -1,4 +1,4 @@
-//! How much is copied, in words of people: sizes, times, and how far it is.
+//! Reports copy progress, and formats sizes and durations for users.
 
 use std::time::{Duration, Instant};
 
@@ -7,7 +7,7 @@ pub(crate) const SAVED_BYTES_A_SECOND: u64 = 25 << 20;
 /// The same of files that are copied.
 pub(crate) const COPIED_BYTES_A_SECOND: u64 = 150 << 20;
 
-/// Tells how far copying is, once a second.
+/// Reports copy progress once a second.
 pub(crate) struct Meter<'a> {
     what: &'static str,
     total: u64,

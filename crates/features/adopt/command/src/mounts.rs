@@ -1,5 +1,5 @@
-//! The host's mounts. Files are renamed within one only, and removing a folder would empty what is mounted in it. dockerd
-//! mounts its data root on itself where mounts are not shared, and may leave it so.
+//! Reads the host's mount table. A rename cannot cross mounts, and removing a folder would empty what is mounted in it.
+//! dockerd bind-mounts its data root onto itself where mounts are not shared, and may leave it so.
 
 use std::ffi::OsString;
 use std::fs;
@@ -79,7 +79,7 @@ fn mounts(table: &[u8]) -> Vec<Mount> {
 
 /// What is mounted in a folder, or on it, if anything is.
 pub(crate) fn within(folder: &Path) -> Result<Option<PathBuf>> {
-    let folder = fs::canonicalize(folder).map_err(FileError::on("look at", folder))?;
+    let folder = fs::canonicalize(folder).map_err(FileError::on("stat", folder))?;
     Ok(first_within(table()?, &folder))
 }
 
@@ -109,14 +109,14 @@ fn holder(all: &[Mount], folder: &Path) -> Option<u32> {
 /// Whether files can be renamed from one folder to the other, once dockerd has stopped.
 pub(crate) fn are_together(one: &Path, other: &Path) -> Result<bool> {
     let all = table()?;
-    let real = |path: &Path| fs::canonicalize(path).map_err(FileError::on("look at", path));
+    let real = |path: &Path| fs::canonicalize(path).map_err(FileError::on("stat", path));
     Ok(holder(&all, &real(one)?) == holder(&all, &real(other)?))
 }
 
 /// Takes away mounts of a folder on itself, and of those in it.
 pub(crate) fn release(folder: &Path) -> Result<()> {
     let all = table()?;
-    let folder = fs::canonicalize(folder).map_err(FileError::on("look at", folder))?;
+    let folder = fs::canonicalize(folder).map_err(FileError::on("stat", folder))?;
     let inside = all.iter().filter(|mount| mount.point.starts_with(&folder));
     for mount in inside.filter(|mount| mount.itself(&all).is_some()) {
         unmount(&mount.point, UnmountFlags::DETACH)

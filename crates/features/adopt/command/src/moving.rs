@@ -1,4 +1,4 @@
-//! The move: what is done in which order, and the way back where it fails.
+//! The sequence of a migration, and its automatic rollback on failure.
 
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -18,10 +18,10 @@ use crate::site::{Site, Stage};
 use crate::swarm::Swarm;
 use crate::{copies, finishing, guard, mounts, overlays, start, systemd, traces, tree};
 
-/// Says what is being done.
+/// Prints a progress message.
 pub(crate) type Tell = fn(&str);
 
-/// Everything that moves in, in the order in which it does.
+/// All parts of a migration, in order.
 pub(crate) struct Parts {
     pub images: Images,
     pub swarm: Swarm,
@@ -41,7 +41,7 @@ impl Parts {
         [&mut self.images, &mut self.swarm, &mut self.containers]
     }
 
-    /// What comes along and what does not.
+    /// What is migrated and what does not.
     pub fn survey(&mut self, host: &Host) -> Result<Vec<Finding>> {
         let mut findings = Vec::new();
         for part in self.all() {
@@ -63,8 +63,8 @@ fn purged_data_root(host: &Host) -> Option<Finding> {
             host.skep.display(),
             purged.display()
         ),
-        "Set \"data-root\" in /etc/skep/daemon.json to a directory outside of it, and restart skep. What skep has now stays \
-         in the old directory",
+        "Set \"data-root\" in /etc/skep/daemon.json to a directory outside of it, and restart skep. skep's current data \
+         stays in the old directory",
     ))
 }
 
@@ -72,30 +72,30 @@ fn purged_data_root(host: &Host) -> Option<Finding> {
 fn lacking_space(host: &Host, findings: &[Finding]) -> Result<Option<Finding>> {
     let wanted: u64 = findings.iter().map(|it| it.copied_bytes).sum();
     let root = &host.skep;
-    let disk = rustix::fs::statvfs(root).map_err(FileError::on("look at", root))?;
-    // What a killed move has copied is not copied again.
+    let disk = rustix::fs::statvfs(root).map_err(FileError::on("stat", root))?;
+    // What a killed migration has copied is not copied again.
     let free = disk.f_bavail * disk.f_frsize + copies::bytes(&host.copies())?;
     Ok((wanted > free).then(|| {
         Finding::hinders(
             format!(
-                "{} have to be copied, and {} has {} free.",
+                "Not enough space: {} must be copied, and {} has {} free.",
                 size(wanted),
                 root.display(),
                 size(free)
             ),
-            "Make room, or put skep's data elsewhere: \"data-root\" in /etc/skep/daemon.json",
+            "Free up space, or move skep's data with \"data-root\" in /etc/skep/daemon.json",
         )
     }))
 }
 
 pub(crate) struct Outcome {
-    /// How long containers stood still, or the one that did longest; unknown after a crash.
+    /// The longest downtime of a container; unknown after a crash.
     pub pause: Option<Duration>,
-    /// Containers that did not start, and what else is not well yet.
+    /// Containers that did not start, and other remaining problems.
     pub failed: Vec<Finding>,
 }
 
-/// Moves everything. If something fails before skep has the containers, dockerd has them again.
+/// Migrates everything. Rolls back to dockerd if something fails before skep has the containers.
 pub(crate) fn adopt(site: &mut Site, host: &Host, skep: &Api, tell: Tell) -> Result<Outcome> {
     let mut parts = Parts::new(tell);
     site.save()?;
@@ -109,7 +109,7 @@ pub(crate) fn adopt(site: &mut Site, host: &Host, skep: &Api, tell: Tell) -> Res
     let begun = match moved {
         Ok(begun) => begun,
         Err(error) => {
-            tell("It does not work out: Docker gets everything back");
+            tell("Migration failed: rolling back to Docker");
             // It may have been started, and have failed.
             site.skepd.stop()?;
             if is_started && let Err(error) = site.skepd.run_with("--tear-down") {
@@ -120,7 +120,7 @@ pub(crate) fn adopt(site: &mut Site, host: &Host, skep: &Api, tell: Tell) -> Res
             for finding in parts.swarm.welcome_tasks(&host.dockerd, "docker") {
                 tell(&finding.what);
             }
-            // Which images came is still to be known: they are here.
+            // The record of imported images is kept, because they stay in skep's store.
             site.forget()?;
             site.skepd.start(&site.log("skepd"))?;
             return Err(error);
@@ -129,7 +129,7 @@ pub(crate) fn adopt(site: &mut Site, host: &Host, skep: &Api, tell: Tell) -> Res
     complete(site, skep, &mut parts, Some(begun))
 }
 
-/// skep has everything: starts what ran, and brings the move to the disk.
+/// Starts the containers that ran before, and syncs the journal. All data is in place by now.
 pub(crate) fn complete(
     site: &mut Site,
     skep: &Api,
@@ -152,13 +152,13 @@ pub(crate) fn complete(
     Ok(Outcome { pause, failed })
 }
 
-/// Until everything of Docker's is in skep's place. Gives the moment from which containers stood still.
+/// Moves all of Docker's data into place. Returns when the downtime began.
 fn leave_docker(site: &mut Site, host: &Host, parts: &mut Parts, tell: Tell) -> Result<Instant> {
     // It reads its records when it starts. Its own containers go on.
     site.skepd.stop()?;
     tree::remove(&host.staging())?;
     let mut preparation = site.preparation()?;
-    tell("Linking images, while everything runs");
+    tell("Linking images while containers keep running");
     for part in parts.all() {
         let steps = part.before_stop(host)?;
         preparation.perform(steps, &mut |_| {})?;
@@ -175,7 +175,7 @@ fn leave_docker(site: &mut Site, host: &Host, parts: &mut Parts, tell: Tell) -> 
     parts.containers.ran.clone_from(&site.ran);
     let (begun, living) = stop_docker(site, host, parts, tell)?;
     mounts::release(&site.docker)?;
-    tell("Moving what containers wrote");
+    tell("Moving container data");
     let mut steps = Vec::new();
     for part in parts.all() {
         steps.extend(part.after_stop(host)?);
@@ -204,14 +204,16 @@ fn stop_docker(
 ) -> Result<(Instant, Option<Handover>)> {
     let outlives = site.info["LiveRestoreEnabled"] == true;
     if outlives && !parts.containers.needs_standstill && traces::are_in_iptables() {
-        tell("Stopping Docker; its containers go on, and move one after the other");
+        tell("Stopping Docker; its containers keep running and are migrated one at a time");
         let living = Handover::of(&host.dockerd, &site.ran)?;
         site.dockerd.stop()?;
         return Ok((Instant::now(), Some(living)));
     }
     let deaf = start::deaf(&host.dockerd, &site.ran);
     if !deaf.is_empty() {
-        tell("Stopping containers first that ignore their stop signal, while the others run");
+        tell(
+            "Stopping containers that ignore their stop signal first, while the others keep running",
+        );
         start::stop_all(&host.dockerd, &deaf)?;
     }
     tell("Stopping Docker and its containers");
@@ -223,7 +225,7 @@ fn stop_docker(
     site.dockerd.stop()?;
     if let Some(id) = start::survivor(&site.ran) {
         let why = format!(
-            "Container {id} still runs, though Docker has stopped. Call `docker stop {id}` first"
+            "Container {id} is still running although Docker has stopped. Run `docker stop {id}` first"
         );
         return Err(AdoptError::Refused(why));
     }
@@ -246,7 +248,7 @@ pub(crate) fn resume_docker(site: &mut Site, host: &Host, skep: &Api) -> Result<
     if !site.stops {
         return Ok(());
     }
-    // It took Docker's socket if it was started while nobody had that.
+    // skep's daemon took Docker's socket if that was free when it started.
     site.skepd.stop()?;
     // It may be stopping still.
     site.dockerd.stop()?;
@@ -277,7 +279,7 @@ pub(crate) fn start_dockerd(site: &mut Site, host: &Host) -> Result<()> {
         site.save()?;
         start::await_answer(&host.dockerd).map_err(|_| {
             AdoptError::Refused(format!(
-                "dockerd does not answer: see `journalctl -u docker`, or {} without systemd",
+                "dockerd does not respond: see `journalctl -u docker`, or {} without systemd",
                 site.log("dockerd").display()
             ))
         })?;
@@ -285,11 +287,11 @@ pub(crate) fn start_dockerd(site: &mut Site, host: &Host) -> Result<()> {
     Ok(())
 }
 
-/// Called by skep's daemon before it reads its data root: finishes what a crash or a reboot broke off, in the direction that
-/// it had.
+/// Called by skep's daemon before it reads its data root: completes a migration or rollback that a crash or reboot
+/// interrupted.
 ///
 /// # Errors
-/// A file cannot be moved. The daemon must not start then: it would take containers for half-made.
+/// A file cannot be moved. The daemon must not start then: it would treat containers as half-created.
 pub fn settle(skep: &Path) -> Result<()> {
     let Some(mut site) = Site::load(skep)? else {
         return Ok(());
@@ -302,7 +304,7 @@ pub fn settle(skep: &Path) -> Result<()> {
             // With the guard's settings its units wait for this daemon.
             guard::remove(site.dockerd.units())?;
         }
-        // `skep adopt --undo` does the rest, if somebody calls it.
+        // A later `skep adopt --undo` does the rest.
         site.dockerd.start(&site.log("dockerd"))?;
         return site.save();
     }
@@ -322,7 +324,7 @@ pub fn settle(skep: &Path) -> Result<()> {
     }
 }
 
-/// Whether something hinders the move.
+/// Whether there is a blocker.
 pub(crate) fn is_hindered(findings: &[Finding]) -> bool {
     findings.iter().any(|it| it.fate == Fate::Hinders)
 }

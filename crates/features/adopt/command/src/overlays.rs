@@ -1,5 +1,5 @@
-//! Overlay networks that a dockerd has left in the kernel, as it does when it stops while tasks end. A VXLAN number exists
-//! once on a host: skep's containers on the same network would reach no other node.
+//! Removes overlay networks that dockerd leaves in the kernel when it stops while tasks are exiting. A VXLAN id can
+//! exist only once on a host, so skep's containers on the same network would reach no other node.
 
 use std::fs;
 use std::io::ErrorKind;
@@ -11,7 +11,7 @@ use skep_netlink::{NetlinkError, Netns};
 
 use crate::error::{AdoptError, Result};
 
-/// Removes their namespaces. dockerd has stopped, and makes them anew when it needs them.
+/// Removes their namespaces. dockerd has stopped, and re-creates them when it needs them.
 pub(crate) fn remove(exec_root: &Path) -> Result<()> {
     let folder = exec_root.join("netns");
     let entries = match fs::read_dir(&folder) {

@@ -1,13 +1,13 @@
-//! [`Owners`]: whose files are for the other engine. With `userns-remap` dockerd keeps them with ids of the host, skep with
-//! those that containers know.
+//! [`Owners`]: maps file owners between the engines. With `userns-remap` dockerd stores files with the host's ids, and
+//! skep with the container's.
 
 use std::borrow::Cow;
 
 use skep_image::archive::{IdRange, OwnerMap};
 
-/// Who has no id in a container.
+/// The owner for ids that have no mapping.
 const NOBODY: (u32, u32) = (65534, 65534);
-/// Where the kernel keeps what a program may do.
+/// The extended attribute for file capabilities.
 const CAPABILITY: &[u8] = b"security.capability";
 /// Bytes of that; with a namespace, the id of its root follows.
 const CAPABILITY_BYTES: usize = 20;
@@ -97,7 +97,7 @@ pub(crate) fn of_data_root(name: &str, subuid: &str, subgid: &str) -> Option<Own
     })
 }
 
-/// All ranges of whoever has the one that begins with `first`, one behind the other.
+/// All ranges of the user whose range begins with `first`, concatenated.
 fn ranges(text: &str, first: u32) -> Option<Vec<IdRange>> {
     let lines = text.lines().filter_map(|line| {
         let mut fields = line.trim().split(':');

@@ -1,4 +1,4 @@
-//! [`Site`]: what is known of one move, on disk while it lasts: both daemons, and what they had.
+//! [`Site`]: the persistent state of one migration: both daemons, and what they had.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -45,19 +45,19 @@ pub(crate) struct Site {
     pub bridges: Vec<String>,
     /// Ids of the containers that ran when dockerd stopped.
     pub ran: BTreeSet<String>,
-    /// systemd's services that ran with an engine's help, until all containers run again.
+    /// systemd services that depend on the engine, until all containers run again.
     #[serde(default)]
     pub dependents: Vec<String>,
-    /// Whether dockerd was told to stop.
+    /// Whether dockerd's stop has been requested.
     pub stops: bool,
-    /// What skep had before the move.
+    /// What skep had before the migration.
     pub own: BTreeSet<String>,
-    /// What skep had when the way back began.
+    /// What skep had when the rollback began.
     pub returning: Option<SkepObjects>,
 }
 
 impl Site {
-    /// The move of this data root, if there is one.
+    /// The migration of this data root, if there is one.
     pub fn load(skep: &Path) -> Result<Option<Self>> {
         let path = path(skep);
         let text = match fs::read(&path) {
@@ -90,7 +90,7 @@ impl Site {
         Ok(())
     }
 
-    /// There is no move any more.
+    /// Removes the migration's state.
     pub fn forget(&self) -> Result<()> {
         crate::tree::remove(&path(&self.skep))?;
         crate::tree::remove(&self.folder("handover"))?;
@@ -119,17 +119,17 @@ impl Site {
         Journal::open(&self.folder("prepared"))
     }
 
-    /// Steps that were done while containers stood still. Once it has a line, they are skep's.
+    /// Steps that were done while containers were stopped. Once it has a line, they are skep's.
     pub fn journal(&self) -> Result<Journal> {
         Journal::open(&self.folder("moved"))
     }
 
-    /// Steps on the way back, before the others are undone.
+    /// Steps during a rollback, before the others are undone.
     pub fn changes(&self) -> Result<Journal> {
         Journal::open(&self.folder("changed"))
     }
 
-    /// Whether the way back has begun, and skep is not the one any more that has what containers wrote.
+    /// Whether a rollback has begun and skep no longer has the containers' data.
     pub fn has_returned(&self) -> Result<bool> {
         let journal = self.journal()?;
         let is_undone = self.returning.is_some() && journal.is_empty();
@@ -141,7 +141,7 @@ impl Site {
         Journal::path(&self.folder("moved"))
     }
 
-    /// Where a plain process logs that the move started.
+    /// The log file of a daemon that the migration starts as a plain process.
     pub fn log(&self, name: &str) -> PathBuf {
         self.skep.join(format!("{name}.log"))
     }

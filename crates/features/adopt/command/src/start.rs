@@ -1,4 +1,4 @@
-//! Starts containers that ran before, all at once, and those that need others after them; and stops them.
+//! Starts and stops containers in parallel; those that depend on others start after them.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -11,7 +11,7 @@ use crate::error::{AdoptError, Result};
 use crate::finding::Finding;
 use crate::host::Api;
 
-/// How long a daemon may take until it answers: it takes up its containers first.
+/// How long a daemon may take to respond: it restores its containers first.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(120);
 const POLL: Duration = Duration::from_millis(20);
 /// The signal that no process can ignore.
@@ -29,7 +29,7 @@ pub(crate) fn await_answer(engine: &Api) -> Result<()> {
     }
 }
 
-/// Starts those that the engine has; says which do not start, and why. The others go on.
+/// Starts those that the engine has, and returns a finding for each that fails.
 pub(crate) fn start_all(engine: &Api, containers: &BTreeSet<String>) -> Vec<Finding> {
     let mut left: Vec<String> = containers.iter().cloned().collect();
     // Those with --rm went when they were stopped, and some stay with the other engine.
@@ -54,8 +54,8 @@ pub(crate) fn start_all(engine: &Api, containers: &BTreeSet<String>) -> Vec<Find
                 .into_iter()
                 .map(|(id, why)| {
                     Finding::stays(
-                        format!("Container {} does not start: {why}.", name(engine, &id)),
-                        "Start it by hand, once that is settled",
+                        format!("Container {} failed to start: {why}.", name(engine, &id)),
+                        "Fix the cause and start it manually",
                     )
                 })
                 .collect();
@@ -64,7 +64,7 @@ pub(crate) fn start_all(engine: &Api, containers: &BTreeSet<String>) -> Vec<Find
     }
 }
 
-/// Stops them, each in its own time.
+/// Stops them in parallel, each with its own timeout.
 pub(crate) fn stop_all(engine: &Api, containers: &BTreeSet<String>) -> Result<()> {
     let stops = containers.iter().map(|id| async move {
         let path = format!("/containers/{id}/stop");
@@ -111,11 +111,11 @@ fn ignores(status: &str, signal: i32) -> bool {
     is_first && signal != KILL && !has(field("SigCgt:")) && !has(field("SigBlk:"))
 }
 
-/// One of these containers that still has a process, though its engine has ended: whoever killed the engine left it behind,
-/// and it writes to its files.
+/// One of these containers that still has a process although its engine has exited. A killed engine leaves it behind,
+/// and it keeps writing to its files.
 pub(crate) fn survivor(containers: &BTreeSet<String>) -> Option<&String> {
     let processes = fs::read_dir("/proc").into_iter().flatten().flatten();
-    // One that has ended, and that nobody has asked about yet, has no program.
+    // A zombie has no `exe` link.
     let mut alive = processes.filter(|process| fs::read_link(process.path().join("exe")).is_ok());
     alive.find_map(|process| {
         let groups = fs::read_to_string(process.path().join("cgroup")).ok()?;
@@ -142,7 +142,7 @@ pub(crate) fn running(engine: &Api) -> Result<BTreeSet<String>> {
     let answer = engine.get(asked)?;
     let all = answer.as_array().ok_or_else(|| AdoptError::Api {
         asked: asked.to_owned(),
-        why: "the answer is no list".to_owned(),
+        why: "the response is not a list".to_owned(),
     })?;
     let is_task = |it: &&Value| it["Labels"]["com.docker.swarm.task.id"].is_string();
     let own = all.iter().filter(|it| !is_task(it));

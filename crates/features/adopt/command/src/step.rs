@@ -1,4 +1,4 @@
-//! [`Step`]: one change of a move. It can be done again after a crash, and undone.
+//! [`Step`]: one change of a migration. It is idempotent and can be undone.
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};
@@ -31,10 +31,10 @@ pub enum Step {
     },
     /// Gives a file or folder its new place, on the same file system.
     Rename { from: PathBuf, to: PathBuf },
-    /// Gives a copy of Docker's files (`copies`) its place. Undone, Docker's files get what has changed there since.
+    /// Puts a copy of Docker's files (`copies`) in place. Undoing it writes the changes made since to Docker's files.
     Place { copy: PathBuf, to: PathBuf },
-    /// Hard links of a file, or of all files in a folder, which nobody writes in place; where that cannot be, copies. Undone,
-    /// they are removed.
+    /// Hard-links a file, or all files in a folder, that are never modified in place; copies them where that fails.
+    /// Undoing it removes them.
     Link { from: PathBuf, to: PathBuf },
     /// Renames the directory `path` to `aside`, and puts a symbolic link to `to` in its place.
     Redirect {
@@ -66,7 +66,7 @@ impl Step {
         let aside = aside(&path);
         if is_present(&aside)? {
             return Err(AdoptError::Refused(format!(
-                "{} is left from an earlier move: move it elsewhere",
+                "{} is left over from an earlier migration: move it elsewhere",
                 aside.display()
             )));
         }
@@ -187,14 +187,14 @@ fn rename_back(from: &Path, to: &Path) -> Result<()> {
 pub(crate) fn check_vacant(path: &Path) -> Result<()> {
     if is_present(path)? && !tree::has_only_folders(path)? {
         return Err(AdoptError::Refused(format!(
-            "{} is in the way of data that go back to Docker: move it elsewhere",
+            "{} is in the way of the rollback to Docker: move it elsewhere",
             path.display()
         )));
     }
     Ok(())
 }
 
-/// Brings all that was done to the disk, at once: a sync for each step would take longer than the steps.
+/// Brings all that was done to disk, at once: a sync for each step would take longer than the steps.
 pub(crate) fn sync(steps: &[Step]) -> Result<()> {
     let mut synced = BTreeSet::new();
     for step in steps {
@@ -204,7 +204,7 @@ pub(crate) fn sync(steps: &[Step]) -> Result<()> {
             .skip(1)
             .find(|folder| folder.exists());
         let Some(there) = there else { continue };
-        let device = fs::metadata(there).map_err(FileError::on("look at", there))?;
+        let device = fs::metadata(there).map_err(FileError::on("stat", there))?;
         if synced.insert(device.dev()) {
             let folder = File::open(there).map_err(FileError::on("open", there))?;
             rustix::fs::syncfs(&folder).map_err(FileError::on("sync", there))?;
@@ -243,8 +243,8 @@ fn rename(from: &Path, to: &Path) -> Result<()> {
         }
         // Done before a crash.
         (false, true) => return Ok(()),
-        (true, true) => "both are there",
-        (false, false) => "neither is there",
+        (true, true) => "both exist",
+        (false, false) => "neither exists",
     };
     Err(AdoptError::Rename {
         from: from.to_owned(),
@@ -253,11 +253,11 @@ fn rename(from: &Path, to: &Path) -> Result<()> {
     })
 }
 
-/// Whether anything has this name. What cannot be looked at is an error, and not missing.
+/// Whether the path exists. A failed `stat` is an error, not "missing".
 pub(crate) fn is_present(path: &Path) -> Result<bool> {
     match path.symlink_metadata() {
         Ok(_) => Ok(true),
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(false),
-        Err(error) => Err(FileError::on("look at", path)(error).into()),
+        Err(error) => Err(FileError::on("stat", path)(error).into()),
     }
 }

@@ -1,4 +1,4 @@
-//! What systemd knows of a daemon: the units that run it, and those that need it.
+//! Queries systemd for the units that run a daemon and those that depend on it.
 
 use std::fs;
 use std::path::Path;
@@ -9,10 +9,10 @@ use skep_files::FileError;
 use crate::error::{AdoptError, Result};
 use crate::finding::Finding;
 
-/// The relations by which a unit needs another, seen from that one. Whoever has any of them runs containers, as a rule.
+/// The reverse dependencies of a unit. A unit that has one of them on Docker usually runs containers.
 const NEEDED_BY: &str = "RequiredBy,BoundBy,ConsistsOf,UpheldBy,WantedBy";
 
-/// Whether it is the host's first process.
+/// Whether systemd is the host's init.
 pub(crate) fn lives() -> bool {
     Path::new("/run/systemd/system").exists()
 }
@@ -44,7 +44,7 @@ pub(crate) fn units_of(pid: i32, name: &str) -> Result<Vec<String>> {
         format!("{name}.service")
     } else {
         let groups = fs::read_to_string(format!("/proc/{pid}/cgroup")).unwrap_or_default();
-        // Somebody's shell has a service too, which is not to be stopped.
+        // A user's shell is in a service too, which must not be stopped.
         match service_in(&groups) {
             Some(service) if main_process(service)? == pid => service.to_owned(),
             _ => return Ok(Vec::new()),
@@ -100,7 +100,7 @@ pub(crate) fn restart(services: &[String]) -> Vec<Finding> {
         if let Err(error) = ctl(&["start", service]) {
             let advice = format!("It needs Docker. See `journalctl -u {service}`");
             failed.push(Finding::stays(
-                format!("{service} does not start: {error}."),
+                format!("{service} failed to start: {error}."),
                 advice,
             ));
         }

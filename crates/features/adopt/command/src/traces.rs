@@ -1,5 +1,5 @@
-//! What dockerd leaves in the kernel when it stops: bridges, and rules of iptables. They would keep skep from the subnets of
-//! the networks that come, and packets from its containers. Rules of the administrator's stay.
+//! Removes the bridges and iptables rules that dockerd leaves behind when it stops. They would block the subnets of
+//! migrated networks and the traffic of skep's containers. The administrator's rules are kept.
 
 use std::collections::BTreeSet;
 use std::io::Write;
@@ -32,7 +32,7 @@ pub(crate) fn remove(bridges: &[String]) -> Result<()> {
     let mut route = RouteSocket::open().map_err(failed)?;
     let links = route.links().map_err(failed)?;
     for bridge in links.iter().filter(|link| bridges.contains(&link.name)) {
-        // One with a port belongs to somebody else too.
+        // A bridge that still has a port is in use by something else.
         if !links.iter().any(|link| link.master == Some(bridge.index)) {
             route.delete_link(&bridge.name).map_err(failed)?;
         }

@@ -1,4 +1,4 @@
-//! Folders with all that is in them: linked, or copied where links cannot be, and removed.
+//! Hard-links, copies and removes directory trees.
 
 use std::collections::HashMap;
 use std::fs::{self, Metadata};
@@ -12,8 +12,8 @@ use crate::error::{AdoptError, Result};
 use crate::owners::Owners;
 use crate::{file, mounts};
 
-/// Makes `to` from `from`: folders anew with the same attributes, everything else as hard links. What a crash left is made
-/// again.
+/// Creates `to` from `from`: new folders with the same attributes, everything else as hard links. Replaces what a crash
+/// left.
 pub(crate) fn link(from: &Path, to: &Path) -> Result<()> {
     remove(to)?;
     Linker::new(&mut |_| {}).link(from, to).map(drop)
@@ -25,7 +25,7 @@ pub(crate) fn remove(path: &Path) -> Result<()> {
         Ok(meta) if meta.is_dir() => {
             if let Some(mount) = mounts::within(path)? {
                 return Err(AdoptError::Refused(format!(
-                    "{} would go with everything in {}: unmount it first",
+                    "{} would be deleted with everything in {}: unmount it first",
                     mount.display(),
                     path.display()
                 )));
@@ -48,7 +48,7 @@ pub(crate) fn has_only_folders(path: &Path) -> Result<bool> {
     let mut paths = vec![path.to_owned()];
     while let Some(path) = paths.pop() {
         let meta = path.symlink_metadata();
-        if !meta.map_err(FileError::on("look at", &path))?.is_dir() {
+        if !meta.map_err(FileError::on("stat", &path))?.is_dir() {
             return Ok(false);
         }
         for entry in fs::read_dir(&path).map_err(FileError::on("read", &path))? {
@@ -60,9 +60,9 @@ pub(crate) fn has_only_folders(path: &Path) -> Result<bool> {
 
 /// Makes folders out of others, of hard links where they can be.
 pub(crate) struct Linker<'a> {
-    /// Hears of the bytes of each file that had to be copied.
+    /// Receives the bytes of each file that had to be copied.
     copied: &'a mut dyn FnMut(u64),
-    /// Files that have several names, by device and number: their copies, once there are any.
+    /// Copies of files with several hard links, by device and inode, once there are any.
     several: HashMap<(u64, u64), Option<PathBuf>>,
 }
 

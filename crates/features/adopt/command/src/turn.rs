@@ -1,5 +1,5 @@
-//! Only one `skep adopt` works on a host at a time: a second one would start daemons that the first has stopped, and do or
-//! undo the same steps.
+//! The lock that allows one `skep adopt` per host at a time. A second one would start daemons that the first has
+//! stopped, and do or undo the same steps.
 
 use std::fs::File;
 use std::path::Path;
@@ -10,11 +10,11 @@ use skep_files::FileError;
 
 use crate::error::{AdoptError, Result};
 
-/// How long one that was killed may take to end.
+/// How long a killed process may take to release the lock.
 const PATIENCE: Duration = Duration::from_secs(2);
 const POLL: Duration = Duration::from_millis(50);
 
-/// Takes the folder of skep's socket until the file is dropped, or the process ends however it does.
+/// Locks the folder of skep's socket until the file is dropped or the process exits.
 pub(crate) fn take(socket: &Path) -> Result<File> {
     let folder = socket.parent().unwrap_or(Path::new("/"));
     std::fs::create_dir_all(folder).map_err(FileError::on("create", folder))?;
@@ -23,7 +23,7 @@ pub(crate) fn take(socket: &Path) -> Result<File> {
     while !is_ours(&file) {
         if begun.elapsed() > PATIENCE {
             return Err(AdoptError::Refused(
-                "Another `skep adopt` is at work on this host: wait for its end".to_owned(),
+                "Another `skep adopt` is running on this host: wait for it to finish".to_owned(),
             ));
         }
         std::thread::sleep(POLL);

@@ -1,5 +1,5 @@
-//! Checks that the steps of a move can be undone, without changing anything. Once the first one is undone, neither engine can
-//! run until the last one is.
+//! Checks that the steps of a migration can be undone, without changing anything. Once the first one is undone, neither
+//! engine can run until the last one is.
 
 use std::collections::HashSet;
 use std::path::{Path, PathBuf};
@@ -12,7 +12,7 @@ use crate::journal::Step;
 use crate::step::{self, is_present};
 use crate::{binds, copies, mounts};
 
-/// Follows the undoing of steps.
+/// Simulates undoing the steps.
 pub(crate) struct UndoCheck<'a> {
     steps: &'a [Step],
     /// Paths that are removed by the time of the step in hand.
@@ -103,7 +103,7 @@ fn distinct(dockers: &Path, skeps: &Path) -> Result<()> {
     match binds::resolve(dockers)? == binds::resolve(skeps)? {
         false => Ok(()),
         true => Err(AdoptError::Refused(format!(
-            "{} leads to skep's data through a symbolic link: remove the link",
+            "{} is a symbolic link to skep's data: remove the link",
             dockers.display()
         ))),
     }

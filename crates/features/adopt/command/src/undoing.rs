@@ -1,4 +1,4 @@
-//! `skep adopt --undo`: Docker gets everything back, with what changed since.
+//! `skep adopt --undo`: rolls back to Docker, including everything that changed since the migration.
 
 use std::collections::BTreeSet;
 use std::ffi::OsStr;
@@ -17,11 +17,10 @@ use crate::site::Site;
 use crate::undo_check::{self, UndoCheck};
 use crate::{copies, mounts, start, step, swarm, systemd, tree};
 
-/// For the journal, the records that go back, and dockerd's start.
+/// Free space needed for the journal, the restored records and dockerd's start.
 const ROOM_MB: u64 = 32;
 
-/// Gives everything back; says what Docker cannot have. skep's daemon runs before and after that, also after
-/// a failure.
+/// Rolls back, and returns findings for what Docker cannot take. skep's daemon runs before and after, even on failure.
 pub(crate) fn undo(site: &mut Site, host: &Host, skep: &Api, tell: Tell) -> Result<Vec<Finding>> {
     let mut parts = Parts::new(tell);
     let now = match (&site.returning, site.journal()?.is_empty()) {
@@ -47,8 +46,8 @@ pub(crate) fn undo(site: &mut Site, host: &Host, skep: &Api, tell: Tell) -> Resu
     }
     let is_copy = |step: &Step| matches!(step, Step::Place { .. });
     if site.journal()?.steps().iter().any(is_copy) {
-        // Containers then stand still for the rest only.
-        tell("Copying what containers wrote, while everything runs");
+        // Containers then only have to be stopped for the remaining changes.
+        tell("Copying container data while containers keep running");
     }
     give_back_copies(site, true)?;
     check_room(host)?;
@@ -78,7 +77,7 @@ fn give_back(
     site.skepd.stop()?;
     site.skepd.run_with("--tear-down")?;
     if !site.journal()?.is_empty() {
-        tell("Giving Docker what containers wrote");
+        tell("Moving container data back to Docker");
         mounts::release(&site.docker)?;
         // Containers have run since the first check.
         check_steps(site, host, returning, false)?;
@@ -112,7 +111,7 @@ fn recover(
     let mut restart = || -> Result<&str> {
         let has_returned = site.has_returned()?;
         if !has_returned {
-            tell("It does not work out: skep goes on");
+            tell("Rollback failed: restarting skep");
         } else if !site.journal()?.is_empty() {
             // The daemon would fail at the same step.
             site.changes()?.go_on(&mut |_| {})?;
@@ -172,14 +171,14 @@ fn check_steps(site: &Site, host: &Host, returning: &Returning, runs: bool) -> R
     match problems.is_empty() {
         true => Ok(()),
         false => Err(AdoptError::Refused(format!(
-            "The move cannot be undone yet:\n  {}",
+            "The migration cannot be rolled back yet:\n  {}",
             problems.join("\n  ")
         ))),
     }
 }
 
-/// What changes in Docker's files before the steps of the move are undone. All that needs much room is written here, while
-/// skep can still go on.
+/// What changes in Docker's files before the migration's steps are undone. Everything that needs much space is written
+/// here, while skep can still be restarted.
 fn plan(site: &Site, host: &Host, returning: &Returning, parts: &mut Parts) -> Result<Vec<Step>> {
     tree::remove(&host.staging())?;
     tree::remove(&host.docker_staging())?;
@@ -212,11 +211,11 @@ fn give_back_copies(site: &Site, runs: bool) -> Result<()> {
 /// Once the first step is undone, neither engine runs until the last one is.
 fn check_room(host: &Host) -> Result<()> {
     for root in [&host.docker, &host.skep] {
-        let disk = rustix::fs::statvfs(root).map_err(FileError::on("look at", root))?;
+        let disk = rustix::fs::statvfs(root).map_err(FileError::on("stat", root))?;
         let free_mb = disk.f_bfree.saturating_mul(disk.f_frsize) >> 20;
         if free_mb < ROOM_MB {
             return Err(AdoptError::Refused(format!(
-                "{} has {free_mb} MB free, and the way back needs {ROOM_MB}: make room, and run this again",
+                "{} has {free_mb} MB free, and the rollback needs {ROOM_MB} MB: free up space and try again",
                 root.display()
             )));
         }

@@ -1,4 +1,4 @@
-//! Reads databases of the kind that dockerd and containerd keep: boltdb.
+//! A reader for boltdb, the database format of dockerd and containerd.
 //!
 //! ```text
 //! page          number (8) | kind (2) | count of elements (2) | further pages that it takes (4) | elements
@@ -8,8 +8,8 @@
 //! bucket        a value: root page (8), sequence (8); a small one has 0 there, and its only page after that
 //! ```
 //!
-//! Numbers are little endian; positions count from their element. Of the first two pages, that with the higher
-//! transaction counts, if its sum is right.
+//! Numbers are little endian; positions count from their element. Of the first two pages, the one with the higher
+//! transaction is used, if its checksum is valid.
 //!
 //! **Invariants.** Whatever the bytes are, reading ends, and what is damaged is an error. No lock is taken: a file
 //! that is written to meanwhile is read again.
@@ -26,11 +26,11 @@ use std::path::{Path, PathBuf};
 pub(crate) use page::mend;
 use page::{Leaf, Meta, Page};
 
-/// Databases of this size are none that dockerd or containerd keep.
+/// dockerd and containerd keep no database of this size.
 const MAX_BYTES: u64 = 2 << 30;
-/// How often a file is read that is written to meanwhile.
+/// Attempts to read a file that is being written.
 const TRIES: u32 = 50;
-/// Buckets in buckets: containerd has six.
+/// Nesting limit for buckets. containerd uses six levels.
 const MAX_DEPTH: u32 = 32;
 
 #[derive(Debug, thiserror::Error)]
@@ -41,9 +41,9 @@ pub enum BoltError {
         path: PathBuf,
         source: io::Error,
     },
-    #[error("{} is too large for a database of Docker", .0.display())]
+    #[error("{} is too large for a Docker database", .0.display())]
     TooLarge(PathBuf),
-    #[error("{} is written to all the time", .0.display())]
+    #[error("{} kept changing while it was read", .0.display())]
     Restless(PathBuf),
     #[error("not a boltdb file, or both of its headers are damaged")]
     NoHeader,
@@ -211,7 +211,7 @@ impl<'a> Bucket<'a> {
             return Ok(Entry::Value(leaf.value));
         }
         if self.depth == MAX_DEPTH {
-            return Err(BoltError::Damaged("buckets in buckets without end"));
+            return Err(BoltError::Damaged("buckets are nested too deeply"));
         }
         Ok(Entry::Bucket(Bucket {
             db: self.db,
@@ -221,10 +221,10 @@ impl<'a> Bucket<'a> {
     }
 }
 
-/// No tree has more pages than the file, or it is a circle.
+/// A tree with more pages than the file has a cycle.
 fn left(pages: usize) -> Result<usize, BoltError> {
     let left = pages.checked_sub(1);
-    left.ok_or(BoltError::Damaged("pages lead in a circle"))
+    left.ok_or(BoltError::Damaged("pages form a cycle"))
 }
 
 /// The entries of a bucket.
@@ -262,7 +262,7 @@ impl<'a> Entries<'a> {
                 self.below.push(page.branch(at)?.1);
             }
             if self.below.len() > self.pages_left {
-                return Err(BoltError::Damaged("a page is below two others"));
+                return Err(BoltError::Damaged("a page has two parents"));
             }
         }
     }

@@ -1,4 +1,4 @@
-//! One page of a boltdb file: its header, and the elements in it.
+//! One page of a boltdb file: its header and elements.
 
 use super::{BoltError, Root};
 
@@ -8,7 +8,7 @@ const BRANCH: u16 = 1;
 const LEAF: u16 = 2;
 const MAGIC: u32 = 0xed0c_daed;
 const VERSION: u32 = 2;
-/// A header from its magic number to its sum.
+/// Length of a meta page from its magic number to its checksum.
 const META_BYTES: usize = 56;
 /// Pages are as large as those of the machine that made the file.
 const PAGE_BYTES: std::ops::RangeInclusive<usize> = 128..=1 << 20;
@@ -23,7 +23,7 @@ pub(super) struct Meta {
 }
 
 impl Meta {
-    /// The one that counts.
+    /// The valid meta page with the higher transaction.
     pub fn newest(content: &[u8]) -> Option<Self> {
         let first = Self::read(content, 0);
         // If the first is damaged, nothing tells where the second begins.
@@ -61,7 +61,7 @@ fn sum(bytes: &[u8]) -> u64 {
     })
 }
 
-/// Puts the right sums into the first two pages, so that a fuzzer gets beyond them.
+/// Writes valid checksums into the first two pages, so that a fuzzer gets past them.
 pub(crate) fn mend(content: &mut [u8], page_bytes: usize) {
     for at in [0, page_bytes] {
         let meta = content.get_mut(at + HEADER_BYTES..);
@@ -107,7 +107,7 @@ impl<'a> Page<'a> {
             return Err(beyond);
         };
         if u64_at(content, 0) != Some(number) {
-            return Err(BoltError::Damaged("a page with another number"));
+            return Err(BoltError::Damaged("a page has the wrong number"));
         }
         let more = u32_at(content, 12).and_then(|more| usize::try_from(more).ok());
         let bytes = more.and_then(|more| more.checked_add(1)?.checked_mul(page_bytes));
@@ -132,7 +132,7 @@ impl<'a> Page<'a> {
         match self.kind {
             BRANCH => Ok(true),
             LEAF => Ok(false),
-            _ => Err(BoltError::Damaged("a page of another kind in a bucket")),
+            _ => Err(BoltError::Damaged("unexpected page type in a bucket")),
         }
     }
 
@@ -150,7 +150,7 @@ impl<'a> Page<'a> {
 
     pub fn leaf(&self, at: usize) -> Result<Leaf<'a>, BoltError> {
         if self.kind != LEAF {
-            return Err(BoltError::Damaged("a page of another kind in a bucket"));
+            return Err(BoltError::Damaged("unexpected page type in a bucket"));
         }
         let element = self.element(at)?;
         let (start, key_bytes) = (u32_at(element, 4), u32_at(element, 8));

@@ -1,5 +1,5 @@
-//! [`Cleanup`]: what `--finish` removes from Docker's data root, and what it keeps. A path is removed only if dockerd created
-//! it, nothing mounts it, and it is not the content of a volume that did not move.
+//! [`Cleanup`]: what `--finish` removes from Docker's data root, and what it keeps. A path is removed only if dockerd
+//! created it, nothing mounts it, and it is not the content of a volume that was not migrated.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -37,7 +37,7 @@ struct Rules {
 }
 
 impl Cleanup {
-    /// `steps` are those of the move. Nothing is changed.
+    /// `steps` are those of the migration. Nothing is changed.
     pub fn plan(docker: &Path, skep: &Path, steps: &[Step], binds: &[Bind]) -> Result<Self> {
         let mut rules = Rules {
             root: binds::resolve(docker)?,
@@ -77,7 +77,7 @@ impl Cleanup {
 
     fn visit(&mut self, rules: &Rules, path: &Path) -> Result<()> {
         let meta = path.symlink_metadata();
-        let is_dir = meta.map_err(FileError::on("look at", path))?.is_dir();
+        let is_dir = meta.map_err(FileError::on("stat", path))?.is_dir();
         if self.is_link(path) {
             return Ok(());
         }
@@ -119,7 +119,7 @@ impl Cleanup {
         target.is_some_and(|target| step::leads_to(path, target))
     }
 
-    /// Removes the paths, and creates the links that the move of an earlier release did not.
+    /// Removes the paths, and creates the links that the migration of an earlier release did not.
     pub fn perform(&self) -> Result<()> {
         self.remove.iter().try_for_each(|path| tree::remove(path))?;
         for (old, new) in &self.links {
@@ -189,7 +189,7 @@ impl Rules {
         match origin {
             Origin::Dockerd | Origin::Mixed => None,
             Origin::Other if is_volume && path.join("_data").exists() => {
-                Some("a volume that did not move".to_owned())
+                Some("a volume that was not migrated".to_owned())
             }
             Origin::Other => Some("not known to be dockerd's".to_owned()),
         }

@@ -1,4 +1,4 @@
-//! The way back of what `docker network connect` and `disconnect` changed since the move.
+//! Rollback of what `docker network connect` and `disconnect` changed since the migration.
 
 use std::collections::BTreeSet;
 
@@ -8,13 +8,13 @@ use super::new_containers::{asked_for, text};
 use crate::error::Result;
 use crate::host::Host;
 
-/// How many digits of its id dockerd gives a container as another name.
+/// Length of the id prefix that dockerd gives a container as an alias.
 const SHORT_ID: usize = 12;
 
 #[derive(Debug, PartialEq)]
 enum Change {
     Leave(String),
-    /// With what was asked for there.
+    /// With the requested endpoint settings.
     Join(String, Value),
 }
 
@@ -38,7 +38,7 @@ pub(super) fn restore(host: &Host, now: &Value) -> Result<()> {
     Ok(())
 }
 
-/// What makes the container of `there` one of `now`: it leaves networks before it joins others.
+/// The changes that turn `there` into `now`. Disconnects come before connects.
 fn changes(there: &Value, now: &Value) -> Vec<Change> {
     let id = text(now, "Id");
     let (before, after) = (networks(there), networks(now));
@@ -60,7 +60,7 @@ fn networks(container: &Value) -> Map<String, Value> {
     networks
 }
 
-/// The addresses and names that somebody chose.
+/// The addresses and aliases that the user requested.
 fn wishes<'v>(endpoint: &'v Value, id: &str) -> (Vec<&'v Value>, BTreeSet<&'v str>) {
     let addresses = endpoint["IPAMConfig"].as_object().into_iter().flatten();
     let addresses = addresses.map(|(_, address)| address);

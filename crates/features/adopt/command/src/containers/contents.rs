@@ -1,5 +1,5 @@
-//! [`Contents`]: what containers wrote, and volumes. It is renamed where that can be, and else copied: most of it while
-//! containers run, the rest once they have stopped.
+//! [`Contents`]: writable layers and volume data. They are renamed where possible and otherwise copied: mostly while
+//! containers run, the rest after they stop.
 
 use std::path::PathBuf;
 
@@ -16,7 +16,7 @@ use crate::journal::Step;
 use crate::meter::{COPIED_BYTES_A_SECOND, Meter, size, time};
 use crate::mounts;
 
-/// How often all is looked through again while containers run.
+/// Maximum number of copy passes while containers run.
 const MAX_ROUNDS: usize = 5;
 
 /// Finds the content of a host.
@@ -26,7 +26,7 @@ pub(super) struct Contents<'a> {
     layers: WritableLayers<'a>,
     /// Whether files can be renamed from Docker's data.
     pub is_near: bool,
-    /// The same of what containers wrote, which containerd may have elsewhere.
+    /// The same for writable layers, which containerd may keep elsewhere.
     are_layers_near: bool,
 }
 
@@ -37,7 +37,7 @@ pub(super) struct Content {
     copy: PathBuf,
     source: Source,
     is_near: bool,
-    /// Whether it is in sight while containers run.
+    /// Whether it is accessible while containers run.
     is_seen: bool,
 }
 
@@ -98,11 +98,11 @@ impl<'a> Contents<'a> {
         Ok(all)
     }
 
-    /// What a dry run says of that.
+    /// The dry run's finding about that.
     pub fn finding(&self, copied: &[Content]) -> Result<Option<Finding>> {
         let why = match layers::driver(self.host) {
             _ if !self.is_near || !self.are_layers_near => format!(
-                "{} is on another file system than Docker's data",
+                "{} and Docker's data are on different file systems",
                 self.host.skep.display()
             ),
             _ if self.host.owners.is_some() => "Docker uses userns-remap".to_owned(),
@@ -111,8 +111,8 @@ impl<'a> Contents<'a> {
         let bytes = bytes(copied)?;
         let (size, time) = (size(bytes), time(bytes / COPIED_BYTES_A_SECOND));
         let what = format!(
-            "{why}: {size} that containers wrote are copied, in about {time}, before anything stops. What changes \
-             meanwhile is copied while containers stand still."
+            "{why}: {size} of container data will be copied before anything stops, in about {time}. Later changes are \
+             copied while the containers are stopped."
         );
         Ok((!copied.is_empty()).then(|| Finding {
             copied_bytes: bytes,
@@ -126,7 +126,7 @@ impl Content {
         !self.is_near || self.source.form != Form::Plain || self.source.owners.is_some()
     }
 
-    /// Gives it its place, once nobody writes to it any more.
+    /// The step that puts it in place, once nothing writes to it.
     pub fn step(&self, to: PathBuf) -> Result<Step> {
         if !self.is_copied() {
             return Ok(Step::Rename {
@@ -142,7 +142,7 @@ impl Content {
     }
 }
 
-/// Copies while containers run, until little is left of what changes meanwhile.
+/// Copies while containers run, until a pass finds few changes.
 pub(super) fn copy(all: &[Content], tell: Option<&mut dyn FnMut(&str)>) -> Result<()> {
     let mut meter = Meter::new("containers and volumes", bytes(all)?, tell);
     let mut before = u64::MAX;
@@ -183,7 +183,7 @@ fn copy_of_volume(host: &Host, name: &str) -> PathBuf {
     host.copies().join("volumes").join(name)
 }
 
-/// The ids of a container, where they are not those that it knows.
+/// The id mapping of a container that uses `userns-remap`.
 pub(super) fn owners_of(host: &Host, userns_mode: &str) -> Option<OwnerMap> {
     host.owners.clone().filter(|_| userns_mode != "host")
 }

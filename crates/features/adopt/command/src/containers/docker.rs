@@ -13,7 +13,7 @@ use skep_objects::api::network::EndpointSettings;
 
 use crate::error::{AdoptError, Result};
 
-/// The label of a container that the swarm made; it makes another.
+/// The label of a task's container. These are not migrated: the swarm creates new ones.
 pub(super) const TASK: &str = "com.docker.swarm.task.id";
 
 /// A container as dockerd keeps it.
@@ -62,13 +62,13 @@ pub(super) struct DockerNetworks {
     pub networks: Option<BTreeMap<String, Option<DockerEndpoint>>>,
 }
 
-/// What was asked for at a network, among what was given.
+/// A network endpoint, with both requested and assigned settings.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
 pub(super) struct DockerEndpoint {
     #[serde(flatten)]
     pub settings: EndpointSettings,
-    /// The hardware address that was asked for, since dockerd 25.
+    /// The requested MAC address, since dockerd 25.
     #[serde(rename = "DesiredMacAddress")]
     pub desired_mac: String,
 }
@@ -93,7 +93,7 @@ pub(super) struct DockerMount {
 #[derive(Debug, Default, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 pub(super) struct DockerMountSpec {
-    /// Empty where nobody named the volume.
+    /// Empty for an anonymous volume.
     pub source: String,
     /// Has the propagation, if the user named one.
     pub bind_options: serde_json::Value,

@@ -1,5 +1,5 @@
-//! Gateways that dockerd chose for subnets which the user named. Its API shows them after the next start only; containers
-//! would lose their way out without them.
+//! Reads the gateways that dockerd chose for user-defined subnets. Its API shows them only after its next start, and
+//! without them containers would lose their default route.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -12,7 +12,7 @@ use crate::bolt::{Bolt, Entry};
 use crate::error::{AdoptError, Result};
 
 const NETWORKS: &[u8] = b"docker/network/v1.0/network/";
-/// Length of what stands before a value.
+/// Length of the header before a value.
 const HEAD_BYTES: usize = 8;
 
 /// A network in dockerd's store: lists as JSON in strings, with JSON in strings.
@@ -39,7 +39,7 @@ struct Pool {
     gateway: String,
 }
 
-/// Completes networks as the API tells them.
+/// Fills in the gateways that the API leaves out.
 pub(super) fn complete(docker: &Path, networks: &mut [Network]) -> Result<()> {
     let path = docker.join("network/files/local-kv.db");
     let store = match Bolt::open(&path) {

@@ -1,4 +1,4 @@
-//! Where dockerd keeps what a container wrote, and in what form.
+//! Locates containers' writable layers for each of dockerd's storage drivers.
 
 use std::fs;
 use std::path::PathBuf;
@@ -89,13 +89,13 @@ fn plain(folder: PathBuf) -> Source {
     }
 }
 
-/// Where dockerd notes which layers a container has.
+/// Where dockerd records which layers a container has.
 fn notes(host: &Host, id: &str) -> PathBuf {
     let images = host.docker.join("image").join(driver(host));
     images.join("layerdb/mounts").join(id)
 }
 
-/// The layer that a note names.
+/// The layer that such a record names.
 fn folder(host: &Host, id: &str, note: &str) -> Result<Option<PathBuf>> {
     let note = notes(host, id).join(note);
     let known = DRIVERS.iter().find(|(name, _)| *name == driver(host));

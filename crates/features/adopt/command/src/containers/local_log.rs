@@ -1,4 +1,5 @@
-//! Translates logs of dockerd's driver `local`, which the cache for remote drivers has too, to skep's and back.
+//! Converts logs between skep's format and that of dockerd's `local` driver, which the cache for remote drivers also
+//! uses.
 //!
 //! ```text
 //! Docker   length (4, big endian) | protobuf: source, time, line without its end, part | length again
@@ -19,7 +20,7 @@ use skep_objects::api::encode::{parse_time, unix_time};
 
 use crate::error::Result;
 
-/// dockerd cuts lines at 16 KiB; a longer entry is none.
+/// dockerd splits lines at 16 KiB, so a longer entry is invalid.
 const MAX_ENTRY_BYTES: usize = 1 << 20;
 
 #[derive(Clone, PartialEq, Message)]
@@ -64,7 +65,7 @@ pub(super) fn to_skep(from: &Path, to: &Path) -> Result<()> {
             }
             let length = usize::try_from(u32::from_be_bytes(head)).unwrap_or(usize::MAX);
             if length > MAX_ENTRY_BYTES {
-                return Err(io::Error::new(ErrorKind::InvalidData, "no entry of a log"));
+                return Err(io::Error::new(ErrorKind::InvalidData, "invalid log entry"));
             }
             let mut entry = vec![0; length + head.len()];
             match source.read_exact(&mut entry) {
@@ -84,7 +85,7 @@ pub(super) fn to_docker(from: &Path, to: &Path) -> Result<()> {
     translate(from, to, |source, target| {
         let mut text = Vec::new();
         while source.read_until(b'\n', &mut text)? > 0 {
-            // What a full disk or a killed shim cut off is none.
+            // Skips a line that a full disk or a killed shim truncated.
             if let Ok(line) = serde_json::from_slice::<Line>(&text) {
                 let entry = entry_of(line).encode_to_vec();
                 let length = u32::try_from(entry.len()).map_err(io::Error::other)?;

@@ -1,4 +1,4 @@
-//! Logs of containers: those of `json-file` are renamed, or copied where that cannot be; others are translated.
+//! Migrates container logs: `json-file` logs are renamed, or else copied; others are converted.
 
 use std::fs::{self, File, FileTimes};
 use std::io::{self, Read as _, Seek as _, SeekFrom};
@@ -144,8 +144,8 @@ pub(super) fn steps(contents: &Contents<'_>, container: &DockerContainer) -> Res
     Ok(steps)
 }
 
-/// What gives dockerd the lines that were written since, where it does not get the files themselves. Its own are replaced,
-/// or go aside.
+/// Steps that give dockerd the lines written since, where it does not get the files themselves. Its own files are
+/// replaced or moved aside.
 pub(super) fn steps_back(
     contents: &Contents<'_>,
     docker_folder: &Path,
@@ -167,7 +167,7 @@ pub(super) fn steps_back(
     }
     for log in given {
         log.stage(&log.here)?;
-        // Done again after a crash, a rename would find both places taken.
+        // A rename that is repeated after a crash would find both paths taken.
         steps.push(Step::Link {
             from: log.staged,
             to: log.docker,
@@ -205,7 +205,7 @@ fn copy_more(from: &Path, to: &Path) -> Result<()> {
     Ok(copy().map_err(FileError::on("copy", from))?)
 }
 
-/// What stands behind the name of a log in those of its files: nothing, `.1`, `.2.gz`.
+/// The suffixes of a log's files: none, `.1`, `.2.gz`.
 fn suffixes(log: &Path) -> Result<Vec<String>> {
     let (Some(folder), Some(name)) = (log.parent(), log.file_name()) else {
         return Ok(Vec::new());

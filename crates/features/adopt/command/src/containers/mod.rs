@@ -1,6 +1,6 @@
-//! Containers with what they wrote and their logs, volumes, and networks of this host.
+//! Migrates this host's containers (with writable layers and logs), volumes and networks.
 //!
-//! What containers wrote is renamed, or copied where that cannot be; never linked. Records are the engine's own
+//! Writable layers are renamed, or else copied, but never linked. Records are written in the engine's own format
 //! ([`skep_engine::adopted`]).
 
 mod connections;
@@ -36,22 +36,22 @@ use docker::DockerContainer;
 pub(crate) use networks::bridges;
 pub use returning::{Returning, SkepObjects};
 
-/// Everything of containers, but for their images.
+/// The migration of containers, volumes and networks. Images are a separate part.
 #[derive(Debug, Default)]
 pub struct Containers {
-    /// What dockerd told before it stopped.
+    /// What dockerd reported before it stopped.
     networks: Vec<Network>,
     volumes_made: BTreeMap<String, String>,
-    /// Ids of those that ran until the move stopped them.
+    /// Ids of those that ran until the migration stopped them.
     pub(crate) ran: BTreeSet<String>,
-    /// Whether files have to be copied or unmounted once nobody uses them.
+    /// Whether files have to be copied or unmounted after all containers have stopped.
     pub(crate) needs_standstill: bool,
-    /// Hears how far copying is.
+    /// Receives the copy progress.
     tell: Option<fn(&str)>,
 }
 
 impl Containers {
-    /// Says what it does where content has to be copied.
+    /// Reports progress if data has to be copied.
     pub(crate) fn telling(tell: fn(&str)) -> Self {
         Self {
             tell: Some(tell),
@@ -108,7 +108,7 @@ impl Part for Containers {
         if !copied.is_empty() {
             let mut tell = self.tell;
             if let Some(tell) = tell {
-                tell("Copying what containers wrote, while everything runs");
+                tell("Copying container data while containers keep running");
             }
             let tell = tell.as_mut().map(|tell| tell as &mut dyn FnMut(&str));
             contents::copy(&copied, tell)?;
@@ -148,7 +148,8 @@ impl Part for Containers {
     }
 }
 
-/// Names of the containers that have not come along, which go with Docker's data, and what they mount, which does not.
+/// Names of the containers that were not migrated and are removed with Docker's data, and their bind mounts, which are
+/// kept.
 pub(crate) fn left_behind(host: &Host) -> Result<(Vec<String>, Vec<Bind>)> {
     let mut stayed = match DockerContainer::all(&host.docker) {
         Err(error) if error.is_missing() => Vec::new(),
@@ -167,7 +168,7 @@ pub(crate) fn left_behind(host: &Host) -> Result<(Vec<String>, Vec<Bind>)> {
     Ok((names.collect(), binds))
 }
 
-/// Names of volumes that nobody named.
+/// Names of anonymous volumes.
 fn anonymous_volumes(containers: &[DockerContainer]) -> BTreeSet<String> {
     let mounts = containers.iter().flat_map(DockerContainer::mounts);
     let anonymous = mounts.filter(|it| it.kind == "volume" && it.spec.source.is_empty());

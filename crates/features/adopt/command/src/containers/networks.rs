@@ -1,4 +1,4 @@
-//! Networks of this host: new records with the ids and subnets that they have. The kernel's side is made anew.
+//! Migrates local networks as new records with the same ids and subnets. Their kernel interfaces are re-created.
 
 use std::fs;
 use std::path::PathBuf;

@@ -1,10 +1,10 @@
-//! What dockerd is asked for to make a container as skep has it.
+//! Builds the requests that re-create a skep container in dockerd.
 
 use std::collections::BTreeSet;
 
 use serde_json::{Map, Value, json};
 
-/// What the user said of a network; the rest was chosen.
+/// The endpoint settings that come from the user. The engine assigns the rest.
 const ASKED_FOR: [&str; 4] = ["IPAMConfig", "Links", "Aliases", "DriverOpts"];
 
 /// The request, and the networks that it is to join after that: older daemons take one in a request.
@@ -34,7 +34,7 @@ pub(super) fn asked_for(endpoint: &Value) -> Value {
     Value::Object(fields.into_iter().collect())
 }
 
-/// The binds, with volumes that nobody named by their names: without them it would get empty ones.
+/// The binds, including anonymous volumes by their generated names: otherwise the container would get empty ones.
 fn binds(container: &Value) -> Vec<String> {
     let host = &container["HostConfig"];
     let list = |value: &Value| value.as_array().cloned().unwrap_or_default();

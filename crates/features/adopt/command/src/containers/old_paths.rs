@@ -1,4 +1,4 @@
-//! What a dry run says of containers and volumes that mount paths of Docker's data root, whose content moves away.
+//! Dry-run findings for containers and volumes that mount paths in Docker's data root, whose content is moved.
 
 use std::path::{Path, PathBuf};
 
@@ -24,7 +24,7 @@ pub(super) fn findings(host: &Host, volumes: &[DockerVolume]) -> Result<Vec<Find
         if moving.iter().any(|folder| source.starts_with(folder)) {
             found.push(Finding::stays(
                 format!(
-                    "{mounts}, which leads to the volume through a symbolic link after the move."
+                    "{mounts}, which will be a symbolic link to the volume after the migration."
                 ),
                 format!(
                     "Mount the volume by its name before {} is purged or deleted",

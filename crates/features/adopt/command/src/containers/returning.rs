@@ -1,5 +1,5 @@
-//! The way back of containers, volumes and networks: what changed since the move goes into dockerd's files while it stands
-//! still, and what is new is made by its API.
+//! Rollback of containers, volumes and networks. Changes since the migration are written to dockerd's files while it is
+//! stopped, and new objects are created through its API.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -23,7 +23,7 @@ use crate::host::{Api, Host};
 use crate::journal::Step;
 use crate::{step, tree};
 
-/// What skep has at one moment, as its API tells it.
+/// A snapshot of skep's objects, from its API.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct SkepObjects {
     pub containers: Vec<Value>,
@@ -79,12 +79,12 @@ impl SkepObjects {
     }
 }
 
-/// The way back.
+/// The state of a rollback.
 #[derive(Debug)]
 pub struct Returning {
     /// What skep had when it was stopped.
     pub now: SkepObjects,
-    /// What it had before the move: that stays.
+    /// What it had before the migration: that stays.
     pub own: BTreeSet<String>,
     /// Containers that are to be started by dockerd, by their ids there.
     pub to_start: Vec<String>,
@@ -102,7 +102,7 @@ impl Returning {
         volumes::all(host).map(drop)
     }
 
-    /// Both engines stand still: what dockerd knows already is brought to what it is like now.
+    /// The steps that update the objects dockerd already knows. Both engines are stopped.
     pub fn steps(&self, host: &Host) -> Result<Vec<Step>> {
         let mut steps = Vec::new();
         let (layers, contents) = (WritableLayers::of(host)?, Contents::of(host)?);
@@ -132,7 +132,7 @@ impl Returning {
         Ok(steps)
     }
 
-    /// dockerd runs: it gets what is new. Says what it cannot have, which stays with skep.
+    /// Creates the new objects in the running dockerd. Returns findings for those that stay with skep.
     pub fn hand_over(&mut self, host: &Host) -> Result<Vec<Finding>> {
         let mut findings = Vec::new();
         let known = host.dockerd.get("/networks")?;
@@ -164,13 +164,13 @@ impl Returning {
                 let connected = connections::restore(host, container);
                 findings.extend(connected.err().map(|why| {
                     let what =
-                        format!("Networks of container {name} are as before the move: {why}.");
+                        format!("Failed to update the networks of container {name}, which are as before the migration: {why}.");
                     Finding::stays(what, "Use docker network connect and disconnect")
                 }));
                 self.to_start.extend(runs(container).then(|| id.to_owned()));
                 continue;
             }
-            // One with --rm went when it was stopped.
+            // A container with --rm was removed when it stopped.
             if self.own.contains(id) || container["HostConfig"]["AutoRemove"] == true {
                 continue;
             }
@@ -193,7 +193,10 @@ impl Returning {
                 let path = format!("/networks/{}", network.id);
                 let removed = host.dockerd.wait(host.dockerd.client().delete(&path));
                 findings.extend(removed.err().map(|why| {
-                    let what = format!("Network {} is still there: {}.", network.name, why.message);
+                    let what = format!(
+                        "Failed to remove network {}: {}.",
+                        network.name, why.message
+                    );
                     Finding::stays(what, "Remove it: docker network rm")
                 }));
             }
@@ -203,11 +206,14 @@ impl Returning {
 }
 
 fn refusal(kind: &str, name: &str, error: Option<AdoptError>) -> Option<Finding> {
-    let what = format!("{kind} {name} stays with skep: {}.", error?);
-    Some(Finding::stays(what, "Make it anew with Docker"))
+    let what = format!(
+        "Failed to move {kind} {name} to Docker, so it stays with skep: {}.",
+        error?
+    );
+    Some(Finding::stays(what, "Re-create it with Docker"))
 }
 
-/// dockerd's folder of something that was removed goes aside.
+/// Moves aside dockerd's folder of a removed object.
 fn aside(host: &Host, folder: &Path) -> Step {
     let below = folder.strip_prefix(&host.docker).unwrap_or(folder);
     let below = below.strip_prefix("/").unwrap_or(below);
@@ -246,7 +252,7 @@ const UPDATED: [&str; 14] = [
     "RestartPolicy",
 ];
 
-/// Name, limits, restart policy, and whether somebody stopped it.
+/// Name, limits, restart policy, and whether the user stopped it.
 fn changes(container: &DockerContainer, now: &Value) -> Result<Vec<Step>> {
     let folder = &container.folder;
     let mut steps = Vec::new();
@@ -254,7 +260,7 @@ fn changes(container: &DockerContainer, now: &Value) -> Result<Vec<Step>> {
     let came = serde_json::to_value(&container.host);
     let came = came.map_err(|error| AdoptError::content(&path, error))?;
     steps.extend(edited(&path, |host| {
-        // What nobody changed stays in dockerd's own words.
+        // Unchanged fields stay exactly as dockerd wrote them.
         for name in UPDATED
             .iter()
             .filter(|name| now["HostConfig"][**name] != came[**name])
@@ -356,7 +362,7 @@ fn give(here: &Path, place: &Source) -> Result<()> {
     discard(here, &place.folder)
 }
 
-/// Removes what was copied, once the copy is on the disk. It loses its name first: a call after a crash finds all of it, or
+/// Removes what was copied, once the copy is on disk. It loses its name first: a call after a crash finds all of it, or
 /// nothing.
 fn discard(copied: &Path, copy: &Path) -> Result<()> {
     copies::sync(copy)?;

@@ -1,4 +1,4 @@
-//! What a dry run says of containers, volumes and networks: what stays behind or loses something, and what to do.
+//! Dry-run findings for containers, volumes and networks: what is not migrated or loses something, and what to do.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -25,16 +25,16 @@ pub(super) fn obstacle(container: &DockerContainer) -> Option<Finding> {
     if let Some(mount) = mounts.find(|it| it.kind == "volume" && is_foreign(&it.driver)) {
         return Some(Finding::stays(
             format!(
-                "Container {name} has a volume of the plugin {}, which does not move. It stays with Docker.",
+                "Container {name} uses a volume of the plugin {}, which is not migrated. It stays with Docker.",
                 mount.driver
             ),
-            "Install the plugin after the move, and make the container anew",
+            "Install the plugin after the migration, and re-create the container",
         ));
     }
     if container.mounts().any(|it| it.kind == "image") {
         return Some(Finding::stays(
             format!("Container {name} mounts an image. It stays with Docker."),
-            "Make it anew after the move",
+            "Re-create it after the migration",
         ));
     }
     let log = container.host.log_config.driver.as_str();
@@ -42,72 +42,76 @@ pub(super) fn obstacle(container: &DockerContainer) -> Option<Finding> {
     (!is_known).then(|| {
         Finding::stays(
             format!(
-                "Container {name} logs to {log}, which is no part of skep. It stays with Docker."
+                "Container {name} uses the log driver {log}, which skep does not have. It stays with Docker."
             ),
-            "Make it anew after the move, with the plugin for that or another log driver",
+            "Re-create it after the migration, with that driver's plugin or another log driver",
         )
     })
 }
 
-/// What a container that comes along loses.
+/// What a migrated container loses.
 fn losses(container: &DockerContainer) -> Vec<Finding> {
     let name = container.name();
     let mut losses = Vec::new();
     let options = container.host.storage_opt.iter().flatten();
     for (_, size) in options.filter(|(key, _)| *key == "size") {
         losses.push(Finding::stays(
-            format!("Container {name} may write {size} in Docker. skep has no such limit."),
+            format!(
+                "Container {name} has a storage limit of {size} in Docker. skep has no such limit."
+            ),
             "Give it a volume on a file system of its own",
         ));
     }
     let checkpoints = container.folder.join("checkpoints");
     if fs::read_dir(checkpoints).is_ok_and(|mut all| all.next().is_some()) {
         losses.push(Finding::stays(
-            format!("Checkpoints of container {name} stay behind."),
-            "It starts anew",
+            format!("Checkpoints of container {name} are not migrated."),
+            "It starts without them",
         ));
     }
     if container.host.auto_remove {
         losses.push(Finding::stays(
             format!("Container {name} was started with --rm: Docker removes it when it stops."),
-            "Start it again after the move",
+            "Start it again after the migration",
         ));
     }
     losses
 }
 
-/// Why nothing can come at all.
+/// What blocks the whole migration.
 fn hindrance(host: &Host, containers: &[DockerContainer]) -> Option<Finding> {
     let options = host.info["SecurityOptions"].to_string();
     if options.contains("name=rootless") {
         return Some(Finding::hinders(
-            "This Docker runs without root rights, and skep needs them.",
+            "This Docker is rootless, and skep needs root.",
             "Save its images and volumes, and load them into skep",
         ));
     }
     if options.contains("name=userns") && host.owners.is_none() {
         return Some(Finding::hinders(
-            "Docker gives files of containers other owners (userns-remap), and /etc/subuid and /etc/subgid do not say which.",
-            "Write them there as they were when Docker started",
+            "Docker uses userns-remap, but its id ranges are not in /etc/subuid and /etc/subgid.",
+            "Restore the ranges that were there when Docker started",
         ));
     }
     let is_known = containers.is_empty() || layers::is_known(host);
     (!is_known).then(|| {
         let driver = layers::driver(host);
         Finding::hinders(
-            format!("Docker keeps files of containers by {driver}, which skep cannot take over."),
-            "Make images of what containers wrote (docker commit), and remove the containers",
+            format!(
+                "Docker uses the storage driver {driver}, whose containers skep cannot migrate."
+            ),
+            "Save the containers as images (docker commit), and remove them",
         )
     })
 }
 
 fn device(path: &Path) -> Result<u64> {
     Ok(fs::metadata(path)
-        .map_err(FileError::on("look at", path))?
+        .map_err(FileError::on("stat", path))?
         .dev())
 }
 
-/// Everything that is to be told of them.
+/// All findings for them.
 pub(super) fn findings(
     host: &Host,
     containers: &[DockerContainer],
@@ -123,7 +127,10 @@ pub(super) fn findings(
         match volume.is_local() {
             true => moved += 1,
             false => found.push(Finding::stays(
-                format!("Volume {} is of the plugin {}.", volume.name, volume.driver),
+                format!(
+                    "Volume {} belongs to the plugin {}.",
+                    volume.name, volume.driver
+                ),
                 "It stays with Docker",
             )),
         }
@@ -132,10 +139,10 @@ pub(super) fn findings(
     for network in networks.iter().filter(|it| !networks::is_known(it)) {
         found.push(Finding::stays(
             format!(
-                "Network {} is of the plugin {}.",
+                "Network {} belongs to the plugin {}.",
                 network.name, network.driver
             ),
-            "Make another for its containers",
+            "Create another network for its containers",
         ));
     }
     let contents = Contents::of(host)?;
@@ -144,14 +151,14 @@ pub(super) fn findings(
     found.extend(taken_names(host, containers, volumes, networks));
     let own = networks.iter().filter(|it| !networks::is_predefined(it));
     for (count, one, many) in [
-        (come.len(), "container comes", "containers come"),
-        (moved, "volume comes", "volumes come"),
-        (own.count(), "network comes", "networks come"),
+        (come.len(), "container", "containers"),
+        (moved, "volume", "volumes"),
+        (own.count(), "network", "networks"),
     ] {
         match count {
             0 => {}
-            1 => found.push(Finding::comes(format!("1 {one} along."))),
-            _ => found.push(Finding::comes(format!("{count} {many} along."))),
+            1 => found.push(Finding::comes(format!("1 {one} will be migrated."))),
+            _ => found.push(Finding::comes(format!("{count} {many} will be migrated."))),
         }
     }
     Ok(found)
@@ -166,12 +173,12 @@ fn own_file_system(host: &Host, volume: &DockerVolume) -> Result<Option<Finding>
         return Ok(None);
     }
     Ok(Some(Finding::hinders(
-        format!("{} is a mount of its own.", data.display()),
-        "Make a volume with this device (docker volume create --opt device=…), or unmount it",
+        format!("{} is a mount point.", data.display()),
+        "Create a volume with this device (docker volume create --opt device=…), or unmount it",
     )))
 }
 
-/// What skep has under a name that comes.
+/// Name conflicts between skep's objects and Docker's.
 fn taken_names(
     host: &Host,
     containers: &[DockerContainer],
@@ -196,7 +203,7 @@ fn taken_names(
         let taken = names.into_iter().filter(|name| own.contains(*name));
         let finding = |name: &str| {
             Finding::hinders(
-                format!("skep has a {kind} {name} already, and Docker has another."),
+                format!("Both skep and Docker have a {kind} named {name}."),
                 "Rename or remove one of them",
             )
         };

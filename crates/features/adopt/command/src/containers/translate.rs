@@ -1,4 +1,4 @@
-//! A container of dockerd's as skep's engine is to have it.
+//! Converts dockerd's record of a container to skep's.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -9,10 +9,10 @@ use skep_objects::api::network::EndpointSettings;
 
 use super::docker::{DockerContainer, DockerEndpoint, DockerMount};
 
-/// How many digits of its id dockerd gives a container as another name.
+/// Length of the id prefix that dockerd gives a container as an alias.
 const SHORT_ID: usize = 12;
 
-/// What dockerd says of a stopped container, in skep's words.
+/// Converts the record of a stopped container.
 pub(super) fn translate(docker: &DockerContainer) -> AdoptedContainer {
     let record = &docker.record;
     let mut host_config = docker.host.clone();
@@ -72,7 +72,7 @@ fn asked_for(endpoint: Option<&DockerEndpoint>, id: &str) -> EndpointSettings {
 
 fn mount(docker: &DockerContainer, mount: &DockerMount) -> AdoptedMount {
     // dockerd chooses `rslave` inside its data root, which it makes a shared mount. Without that mount the container would
-    // not start, and no container's file system is below such a path after the move.
+    // not start, and no container's file system is below such a path after the migration.
     let root = docker.folder.ancestors().nth(2);
     let above = Path::new(&mount.source).parent();
     let is_inside = root

@@ -1,4 +1,4 @@
-//! Volumes: their content is renamed, they get a new record, and a link leads there from their old path.
+//! Migrates volumes: the content is renamed, a new record is written, and the old path becomes a symbolic link.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -58,13 +58,12 @@ impl DockerVolume {
         self.options.iter().flatten().next().is_some()
     }
 
-    /// Whether it has content that can come.
+    /// Whether it has local content to migrate.
     pub fn is_here(&self, host: &Host) -> bool {
         self.is_local() && self.folder(host).join("_data").exists()
     }
 
-    /// What brings it here; the step `content` gives its files their place. `created` is what the API told of it while
-    /// dockerd ran.
+    /// The steps that migrate it; `content` puts its files in place. `created` is its creation time from dockerd's API.
     pub fn steps(
         &self,
         host: &Host,
@@ -76,7 +75,7 @@ impl DockerVolume {
         let created = match created {
             Some(text) => text.clone(),
             None => {
-                let made = fs::metadata(&folder).map_err(FileError::on("look at", &folder))?;
+                let made = fs::metadata(&folder).map_err(FileError::on("stat", &folder))?;
                 unix_time(made.mtime(), 0)
             }
         };

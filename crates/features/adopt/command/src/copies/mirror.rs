@@ -1,8 +1,8 @@
-//! [`Mirror`]: makes a folder like another, and copies only what has changed since both were alike.
+//! [`Mirror`]: synchronises one folder to another, copying only what changed since the last pass.
 //!
-//! A file has changed if the kernel has noted a change since then, or if the copy looks different. A folder may have been put
-//! in the place of another, with files that are old: so numbers of folders that belong together are known, and in others
-//! each file is copied.
+//! A file has changed if its ctime is later than that pass, or if the copy's metadata differs. A folder with old files
+//! may have replaced another, so the inodes of matching folders are recorded, and in other folders every file is
+//! copied.
 
 use std::collections::{HashMap, HashSet};
 use std::ffi::{OsStr, OsString};
@@ -22,17 +22,17 @@ use crate::error::{AdoptError, Result};
 use crate::owners::Owners;
 use crate::{file, tree};
 
-/// What is being copied is called so until it is complete.
+/// The temporary name of a file while it is copied.
 const NEW: &str = ".skep-adopt-new";
 /// By how much the times of files may be behind the clock.
 const CLOCK_STEP: Duration = Duration::from_millis(50);
 
-/// What was alike after the last time.
+/// What the last pass synchronised.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(super) struct Known {
     /// When that began: seconds and nanoseconds of the Unix epoch.
     since: (i64, i64),
-    /// Numbers of folders that belong together, Docker's first.
+    /// Inodes of matching folders, Docker's first.
     folders: HashSet<(u64, u64)>,
 }
 
@@ -52,28 +52,28 @@ impl Known {
 pub(super) struct Mirror<'a> {
     pub owners: Owners<'a>,
     pub known: &'a Known,
-    /// What is alike after this time.
+    /// What this pass has synchronised.
     pub now: Known,
     /// Whether the content goes to skep.
     pub is_inward: bool,
-    /// Whether somebody may change the source meanwhile. Then there is another time.
+    /// Whether the source may change meanwhile. If so, another pass follows.
     pub runs: bool,
-    /// Hears of the bytes that were copied.
+    /// Receives the bytes that were copied.
     pub copied: &'a mut dyn FnMut(u64),
-    /// Files that have several names: their copies, by device and number.
+    /// Copies of files with several hard links, by device and inode.
     pub several: HashMap<(u64, u64), PathBuf>,
 }
 
 impl Mirror<'_> {
-    /// Makes the folder `to` like `view`; gives their numbers.
+    /// Synchronises the folder `to` with `view`, and returns the inodes of both.
     pub fn folder(&mut self, view: &View, to: &Path) -> Result<(u64, u64)> {
-        // Until it has its own rights.
+        // Private until it gets its own mode.
         match fs::DirBuilder::new().mode(0o700).create(to) {
             Err(error) if error.kind() == ErrorKind::AlreadyExists => {}
             made => made.map_err(FileError::on("create", to))?,
         }
         let meta = view.meta()?;
-        let there = fs::metadata(to).map_err(FileError::on("look at", to))?;
+        let there = fs::metadata(to).map_err(FileError::on("stat", to))?;
         let pair = match self.is_inward {
             true => (meta.ino(), there.ino()),
             false => (there.ino(), meta.ino()),
@@ -120,7 +120,7 @@ impl Mirror<'_> {
             let inner = view.enter(name, &item)?;
             let pair = self.folder(&inner, to)?;
             if inner.is_like_below()? && fs::remove_dir(to).is_ok() {
-                // Another may get its number.
+                // Its inode may be reused.
                 self.now.folders.remove(&pair);
                 return Ok(false);
             }
@@ -199,7 +199,7 @@ fn is_changing(error: &AdoptError) -> bool {
     ) || error.source.raw_os_error() == Some(rustix::io::Errno::LOOP.raw_os_error())
 }
 
-/// A file was opened by the handle of its folder, which says nothing to people.
+/// Replaces a `/proc/self/fd` path in an error with one that the user recognises.
 fn with_name(mut error: AdoptError, view: &View, name: &OsStr) -> AdoptError {
     if let AdoptError::File(error) = &mut error
         && error.path.starts_with("/proc/self/fd")

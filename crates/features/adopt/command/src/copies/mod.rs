@@ -1,12 +1,12 @@
-//! Copies of Docker's folders, for content that cannot be renamed: it lies on another file system, belongs to other ids, or
-//! is kept in another form. Most is copied while containers run, and what has changed since once they have stopped.
+//! Copies of Docker's folders, for content that cannot be renamed: it is on another file system, has remapped owners,
+//! or is stored in another format. Most is copied while containers run, and the later changes after they stop.
 //!
 //! ```text
 //! <skep>/adopt/copies/<name>/data         the copy, until it gets its place
 //! <skep>/adopt/copies/<name>/about.json   what it is a copy of, and what both had in common last
 //! ```
 //!
-//! Docker's folder stays. On the way back it gets what has changed in the copy's place.
+//! Docker's folder stays. During a rollback it gets what has changed in the copy's place.
 
 mod mirror;
 mod view;
@@ -34,7 +34,7 @@ const ABOUT: &str = "about.json";
 pub(crate) struct Source {
     pub folder: PathBuf,
     pub form: Form,
-    /// Ids of those who own it, if they are not the container's.
+    /// The id mapping, with `userns-remap`.
     pub owners: Option<OwnerMap>,
 }
 
@@ -135,7 +135,8 @@ pub(crate) fn refresh(
 /// What this is a copy of.
 pub(crate) fn source_folder(copy: &Path) -> Result<PathBuf> {
     let about = About::read(copy)?;
-    let about = about.ok_or_else(|| AdoptError::content(copy, "it does not say of what it is"))?;
+    let about =
+        about.ok_or_else(|| AdoptError::content(copy, "the copy has no record of its source"))?;
     Ok(about.source.folder)
 }
 
@@ -147,7 +148,8 @@ pub(crate) fn give_back(copy: &Path, here: &Path, runs: bool) -> Result<()> {
 /// The same while Docker's folder has another path.
 pub(crate) fn give_back_to(folder: &Path, copy: &Path, here: &Path, runs: bool) -> Result<()> {
     let about = About::read(copy)?;
-    let about = about.ok_or_else(|| AdoptError::content(copy, "it does not say of what it is"))?;
+    let about =
+        about.ok_or_else(|| AdoptError::content(copy, "the copy has no record of its source"))?;
     let current = Source {
         folder: folder.to_owned(),
         ..about.source.clone()
@@ -169,13 +171,13 @@ pub(crate) fn bytes(copies: &Path) -> Result<u64> {
     }
 }
 
-/// Brings everything on a folder's file system to the disk.
+/// Syncs the file system of a folder.
 pub(crate) fn sync(folder: &Path) -> Result<()> {
     let file = File::open(folder).map_err(FileError::on("open", folder))?;
     Ok(rustix::fs::syncfs(&file).map_err(FileError::on("sync", folder))?)
 }
 
-/// Notes the time. A program that has mapped a file into its memory changes it unseen, until that was written to the disk.
+/// Starts a pass. Writes through a memory mapping do not update the ctime until the pages have been synced.
 fn begin(source: &Path, runs: bool) -> Result<Known> {
     let now = Known::from_now_on();
     if runs {

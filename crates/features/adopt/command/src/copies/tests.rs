@@ -1,4 +1,4 @@
-//! Folders that change while they are copied, and afterwards in the place of the copy.
+//! Tests with folders that change during the copy, and with copies that change afterwards.
 
 use std::collections::BTreeMap;
 use std::os::unix::fs::{FileTypeExt as _, MetadataExt as _, chown};

@@ -1,5 +1,5 @@
-//! [`View`]: a folder as the other engine is to have it. Drivers that keep the whole tree of a container, and not only what
-//! it wrote, are translated here: what is below is left out on the way in, and added on the way back.
+//! [`View`]: a folder in the form that the other engine needs. Some drivers store a container's whole tree instead of
+//! its writable layer. For those, the lower layers are left out in a migration and added in a rollback.
 
 use std::collections::BTreeSet;
 use std::ffi::{OsStr, OsString};
@@ -59,7 +59,7 @@ pub(crate) enum Place {
 #[derive(Debug)]
 pub(crate) struct Item {
     pub meta: Metadata,
-    /// To open it: nobody can put another folder on the way.
+    /// A path through the open parent, so that no folder in it can be swapped.
     pub path: PathBuf,
     pub place: Place,
 }
@@ -100,7 +100,7 @@ impl View {
 
     pub fn meta(&self) -> Result<Metadata> {
         let path = self.path();
-        Ok(std::fs::metadata(path).map_err(FileError::on("look at", &self.top.name))?)
+        Ok(std::fs::metadata(path).map_err(FileError::on("stat", &self.top.name))?)
     }
 
     /// To read its attributes.
@@ -184,7 +184,7 @@ impl View {
             return Ok(false);
         };
         let below =
-            std::fs::metadata(below.inside("")).map_err(FileError::on("look at", &below.name))?;
+            std::fs::metadata(below.inside("")).map_err(FileError::on("stat", &below.name))?;
         let meta = self.meta()?;
         let rights = |meta: &Metadata| (meta.mode(), meta.uid(), meta.gid());
         Ok(rights(&meta) == rights(&below))
@@ -222,9 +222,8 @@ fn is_same(one: &Metadata, other: &Metadata) -> bool {
     marks(one) == marks(other)
 }
 
-/// What overlayfs puts where something below was removed.
-/// A folder that is open. What lies in it is found by the handle, since a container that runs could put a link in its place
-/// that leads to the host's files.
+/// An open folder. Its entries are found through the handle, because a running container could replace it with a link
+/// to the host's files.
 #[derive(Debug)]
 struct Folder {
     handle: OwnedFd,
@@ -262,7 +261,7 @@ impl Folder {
         match path.symlink_metadata() {
             Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
             meta => {
-                let meta = meta.map_err(FileError::on("look at", self.name.join(name)))?;
+                let meta = meta.map_err(FileError::on("stat", self.name.join(name)))?;
                 Ok(Some((path, meta)))
             }
         }

@@ -1,10 +1,10 @@
-//! Which tasks may leave a node, and whether services are well. Pure.
+//! Decides which tasks can leave a node, and which services lack tasks. Pure.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 
-/// How a scheduler begins to say why a task waits.
+/// The prefix of the scheduler's message for a task that cannot be placed.
 const NOWHERE: &str = "no suitable node";
 
 /// What of a node's work can go to other nodes while it moves.
@@ -12,8 +12,8 @@ const NOWHERE: &str = "no suitable node";
 pub(super) struct Leaving {
     /// Tasks whose services run elsewhere too.
     pub tasks: Vec<String>,
-    /// Whether others stay. The only task of a service may need what is on its host, such as a volume, and stands still
-    /// instead.
+    /// Whether other tasks stay. A service's only task may need something on its host, such as a volume, so it is
+    /// stopped during the migration instead.
     pub some_stay: bool,
 }
 

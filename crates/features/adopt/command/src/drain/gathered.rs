@@ -1,4 +1,4 @@
-//! Which tasks have come together on a node, because the hosts of the others have moved. Pure.
+//! Finds services whose tasks all ended up on one node while other hosts were migrated. Pure.
 
 use std::collections::BTreeMap;
 
@@ -6,8 +6,8 @@ use serde_json::Value;
 
 use super::decision::each;
 
-/// Half the tasks of each service that runs on this node alone, though it could run on others: as long as this node is away,
-/// nobody would do its work. A new task of theirs goes where the least is to do.
+/// Half the tasks of each service that runs only on this node but could run on others: the service would be down while
+/// this node is. Their replacements go to the least loaded nodes.
 pub(super) fn gathered(
     node_id: &str,
     tasks: &Value,

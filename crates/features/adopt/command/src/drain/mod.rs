@@ -1,7 +1,7 @@
-//! Takes a node's tasks to other nodes before its host moves, so that no request is lost, and gives it tasks again.
+//! Drains a node before its host is migrated, so that no request is lost, and activates it afterwards.
 //!
-//! A node is drained if all its tasks can leave. Else it is paused, and those that can are ended one by one. Where it
-//! stands is in the swarm: such a node has a label, whoever goes on with it.
+//! A node is drained if all its tasks can leave. Otherwise it is paused, and the tasks that can leave are removed one
+//! by one. The state is kept in the swarm, as a node label, so any later run can resume.
 
 mod decision;
 mod gathered;
@@ -21,7 +21,7 @@ use crate::host::Api;
 
 pub(crate) use self::decision::each;
 
-/// On a node that had to let its tasks go.
+/// Marks a node that was drained or paused for its migration.
 const LABEL: &str = "skep.adopt.drained";
 /// How long tasks may take to start elsewhere, or a node to return, before the command stops.
 const PATIENCE: Duration = Duration::from_secs(300);
@@ -30,7 +30,7 @@ const SPREAD_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long the managers may take to accept a change of a node: with dockerd's, an election takes 20 s.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(60);
 const POLL: Duration = Duration::from_millis(300);
-/// How long dockerd lets a task serve on that no manager knows any more: it leaves the tables of other nodes first.
+/// How long dockerd keeps a removed task running while it is taken out of other nodes' tables.
 const FAREWELL: Duration = Duration::from_secs(3);
 /// Below the folder that dockerd is given with `--exec-root`.
 const CONTROL_SOCKET: &str = "swarm/control.sock";
@@ -41,7 +41,7 @@ pub(crate) struct Drain<'a> {
     say: fn(&str),
     /// Of dockerd: it can end single tasks.
     control: Option<PathBuf>,
-    /// Services that lacked tasks before anything moved. Nobody waits for them.
+    /// Services that lacked tasks before the migration. They are not waited for.
     short_before: BTreeMap<String, String>,
 }
 
@@ -67,7 +67,7 @@ impl<'a> Drain<'a> {
         if leaving.tasks.is_empty() || (leaving.some_stay && control.is_none()) {
             return Ok(());
         }
-        (self.say)(&format!("{name}: its tasks go to other nodes"));
+        (self.say)(&format!("{name}: moving its tasks to other nodes"));
         let cleared = match control {
             Some(socket) => self.end_each(id, &leaving.tasks, socket),
             None => set_availability(self.engine, id, Some("drain")),
@@ -83,7 +83,7 @@ impl<'a> Drain<'a> {
         cleared
     }
 
-    /// Has services run elsewhere too that have come together on this node. Those that do not start there come back.
+    /// Spreads services whose tasks are all on this node. Tasks that do not start elsewhere come back.
     fn spread(&self, id: &str, name: &str) -> Result<()> {
         let Some(control) = self.control.as_deref() else {
             return Ok(());
@@ -93,14 +93,16 @@ impl<'a> Drain<'a> {
         if some.is_empty() {
             return Ok(());
         }
-        (self.say)(&format!("{name}: services that run only here spread"));
+        (self.say)(&format!(
+            "{name}: spreading services that run only on this node"
+        ));
         let spread = self.end_each(id, &some, control).and_then(|()| {
             wait_within(SPREAD_TIMEOUT, "tasks to run elsewhere", || {
                 self.has_left(id, &some)
             })
         });
         if let Err(error) = spread {
-            (self.say)(&format!("{name}: they stay here: {error}"));
+            (self.say)(&format!("{name}: failed to spread them: {error}"));
         }
         activate(self.engine, id)
     }
@@ -110,7 +112,7 @@ impl<'a> Drain<'a> {
         for task in tasks {
             let removed = self.engine.wait(skep_rpc::remove_task(control, task));
             removed.map_err(|status| AdoptError::Api {
-                asked: format!("end task {task}"),
+                asked: format!("remove task {task}"),
                 why: status.message().to_owned(),
             })?;
         }
@@ -164,13 +166,13 @@ fn control_socket(engine: &Api) -> Option<PathBuf> {
     control.exists().then_some(control)
 }
 
-/// Makes a node active again that had to let its tasks go for its move. `engine` is that of a manager.
+/// Activates a node that was drained or paused for its migration. `engine` is a manager's.
 pub(crate) fn activate(engine: &Api, id: &str) -> Result<()> {
     set_availability(engine, id, None)
 }
 
-/// Lets a node have no more tasks, or makes it active again if that was for its move. An election may be under way, and
-/// others may change the node.
+/// Sets a node's availability, or activates it again if it was changed for the migration. Retries, because an election
+/// may be under way and others may update the node.
 fn set_availability(engine: &Api, id: &str, wanted: Option<&str>) -> Result<()> {
     let begun = Instant::now();
     loop {
@@ -200,10 +202,10 @@ fn try_availability(engine: &Api, id: &str, wanted: Option<&str>) -> Result<()> 
     Ok(())
 }
 
-/// Asks again and again until the answer is none. It says what is missing; errors are those of an election.
+/// Polls until `missing` returns `None`. Errors are retried, since they occur during an election.
 pub(crate) fn wait_for(what: &str, missing: impl FnMut() -> Result<Option<String>>) -> Result<()> {
     let waited = wait_within(PATIENCE, what, missing);
-    waited.map_err(|error| AdoptError::Refused(format!("{error}; run this again to go on")))
+    waited.map_err(|error| AdoptError::Refused(format!("{error}; run the command again to resume")))
 }
 
 fn wait_within(
@@ -219,7 +221,10 @@ fn wait_within(
             Err(error) => error.to_string(),
         };
         if begun.elapsed() > limit {
-            let why = format!("waited {} s for {what}: {why}", limit.as_secs());
+            let why = format!(
+                "timed out after {} s waiting for {what}: {why}",
+                limit.as_secs()
+            );
             return Err(AdoptError::Refused(why));
         }
         std::thread::sleep(POLL);

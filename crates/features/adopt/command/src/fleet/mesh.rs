@@ -1,4 +1,4 @@
-//! Whether a host leads clients to the services. A node is ready some time before its routing mesh has heard of the tasks.
+//! Checks that a host serves published ports. A node is ready some time before its routing mesh knows the tasks.
 
 use std::net::{IpAddr, SocketAddr, TcpStream};
 use std::time::Duration;

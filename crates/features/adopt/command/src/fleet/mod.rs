@@ -1,5 +1,5 @@
-//! `skep adopt --swarm`: the other hosts of a swarm move, one after the other. Where it stands is in the swarm itself, so
-//! whoever calls it again goes on.
+//! `skep adopt --swarm`: migrates the other hosts of a swarm one at a time. Progress is stored in the swarm itself, so
+//! running the command again resumes.
 //!
 //! - `mesh`: whether a host answers on published ports.
 //! - `plan`: the order.
@@ -15,7 +15,7 @@ use crate::drain::{Drain, activate, wait_for};
 use crate::error::{AdoptError, Result};
 use crate::host::Api;
 
-/// Says what is being done.
+/// Prints a progress message.
 type Tell = fn(&str);
 
 /// The swarm, as a manager on this host sees it.
@@ -25,12 +25,12 @@ struct Fleet<'a> {
     say: Tell,
 }
 
-/// Asks all hosts but this one what comes along, and fails if something hinders a move.
+/// Runs a dry run on all other hosts, and fails if one has a blocker.
 pub(crate) fn survey_others(engine: &Api, say: Tell) -> Result<()> {
     Fleet::open(engine, say)?.survey().map(drop)
 }
 
-/// Moves all hosts but this one, which the caller moves at the end. Stops at the first trouble.
+/// Migrates all hosts but this one, which the caller migrates last. Stops at the first error.
 pub(crate) fn move_others(engine: &Api, say: Tell) -> Result<()> {
     Fleet::open(engine, say)?.run()
 }
@@ -39,8 +39,7 @@ impl<'a> Fleet<'a> {
     fn open(engine: &'a Api, say: Tell) -> Result<Self> {
         let info = engine.get("/info")?;
         if info["Swarm"]["ControlAvailable"] != true {
-            let why =
-                "this host is no manager of a swarm: run this on one, or `skep adopt` on each host";
+            let why = "this host is not a swarm manager: run this on a manager, or run `skep adopt` on each host";
             return Err(AdoptError::Refused(why.to_owned()));
         }
         let own_id = info["Swarm"]["NodeID"].as_str().unwrap_or_default();
@@ -63,7 +62,7 @@ impl<'a> Fleet<'a> {
             return Err(AdoptError::Refused(why));
         }
         for member in others.iter().filter(|member| !member.is_moved) {
-            (self.say)(&format!("{}: what comes along", member.name));
+            (self.say)(&format!("{}: dry run", member.name));
             remote::run(&member.addr, Order::Survey)?;
         }
         Ok(others)

@@ -1,4 +1,4 @@
-//! In which order the hosts of a swarm move. Pure.
+//! The order in which the hosts of a swarm are migrated. Pure.
 
 use serde_json::Value;
 use skep_objects::DATA_PATH_LABEL;
@@ -26,7 +26,7 @@ pub(super) struct Member {
     pub(super) is_ready: bool,
 }
 
-/// The hosts in the order of their moves, from the nodes as the API lists them.
+/// The hosts in migration order, from the API's list of nodes.
 pub(super) fn order(nodes: &Value, own_id: &str) -> Vec<Member> {
     let mut members: Vec<Member> = each(nodes).map(|node| member(node, own_id)).collect();
     members.sort_by(|a, b| (a.turn, &a.name, &a.id).cmp(&(b.turn, &b.name, &b.id)));

@@ -1,4 +1,4 @@
-//! What other hosts are asked to do, over SSH.
+//! Runs `skep adopt` on other hosts over SSH.
 
 use std::process::{Command, ExitStatus};
 
@@ -7,7 +7,7 @@ use crate::error::{AdoptError, Result};
 /// A command on another host.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Order {
-    /// Says what comes along; fails if something hinders the move.
+    /// A dry run. Fails if the host has a blocker.
     Survey,
     Move,
 }
@@ -50,9 +50,7 @@ pub(super) fn run(addr: &str, order: Order) -> Result<()> {
 
 fn reason(status: ExitStatus) -> String {
     match status.code() {
-        Some(255) => {
-            "this host cannot sign in there; `ssh` has to work without a password".to_owned()
-        }
+        Some(255) => "SSH login failed; `ssh` must work without a password".to_owned(),
         Some(127) => "skep is not installed there".to_owned(),
         _ => format!("it failed with {status}"),
     }

@@ -1,4 +1,4 @@
-//! [`Living`]: a container that goes on without dockerd, and how it is ended then.
+//! [`Living`]: a container that keeps running without dockerd (`live-restore`), and how to stop it.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -18,7 +18,7 @@ use skep_files::FileError;
 use crate::error::{AdoptError, Result};
 use crate::mounts;
 
-/// Docker's own, where nobody said another.
+/// Docker's default stop timeout.
 const STOP_SECONDS: u64 = 10;
 /// How long the kernel may take to end what was killed.
 const KILL_TIMEOUT: Duration = Duration::from_secs(20);
@@ -78,7 +78,7 @@ impl Living {
     /// Its first process, if that runs.
     fn process(&self) -> Option<OwnedFd> {
         let handle = pidfd_open(Pid::from_raw(self.pid)?, PidfdFlags::empty()).ok()?;
-        // Another one may have its number since.
+        // Its pid may have been reused.
         self.has(self.pid).then_some(handle)
     }
 
@@ -131,7 +131,7 @@ impl Living {
                 return Ok(());
             }
             if begun.elapsed() > KILL_TIMEOUT {
-                let why = format!("Processes of container {} do not end: {left:?}", self.id);
+                let why = format!("Processes of container {} did not exit: {left:?}", self.id);
                 return Err(AdoptError::Refused(why));
             }
             for pid in left.into_iter().filter_map(Pid::from_raw) {

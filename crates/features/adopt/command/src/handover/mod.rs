@@ -1,5 +1,5 @@
-//! Containers that outlive dockerd (`live-restore`) move one after the other: while one stops and starts, the others run,
-//! with Docker's processes or with skep's, on the same bridges.
+//! Migrates `live-restore` containers one at a time. While one restarts, the others keep running on the same bridges,
+//! under Docker or skep.
 //!
 //! ```text
 //! <skep>/adopt/handover   what still runs with Docker, and the steps that bring each here
@@ -33,7 +33,7 @@ struct Wave {
     steps: Vec<Step>,
 }
 
-/// What runs with Docker still. dockerd answers for the last time.
+/// The containers that still run under Docker, inspected just before dockerd stops.
 #[derive(Debug)]
 pub(crate) struct Handover(Vec<Living>);
 
@@ -43,7 +43,7 @@ impl Handover {
         for id in running {
             let container = dockerd.get(&format!("/containers/{id}/json"))?;
             if container["State"]["Paused"] == true {
-                // It could not hear its stop signal.
+                // A paused container cannot handle its stop signal.
                 dockerd.post(
                     &format!("/containers/{id}/unpause"),
                     &serde_json::Value::Null,
@@ -107,7 +107,7 @@ fn save(skep: &Path, waves: &[Wave]) -> Result<()> {
     Ok(written.map_err(FileError::on("write", path))?)
 }
 
-/// Moves what is left, and says how long the one that was away longest stood still.
+/// Migrates the remaining containers, and returns the longest downtime.
 pub(crate) fn go_on(site: &mut Site, skep: &Api) -> Result<Option<Duration>> {
     let mut longest = None;
     let mut is_open = false;
@@ -145,13 +145,13 @@ pub(crate) fn go_on(site: &mut Site, skep: &Api) -> Result<Option<Duration>> {
         site.skepd.start(&site.log("skepd"))?;
         start::await_answer(skep)?;
         let ids = wave.containers.into_iter().map(|it| it.id).collect();
-        // Whoever fails is tried again, and named, when all are here.
+        // A container that fails to start is retried and reported after all are migrated.
         start::start_all(skep, &ids);
         longest = longest.max(Some(begun.elapsed()));
     }
 }
 
-/// Ends these, each in its own time.
+/// Stops these in parallel, each with its own timeout.
 fn end(containers: &[Living]) -> Result<()> {
     std::thread::scope(|scope| {
         let ends: Vec<_> = containers
@@ -159,14 +159,15 @@ fn end(containers: &[Living]) -> Result<()> {
             .map(|container| scope.spawn(|| container.end()))
             .collect();
         ends.into_iter().try_for_each(|end| {
-            let failed = || AdoptError::Refused("a container's end cannot be awaited".to_owned());
+            let failed =
+                || AdoptError::Refused("failed to wait for a container to stop".to_owned());
             end.join().map_err(|_| failed())?
         })
     })
 }
 
-/// Called when skep's daemon starts: brings what is left where none of it runs any more, as after a reboot. Says whether
-/// everything is here.
+/// Called when skep's daemon starts: migrates the remaining containers if none of them runs, as after a reboot. Returns
+/// whether all are migrated.
 pub(crate) fn settle(skep: &Path, journal: &mut Journal) -> Result<bool> {
     let waves = load(skep)?;
     if waves

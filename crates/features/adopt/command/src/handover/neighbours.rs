@@ -1,5 +1,5 @@
-//! dockerd 28 gives containers random hardware addresses, and skep gives them others. Whoever remembers the old one of a
-//! container would send to nobody for half a minute.
+//! Flushes stale neighbour (ARP and NDP) entries. dockerd 28 gives containers random MAC addresses and skep assigns
+//! different ones, so a cached entry would lose packets for half a minute.
 
 use std::net::IpAddr;
 use std::path::Path;
@@ -7,8 +7,8 @@ use std::path::Path;
 use skep_netlink::route::{Neighbour, RouteSocket};
 use skep_netlink::{Mac, NetlinkError, Netns};
 
-/// Has the host's bridges, and the network namespaces of these processes, ask anew who has these addresses. Where that
-/// fails, the kernel does it later by itself.
+/// Deletes the entries for these addresses on the host's bridges and in the network namespaces of these processes. If
+/// that fails, they expire later.
 pub(super) fn forget(addresses: &[IpAddr], bridges: &[String], pids: impl Iterator<Item = i64>) {
     let _ = delete(addresses, |name| bridges.iter().any(|it| it == name));
     for pid in pids {

@@ -4,13 +4,14 @@ use std::ops::Range;
 
 use super::living::Living;
 
-/// Ranges of containers that stop together, one range after the other. The containers are put into their order.
+/// Sorts the containers, and returns the ranges that stop together, in order.
 ///
-/// skep gives each the lowest free address and knows nothing of those that still run with Docker. So whoever has a lower
-/// address in a network goes before or together with the others there. Whoever needs another's network goes with it.
+/// skep assigns the lowest free address and does not know the containers that still run under Docker. So a container
+/// with a lower address in a network goes before or with the others there. One that uses another's network goes with
+/// it.
 pub(super) fn waves(containers: &mut [Living]) -> Vec<Range<usize>> {
     let all: Vec<Living> = containers.to_vec();
-    // One without a network of its own has its place beside the one whose it uses.
+    // A container without its own network sorts next to the one whose network it uses.
     let place = |one: &Living| {
         let needed = all.iter().filter(|it| one.needs.contains(&it.id));
         let mut found = std::iter::once(one)

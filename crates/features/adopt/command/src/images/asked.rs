@@ -1,4 +1,4 @@
-//! Images of storage drivers whose folders skep cannot use: dockerd saves them, while it runs.
+//! Exports images through the running dockerd, for storage drivers whose folders skep cannot use.
 
 use std::collections::BTreeSet;
 use std::io::{self, Read};
@@ -43,7 +43,7 @@ pub(crate) fn list(host: &Host, used: &BTreeSet<String>) -> Result<Vec<ListedIma
 }
 
 impl ListedImage {
-    /// Has dockerd save it, and loads that. `read` hears of the bytes that came.
+    /// Has dockerd save it, and loads that. `read` receives the bytes that came.
     pub fn take(
         &self,
         host: &Host,
@@ -81,7 +81,7 @@ impl ListedImage {
     }
 }
 
-/// The body of an answer, for a reader that waits.
+/// A response body as a blocking reader.
 struct Answer<'a, S, C> {
     api: &'a Api,
     stream: S,

@@ -1,4 +1,4 @@
-//! Images of dockerd's own store, with the driver `overlay2`.
+//! Reads images from dockerd's classic store with the `overlay2` driver.
 //!
 //! ```text
 //! image/overlay2/repositories.json              names, and the ids that they lead to
@@ -50,7 +50,7 @@ impl<'a> ClassicStore<'a> {
         Ok(names)
     }
 
-    /// Images that have a name, or that a container was made from; each, or why it cannot come.
+    /// Images that are tagged or used by a container, each with an error if it cannot be migrated.
     pub fn images(&self, used: &BTreeSet<String>) -> Result<Vec<Found>> {
         let mut wanted = self.names()?;
         for id in used {
@@ -99,14 +99,17 @@ impl<'a> ClassicStore<'a> {
             Ok::<_, AdoptError>(text.trim().to_owned())
         };
         if read("diff")? != diff_id {
-            return Err(AdoptError::content(known, "it is about another layer"));
+            return Err(AdoptError::content(
+                known,
+                "the record belongs to another layer",
+            ));
         }
         let dir = self
             .root
             .join("overlay2")
             .join(read("cache-id")?)
             .join("diff");
-        fs::metadata(&dir).map_err(FileError::on("look at", &dir))?;
+        fs::metadata(&dir).map_err(FileError::on("stat", &dir))?;
         Ok(FoundLayer {
             diff_id: diff_id.to_owned(),
             archive: ForeignArchive::Notes(known.join("tar-split.json.gz")),

@@ -1,4 +1,4 @@
-//! Images of containerd's store, which dockerd uses since its release 29, and before that where it was told to.
+//! Reads images from containerd's store, which dockerd uses by default since release 29, and optionally before.
 //!
 //! ```text
 //! io.containerd.metadata.v1.bolt/meta.db           names and what they lead to; what the snapshot of a layer is called
@@ -22,12 +22,12 @@ use crate::error::{AdoptError, Result};
 
 /// Where dockerd has its images among those of others.
 const NAMESPACE: &str = "moby";
-/// Names of images that have none.
+/// The name prefix of untagged images.
 const DANGLING: &str = "moby-dangling@";
 /// Go counts seconds from the year 1.
 const YEAR_1970: i64 = 62_135_596_800;
 
-/// What a manifest or an index names.
+/// An OCI descriptor in a manifest or an index.
 #[derive(Debug, Clone, Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct Named {
@@ -95,7 +95,7 @@ impl ContainerdStore {
         })
     }
 
-    /// Images that have a name, or that a container was made from; each, or why it cannot come.
+    /// Images that are tagged or used by a container, each with an error if it cannot be migrated.
     pub fn images(&self, used: &BTreeSet<String>) -> Result<Vec<Found>> {
         let mut found = Vec::new();
         for (digest, target) in self.targets(used)? {
@@ -167,14 +167,14 @@ impl ContainerdStore {
                     });
                     images.push((distance.unwrap_or(u32::MAX), image));
                 }
-                // Nobody has asked for this platform.
+                // This platform was not pulled.
                 Err(error) => missing = Some(error),
             }
         }
         images.sort_by_key(|(distance, _)| *distance);
         let mut images = images.into_iter().map(|(_, image)| image);
         let Some(best) = images.next() else {
-            let nothing = || AdoptError::Refused("its index names no image".to_owned());
+            let nothing = || AdoptError::Refused("its index lists no image".to_owned());
             return Err(missing.unwrap_or_else(nothing));
         };
         let others: Vec<FoundImage> = images
@@ -195,7 +195,7 @@ impl ContainerdStore {
         (digest, media_type): (&str, &str),
         manifest: &Document,
     ) -> Result<FoundImage> {
-        let cut = || AdoptError::content(self.blob(digest), "it is no manifest of an image");
+        let cut = || AdoptError::content(self.blob(digest), "not an image manifest");
         let config = manifest.config.as_ref().ok_or_else(cut)?;
         let text = std::fs::read(self.blob(&config.digest));
         let text = text.map_err(skep_files::FileError::on("read", self.blob(&config.digest)))?;
@@ -228,13 +228,13 @@ impl ContainerdStore {
         let digests = blobs.iter().map(|blob| blob.digest.as_str());
         for digest in digests.chain([digest, &config.digest]) {
             let file = self.blob(digest);
-            std::fs::metadata(&file).map_err(skep_files::FileError::on("look at", &file))?;
+            std::fs::metadata(&file).map_err(skep_files::FileError::on("stat", &file))?;
             found.blobs.push((digest.to_owned(), file));
         }
         Ok(found)
     }
 
-    /// What an index says of one of its images: where it comes from, what is in it.
+    /// The attestations that an index has for one of its images: provenance and SBOM.
     fn statements(&self, image: &str, manifests: &[Named]) -> Vec<PathBuf> {
         let about = |entry: &&Named| {
             let of = entry.annotations.get("vnd.docker.reference.digest");
@@ -282,7 +282,7 @@ impl ContainerdStore {
     }
 }
 
-/// People know an image by what its names lead to.
+/// Users know an image by the digest that its names point to.
 fn named(image: FoundImage, id: &str, target: Target) -> FoundImage {
     FoundImage {
         id: id.to_owned(),

@@ -1,4 +1,4 @@
-//! [`FoundImage`]: an image as one of Docker's stores has it, and how it gets into skep's.
+//! [`FoundImage`]: an image in one of Docker's stores, and its import into skep's.
 
 use std::path::{Path, PathBuf};
 
@@ -9,10 +9,10 @@ use skep_objects::reference::Reference;
 use crate::error::{AdoptError, Result};
 use crate::tree::Linker;
 
-/// An image, or the name of one that cannot come, and why.
+/// An image, or the name of one that cannot be migrated and the reason.
 pub(crate) type Found = std::result::Result<FoundImage, (String, AdoptError)>;
 
-/// An image that can come along.
+/// An image that can be migrated.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct FoundImage {
     /// What `docker inspect` says.
@@ -28,7 +28,7 @@ pub(crate) struct FoundImage {
     pub names: Vec<Reference>,
     /// RFC 3339.
     pub last_tagged: Option<String>,
-    /// Statements about it, as they lie in the store.
+    /// Its attestations, as files in the store.
     pub statements: Vec<PathBuf>,
 }
 
@@ -43,7 +43,7 @@ pub(crate) struct FoundLayer {
 }
 
 impl FoundImage {
-    /// Brings it into skep's store, once that settles. `copied` hears of bytes that had to be copied.
+    /// Adds it to skep's store, effective at the next commit. `copied` receives the bytes that had to be copied.
     pub fn take(&self, adoption: &mut Adoption, copied: &mut dyn FnMut(u64)) -> Result<()> {
         for (digest, file) in &self.blobs {
             adoption.blob(digest, file)?;

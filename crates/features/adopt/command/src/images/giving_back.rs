@@ -1,4 +1,5 @@
-//! The way back of images: those that came to skep since the move go to dockerd, the others go from skep's store.
+//! Rollback of images: those added to skep since the migration are sent to dockerd, the others are removed from skep's
+//! store.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -15,7 +16,7 @@ use crate::error::{AdoptError, Result};
 use crate::finding::Finding;
 use crate::host::Host;
 
-/// Notes which images skep has, before the first of a move comes.
+/// Notes which images skep has, before the first of a migration comes.
 pub(super) fn note_own(host: &Host, store: &Images) -> Result<()> {
     let path = own_path(host);
     if path.exists() {
@@ -33,7 +34,7 @@ fn own_path(host: &Host) -> PathBuf {
     host.adoption().join("images.json")
 }
 
-/// Images that skep did not have before the move.
+/// Images that skep did not have before the migration.
 fn new_images(host: &Host, store: &Images) -> Result<Vec<Image>> {
     let path = own_path(host);
     let own = match fs::read(&path) {
@@ -69,7 +70,9 @@ pub(super) fn give_back(host: &Host, store: &Images) -> Result<Vec<Finding>> {
         for tag in &image.tags {
             if let Err(error) = give(host, store, image, tag) {
                 let name = tag.familiar();
-                let what = format!("Image {name} stays with skep: {error}.");
+                let what = format!(
+                    "Failed to move image {name} to Docker, so it stays with skep: {error}."
+                );
                 findings.push(Finding::stays(what, "Build or pull it again"));
             }
         }

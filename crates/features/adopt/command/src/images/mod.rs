@@ -1,7 +1,7 @@
-//! Images of both stores of Docker, linked into skep's.
+//! Migrates images from both of Docker's stores by hard-linking them into skep's.
 //!
-//! They are no steps of the journal: they are added to skep's store, which takes nothing from anybody, and what is there is
-//! not done again. So this can be broken off and repeated at any moment. The way back removes them.
+//! This does not use the journal: it only adds to skep's store and skips what is already there, so it can be
+//! interrupted and repeated at any time. A rollback removes the images.
 
 mod asked;
 mod classic;
@@ -30,17 +30,17 @@ pub(crate) use containerd::ContainerdStore;
 use one_mount::OneMount;
 use source::Source;
 
-/// How often what was taken in comes to the disk: at most so much is done again after a crash.
+/// How often imported images are synced. At most this much work is repeated after a crash.
 const SETTLE_EVERY: Duration = Duration::from_secs(5);
 
-/// Hears how far copying is.
+/// Receives the copy progress.
 type Tell = dyn FnMut(&str);
 
-/// The images of a host as a part of its move.
+/// The images of a host as a part of its migration.
 #[derive(Default)]
 pub struct Images {
     tell: Option<Box<Tell>>,
-    /// Names that this move gave; those that Docker took back meanwhile go again.
+    /// Tags that this migration added. Those that Docker has removed since are removed again.
     names: BTreeSet<Reference>,
 }
 
@@ -51,7 +51,7 @@ impl fmt::Debug for Images {
 }
 
 impl Images {
-    /// Says now and then how far it is, where content has to be copied.
+    /// Reports progress if data has to be copied.
     pub fn telling(tell: impl FnMut(&str) + 'static) -> Self {
         Self {
             tell: Some(Box::new(tell)),
@@ -59,7 +59,7 @@ impl Images {
         }
     }
 
-    /// Takes in what is not here yet.
+    /// Imports the images that skep does not have yet.
     fn take(&mut self, host: &Host) -> Result<()> {
         let shown = OneMount::of(source::root(host), &host.skep);
         let shown = shown.as_ref().map(|both| (&*both.from, &*both.to));
@@ -82,7 +82,7 @@ impl Images {
             Source::Folders(images) => {
                 for image in images {
                     match image.take(&mut adoption, &mut hear) {
-                        // Somebody removed it meanwhile.
+                        // It was removed meanwhile.
                         Err(error) if error.is_missing() => continue,
                         done => done?,
                     }
@@ -138,7 +138,7 @@ impl Part for Images {
         Ok(Vec::new())
     }
 
-    /// Images that came to skep since the move go to dockerd; those that it has go from here.
+    /// Images that came to skep since the migration go to dockerd; those that it has go from here.
     fn after_return(&mut self, host: &Host) -> Result<Vec<Finding>> {
         giving_back::give_back(host, &open(&host.skep)?)
     }

@@ -1,5 +1,5 @@
-//! [`OneMount`]: folders of both engines in one mount. Links do not lead from one mount to another, though it be the same
-//! file system, and dockerd mounts its data root onto itself where the host's mounts are private.
+//! [`OneMount`]: shows the folders of both engines in one mount. Hard links cannot cross mounts, even on the same file
+//! system, and dockerd bind-mounts its data root onto itself where the host's mounts are private.
 
 use std::fs;
 use std::os::fd::{AsRawFd, OwnedFd};
@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use rustix::fs::{AtFlags, CWD, StatxFlags, statx};
 use rustix::mount::{OpenTreeFlags, open_tree};
 
-/// Two folders as a mount shows them that nobody else sees, and nothing is mounted in.
+/// Two folders in a private, detached mount that has no submounts.
 #[derive(Debug)]
 pub(super) struct OneMount {
     _tree: OwnedFd,
@@ -52,7 +52,7 @@ impl Place {
         let found = statx(CWD, &folder, AtFlags::empty(), StatxFlags::MNT_ID).ok()?;
         let mounts = fs::read_to_string("/proc/self/mountinfo").ok()?;
         let number = found.stx_mnt_id.to_string();
-        // Its number, that of the mount below, the device, its root, its place.
+        // Mount id, parent id, device, root, mount point.
         let mut mounts = mounts
             .lines()
             .map(|line| line.split(' ').collect::<Vec<_>>());

@@ -1,4 +1,4 @@
-//! Which images dockerd has, and in what form skep can have them.
+//! Lists dockerd's images, and decides whether skep links or exports them.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -10,7 +10,7 @@ use super::found::{FoundImage, json};
 use crate::error::{AdoptError, Result};
 use crate::host::Host;
 
-/// The images of a host, and those that cannot come: how they are called, and why.
+/// The images of a host, and the names of those that cannot be migrated, with the reason.
 #[derive(Debug)]
 pub(crate) struct FoundImages {
     pub source: Source,

@@ -1,4 +1,4 @@
-//! What a dry run says of images: what comes along, what it costs, what stays.
+//! Dry-run findings for images: what is migrated, how much is copied, and what is left behind.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -28,16 +28,16 @@ pub(super) fn findings(host: &Host) -> Result<Vec<Finding>> {
         Source::Asked { why, images } => (images.len(), SAVED_BYTES_A_SECOND, why.as_str()),
     };
     let what = match bytes {
-        0 => "Nothing is copied: files are linked".to_owned(),
+        0 => "Nothing is copied: files are hard-linked".to_owned(),
         _ => {
             let (size, time) = (size(bytes), time(bytes / speed));
-            format!("{why}{size} are copied, in about {time}, before anything stops")
+            format!("{why}{size} will be copied before anything stops, in about {time}")
         }
     };
     if count > 0 {
         let all = match count {
-            1 => "1 image comes along".to_owned(),
-            _ => format!("{count} images come along"),
+            1 => "1 image will be migrated".to_owned(),
+            _ => format!("{count} images will be migrated"),
         };
         findings.push(Finding {
             copied_bytes: bytes,
@@ -63,11 +63,11 @@ fn nameless(host: &Host) -> Result<Option<Finding>> {
     let ids = all.as_array().into_iter().flatten();
     let ids = ids.filter_map(|image| image["Id"].as_str());
     let count = ids.filter(|id| !used.contains(*id)).count();
-    let advice = "Name those that you need: docker tag ID NAME";
+    let advice = "Tag those that you need: docker tag ID NAME";
     let what = match count {
         0 => return Ok(None),
-        1 => "1 image without a name stays with Docker.".to_owned(),
-        _ => format!("{count} images without a name stay with Docker."),
+        1 => "1 untagged image stays with Docker.".to_owned(),
+        _ => format!("{count} untagged images stay with Docker."),
     };
     Ok(Some(Finding::stays(what, advice)))
 }
@@ -100,6 +100,6 @@ fn is_linkable(from: &Path, to: &Path) -> Result<bool> {
 fn place(folder: &Path) -> Result<(u32, u32, u64)> {
     let wanted = StatxFlags::MNT_ID;
     let found = rustix::fs::statx(CWD, folder, AtFlags::empty(), wanted);
-    let found = found.map_err(FileError::on("look at", folder))?;
+    let found = found.map_err(FileError::on("stat", folder))?;
     Ok((found.stx_dev_major, found.stx_dev_minor, found.stx_mnt_id))
 }

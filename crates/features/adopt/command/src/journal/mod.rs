@@ -1,13 +1,13 @@
-//! What a move changes, on disk before it happens, so that it goes on or goes back after a crash.
+//! The write-ahead journal of a migration, so that it can be resumed or rolled back after a crash.
 //!
 //! ```text
 //! journal      a JSON value a line
 //!   {"begin":[step, ...]}        written and synced before the first of these steps is done
-//!   {"end":null}                 all of them are done, and on the disk
+//!   {"end":null}                 all of them are done, and on disk
 //!   {"return":null}              from here on everything is undone, the last step first
 //! ```
 //!
-//! Each step can be done again, and undone again: whoever comes after a crash need not know how far it got. There is no
+//! Doing and undoing a step are idempotent, so recovery need not know how far the migration got. There is no
 //! file before the first line, and it is there whole or not at all.
 
 use std::fs::{self, OpenOptions};
@@ -30,7 +30,7 @@ enum Line {
     Return(()),
 }
 
-/// The journal of one move.
+/// The journal of one migration.
 #[derive(Debug)]
 pub struct Journal {
     path: PathBuf,
@@ -38,7 +38,7 @@ pub struct Journal {
     /// Steps from here on may be half done.
     done: usize,
     returns: bool,
-    /// Steps that may still be done before the next one fails: tests end a move wherever they like.
+    /// Steps that may still be done before the next one fails: tests end a migration wherever they like.
     #[cfg(test)]
     pub(crate) fuel: Option<usize>,
 }
@@ -57,7 +57,7 @@ impl Journal {
             Err(error) if error.kind() == ErrorKind::NotFound => String::new(),
             text => text.map_err(FileError::on("read", &path))?,
         };
-        // What a crash cut off was not begun.
+        // A line that a crash truncated was never started.
         let whole = text.rfind('\n').map_or(0, |end| end + 1);
         for line in text[..whole].lines() {
             let line = serde_json::from_str(line);
@@ -92,17 +92,17 @@ impl Journal {
         &self.steps
     }
 
-    /// Whether there are steps that are begun and not known to be on the disk.
+    /// Whether there are steps that are begun and not known to be on disk.
     pub fn is_open(&self) -> bool {
         self.done < self.steps.len()
     }
 
-    /// Whether the way back has begun.
+    /// Whether the rollback has begun.
     pub fn returns(&self) -> bool {
         self.returns
     }
 
-    /// Does these steps in their order; `progress` hears of each that is done.
+    /// Does these steps in their order; `progress` receives each that is done.
     pub fn perform(&mut self, steps: Vec<Step>, progress: &mut dyn FnMut(&Step)) -> Result<()> {
         if !steps.is_empty() {
             self.write(&Line::Begin(steps.clone()))?;
@@ -111,7 +111,7 @@ impl Journal {
         self.go_on(progress)
     }
 
-    /// Does what a crash left, and what it may have left.
+    /// Performs all steps that are not known to be complete.
     pub fn go_on(&mut self, progress: &mut dyn FnMut(&Step)) -> Result<()> {
         for at in self.done..self.steps.len() {
             self.burn()?;
@@ -121,7 +121,7 @@ impl Journal {
         Ok(())
     }
 
-    /// Brings what was done to the disk. It can take seconds where others write much, so that containers start before.
+    /// Syncs the completed steps. This can take seconds under heavy I/O, so containers are started first.
     pub fn seal(&mut self) -> Result<()> {
         if !self.is_open() {
             return Ok(());
@@ -148,7 +148,7 @@ impl Journal {
         Ok(())
     }
 
-    /// Forgets the steps. What they did, or undid, is on the disk then, and final.
+    /// Forgets the steps. What they did, or undid, is on disk then, and final.
     pub fn close(self) -> Result<()> {
         step::sync(&self.steps)?;
         match fs::remove_file(&self.path) {

@@ -1,4 +1,4 @@
-//! Moves that are killed at each step, and go on or back.
+//! Tests that kill a migration at each step, then resume it or roll it back.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! `docker-state.json`: what dockerd notes of its host's place in a swarm, beside SwarmKit's own files.
+//! `docker-state.json`: dockerd's record of its node's addresses, beside SwarmKit's own files.
 
 use std::fs;
 use std::io::ErrorKind;
@@ -21,11 +21,11 @@ pub(super) struct DockerState {
     /// This host's address, as dockerd found it.
     pub local_addr: String,
     pub listen_addr: String,
-    /// What the user told the others to know this node by. Often empty on nodes that have joined.
+    /// The advertise address that the user gave. Often empty on nodes that have joined.
     pub advertise_addr: String,
     pub data_path_addr: String,
     pub join_in_progress: bool,
-    /// What is of no use to skep, and goes back with the node.
+    /// Fields that skep does not use, kept for a rollback.
     #[serde(flatten)]
     pub others: Map<String, Value>,
 }
@@ -54,7 +54,7 @@ impl DockerState {
     /// The same as skep notes it. `known_as` is the address by which the others know this node, where they do.
     pub fn settings(&self, known_as: &str) -> Result<Settings> {
         let refused = |error: &dyn std::fmt::Display| {
-            AdoptError::Refused(format!("this node's addresses in the swarm: {error}"))
+            AdoptError::Refused(format!("resolve this node's swarm addresses: {error}"))
         };
         let all = host_addresses(|_| false).map_err(|error| refused(&error))?;
         let host = Addresses::new(all);

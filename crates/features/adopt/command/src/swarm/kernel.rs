@@ -1,4 +1,4 @@
-//! What this host's kernel can do for a swarm. It is asked, because its version says little of how it was built.
+//! Probes the kernel for features that a swarm needs, because its version says little about how it was built.
 
 use rustix::io::Errno;
 use skep_netlink::nft::{Chain, Family, Hook, NftSocket, Table, Transaction};
@@ -10,7 +10,7 @@ pub(super) fn can_encrypt() -> bool {
     matches!(XfrmSocket::open(0), Ok(Some(_)))
 }
 
-/// Whether it refuses the hook by which the routing mesh sends a task's answers back. Not where it cannot be asked.
+/// Whether it lacks the egress hook that the routing mesh needs for replies. False if the probe cannot run.
 pub(super) fn lacks_mesh() -> bool {
     let refused = Netns::run_in_new(hook_egress).ok().and_then(Result::err);
     refused.is_some_and(|error| error.is(Errno::OPNOTSUPP.raw_os_error()))

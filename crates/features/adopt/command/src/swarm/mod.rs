@@ -1,11 +1,11 @@
-//! The host's place in a swarm: the node's identity and, on managers, the raft log. The containers of its tasks stay with
-//! dockerd, which removes them when it stops, and skep's agent makes new ones for the same tasks.
+//! Migrates the host's swarm membership: the node's identity and, on managers, the raft log. Task containers stay with
+//! dockerd, which removes them when it stops, and skep's agent creates new ones for the same tasks.
 //!
 //! ```text
 //! <docker>/swarm           dockerd's files, which stay as they are
 //! <skep>/swarm             made of them, and a member of the swarm from then on
-//! <skep>/adopt/node-moved  skep may have changed the swarm: the way back begins with skep's files
-//! <docker>/swarm.returned  on the way back, made of skep's files; then its files are linked to <docker>/swarm
+//! <skep>/adopt/node-moved  skep may have changed the swarm: the rollback begins with skep's files
+//! <docker>/swarm.returned  during a rollback, made of skep's files; then its files are linked to <docker>/swarm
 //! ```
 
 mod docker_state;
@@ -31,14 +31,14 @@ use crate::host::{Api, Host};
 use crate::journal::Step;
 use crate::part::Part;
 
-/// How long a node may take to reach its swarm before the user is told. With dockerd's managers an election takes 20 s.
+/// How long a node may take to reach its swarm before that is reported. With dockerd's managers an election takes 20 s.
 const CONTACT_TIMEOUT: Duration = Duration::from_secs(60);
 const CONTACT_POLL: Duration = Duration::from_millis(100);
 
-/// The part of a move that takes the node of a swarm along.
+/// The part of a migration that covers the swarm node.
 #[derive(Debug)]
 pub struct Swarm {
-    /// Says what is being done.
+    /// Prints a progress message.
     tell: fn(&str),
     /// What unlocks the managers' keys, with autolock.
     unlock_key: Option<Kek>,
@@ -52,7 +52,7 @@ impl Swarm {
         }
     }
 
-    /// Lets this node's tasks go to other nodes, if it is a manager, which alone can have them do that.
+    /// Moves this node's tasks to other nodes if it is a manager. A worker cannot do that.
     fn clear(&self, host: &Host) -> Result<()> {
         match managed_node(&host.dockerd)? {
             Some(id) => Drain::open(&host.dockerd, self.tell)?.clear(&id, "This host"),
@@ -60,14 +60,17 @@ impl Swarm {
         }
     }
 
-    /// Lets this node have tasks again, if it had to let them go for the move.
+    /// Activates this node again if it was drained or paused for the migration.
     pub fn welcome_tasks(&self, engine: &Api, command: &str) -> Vec<Finding> {
         let Ok(Some(id)) = managed_node(engine) else {
             return Vec::new();
         };
         let told = |error| {
             let advice = format!("Run `{command} node update --availability active {id}`.");
-            Finding::stays(format!("This node still takes no tasks: {error}."), advice)
+            Finding::stays(
+                format!("Failed to activate this node, so it gets no tasks: {error}."),
+                advice,
+            )
         };
         activate(engine, &id).err().map(told).into_iter().collect()
     }
@@ -129,7 +132,7 @@ impl Part for Swarm {
         let mut findings = survey::survey(host)?;
         let is_member = DockerState::read(&docker_dir(host))?.is_some();
         if is_member && skep_dir(host).join("node.json").exists() {
-            let what = "skep on this host is a node of a swarm already.";
+            let what = "skep on this host is already part of a swarm.";
             findings.push(Finding::hinders(what, "Run `skep swarm leave` first."));
         }
         Ok(findings)
@@ -195,7 +198,7 @@ impl Part for Swarm {
             // The node has left the swarm since.
             fs::create_dir(&returned).map_err(FileError::on("create", &returned))?;
         }
-        // It takes the place of dockerd's old files, which have forgotten what changed.
+        // It replaces dockerd's old files, which lack the changes made since.
         Ok(vec![Step::Link {
             from: returned,
             to: docker,
@@ -239,7 +242,7 @@ fn managed_node(engine: &Api) -> Result<Option<String>> {
 
 fn out_of_reach(swarm: &Value) -> Finding {
     let why = swarm["Error"].as_str().filter(|why| !why.is_empty());
-    let why = why.unwrap_or("no manager answers");
+    let why = why.unwrap_or("no manager responds");
     Finding::stays(
         format!("This node has not reached its swarm yet: {why}."),
         "See `docker info`.",

@@ -1,4 +1,4 @@
-//! Translates the files of a node between dockerd's swarm directory and skep's, both ways: certificates, addresses, known
+//! Converts a node's files between dockerd's swarm directory and skep's, both ways: certificates, addresses, known
 //! managers and, on managers, the raft log entry by entry. Both engines are stopped. `docs/internals/adopt-swarm.md` has
 //! the table.
 
@@ -22,7 +22,7 @@ const DEK_HEADERS: [&str; 2] = ["raft-dek-pending", "raft-dek"];
 /// Makes skep's directory from dockerd's. `known_as` is this node's address, as dockerd said it.
 pub(super) fn to_skep(docker: &Path, skep: &Path, known_as: &str, kek: Option<&Kek>) -> Result<()> {
     let state = DockerState::read(docker)?;
-    let state = state.ok_or_else(|| AdoptError::content(docker, "it has no docker-state.json"))?;
+    let state = state.ok_or_else(|| AdoptError::content(docker, "docker-state.json is missing"))?;
     copy_certificates(docker, skep)?;
     let files = NodeFiles::new(skep);
     let credentials = files.load(kek)?;
@@ -30,7 +30,7 @@ pub(super) fn to_skep(docker: &Path, skep: &Path, known_as: &str, kek: Option<&K
     if credentials.certificate().role() == NodeRole::Manager {
         let keys = raft_keys(&files, kek)?;
         let mut log = etcd::read(&docker.join("raft"), &keys)?.ok_or_else(|| {
-            AdoptError::content(docker.join("raft"), "this manager has no raft log there")
+            AdoptError::content(docker.join("raft"), "this manager's raft log is missing")
         })?;
         // A manager that has joined has 0.0.0.0 in its own record. The others know better.
         let members = log.members();
@@ -54,12 +54,12 @@ pub(super) fn to_docker(
 ) -> Result<()> {
     let (ours, theirs) = (dir(skep), dir(docker));
     let settings = ours.settings()?;
-    let settings = settings.ok_or_else(|| AdoptError::content(skep, "it has no node.json"))?;
+    let settings = settings.ok_or_else(|| AdoptError::content(skep, "node.json is missing"))?;
     let files = NodeFiles::new(skep);
     files.save_for_dockerd(docker, kek)?;
     if files.load(kek)?.certificate().role() == NodeRole::Manager {
         let keys = raft_keys(&files, kek)?;
-        // Without a log the manager was still joining, and dockerd begins with that anew.
+        // Without a log the manager was still joining, and dockerd joins again.
         if let Some(log) = MemberLog::read(&skep.join("raft"), keys.clone())? {
             etcd::write(&log, &docker.join("raft"), keys.current(), &mut random)?;
         }
@@ -97,7 +97,7 @@ fn raft_keys(files: &NodeFiles, kek: Option<&Kek>) -> Result<DekSet> {
         .filter_map(|name| headers.open(name, kek))
     {
         let unusable = |why: &dyn std::fmt::Display| {
-            AdoptError::Refused(format!("the key of this manager's raft log: {why}"))
+            AdoptError::Refused(format!("read the key of this manager's raft log: {why}"))
         };
         let key = opened.map_err(|error| unusable(&error))?;
         let key = <[u8; 32]>::try_from(key.as_slice()).map_err(|error| unusable(&error))?;

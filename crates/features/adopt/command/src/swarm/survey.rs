@@ -1,4 +1,4 @@
-//! What of a swarm does not come along, and when a manager had better stay for now.
+//! Dry-run findings for the swarm: what is not migrated, and when migrating a manager would lose quorum.
 
 use serde_json::Value;
 
@@ -35,9 +35,9 @@ pub(super) fn survey(host: &Host) -> Result<Vec<Finding>> {
         let running = host.dockerd.get("/containers/json")?;
         let is_task = |it: &Value| it["Labels"]["com.docker.swarm.task.id"].is_string();
         let busy = each(&running).any(is_task).then(|| {
-            let advice = "`skep adopt --swarm` on a manager lets other nodes do their work meanwhile. So does \
-                          `docker node update --availability drain` before.";
-            Finding::stays("Tasks on this host stand still while it moves.", advice)
+            let advice = "To keep them running on other nodes, use `skep adopt --swarm` on a manager, or run `docker node update \
+             --availability drain` first.";
+            Finding::stays("Tasks on this host are stopped during the migration.", advice)
         });
         return Ok([worker].into_iter().chain(busy).chain(of_kernel).collect());
     }
@@ -49,7 +49,7 @@ pub(super) fn survey(host: &Host) -> Result<Vec<Finding>> {
         .is_some_and(|id| id.starts_with("FIPS."))
     {
         findings.push(Finding::hinders(
-            "This swarm runs in FIPS mode, which skep does not have.",
+            "This swarm runs in FIPS mode, which skep does not support.",
             "",
         ));
     }
@@ -82,10 +82,11 @@ fn encrypted(networks: &Value) -> Option<Finding> {
         return None;
     }
     let what = format!(
-        "Until all hosts have moved, containers here do not reach those of dockerd nodes on the encrypted networks {}.",
+        "Until all hosts are migrated, containers here cannot reach those on dockerd nodes over the encrypted networks \
+         {}.",
         names.join(", ")
     );
-    let advice = "This kernel has no ESP (modules esp4 and esp6), by which dockerd encrypts";
+    let advice = "This kernel lacks ESP (modules esp4 and esp6), which dockerd uses for encryption";
     Some(Finding::stays(what, advice))
 }
 
@@ -104,7 +105,7 @@ fn each(list: &Value) -> impl Iterator<Item = &Value> {
     list.as_array().into_iter().flatten()
 }
 
-/// Whether the other managers can go on while this one moves.
+/// Whether the other managers keep quorum while this one is migrated.
 fn quorum(nodes: &Value) -> Option<Finding> {
     let managers = each(nodes).map(|node| (node, &node["ManagerStatus"]));
     let managers: Vec<(&Value, &Value)> =
@@ -120,12 +121,13 @@ fn quorum(nodes: &Value) -> Option<Finding> {
     }
     if missing.is_empty() {
         return Some(Finding::stays(
-            "The swarm takes no changes while this manager moves, because the other one is no majority.",
-            "Services go on. With three managers changes go on too.",
+            "The swarm accepts no changes while this manager is migrated, because the other manager alone has no \
+             quorum.",
+            "Services keep running. With three managers the swarm also keeps accepting changes.",
         ));
     }
     let what = format!(
-        "{} of {all} managers do not respond: {}. Without this one the swarm has no majority.",
+        "{} of {all} managers do not respond: {}. Without this one the swarm loses quorum.",
         missing.len(),
         missing.join(", ")
     );
@@ -141,14 +143,14 @@ fn service(service: &Value) -> Option<Finding> {
     let task = &spec["TaskTemplate"];
     if task["Runtime"] == "plugin" {
         let what = format!(
-            "Service {name} installs a plugin. Nodes fetch it anew, without what it has stored."
+            "Service {name} installs a plugin. Nodes will pull it again, without its stored data."
         );
         return Some(Finding::stays(what, "Copy its data yourself."));
     }
     let mut mounts = each(&task["ContainerSpec"]["Mounts"]);
     mounts.any(|mount| mount["Type"] == "cluster").then(|| {
-        let what = format!("Service {name} uses a cluster volume. Its plugin does not come along.");
-        Finding::stays(what, "Install the plugin after the move on each node.")
+        let what = format!("Service {name} uses a cluster volume. Its plugin is not migrated.");
+        Finding::stays(what, "Install the plugin on each node after the migration.")
     })
 }
 
@@ -158,8 +160,8 @@ fn secret(secret: &Value) -> Option<Finding> {
         .as_str()
         .filter(|name| !name.is_empty())?;
     let name = spec["Name"].as_str().unwrap_or_default();
-    let what = format!("Secret {name} comes from the plugin {driver}, which does not come along.");
-    let advice = "Install the plugin after the move on each manager.";
+    let what = format!("Secret {name} comes from the plugin {driver}, which is not migrated.");
+    let advice = "Install the plugin on each manager after the migration.";
     Some(Finding::stays(what, advice))
 }
 
