@@ -199,7 +199,7 @@ fn replicated_volume(cluster: &Cluster) -> String {
 fn order_certificate(cluster: &Cluster) -> String {
     let (manager, folder) = (&cluster.hosts[0], cluster.dir().join("authority"));
     let tests = Path::new(env!("CARGO_MANIFEST_DIR"));
-    let script = fs::read_to_string(tests.join("tests/front_door/authority.py")).unwrap();
+    let script = fs::read_to_string(tests.join("tests/proxy/acme_server.py")).unwrap();
     let script = script.replace("cert_validity_days: 30", "cert_validity_days: 25000");
     fs::create_dir(&folder).unwrap();
     let address = manager.address.to_string();

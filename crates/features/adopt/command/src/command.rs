@@ -14,9 +14,9 @@ use crate::daemon::Daemon;
 use crate::error::{AdoptError, Result};
 use crate::finding::{Fate, Finding};
 use crate::host::{Api, Host};
-use crate::moving::{self, Outcome, Parts};
-use crate::site::{Site, Stage};
-use crate::{discovery, finishing, fleet, guard, start, systemd, turn, undoing};
+use crate::migrate::{self, Outcome, Parts};
+use crate::migration::{Site, Stage};
+use crate::{discovery, finishing, fleet, guard, lock, rollback, start, systemd};
 
 /// The commands that this crate adds to the CLI.
 pub const COMMANDS: &[Command] = &[Command {
@@ -53,7 +53,7 @@ async fn run(context: &Context, matches: &Matches) -> Result<(), CliError> {
     // The migration blocks on files and processes.
     let done = tokio::task::spawn_blocking(move || {
         let skep = Api::new(client, runtime.clone());
-        let _turn = turn::take(&discovery::socket(&skep)?)?;
+        let _turn = lock::take(&discovery::socket(&skep)?)?;
         let root = skep_root(&skep)?;
         let site = Site::load(&root)?;
         if swarm {
@@ -109,13 +109,13 @@ fn adopt(
         if !site.journal()?.is_empty() {
             site.skepd = skepd;
             say("Resuming the interrupted migration");
-            let outcome = moving::complete(&mut site, skep, &mut Parts::new(say), None)?;
+            let outcome = migrate::complete(&mut site, skep, &mut Parts::new(say), None)?;
             return conclude(&outcome);
         }
         if !dry_run {
             site.skepd = skepd;
             let host = site.host(discovery::dockerd(address, runtime.clone()));
-            moving::resume_docker(&mut site, &host, skep)?;
+            migrate::resume_docker(&mut site, &host, skep)?;
         }
     }
     let mut site = discovery::site(skep, root, &dockerd, address)?;
@@ -124,7 +124,7 @@ fn adopt(
     findings.extend(discovery::settings(&site.dockerd.command));
     findings.extend(discovery::start_by_others(&site.dockerd));
     show(&findings);
-    let is_hindered = moving::is_hindered(&findings);
+    let is_hindered = migrate::is_hindered(&findings);
     if dry_run && !is_hindered {
         println!(
             "\nContainers will be down for their own stop and start, plus about 2 seconds. Docker's data is kept \
@@ -135,7 +135,7 @@ fn adopt(
     if is_hindered {
         return refuse("Nothing has changed. Fix the blockers listed above and try again");
     }
-    let outcome = moving::adopt(&mut site, &host, skep, say)?;
+    let outcome = migrate::adopt(&mut site, &host, skep, say)?;
     conclude(&outcome)
 }
 
@@ -160,7 +160,7 @@ fn go_back(site: Option<Site>, skep: &Api, runtime: Handle) -> Result<()> {
     }
     site.skepd = Daemon::serving(&discovery::socket(skep)?, "skep")?;
     let host = site.host(discovery::dockerd(&site.docker_host, runtime));
-    let findings = undoing::undo(&mut site, &host, skep, say)?;
+    let findings = rollback::undo(&mut site, &host, skep, say)?;
     show(&findings);
     println!("Docker runs again, with all data written since the migration.");
     Ok(())

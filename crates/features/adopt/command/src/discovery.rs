@@ -13,8 +13,8 @@ use crate::daemon::{DOCKERS_SETTINGS, Daemon};
 use crate::error::{AdoptError, Result};
 use crate::finding::Finding;
 use crate::host::Api;
+use crate::migration::Site;
 use crate::owners;
-use crate::site::Site;
 
 /// dockerd's flags that say where it is itself, or how much it logs.
 const OWN_FLAGS: [&str; 10] = [

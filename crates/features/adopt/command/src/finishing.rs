@@ -6,8 +6,8 @@ use crate::binds::Bind;
 use crate::cleanup::Cleanup;
 use crate::error::Result;
 use crate::host::adoption;
+use crate::migration::{Site, Stage};
 use crate::purge::purged_with_docker;
-use crate::site::{Site, Stage};
 use crate::{guard, tree};
 
 /// Removes Docker's data. No rollback is possible afterwards.

@@ -15,12 +15,12 @@
 //! - `systemd`, `daemon`: an engine's daemon as a service or a process.
 //! - `drain`: a node's tasks go to other nodes before its host is migrated.
 //! - [`images`], [`swarm`], [`containers`]: the parts.
-//! - `guard`, `traces`, `overlays`: what keeps dockerd from starting, and what it leaves in the kernel.
-//! - `site`, `discovery`: the persistent state of a migration.
+//! - `guard`, `leftovers`, `overlays`: what keeps dockerd from starting, and what it leaves in the kernel.
+//! - `migration`, `discovery`: the persistent state of a migration.
 //! - `handover`: containers that outlive dockerd, one after the other.
-//! - `finishing`, `moving`, `undoing`: `--finish`, and the sequence of a migration and of a rollback.
+//! - `finishing`, `migrate`, `rollback`: `--finish`, and the sequence of a migration and of a rollback.
 //! - [`fleet`]: the other hosts of a swarm, over SSH.
-//! - [`command`]: the command line; `turn` allows one run at a time.
+//! - [`command`]: the command line; `lock` allows one run at a time.
 
 mod binds;
 pub mod bolt;
@@ -44,25 +44,25 @@ pub mod host;
 pub mod images;
 pub mod journal;
 mod layout;
+mod leftovers;
+mod lock;
 mod meter;
+mod migrate;
+mod migration;
 mod mounts;
-mod moving;
 mod overlays;
 mod owners;
 pub mod part;
 mod purge;
-mod site;
+mod rollback;
 mod start;
 mod step;
 pub mod swarm;
 mod systemd;
-mod traces;
 mod tree;
-mod turn;
 mod undo_check;
-mod undoing;
 
 pub use command::COMMANDS;
 pub use finishing::leave;
-pub use moving::settle;
+pub use migrate::settle;
 pub use purge::purged_with_docker;

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use skep_proxy::table::{Entry, Route, Rule, Service, Step, Stream, Table, Target, ToHttps};
 
-use crate::names::check_name;
+use crate::domains::check_name;
 use crate::{Account, Authority, Backend, Labelled, Problem, Sites, Wanted};
 
 pub(crate) const HTTP: u16 = 80;

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use skep_proxy::table::{HeaderChange, Redirect, Rule, Service, Step};
 
 use crate::builder::{Builder, Door, HTTP, HTTPS};
-use crate::names::{authority, check_name};
+use crate::domains::{authority, check_name};
 use crate::{Authority, Backend, Labelled};
 
 /// `caddy`, `caddy_0`, `caddy.reverse_proxy`

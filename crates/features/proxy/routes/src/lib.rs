@@ -7,16 +7,16 @@
 //! - [`traefik`] - labels of Traefik's versions 1 to 3, its arguments, and middlewares that are kept in a file.
 //! - [`caddy`] - labels of caddy-docker-proxy.
 //! - `settings` - the swarm-wide settings, from the swarm's labels.
-//! - `names` - validation of domains, and the choice of their issuer.
+//! - `domains` - validation of domains, and the choice of their issuer.
 //! - `addresses` - the resulting URLs, for display.
 //! - `builder` - puts routes and services of all of them into one table.
 
 mod addresses;
 mod builder;
 mod caddy;
+mod domains;
 #[doc(hidden)]
 pub mod fuzz;
-mod names;
 mod own;
 mod settings;
 mod streams;

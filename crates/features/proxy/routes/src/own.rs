@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use skep_proxy::table::{Redirect, Rule, Service, Step};
 
 use crate::builder::{Builder, Door, HTTP, HTTPS};
-use crate::names::{authority, check_name, read_port};
+use crate::domains::{authority, check_name, read_port};
 use crate::{Backend, Labelled};
 
 pub(crate) const LABEL: &str = skep_objects::HTTP_LABEL;

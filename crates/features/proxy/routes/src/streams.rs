@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use skep_proxy::table::{Service, Stream, Target};
 
 use crate::builder::{Builder, HTTPS};
-use crate::names::{authority, check_name, read_port};
+use crate::domains::{authority, check_name, read_port};
 use crate::{Backend, Labelled};
 
 /// The proxy terminates TLS.

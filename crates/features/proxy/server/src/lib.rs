@@ -11,20 +11,22 @@
 //! - `requests` - HTTP on one connection; `exchange` - one request; `streams` - what is not HTTP.
 //! - `proxy` - forwarding to a service's tasks.
 //! - `shared` - the table, ready to be used; `services`, `routes`, `certificates` - its parts.
-//! - `middlewares` - the middlewares; `visit` - what is known of a request.
-//! - `response_body`, `record`, `figures`, `pool`, `request_body`, `request_path`, `trust`, `place`, `pattern`
+//! - `middlewares` - the middlewares; `context` - what is known of a request.
+//! - `response_body`, `record`, `metrics`, `pool`, `request_body`, `request_path`, `trust`, `permit`, `pattern`
 //! - `table` - plain data.
 
 mod certificates;
-mod checks;
 mod connection;
+mod context;
 mod control;
 mod exchange;
-mod figures;
 #[doc(hidden)]
 pub mod fuzz;
+mod health_checks;
+mod metrics;
+mod middlewares;
 mod pattern;
-mod place;
+mod permit;
 mod pool;
 mod process;
 mod proxy;
@@ -38,11 +40,9 @@ mod rewound;
 mod routes;
 mod services;
 mod shared;
-mod steps;
 mod streams;
 pub mod table;
 mod trust;
-mod visit;
 mod worker;
 
 #[cfg(test)]

@@ -46,7 +46,7 @@ pub fn run(version: &str) -> io::Result<()> {
         let work = move || {
             runtime.block_on(async {
                 if number == 0 {
-                    tokio::spawn(crate::checks::run(Arc::clone(&shared)));
+                    tokio::spawn(crate::health_checks::run(Arc::clone(&shared)));
                 }
                 worker::run(shared, orders).await;
             });

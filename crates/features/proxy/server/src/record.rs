@@ -12,8 +12,8 @@ use time::OffsetDateTime;
 use time::format_description::BorrowedFormatItem;
 use time::macros::format_description;
 
-use crate::figures::Figures;
-use crate::place::Place;
+use crate::metrics::Figures;
+use crate::permit::Place;
 use crate::table::LogFormat;
 
 /// Lines that wait for the disk. More are left out, so that a full disk does not hold up requests.

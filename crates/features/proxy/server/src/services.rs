@@ -10,7 +10,7 @@ use arc_swap::ArcSwap;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
-use crate::figures::Figures;
+use crate::metrics::Figures;
 use crate::pool::Upstream;
 use crate::table;
 

@@ -10,7 +10,7 @@ use rustls::crypto::CryptoProvider;
 use tokio::sync::broadcast;
 
 use crate::certificates::Certificates;
-use crate::figures::{self, Figures};
+use crate::metrics::{self, Figures};
 use crate::record::Log;
 use crate::routes::Routes;
 use crate::services::{Failing, Service};
@@ -170,6 +170,6 @@ impl Shared {
     pub fn figures(&self) -> String {
         let figures = self.figures.lock();
         let figures = figures.iter();
-        figures::write(figures.map(|(name, figures)| (name.as_str(), &**figures)))
+        metrics::write(figures.map(|(name, figures)| (name.as_str(), &**figures)))
     }
 }

@@ -13,7 +13,7 @@ use tokio::sync::watch;
 use tokio::task::{AbortHandle, JoinSet};
 
 use crate::connection::Host;
-use crate::place::Place;
+use crate::permit::Place;
 use crate::proxy::Proxy;
 use crate::requests::left;
 use crate::shared::Shared;

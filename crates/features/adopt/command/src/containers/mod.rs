@@ -13,7 +13,7 @@ mod logs;
 mod networks;
 mod new_containers;
 mod old_paths;
-mod returning;
+mod rollback;
 mod survey;
 mod translate;
 mod volumes;
@@ -34,7 +34,7 @@ use crate::part::Part;
 use contents::Contents;
 use docker::DockerContainer;
 pub(crate) use networks::bridges;
-pub use returning::{Returning, SkepObjects};
+pub use rollback::{Returning, SkepObjects};
 
 /// The migration of containers, volumes and networks. Images are a separate part.
 #[derive(Debug, Default)]

@@ -3,8 +3,8 @@
 //! A node is drained if all its tasks can leave. Otherwise it is paused, and the tasks that can leave are removed one
 //! by one. The state is kept in the swarm, as a node label, so any later run can resume.
 
+mod colocated;
 mod decision;
-mod gathered;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -13,8 +13,8 @@ use std::time::{Duration, Instant};
 use serde_json::Value;
 use skep_client::Endpoint;
 
+use self::colocated::colocated;
 use self::decision::{Leaving, short, short_but_for};
-use self::gathered::gathered;
 use crate::daemon::Daemon;
 use crate::error::{AdoptError, Result};
 use crate::host::Api;

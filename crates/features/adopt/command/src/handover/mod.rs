@@ -5,7 +5,7 @@
 //! <skep>/adopt/handover   what still runs with Docker, and the steps that bring each here
 //! ```
 
-mod living;
+mod live;
 mod neighbours;
 mod order;
 
@@ -22,9 +22,9 @@ use skep_files::{Durability, FileError};
 use crate::error::{AdoptError, Result};
 use crate::host::{Api, adoption};
 use crate::journal::{Journal, Step};
-use crate::site::Site;
-use crate::{start, traces, tree};
-use living::Living;
+use crate::migration::Site;
+use crate::{leftovers, start, tree};
+use live::Living;
 
 /// Containers that stop together.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -118,7 +118,7 @@ pub(crate) fn go_on(site: &mut Site, skep: &Api) -> Result<Option<Duration>> {
             return Ok(longest);
         }
         if !is_open {
-            traces::open(&site.bridges)?;
+            leftovers::open(&site.bridges)?;
             is_open = true;
         }
         let wave = waves.remove(0);
@@ -126,7 +126,7 @@ pub(crate) fn go_on(site: &mut Site, skep: &Api) -> Result<Option<Duration>> {
         end(&wave.containers)?;
         let addresses = wave.containers.iter().flat_map(|it| &it.addresses);
         let addresses: Vec<_> = addresses.map(|(_, address)| *address).collect();
-        traces::forget(&addresses)?;
+        leftovers::forget(&addresses)?;
         let with_docker = waves.iter().flat_map(|wave| &wave.containers);
         let with_docker = with_docker
             .filter(|it| it.is_alive())
@@ -140,7 +140,7 @@ pub(crate) fn go_on(site: &mut Site, skep: &Api) -> Result<Option<Duration>> {
         site.journal()?.perform(wave.steps, &mut |_| {})?;
         save(&site.skep, &waves)?;
         if waves.is_empty() {
-            traces::remove(&site.bridges)?;
+            leftovers::remove(&site.bridges)?;
         }
         site.skepd.start(&site.log("skepd"))?;
         start::await_answer(skep)?;

@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use super::living::Living;
+use super::live::Living;
 
 /// Sorts the containers, and returns the ranges that stop together, in order.
 ///

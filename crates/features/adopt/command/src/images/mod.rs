@@ -3,12 +3,12 @@
 //! This does not use the journal: it only adds to skep's store and skips what is already there, so it can be
 //! interrupted and repeated at any time. A rollback removes the images.
 
-mod asked;
 mod classic;
 mod containerd;
+mod export;
 mod found;
-mod giving_back;
 mod one_mount;
+mod rollback;
 mod source;
 mod survey;
 
@@ -65,7 +65,7 @@ impl Images {
         let shown = shown.as_ref().map(|both| (&*both.from, &*both.to));
         let (from, to) = shown.unwrap_or((source::root(host), &host.skep));
         let store = open(to)?;
-        giving_back::note_own(host, &store)?;
+        rollback::note_own(host, &store)?;
         let mut adoption = Adoption::new(&store);
         let found = source::read(host, from)?;
         let total = survey::copied_bytes(from, to, &found.source)?;
@@ -140,6 +140,6 @@ impl Part for Images {
 
     /// Images that came to skep since the migration go to dockerd; those that it has go from here.
     fn after_return(&mut self, host: &Host) -> Result<Vec<Finding>> {
-        giving_back::give_back(host, &open(&host.skep)?)
+        rollback::give_back(host, &open(&host.skep)?)
     }
 }

@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use super::asked::{self, ListedImage};
 use super::classic::ClassicStore;
 use super::containerd::ContainerdStore;
+use super::export::{self, ListedImage};
 use super::found::{FoundImage, json};
 use crate::error::{AdoptError, Result};
 use crate::host::Host;
@@ -48,7 +48,7 @@ pub(super) fn root(host: &Host) -> &Path {
 pub(super) fn read(host: &Host, root: &Path) -> Result<FoundImages> {
     let used = used_images(&host.docker)?;
     if let Some(why) = foreign_form(host) {
-        let images = asked::list(host, &used)?;
+        let images = export::list(host, &used)?;
         return Ok(FoundImages {
             source: Source::Asked { why, images },
             left: Vec::new(),

@@ -5,12 +5,12 @@ use std::collections::BTreeSet;
 use skep_proxy::table::{Rule, Service, Step};
 
 use super::arguments::Arguments;
-use super::middlewares::{Middlewares, names};
+use super::middlewares::{Middlewares, domains};
 use super::services::Services;
 use super::tree::{Keys, Tree};
 use super::{allow_list, boolean, list, rule};
 use crate::builder::{Builder, Door, HTTPS, usual_doors};
-use crate::names::authority;
+use crate::domains::authority;
 use crate::{Authority, Backend, Labelled};
 
 pub(super) fn read(

@@ -8,7 +8,7 @@ use super::arguments::Arguments;
 use super::tree::{Keys, Tree};
 use super::{boolean, list, rule};
 use crate::builder::Builder;
-use crate::names::authority;
+use crate::domains::authority;
 use crate::{Backend, Labelled};
 
 pub(super) fn read(service: &Labelled, tree: &Tree, arguments: &Arguments, builder: &mut Builder) {

@@ -8,7 +8,7 @@ use super::arguments::Arguments;
 use super::services::usual_cookie;
 use super::{boolean, list, rule, templates};
 use crate::builder::{Builder, Door, HTTPS, usual_doors};
-use crate::names::authority;
+use crate::domains::authority;
 use crate::{Backend, Labelled};
 
 /// Known ones that change nothing of what is served.

@@ -3,7 +3,7 @@
 use http::request::Parts;
 use http::{HeaderMap, HeaderName, HeaderValue, Version, header};
 
-use crate::visit::forwarded;
+use crate::context::forwarded;
 
 /// Runs before rules and middlewares, so that `Connection` cannot name a header that one of them sets. A request for an
 /// upgrade stays one: rules look for WebSockets by these headers.

@@ -1,7 +1,7 @@
 //! Handles one HTTP request, from its head to the head of its response.
 
-mod asked;
 mod headers;
+mod subrequests;
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -12,6 +12,8 @@ use hyper::body::Incoming;
 use hyper::upgrade::OnUpgrade;
 use hyper_util::rt::TokioIo;
 
+use crate::context::{Visit, client_of};
+use crate::middlewares::{Before, after, plain, redirect_to};
 use crate::proxy::{Proxy, Sent, Wishes};
 use crate::record::{Line, Record, header_text};
 use crate::request_body::Question;
@@ -20,9 +22,7 @@ use crate::response_body::Answer;
 use crate::routes::{Asked, Route};
 use crate::services::Service;
 use crate::shared::Serving;
-use crate::steps::{Before, after, plain, redirect_to};
 use crate::table::{LogFormat, Sticky};
-use crate::visit::{Visit, client_of};
 use headers::drop_hop_headers;
 
 const CHALLENGES: &str = "/.well-known/acme-challenge/";
@@ -211,7 +211,7 @@ async fn serve(
     let mut own = None;
     for step in &route.steps {
         own = match step.asks() {
-            Some(ask) => asked::before(proxy, ask, &mut parts, visit).await,
+            Some(ask) => subrequests::before(proxy, ask, &mut parts, visit).await,
             None => step.before(&mut parts, visit).await,
         };
         passed += 1;
@@ -225,7 +225,9 @@ async fn serve(
     };
     for step in route.steps[..passed].iter().rev() {
         answer = match step.error_page(answer.status()) {
-            Some((service, path)) => asked::error_page(proxy, service, &path, answer, visit).await,
+            Some((service, path)) => {
+                subrequests::error_page(proxy, service, &path, answer, visit).await
+            }
             None => after(step, &before, answer, visit),
         };
     }

@@ -1,6 +1,6 @@
 //! The body of a response that is sent to a client.
 
-mod packed;
+mod compressed;
 
 use std::pin::Pin;
 use std::task::{Context, Poll};
@@ -11,7 +11,7 @@ use hyper::body::{Body, Frame, Incoming, SizeHint};
 
 use crate::pool::Lease;
 use crate::record::Record;
-use packed::Packed;
+use compressed::Packed;
 
 /// When it ends, the connection to the task goes back to the pool, and the request is
 /// recorded.

@@ -6,9 +6,9 @@ use std::sync::Arc;
 
 use http::{HeaderMap, Method};
 
+use crate::middlewares::Action;
 use crate::pattern::{Pattern, PatternError};
 use crate::request_path::normalize_encoding;
-use crate::steps::Action;
 use crate::table::{Route as RouteSpec, Rule, Step, Table, Target};
 
 /// The parts of a request that rules match.
@@ -108,7 +108,7 @@ impl Routes {
     }
 }
 
-fn compile(step: &Step) -> Result<Action, crate::steps::StepError> {
+fn compile(step: &Step) -> Result<Action, crate::middlewares::StepError> {
     Action::new(step)
 }
 

@@ -1,8 +1,8 @@
 //! The routing table, as plain data. The daemon builds it from the swarm and sends it as JSON, possibly to a process of
 //! another release, so the serialised names must not change.
 
+mod middleware;
 mod rule;
-mod step;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -10,8 +10,8 @@ use std::net::SocketAddr;
 use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
 
+pub use middleware::{Cors, HeaderChange, Step, StrictTransport};
 pub use rule::Rule;
-pub use step::{Cors, HeaderChange, Step, StrictTransport};
 
 /// Everything that is needed to route a request.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

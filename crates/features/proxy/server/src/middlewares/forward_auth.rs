@@ -4,10 +4,10 @@ use http::request::Parts;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Request, Uri, header};
 
 use super::{StepError, header_name, with_dashes};
+use crate::context::{Visit, forwarded};
 use crate::pattern::Pattern;
 use crate::request_body::Question;
 use crate::table::Step;
-use crate::visit::{Visit, forwarded};
 
 #[derive(Debug)]
 pub(crate) struct Ask {

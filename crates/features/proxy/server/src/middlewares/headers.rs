@@ -4,9 +4,9 @@ use http::request::Parts;
 use http::{HeaderMap, HeaderName, HeaderValue, Response, header};
 
 use super::{StepError, header_name};
+use crate::context::Visit;
 use crate::response_body::Answer;
 use crate::table::{HeaderChange, StrictTransport};
-use crate::visit::Visit;
 
 #[derive(Debug)]
 pub(crate) struct Headers {

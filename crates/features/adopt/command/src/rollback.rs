@@ -12,8 +12,8 @@ use crate::error::{AdoptError, Result};
 use crate::finding::Finding;
 use crate::host::{Api, Host};
 use crate::journal::Step;
-use crate::moving::{Parts, Tell, start_dockerd, undo_steps};
-use crate::site::Site;
+use crate::migrate::{Parts, Tell, start_dockerd, undo_steps};
+use crate::migration::Site;
 use crate::undo_check::{self, UndoCheck};
 use crate::{copies, mounts, start, step, swarm, systemd, tree};
 

@@ -3,7 +3,7 @@
 
 #![allow(clippy::unwrap_used)] // helpers of tests panic as tests do
 
-mod authority;
+mod acme;
 #[allow(dead_code)] // the dashboard's tests use the rest
 #[path = "../dashboard/browser.rs"]
 mod browser;

@@ -10,8 +10,8 @@ use http::{HeaderName, HeaderValue, Response, StatusCode, header};
 use parking_lot::Mutex;
 
 use super::{hashes, plain};
+use crate::context::Visit;
 use crate::response_body::Answer;
-use crate::visit::Visit;
 
 /// Passwords that were right, as keyed digests: a hash of bcrypt takes far longer than the request that it guards.
 const REMEMBERED: usize = 1_024;

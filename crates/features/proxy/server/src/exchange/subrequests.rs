@@ -3,11 +3,11 @@
 use http::request::Parts;
 use http::{HeaderValue, Request, Response, StatusCode, Uri, header};
 
+use crate::context::Visit;
+use crate::middlewares::{Ask, plain};
 use crate::proxy::Proxy;
 use crate::request_body::Question;
 use crate::response_body::Answer;
-use crate::steps::{Ask, plain};
-use crate::visit::Visit;
 
 /// Size limit for the body of a subrequest's response.
 const MAX_PAGE_BYTES: usize = 1 << 20;

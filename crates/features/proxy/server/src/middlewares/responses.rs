@@ -4,9 +4,9 @@ use http::request::Parts;
 use http::{HeaderMap, HeaderValue, Method, Response, StatusCode, header};
 
 use super::Action;
+use crate::context::Visit;
 use crate::response_body::Answer;
 use crate::table::Redirect;
-use crate::visit::Visit;
 
 /// A response with nothing but its status, as text.
 pub(crate) fn plain(status: StatusCode) -> Response<Answer> {

@@ -1,13 +1,13 @@
 //! Middlewares, compiled from the table's [`Step`].
 
-mod answers;
-mod ask;
 mod cors;
+mod forward_auth;
 mod hashes;
 mod headers;
 mod passwords;
 mod paths;
-mod rates;
+mod rate_limit;
+mod responses;
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
@@ -16,18 +16,18 @@ use http::request::Parts;
 use http::{HeaderName, HeaderValue, Response, StatusCode, header};
 use ipnet::IpNet;
 
+use crate::context::Visit;
 use crate::pattern::{Pattern, PatternError};
-use crate::place::Place;
+use crate::permit::Place;
 use crate::response_body::Answer;
 use crate::table::{Redirect, Step};
-use crate::visit::Visit;
 
-pub(crate) use answers::{Before, after, plain, redirect_to};
-pub(crate) use ask::Ask;
 use cors::CorsRules;
+pub(crate) use forward_auth::Ask;
 use headers::Headers;
 use passwords::Passwords;
-use rates::Rates;
+use rate_limit::Rates;
+pub(crate) use responses::{Before, after, plain, redirect_to};
 
 #[derive(Debug)]
 pub(crate) enum Action {
@@ -166,7 +166,7 @@ impl Action {
                 scheme,
                 port,
                 redirect,
-            } => answers::to_scheme(parts, visit, scheme, *port, *redirect),
+            } => responses::to_scheme(parts, visit, scheme, *port, *redirect),
             Self::ToAddress {
                 pattern,
                 replacement,

@@ -9,7 +9,7 @@ use skep_testkit::{ChildGuard, Cluster, Host, eventually, eventually_within};
 
 use crate::{import_nginx, trouble};
 
-/// As in `authority.py`.
+/// As in `acme_server.py`.
 const ACCOUNT_KEY: &[u8] = b"YSBrZXkgdGhhdCB0aGUgYXV0aG9yaXR5IGtub3dzIHVzIGJ5\n";
 
 pub fn python() -> PathBuf {
@@ -18,7 +18,7 @@ pub fn python() -> PathBuf {
 
 pub fn script(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR"))
-        .join("tests/front_door")
+        .join("tests/proxy")
         .join(name)
 }
 
@@ -37,7 +37,7 @@ impl Authority {
         let own = &nodes[host];
         let mut command = hosts[host].inside(&python().to_string_lossy());
         command
-            .arg(script("authority.py"))
+            .arg(script("acme_server.py"))
             .arg(folder)
             .args([own, &nodes.join(",")]);
         let log = std::fs::File::create(folder.join("log")).unwrap();

@@ -12,11 +12,11 @@ use crate::handover::{self, Handover};
 use crate::host::{Api, Host, adoption};
 use crate::images::Images;
 use crate::meter::size;
+use crate::migration::{Site, Stage};
 use crate::part::Part;
 use crate::purge::purged_with_docker;
-use crate::site::{Site, Stage};
 use crate::swarm::Swarm;
-use crate::{copies, finishing, guard, mounts, overlays, start, systemd, traces, tree};
+use crate::{copies, finishing, guard, leftovers, mounts, overlays, start, systemd, tree};
 
 /// Prints a progress message.
 pub(crate) type Tell = fn(&str);
@@ -139,7 +139,7 @@ pub(crate) fn complete(
     let one_by_one = handover::go_on(site, skep)?;
     let mut failed = start::start_all(skep, &site.ran);
     let pause = one_by_one.or(begun.map(|begun| begun.elapsed()));
-    traces::close(&site.bridges)?;
+    leftovers::close(&site.bridges)?;
     failed.extend(systemd::restart(&site.dependents));
     for part in parts.all() {
         failed.extend(part.after_start(skep)?);
@@ -187,7 +187,7 @@ fn leave_docker(site: &mut Site, host: &Host, parts: &mut Parts, tell: Tell) -> 
         }
         None => {
             site.journal()?.perform(steps, &mut |_| {})?;
-            traces::remove(&site.bridges)?;
+            leftovers::remove(&site.bridges)?;
             overlays::remove(&site.dockerd.exec_root())?;
         }
     }
@@ -203,7 +203,7 @@ fn stop_docker(
     tell: Tell,
 ) -> Result<(Instant, Option<Handover>)> {
     let outlives = site.info["LiveRestoreEnabled"] == true;
-    if outlives && !parts.containers.needs_standstill && traces::are_in_iptables() {
+    if outlives && !parts.containers.needs_standstill && leftovers::are_in_iptables() {
         tell("Stopping Docker; its containers keep running and are migrated one at a time");
         let living = Handover::of(&host.dockerd, &site.ran)?;
         site.dockerd.stop()?;
@@ -234,7 +234,7 @@ fn stop_docker(
 
 /// Undoes all steps; from then on dockerd may start.
 pub(crate) fn undo_steps(site: &Site) -> Result<()> {
-    traces::close(&site.bridges)?;
+    leftovers::close(&site.bridges)?;
     let (mut journal, mut preparation) = (site.journal()?, site.preparation()?);
     journal.undo(&mut |_| {})?;
     preparation.undo(&mut |_| {})?;
@@ -314,7 +314,7 @@ pub fn settle(skep: &Path) -> Result<()> {
     if site.stage == Stage::Begun && journal.is_open() {
         journal.go_on(&mut |_| {})?;
         if handover::settle(skep, &mut journal)? {
-            traces::remove(&site.bridges)?;
+            leftovers::remove(&site.bridges)?;
             overlays::remove(&site.dockerd.exec_root())?;
         }
     }

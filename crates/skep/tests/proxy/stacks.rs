@@ -8,7 +8,7 @@ use skep_testkit::{Cluster, Host, eventually};
 use crate::{import_nginx, trouble};
 
 fn folder() -> PathBuf {
-    PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("tests/front_door/stacks")
+    PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("tests/proxy/stacks")
 }
 
 /// A line of the table. `-` marks a value that is not checked.

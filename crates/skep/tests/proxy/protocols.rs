@@ -8,7 +8,7 @@ use std::process::{Command, Stdio};
 use serde_json::{Value, json};
 use skep_testkit::{ChildGuard, Cluster, Host, eventually, images};
 
-use crate::authority::{python, script};
+use crate::acme::{python, script};
 use crate::browser::Browser;
 
 const APP: &str = "app.real.localhost";
