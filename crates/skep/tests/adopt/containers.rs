@@ -94,7 +94,7 @@ fn run(host: &DockerHost) {
 }
 
 #[test]
-fn a_host_moves_in_and_goes_back_as_it_is() {
+fn a_host_is_migrated_and_rolled_back_unchanged() {
     let host = DockerHost::start(&skep_testkit::dockerd().unwrap(), &[]);
     run(&host);
     compose_up(&host, false);
@@ -151,7 +151,7 @@ fn a_host_moves_in_and_goes_back_as_it_is() {
 }
 
 #[test]
-fn a_move_that_is_killed_goes_on_and_loses_nothing() {
+fn a_killed_migration_resumes_and_loses_nothing() {
     let mut host = DockerHost::start(&skep_testkit::dockerd().unwrap(), &[]);
     host.docker("volume create data");
     let write = "run -d --stop-signal KILL --name db -v data:/data -v /anon box sh -c touch${IFS}/data/a${IFS}/anon/b${IFS}/c;sleep${IFS}9999";
@@ -190,7 +190,7 @@ fn a_move_that_is_killed_goes_on_and_loses_nothing() {
 }
 
 #[test]
-fn a_host_with_containerds_store_moves_in_and_goes_back() {
+fn a_host_with_containerds_store_is_migrated_and_rolled_back() {
     let dockerd = skep_testkit::newest_dockerd().expect("cargo xtask install fetches it");
     let host = DockerHost::start(&dockerd, &["--feature", "containerd-snapshotter=true"]);
     host.docker("run -d --stop-signal KILL --name db -v /anon box sh -c touch${IFS}/anon/b${IFS}/c;sleep${IFS}9999");

@@ -11,14 +11,14 @@ use crate::killed::kill_at_each_step;
 
 const RUN: &str = "run -d --stop-signal KILL --name db -v data:/data -v /anon box sh -c \
     echo>/data/one;echo>/anon/two;chown${IFS}33:33${IFS}/data/one;rm${IFS}/etc/group;echo>/three;exec${IFS}sleep${IFS}9999";
-const LOOK: &str = "exec db sh -c ls${IFS}/data${IFS}/anon${IFS}/three${IFS}/since;\
+const INSPECT: &str = "exec db sh -c ls${IFS}/data${IFS}/anon${IFS}/three${IFS}/since;\
     stat${IFS}-c${IFS}%u:%g${IFS}/data/one${IFS}/three;test${IFS}!${IFS}-e${IFS}/etc/group";
 const CHANGE: &str = "exec db sh -c echo>/data/since;echo>/since;echo>/proc/1/fd/1";
 const LATER: &str = "run -d --stop-signal KILL --name later -v more:/more box sh -c \
     echo>/more/file;echo>/file;exec${IFS}sleep${IFS}9999";
 
 /// Migrates and rolls back; the containers find their files each time.
-fn moves_and_returns(host: &DockerHost, why: &str) {
+fn migrates_and_rolls_back(host: &DockerHost, why: &str) {
     host.docker(RUN);
     host.docker("network create own");
     host.docker("create --name never --network own box true");
@@ -27,8 +27,8 @@ fn moves_and_returns(host: &DockerHost, why: &str) {
     let said = host.adopt(&["--dry-run"]);
     assert!(said.contains(why), "{said}");
     let seen = |of_skep: bool| match of_skep {
-        true => host.skep(LOOK).stdout,
-        false => host.docker(LOOK),
+        true => host.skep(INSPECT).stdout,
+        false => host.docker(INSPECT),
     };
     let said = host.adopt(&[]);
     assert!(said.contains("Copying container data"), "{said}");
@@ -71,7 +71,7 @@ fn on_another_file_system() -> DockerHost {
 }
 
 #[test]
-fn skep_goes_on_when_docker_s_disk_is_too_small_for_the_way_back() {
+fn skep_keeps_running_when_dockers_disk_is_too_small_for_a_rollback() {
     let host = on_another_file_system();
     host.docker(RUN);
     host.adopt(&[]);
@@ -100,14 +100,14 @@ fn skep_goes_on_when_docker_s_disk_is_too_small_for_the_way_back() {
 }
 
 #[test]
-fn a_host_moves_in_from_another_file_system_and_storage_driver() {
+fn a_host_is_migrated_from_another_file_system_and_storage_driver() {
     let host = on_another_file_system();
-    moves_and_returns(&host, "and Docker's data are on different file systems");
+    migrates_and_rolls_back(&host, "and Docker's data are on different file systems");
     kill_at_each_step(&host);
 }
 
 #[test]
-fn a_host_moves_in_whose_containers_have_other_ids() {
+fn a_host_with_userns_remap_is_migrated() {
     let dockerd = skep_testkit::dockerd().unwrap();
     let host = DockerHost::prepared(&dockerd, &["--userns-remap", "daemon"], |host| {
         // The containers' root is unprivileged on this host, and has to reach its files.
@@ -120,7 +120,7 @@ fn a_host_moves_in_whose_containers_have_other_ids() {
         let mount = |file: &str| format!("mount --bind {} {file}", ids.display());
         Some([mount("/etc/subuid"), mount("/etc/subgid")].join(" && "))
     });
-    moves_and_returns(&host, "Docker uses userns-remap");
+    migrates_and_rolls_back(&host, "Docker uses userns-remap");
     let data = host.at("docker/300000.300000/volumes/data/_data");
     for (file, owner) in [("one", 300_033), ("since", 300_000)] {
         assert_eq!(std::fs::metadata(data.join(file)).unwrap().uid(), owner);

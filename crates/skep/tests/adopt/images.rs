@@ -17,17 +17,17 @@ use crate::odd_layer;
 /// What a container changes: removed files, a folder in another's place, a file written over.
 const CHANGES: &str =
     "rm -r /gone /odd/two /opaque; mkdir /opaque; echo new > /opaque/new; echo three > /odd/setuid";
-const LOOK: &str = "for file in /odd /odd/* /odd/*/* /opaque /opaque/*; do \
+const INSPECT: &str = "for file in /odd /odd/* /odd/*/* /opaque /opaque/*; do \
     stat -c '%n %a %u %g %Y %F' \"$file\"; test ! -f \"$file\" || cat \"$file\"; done; ls /gone";
 
 /// One host with dockerd, and another that its images are migrated to.
-struct Move {
+struct Migration {
     lab: Lab,
     runtime: tokio::runtime::Runtime,
     images: Images,
 }
 
-impl Move {
+impl Migration {
     fn start(dockerd: &Path, flags: &[&str]) -> Self {
         let mut lab = Lab::new(&LabSpec::new(env!("CARGO_BIN_EXE_skep"), 2)).unwrap();
         lab.hosts[0].start_dockerd_of(dockerd, flags).unwrap();
@@ -173,13 +173,13 @@ fn seen(host: &Host) -> String {
         "odd:1",
         "sh",
         "-c",
-        LOOK,
+        INSPECT,
     ];
     host.docker(&run).stdout
 }
 
-fn moves_in(dockerd: &Path, flags: &[&str]) {
-    let mut host = Move::start(dockerd, flags);
+fn migrates(dockerd: &Path, flags: &[&str]) {
+    let mut host = Migration::start(dockerd, flags);
     host.make_images();
     let names = ["odd:1", "base:1", "old:1"];
     let before = names.map(|name| inspected(host.docker(), name));
@@ -219,12 +219,12 @@ fn sort(list: &mut Value) {
 }
 
 #[test]
-fn images_of_dockerds_own_store_move_in_as_they_are() {
-    moves_in(&skep_testkit::dockerd().unwrap(), &[]);
+fn images_of_dockerds_own_store_are_migrated_unchanged() {
+    migrates(&skep_testkit::dockerd().unwrap(), &[]);
 }
 
 #[test]
-fn images_of_containerds_store_move_in_as_they_are() {
+fn images_of_containerds_store_are_migrated_unchanged() {
     let dockerd = skep_testkit::newest_dockerd().expect("cargo xtask install fetches it");
-    moves_in(&dockerd, &["--feature", "containerd-snapshotter=true"]);
+    migrates(&dockerd, &["--feature", "containerd-snapshotter=true"]);
 }

@@ -26,13 +26,13 @@ fn answers(mut asking: Child) -> [Vec<u64>; 2] {
 }
 
 #[test]
-fn containers_that_outlive_dockerd_move_one_after_the_other() {
+fn live_restore_containers_are_migrated_one_at_a_time() {
     one_after_the_other(&skep_testkit::dockerd().unwrap());
 }
 
 /// Its containers have random hardware addresses.
 #[test]
-fn containers_of_the_newest_dockerd_answer_as_soon_as_they_have_moved() {
+fn containers_of_the_newest_dockerd_respond_as_soon_as_they_are_migrated() {
     one_after_the_other(&skep_testkit::newest_dockerd().expect("cargo xtask install fetches it"));
 }
 

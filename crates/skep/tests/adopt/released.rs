@@ -69,7 +69,7 @@ fn the_journal_of_be4ad317_is_read_whole_and_undone() {
 }
 
 #[test]
-fn the_move_of_be4ad317_is_finished_with_a_warning_where_a_purge_deletes_it() {
+fn the_migration_of_be4ad317_is_finished_with_a_warning_where_a_purge_deletes_it() {
     let host = adopted_by_the_release();
     // For this command alone, skep's data root is in `/var/lib/docker`.
     fs::create_dir(host.at("lib")).unwrap();

@@ -93,7 +93,7 @@ impl SwarmHosts {
     }
 
     /// A host is migrated, and the swarm is the same afterwards.
-    fn check_move(&mut self, host: usize, manager: usize, before: &Value) {
+    fn check_migration(&mut self, host: usize, manager: usize, before: &Value) {
         let said = self.adopt(host);
         assert!(said.contains("This host runs skep."), "{said}");
         self.await_services(manager);
@@ -125,7 +125,7 @@ fn plain(value: &mut Value) {
 }
 
 #[test]
-fn a_locked_manager_and_its_worker_move_and_the_manager_returns() {
+fn a_locked_manager_and_its_worker_are_migrated_and_the_manager_is_rolled_back() {
     let mut swarm = SwarmHosts::start(2, &skep_testkit::dockerd().unwrap());
     swarm.init(" --autolock");
     swarm.join(1, "worker");
@@ -133,15 +133,15 @@ fn a_locked_manager_and_its_worker_move_and_the_manager_returns() {
     swarm.await_services(0);
     let before = swarm.facts(0);
     let tasks = swarm.single_tasks(0);
-    swarm.check_move(0, 0, &before);
+    swarm.check_migration(0, 0, &before);
     assert_eq!(swarm.single_tasks(0), tasks);
-    swarm.check_move(1, 0, &before);
+    swarm.check_migration(1, 0, &before);
     // Changes made under skep are rolled back too.
     swarm.docker(0, "service scale -d web=2");
     swarm.docker(0, "service rm limited");
     swarm.await_services(0);
     let before = swarm.facts(0);
-    let said = swarm.give_back(0);
+    let said = swarm.roll_back(0);
     assert!(said.contains("Docker runs again"), "{said}");
     swarm.await_services(0);
     same(&swarm.facts(0), &before);
@@ -190,7 +190,7 @@ impl SwarmHosts {
 }
 
 #[test]
-fn a_whole_swarm_moves_by_one_command() {
+fn a_whole_swarm_is_migrated_by_one_command() {
     let mut swarm = SwarmHosts::start(3, &skep_testkit::dockerd().unwrap());
     swarm.init("");
     swarm.join(1, "manager");

@@ -149,7 +149,7 @@ impl SwarmHosts {
         said
     }
 
-    pub fn give_back(&mut self, host: usize) -> String {
+    pub fn roll_back(&mut self, host: usize) -> String {
         let said = output(self.adoption(host, &["--undo"]));
         self.moved.remove(&host);
         said

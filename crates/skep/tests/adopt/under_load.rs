@@ -76,7 +76,7 @@ impl SwarmHosts {
 }
 
 #[test]
-fn no_request_is_lost_while_the_hosts_of_a_swarm_move() {
+fn no_request_is_lost_while_a_swarm_is_migrated() {
     let dockerd = skep_testkit::newest_dockerd().expect("cargo xtask install fetches it");
     let mut swarm = SwarmHosts::start_beside(3, 1, &dockerd);
     swarm.init("");

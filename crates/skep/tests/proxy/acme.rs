@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use skep_testkit::{ChildGuard, Cluster, Host, eventually, eventually_within};
 
-use crate::{import_nginx, trouble};
+use crate::{import_nginx, task_error};
 
 /// As in `acme_server.py`.
 const ACCOUNT_KEY: &[u8] = b"YSBrZXkgdGhhdCB0aGUgYXV0aG9yaXR5IGtub3dzIHVzIGJ5\n";
@@ -23,14 +23,14 @@ pub fn script(name: &str) -> PathBuf {
 }
 
 /// The test CA. It runs on one of the hosts, and resolves every domain to all of them.
-struct Authority {
+struct AcmeServer {
     _process: ChildGuard,
     root: PathBuf,
     directory: String,
     hook: String,
 }
 
-impl Authority {
+impl AcmeServer {
     fn start(hosts: &[Host], host: usize, folder: &Path) -> Self {
         std::fs::create_dir_all(folder).unwrap();
         let nodes: Vec<String> = hosts.iter().map(|host| host.address.to_string()).collect();
@@ -86,11 +86,11 @@ fn create(host: &Host, name: &str, http: &str) {
 }
 
 #[test]
-fn an_authority_finds_the_swarm_at_its_names() {
+fn an_acme_ca_validates_the_swarms_domains() {
     let cluster = Cluster::standard().start(env!("CARGO_BIN_EXE_skep"));
     let cluster = cluster.unwrap();
     let hosts = &cluster.hosts;
-    let authority = Authority::start(hosts, 0, &cluster.dir().join("authority"));
+    let ca = AcmeServer::start(hosts, 0, &cluster.dir().join("authority"));
     import_nginx(&hosts[0], "shop", "EXPOSE 80");
     let update = |flag: &str, value: &str| hosts[0].skep(&["swarm", "update", flag, value]).ok();
     let key = [
@@ -103,11 +103,11 @@ fn an_authority_finds_the_swarm_at_its_names() {
     ];
     hosts[0].docker_with_input(&key, ACCOUNT_KEY).ok();
     update("--acme-email", "me@example.com");
-    update("--acme-server", &authority.directory);
+    update("--acme-server", &ca.directory);
     create(&hosts[0], "shop", "shop.example.com");
     for host in hosts {
-        let what = format!("{} shows a certificate of the authority", host.name);
-        eventually(&what, || authority.get(host, "shop.example.com"));
+        let what = format!("{} shows a certificate of the CA", host.name);
+        eventually(&what, || ca.get(host, "shop.example.com"));
     }
     let names = hosts[0]
         .skep(&["service", "inspect", "--pretty", "shop"])
@@ -118,30 +118,30 @@ fn an_authority_finds_the_swarm_at_its_names() {
     // For this domain the CA offers only TLS-ALPN-01, and its first certificate is soon due for renewal.
     create(&hosts[0], "brief", "brief.example.com");
     let first = eventually("a name is proven over TLS", || {
-        authority.get(&hosts[3], "brief.example.com")
+        ca.get(&hosts[3], "brief.example.com")
     });
     assert!(first.contains("brief.example.com"), "{first}");
 
     // A wildcard needs DNS-01, and a hook that sets the record.
     create(&hosts[0], "all", "*.example.org");
     eventually("the service says who is missing", || {
-        let trouble = trouble(&hosts[0], "all");
-        let is_said = trouble.contains("--acme-dns") && trouble.contains("next try at");
-        is_said.then_some(()).ok_or(trouble)
+        let task_error = task_error(&hosts[0], "all");
+        let is_said = task_error.contains("--acme-dns") && task_error.contains("next try at");
+        is_said.then_some(()).ok_or(task_error)
     });
-    update("--acme-dns", &authority.hook);
+    update("--acme-dns", &ca.hook);
     // Records are looked for at the host's own name servers first, which do not know these.
     eventually_within(
         Duration::from_secs(120),
         "the domain has a certificate",
-        || authority.get(&hosts[3], "any.example.org"),
+        || ca.get(&hosts[3], "any.example.org"),
     );
-    assert!(!trouble(&hosts[0], "all").contains("certificate"));
+    assert!(!task_error(&hosts[0], "all").contains("certificate"));
 
     // Changing the settings has ended the one-minute pause after an order.
     for host in hosts {
         eventually("the brief certificate is renewed", || {
-            let shown = authority.get(host, "brief.example.com")?;
+            let shown = ca.get(host, "brief.example.com")?;
             (shown != first).then_some(()).ok_or(shown)
         });
     }

@@ -56,7 +56,7 @@ fn status(host: &Host, scheme: &str) -> String {
 }
 
 #[test]
-fn a_service_answers_by_its_name_on_every_node() {
+fn a_service_is_routed_by_its_domain_on_every_node() {
     let cluster = Cluster::standard();
     let mut cluster = cluster.start(env!("CARGO_BIN_EXE_skep")).unwrap();
     let (client, _) = cluster.make_client().unwrap();
@@ -91,7 +91,7 @@ fn a_service_answers_by_its_name_on_every_node() {
     }
 
     a_browser_shows_the_page(&browser_for(&client, &cluster.hosts[3]));
-    odd_greetings_stay_out_of_the_log(&cluster.hosts[0]);
+    an_address_as_sni_is_not_logged(&cluster.hosts[0]);
     updates_lose_no_request(&cluster.hosts);
 
     failures::a_killed_proxy_is_restarted(&cluster.hosts[3]);
@@ -124,7 +124,7 @@ fn a_browser_shows_the_page(browser: &Browser) {
 }
 
 /// Some clients send an IP address as SNI, to the reverse proxy and to a manager.
-fn odd_greetings_stay_out_of_the_log(manager: &Host) {
+fn an_address_as_sni_is_not_logged(manager: &Host) {
     for port in [443, 2377] {
         let (name, place) = (manager.address, format!("{}:{port}", manager.address));
         let connect = format!("s_client -servername {name} -connect {place}");
@@ -194,7 +194,7 @@ fn import_nginx(host: &Host, name: &str, change: &str) {
 }
 
 /// What `docker service ps` says is wrong with a running task.
-fn trouble(host: &Host, service: &str) -> String {
+fn task_error(host: &Host, service: &str) -> String {
     let format = "{{.CurrentState}}: {{.Error}}";
     let tasks = ["service", "ps", "--no-trunc", "--format", format, service];
     host.docker(&tasks).stdout
@@ -213,13 +213,13 @@ fn what_cannot_be_served_is_reported_at_a_follower() {
     let cluster = Cluster::standard().start(env!("CARGO_BIN_EXE_skep"));
     let cluster = cluster.unwrap();
     let host = &cluster.hosts[0];
-    a_name_that_cannot_be_served_is_refused(host);
+    an_invalid_domain_is_refused(host);
     port_443_is_served_while_another_program_has_port_80(host);
     host.docker(&["service", "rm", "shop"]).ok();
-    a_port_that_nobody_knows_is_asked_for(host);
+    an_unknown_port_is_reported(host);
 }
 
-fn a_port_that_nobody_knows_is_asked_for(host: &Host) {
+fn an_unknown_port_is_reported(host: &Host) {
     import_nginx(host, "mute", "ENV A=b");
     let label = format!("skep.http={NAME}");
     let create = [
@@ -227,9 +227,9 @@ fn a_port_that_nobody_knows_is_asked_for(host: &Host) {
     ];
     host.docker(&create).ok();
     eventually("the service says what is missing", || {
-        let trouble = trouble(host, "mute");
-        let is_said = trouble.starts_with("Running") && trouble.contains("exposes no port");
-        is_said.then_some(()).ok_or(trouble)
+        let task_error = task_error(host, "mute");
+        let is_said = task_error.starts_with("Running") && task_error.contains("exposes no port");
+        is_said.then_some(()).ok_or(task_error)
     });
     let asked = std::time::Instant::now();
     assert_eq!(status(host, "https").trim(), "502");
@@ -250,7 +250,7 @@ fn a_port_that_nobody_knows_is_asked_for(host: &Host) {
             other => Err(other.to_owned()),
         }
     });
-    assert!(!trouble(host, "mute").contains("exposes"));
+    assert!(!task_error(host, "mute").contains("exposes"));
 }
 
 fn port_443_is_served_while_another_program_has_port_80(host: &Host) {
@@ -283,11 +283,11 @@ fn port_443_is_served_while_another_program_has_port_80(host: &Host) {
     );
     let says = |what: &str, expected: &str| {
         eventually(what, || {
-            let trouble = trouble(host, "shop");
-            let (_, said) = trouble.split_once(':').unwrap_or_default();
+            let task_error = task_error(host, "shop");
+            let (_, said) = task_error.split_once(':').unwrap_or_default();
             (said.trim().trim_matches('"') == expected)
                 .then_some(())
-                .ok_or(trouble.clone())
+                .ok_or(task_error.clone())
         });
     };
     says(
@@ -305,7 +305,7 @@ fn port_443_is_served_while_another_program_has_port_80(host: &Host) {
     assert_eq!(proxy_warnings(host), [""; 0]);
 }
 
-fn a_name_that_cannot_be_served_is_refused(host: &Host) {
+fn an_invalid_domain_is_refused(host: &Host) {
     let create = [
         "service",
         "create",

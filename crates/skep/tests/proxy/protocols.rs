@@ -80,7 +80,7 @@ fn start_service(manager: &Host, folder: &Path) -> ChildGuard {
 }
 
 #[test]
-fn programs_of_all_kinds_reach_their_servers_by_name() {
+fn clients_of_all_protocols_reach_their_servers_by_domain() {
     let cluster = Cluster::standard();
     let cluster = cluster.daemon_flag(&format!("--metrics-addr={METRICS}"));
     let cluster = cluster.start(env!("CARGO_BIN_EXE_skep")).unwrap();
@@ -124,9 +124,9 @@ fn programs_of_all_kinds_reach_their_servers_by_name() {
     };
     assert_eq!(client("grpc"), "NOT_FOUND no such bee");
     assert_eq!(client("websocket"), "closed with 1000");
-    a_browser_hears_sockets_and_events(&crate::browser_for(&laptop, node));
+    a_browser_receives_websockets_and_events(&crate::browser_for(&laptop, node));
     uploads_arrive_whole(node, folder);
-    names_in_tls_lead_to_other_protocols(node, folder);
+    tcp_is_routed_by_sni(node, folder);
 
     let missing = run(&mut curl(node, &door, "none.real.localhost", "/"));
     assert_eq!(missing.unwrap(), "Sorry, 404");
@@ -145,10 +145,10 @@ fn programs_of_all_kinds_reach_their_servers_by_name() {
         metrics.contains("skep_front_requests_total{service=\"app"),
         "{metrics}"
     );
-    a_load_balancer_says_who_its_client_is(manager, node, folder);
+    the_proxy_protocol_gives_the_client_address(manager, node, folder);
 }
 
-fn a_browser_hears_sockets_and_events(browser: &Browser) {
+fn a_browser_receives_websockets_and_events(browser: &Browser) {
     browser.run(&format!("location.assign('https://{APP}/')"), &[]);
     browser.see("x-forwarded-for");
     let listen = "return Promise.all([
@@ -176,7 +176,7 @@ fn uploads_arrive_whole(node: &Host, folder: &Path) {
     }
 }
 
-fn names_in_tls_lead_to_other_protocols(node: &Host, folder: &Path) {
+fn tcp_is_routed_by_sni(node: &Host, folder: &Path) {
     let said = folder.join("said");
     std::fs::write(&said, "hello\n").unwrap();
     let connect = "s_client -quiet -verify_return_error -connect 127.0.0.1:443 \
@@ -200,7 +200,7 @@ fn names_in_tls_lead_to_other_protocols(node: &Host, folder: &Path) {
 }
 
 /// haproxy runs on the manager, with a port for each version of the PROXY protocol.
-fn a_load_balancer_says_who_its_client_is(manager: &Host, node: &Host, folder: &Path) {
+fn the_proxy_protocol_gives_the_client_address(manager: &Host, node: &Host, folder: &Path) {
     let trusted = format!("{}/32", manager.address);
     manager
         .skep(&[

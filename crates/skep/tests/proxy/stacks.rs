@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use skep_testkit::{Cluster, Host, eventually};
 
-use crate::{import_nginx, trouble};
+use crate::{import_nginx, task_error};
 
 fn folder() -> PathBuf {
     PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("tests/proxy/stacks")
@@ -156,7 +156,7 @@ fn published_stacks_answer_as_behind_their_proxies() {
         }
     };
     check(&together);
-    let said = trouble(host, "stack10_vault");
+    let said = task_error(host, "stack10_vault");
     assert!(
         said.contains("middleware \"login@file\" not found: the route is disabled"),
         "{said}"
@@ -224,7 +224,7 @@ fn a_configuration_in_a_volume_disables_the_routes(host: &Host) {
     let closed = Row::read("-\tGET\thttps://maps.example.com/north\t-\t404\t-\t-\t-\t-");
     eventually("the route is disabled", || closed.check(host));
     eventually("the service says why", || {
-        let said = trouble(host, "stack06_maps");
+        let said = task_error(host, "stack06_maps");
         said.contains("/etc/traefik is mounted")
             .then_some(())
             .ok_or(said)

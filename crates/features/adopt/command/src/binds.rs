@@ -19,10 +19,10 @@ pub(crate) struct Bind {
 /// Of all containers, also stopped ones and those of tasks, and of volumes with a path as their `device`.
 pub(crate) fn all(engine: &Api) -> Result<Vec<Bind>> {
     let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
-    let asked = "/containers/json?all=1";
-    let containers = engine.get(asked)?;
+    let request = "/containers/json?all=1";
+    let containers = engine.get(request)?;
     let containers = containers.as_array().ok_or_else(|| AdoptError::Api {
-        asked: asked.to_owned(),
+        request: request.to_owned(),
         why: "the response is not a list".to_owned(),
     })?;
     let mut binds = Vec::new();

@@ -12,10 +12,10 @@ use crate::cleanup::Cleanup;
 use crate::containers::left_behind;
 use crate::daemon::Daemon;
 use crate::error::{AdoptError, Result};
-use crate::finding::{Fate, Finding};
+use crate::finding::{Finding, Verdict};
 use crate::host::{Api, Host};
 use crate::migrate::{self, Outcome, Parts};
-use crate::migration::{Site, Stage};
+use crate::migration::{Migration, Stage};
 use crate::{discovery, finishing, fleet, guard, lock, rollback, start, systemd};
 
 /// The commands that this crate adds to the CLI.
@@ -53,25 +53,27 @@ async fn run(context: &Context, matches: &Matches) -> Result<(), CliError> {
     // The migration blocks on files and processes.
     let done = tokio::task::spawn_blocking(move || {
         let skep = Api::new(client, runtime.clone());
-        let _turn = lock::take(&discovery::socket(&skep)?)?;
+        let _lock = lock::take(&discovery::socket(&skep)?)?;
         let root = skep_root(&skep)?;
-        let site = Site::load(&root)?;
+        let migration = Migration::load(&root)?;
         if swarm {
-            let has_moved = site.as_ref().is_some_and(|site| site.stage != Stage::Begun);
+            let is_migrated = migration
+                .as_ref()
+                .is_some_and(|migration| migration.stage != Stage::Begun);
             let dockerd = discovery::dockerd(&address, runtime.clone());
-            let engine = if has_moved { &skep } else { &dockerd };
+            let engine = if is_migrated { &skep } else { &dockerd };
             match dry_run {
-                true => fleet::survey_others(engine, say)?,
-                false => fleet::move_others(engine, say)?,
+                true => fleet::survey_others(engine, report)?,
+                false => fleet::migrate_others(engine, report)?,
             }
-            if has_moved {
+            if is_migrated {
                 return Ok(());
             }
         }
         match (dry_run, undo, finish) {
-            (_, true, _) => go_back(site, &skep, runtime),
-            (_, _, true) => end(site, &skep, runtime, force),
-            _ => adopt(site, &skep, root, &address, runtime, dry_run),
+            (_, true, _) => roll_back(migration, &skep, runtime),
+            (_, _, true) => end(migration, &skep, runtime, force),
+            _ => adopt(migration, &skep, root, &address, runtime, dry_run),
         }
     });
     let done = done
@@ -82,15 +84,15 @@ async fn run(context: &Context, matches: &Matches) -> Result<(), CliError> {
 
 /// The data root of skep's daemon, which is started if systemd can.
 fn skep_root(skep: &Api) -> Result<PathBuf> {
-    if skep.get("/version").is_err() && systemd::lives() {
+    if skep.get("/version").is_err() && systemd::is_init() {
         systemd::ctl(&["start", "skep.socket", "skep.service"])?;
-        start::await_answer(skep)?;
+        start::wait_until_ready(skep)?;
     }
     discovery::data_root(skep)
 }
 
 fn adopt(
-    known: Option<Site>,
+    known: Option<Migration>,
     skep: &Api,
     root: PathBuf,
     address: &str,
@@ -98,83 +100,83 @@ fn adopt(
     dry_run: bool,
 ) -> Result<()> {
     let dockerd = discovery::dockerd(address, runtime.clone());
-    if let Some(mut site) = known {
-        if site.stage != Stage::Begun {
+    if let Some(mut migration) = known {
+        if migration.stage != Stage::Begun {
             return refuse(
                 "This host is already migrated. `skep adopt --undo` rolls back to Docker",
             );
         }
         // The daemon may have been restarted since.
         let skepd = Daemon::serving(&discovery::socket(skep)?, "skep")?;
-        if !site.journal()?.is_empty() {
-            site.skepd = skepd;
-            say("Resuming the interrupted migration");
-            let outcome = migrate::complete(&mut site, skep, &mut Parts::new(say), None)?;
+        if !migration.journal()?.is_empty() {
+            migration.skepd = skepd;
+            report("Resuming the interrupted migration");
+            let outcome = migrate::complete(&mut migration, skep, &mut Parts::new(report), None)?;
             return conclude(&outcome);
         }
         if !dry_run {
-            site.skepd = skepd;
-            let host = site.host(discovery::dockerd(address, runtime.clone()));
-            migrate::resume_docker(&mut site, &host, skep)?;
+            migration.skepd = skepd;
+            let host = migration.host(discovery::dockerd(address, runtime.clone()));
+            migrate::resume_docker(&mut migration, &host, skep)?;
         }
     }
-    let mut site = discovery::site(skep, root, &dockerd, address)?;
-    let host = site.host(dockerd);
-    let mut findings = Parts::new(say).survey(&host)?;
-    findings.extend(discovery::settings(&site.dockerd.command));
-    findings.extend(discovery::start_by_others(&site.dockerd));
+    let mut migration = discovery::migration(skep, root, &dockerd, address)?;
+    let host = migration.host(dockerd);
+    let mut findings = Parts::new(report).survey(&host)?;
+    findings.extend(discovery::settings(&migration.dockerd.command));
+    findings.extend(discovery::start_by_others(&migration.dockerd));
     show(&findings);
-    let is_hindered = migrate::is_hindered(&findings);
-    if dry_run && !is_hindered {
+    let is_blocked = migrate::is_blocked(&findings);
+    if dry_run && !is_blocked {
         println!(
             "\nContainers will be down for their own stop and start, plus about 2 seconds. Docker's data is kept \
              until\n`skep adopt --finish`. Nothing has changed yet."
         );
         return Ok(());
     }
-    if is_hindered {
+    if is_blocked {
         return refuse("Nothing has changed. Fix the blockers listed above and try again");
     }
-    let outcome = migrate::adopt(&mut site, &host, skep, say)?;
+    let outcome = migrate::adopt(&mut migration, &host, skep, report)?;
     conclude(&outcome)
 }
 
-fn go_back(site: Option<Site>, skep: &Api, runtime: Handle) -> Result<()> {
-    let Some(mut site) = site else {
+fn roll_back(migration: Option<Migration>, skep: &Api, runtime: Handle) -> Result<()> {
+    let Some(mut migration) = migration else {
         return refuse("This host was not migrated from Docker");
     };
-    if site.stage == Stage::Finished {
+    if migration.stage == Stage::Finished {
         return refuse("Cannot roll back: Docker's data has been removed");
     }
-    if !guard::is_docker_installed(site.dockerd.command.first()) {
+    if !guard::is_docker_installed(migration.dockerd.command.first()) {
         return refuse(
             "Docker is not installed: install its packages first. It will not start until it has its data back",
         );
     }
-    if !site.docker.join("containers").exists() {
+    if !migration.docker.join("containers").exists() {
         let why = format!(
             "Cannot roll back: Docker's data in {} has been removed",
-            site.docker.display()
+            migration.docker.display()
         );
         return refuse(&why);
     }
-    site.skepd = Daemon::serving(&discovery::socket(skep)?, "skep")?;
-    let host = site.host(discovery::dockerd(&site.docker_host, runtime));
-    let findings = rollback::undo(&mut site, &host, skep, say)?;
+    migration.skepd = Daemon::serving(&discovery::socket(skep)?, "skep")?;
+    let host = migration.host(discovery::dockerd(&migration.docker_host, runtime));
+    let findings = rollback::undo(&mut migration, &host, skep, report)?;
     show(&findings);
     println!("Docker runs again, with all data written since the migration.");
     Ok(())
 }
 
-fn end(site: Option<Site>, skep: &Api, runtime: Handle, force: bool) -> Result<()> {
+fn end(migration: Option<Migration>, skep: &Api, runtime: Handle, force: bool) -> Result<()> {
     // An interrupted `--finish` is resumed.
-    let Some(mut site) = site.filter(|site| site.stage != Stage::Begun) else {
+    let Some(mut migration) = migration.filter(|migration| migration.stage != Stage::Begun) else {
         return refuse("There is no migration to finish");
     };
-    if site.has_returned()? {
+    if migration.has_returned()? {
         return refuse("A rollback to Docker has started: run `skep adopt --undo` to complete it");
     }
-    let host = site.host(discovery::dockerd(&site.docker_host, runtime));
+    let host = migration.host(discovery::dockerd(&migration.docker_host, runtime));
     let (stayed, _) = left_behind(&host)?;
     if !stayed.is_empty() {
         println!(
@@ -182,34 +184,39 @@ fn end(site: Option<Site>, skep: &Api, runtime: Handle, force: bool) -> Result<(
             stayed.join(", ")
         );
     }
-    if !force && !confirm(&plan_cleanup(&site, &host, skep)?.0)? {
+    if !force && !confirm(&plan_cleanup(&migration, &host, skep)?.0)? {
         return Ok(());
     }
     // Files and containers may have been added while the prompt was waiting.
-    let (cleanup, binds) = plan_cleanup(&site, &host, skep)?;
-    finishing::finish(&mut site, &cleanup)?;
+    let (cleanup, binds) = plan_cleanup(&migration, &host, skep)?;
+    finishing::finish(&mut migration, &cleanup)?;
     show_cleanup(&cleanup, "Removed", "Kept");
-    if let Some(warning) = finishing::purge_warning(&site, &cleanup, &binds) {
+    if let Some(warning) = finishing::purge_warning(&migration, &cleanup, &binds) {
         println!("{warning}");
     }
-    let containerd = site.containerd.as_ref();
-    if let Some(root) = containerd.filter(|root| !root.starts_with(&site.docker)) {
+    let containerd = migration.containerd.as_ref();
+    if let Some(root) = containerd.filter(|root| !root.starts_with(&migration.docker)) {
         println!(
             "{} belongs to containerd and is removed with its package.",
             root.display()
         );
     }
-    if finishing::stay_finished(&site)? {
-        println!("{}", finishing::what_holds(&site));
+    if finishing::stay_finished(&migration)? {
+        println!("{}", finishing::what_holds(&migration));
     }
     Ok(())
 }
 
 /// What `--finish` would do now, and what containers and volumes mount.
-fn plan_cleanup(site: &Site, host: &Host, skep: &Api) -> Result<(Cleanup, Vec<Bind>)> {
+fn plan_cleanup(migration: &Migration, host: &Host, skep: &Api) -> Result<(Cleanup, Vec<Bind>)> {
     let (_, mut binds) = left_behind(host)?;
     binds.extend(binds::all(skep)?);
-    let cleanup = Cleanup::plan(&site.docker, &site.skep, site.journal()?.steps(), &binds)?;
+    let cleanup = Cleanup::plan(
+        &migration.docker,
+        &migration.skep,
+        migration.journal()?.steps(),
+        &binds,
+    )?;
     Ok((cleanup, binds))
 }
 
@@ -236,7 +243,7 @@ fn refuse(why: &str) -> Result<()> {
     Err(AdoptError::Refused(why.to_owned()))
 }
 
-fn say(text: &str) {
+fn report(text: &str) {
     println!("{text}");
 }
 
@@ -256,12 +263,15 @@ fn conclude(outcome: &Outcome) -> Result<()> {
 
 /// Prints findings: blockers first, migrated objects last.
 fn show(findings: &[Finding]) {
-    for (fate, title) in [
-        (Fate::Hinders, "Blockers (fix these first):"),
-        (Fate::Stays, "Not migrated, or changed:"),
-        (Fate::Comes, "To be migrated:"),
+    for (verdict, title) in [
+        (Verdict::Blocker, "Blockers (fix these first):"),
+        (Verdict::Warning, "Not migrated, or changed:"),
+        (Verdict::Migrated, "To be migrated:"),
     ] {
-        let mut all = findings.iter().filter(|it| it.fate == fate).peekable();
+        let mut all = findings
+            .iter()
+            .filter(|it| it.verdict == verdict)
+            .peekable();
         if all.peek().is_some() {
             println!("{title}");
         }

@@ -244,7 +244,7 @@ impl Daemon {
     fn failed(&self, doing: &str, why: &str) -> AdoptError {
         let program = self.command.first().map_or("", String::as_str);
         AdoptError::Api {
-            asked: format!("{doing} {program}"),
+            request: format!("{doing} {program}"),
             why: why.trim().to_owned(),
         }
     }

@@ -13,7 +13,7 @@ use crate::daemon::{DOCKERS_SETTINGS, Daemon};
 use crate::error::{AdoptError, Result};
 use crate::finding::Finding;
 use crate::host::Api;
-use crate::migration::Site;
+use crate::migration::Migration;
 use crate::owners;
 
 /// dockerd's flags that say where it is itself, or how much it logs.
@@ -61,7 +61,12 @@ pub(crate) fn socket(engine: &Api) -> Result<PathBuf> {
 }
 
 /// Everything that the migration has to know of both.
-pub(crate) fn site(skep: &Api, root: PathBuf, dockerd: &Api, address: &str) -> Result<Site> {
+pub(crate) fn migration(
+    skep: &Api,
+    root: PathBuf,
+    dockerd: &Api,
+    address: &str,
+) -> Result<Migration> {
     let info = dockerd.get("/info")?;
     let docker = PathBuf::from(info["DockerRootDir"].as_str().unwrap_or_default());
     if docker == root {
@@ -70,7 +75,7 @@ pub(crate) fn site(skep: &Api, root: PathBuf, dockerd: &Api, address: &str) -> R
         )));
     }
     let dockerd_itself = Daemon::serving(&socket(dockerd)?, "docker")?;
-    Ok(Site {
+    Ok(Migration {
         containerd: containerd_root(&info, &docker),
         owners: owners(&info, &docker, &dockerd_itself),
         docker,
@@ -80,7 +85,7 @@ pub(crate) fn site(skep: &Api, root: PathBuf, dockerd: &Api, address: &str) -> R
         dockerd: dockerd_itself,
         skepd: Daemon::serving(&socket(skep)?, "skep")?,
         own: SkepObjects::of(skep)?.keys(),
-        ..Site::default()
+        ..Migration::default()
     })
 }
 
@@ -125,7 +130,7 @@ pub(crate) fn settings(command: &[String]) -> Vec<Finding> {
         if name.starts_with('-') && !OWN_FLAGS.contains(&name) {
             let given = [Some(word), value].into_iter().flatten();
             let given: Vec<&str> = given.map(String::as_str).collect();
-            found.push(Finding::stays(
+            found.push(Finding::warning(
                 format!(
                     "Docker was started with {}, and skep does not read Docker's flags.",
                     given.join(" ")
@@ -135,7 +140,7 @@ pub(crate) fn settings(command: &[String]) -> Vec<Finding> {
         }
     }
     if Path::new(OWN_SETTINGS).exists() && Path::new(DOCKERS_SETTINGS).exists() {
-        found.push(Finding::stays(
+        found.push(Finding::warning(
             format!("skep reads {OWN_SETTINGS}, and not {DOCKERS_SETTINGS}."),
             "Copy the settings that containers need",
         ));
@@ -146,7 +151,7 @@ pub(crate) fn settings(command: &[String]) -> Vec<Finding> {
 /// A dockerd that is no service of systemd's cannot be kept from starting.
 pub(crate) fn start_by_others(dockerd: &Daemon) -> Option<Finding> {
     (!dockerd.has_unit()).then(|| {
-        Finding::stays(
+        Finding::warning(
             "Docker is not managed by systemd, so nothing prevents it from starting while skep has its containers.",
             "Disable whatever starts it",
         )

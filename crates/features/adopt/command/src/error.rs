@@ -14,8 +14,8 @@ pub enum AdoptError {
     #[error("read {}: {why}", path.display())]
     Content { path: PathBuf, why: String },
     /// A request to dockerd or skep that failed.
-    #[error("{asked}: {why}")]
-    Api { asked: String, why: String },
+    #[error("{request}: {why}")]
+    Api { request: String, why: String },
     /// Both paths of a rename exist, or neither.
     #[error("move {} to {}: {why}", from.display(), to.display())]
     Rename {

@@ -2,18 +2,18 @@
 
 /// What happens to an object in the migration.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Fate {
+pub enum Verdict {
     /// The migration does not start until this is fixed.
-    Hinders,
+    Blocker,
     /// It stays with Docker, or loses something.
-    Stays,
-    Comes,
+    Warning,
+    Migrated,
 }
 
 /// One line of the dry run.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Finding {
-    pub fate: Fate,
+    pub verdict: Verdict,
     /// What it is about and what happens to it, as a sentence: `Container db logs to splunk.`
     pub what: String,
     /// What to do instead; empty for what is migrated.
@@ -23,21 +23,21 @@ pub struct Finding {
 }
 
 impl Finding {
-    pub fn comes(what: impl Into<String>) -> Self {
-        Self::new(Fate::Comes, what, "")
+    pub fn migrated(what: impl Into<String>) -> Self {
+        Self::new(Verdict::Migrated, what, "")
     }
 
-    pub fn stays(what: impl Into<String>, advice: impl Into<String>) -> Self {
-        Self::new(Fate::Stays, what, advice)
+    pub fn warning(what: impl Into<String>, advice: impl Into<String>) -> Self {
+        Self::new(Verdict::Warning, what, advice)
     }
 
-    pub fn hinders(what: impl Into<String>, advice: impl Into<String>) -> Self {
-        Self::new(Fate::Hinders, what, advice)
+    pub fn blocker(what: impl Into<String>, advice: impl Into<String>) -> Self {
+        Self::new(Verdict::Blocker, what, advice)
     }
 
-    fn new(fate: Fate, what: impl Into<String>, advice: impl Into<String>) -> Self {
+    fn new(verdict: Verdict, what: impl Into<String>, advice: impl Into<String>) -> Self {
         Self {
-            fate,
+            verdict,
             what: what.into(),
             advice: advice.into(),
             copied_bytes: 0,

@@ -6,38 +6,38 @@ use crate::binds::Bind;
 use crate::cleanup::Cleanup;
 use crate::error::Result;
 use crate::host::adoption;
-use crate::migration::{Site, Stage};
+use crate::migration::{Migration, Stage};
 use crate::purge::purged_with_docker;
 use crate::{guard, tree};
 
 /// Removes Docker's data. No rollback is possible afterwards.
-pub(crate) fn finish(site: &mut Site, cleanup: &Cleanup) -> Result<()> {
-    site.stage = Stage::Finished;
-    site.save()?;
+pub(crate) fn finish(migration: &mut Migration, cleanup: &Cleanup) -> Result<()> {
+    migration.stage = Stage::Finished;
+    migration.save()?;
     cleanup.perform()?;
-    site.preparation()?.close()?;
-    tree::remove(&adoption(&site.skep).join("copies"))
+    migration.preparation()?.close()?;
+    tree::remove(&adoption(&migration.skep).join("copies"))
 }
 
 /// Keeps dockerd disabled after `--finish` while it is installed: it would start empty beside skep's containers, and
 /// take the socket by which clients reach them. Removes all state once it is uninstalled. Returns whether it is
 /// installed.
-pub(crate) fn stay_finished(site: &Site) -> Result<bool> {
-    let units = site.dockerd.units();
-    if guard::is_docker_installed(site.dockerd.command.first()) {
-        guard::keep(units, &site.switch())?;
+pub(crate) fn stay_finished(migration: &Migration) -> Result<bool> {
+    let units = migration.dockerd.units();
+    if guard::is_docker_installed(migration.dockerd.command.first()) {
+        guard::keep(units, &migration.switch())?;
         return Ok(true);
     }
-    if site.dockerd.has_unit() {
+    if migration.dockerd.has_unit() {
         guard::remove(units)?;
     }
-    tree::remove(&adoption(&site.skep))?;
+    tree::remove(&adoption(&migration.skep))?;
     Ok(false)
 }
 
 /// Describes Docker's state after its data is removed, and how to use it again.
-pub(crate) fn what_holds(site: &Site) -> String {
-    let mut text = match site.dockerd.has_unit() {
+pub(crate) fn what_holds(migration: &Migration) -> String {
+    let mut text = match migration.dockerd.has_unit() {
         true => "Docker is still installed, but is prevented from starting on this host.",
         false => "Docker is still installed, and nothing prevents it from starting.",
     }
@@ -48,15 +48,23 @@ pub(crate) fn what_holds(site: &Site) -> String {
 }
 
 /// What purging Docker's packages would delete that is still needed, if anything.
-pub(crate) fn purge_warning(site: &Site, cleanup: &Cleanup, binds: &[Bind]) -> Option<String> {
+pub(crate) fn purge_warning(
+    migration: &Migration,
+    cleanup: &Cleanup,
+    binds: &[Bind],
+) -> Option<String> {
     let mut lost = Vec::new();
     let mut check = |path: &Path, what: String| {
         // The directory itself stays.
         let purged = path.parent().and_then(purged_with_docker);
         lost.extend(purged.map(|_| format!("  {} ({what})", path.display())));
     };
-    check(&site.skep, "skep's data".to_owned());
-    for (path, reason) in cleanup.keep.iter().filter(|(path, _)| *path != site.skep) {
+    check(&migration.skep, "skep's data".to_owned());
+    for (path, reason) in cleanup
+        .keep
+        .iter()
+        .filter(|(path, _)| *path != migration.skep)
+    {
         check(path, reason.clone());
     }
     for bind in binds {
@@ -73,17 +81,17 @@ pub(crate) fn purge_warning(site: &Site, cleanup: &Cleanup, binds: &[Bind]) -> O
 
 /// Called when skep's packages are removed and its data is kept.
 pub fn leave(skep: &Path) -> Result<()> {
-    let Some(site) = Site::load(skep)? else {
+    let Some(migration) = Migration::load(skep)? else {
         return Ok(());
     };
-    if site.stage == Stage::Finished {
-        return guard::remove(site.dockerd.units());
+    if migration.stage == Stage::Finished {
+        return guard::remove(migration.dockerd.units());
     }
-    if !site.journal()?.is_empty() {
+    if !migration.journal()?.is_empty() {
         println!(
             "Docker will not start, because its containers and volumes are in {}. Reinstall skep and run `skep adopt \
              --undo` to roll back.",
-            site.skep.display()
+            migration.skep.display()
         );
     }
     Ok(())

@@ -1,11 +1,11 @@
 //! Entry points for the fuzzer only.
 
-use super::bolt::{Bolt, BoltError, Bucket, Entry, mend};
+use super::bolt::{Bolt, BoltError, Bucket, Entry, fix_checksums};
 
 /// A database with the smallest pages there are, whose headers get the right sums.
 pub fn bolt(bytes: &[u8]) {
     let mut content = bytes.to_owned();
-    mend(&mut content, 128);
+    fix_checksums(&mut content, 128);
     if let Ok(db) = Bolt::from_bytes(content) {
         let _ = walk(&db.root(), &mut 1000);
     }

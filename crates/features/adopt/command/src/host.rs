@@ -86,9 +86,9 @@ impl Api {
 }
 
 fn refused(path: &str) -> impl FnOnce(skep_client::CliError) -> AdoptError {
-    let asked = path.to_owned();
+    let request = path.to_owned();
     move |error| AdoptError::Api {
-        asked,
+        request,
         why: error.message,
     }
 }

@@ -26,7 +26,7 @@ const PASSAGE: [&str; 7] = ["-m", "addrtype", "!", "--dst-type", "LOCAL", "-j", 
 /// Removes these bridges, and all of dockerd's rules. Those of [`open`] stay.
 pub(crate) fn remove(bridges: &[String]) -> Result<()> {
     let failed = |error: NetlinkError| AdoptError::Api {
-        asked: "remove Docker's bridges".to_owned(),
+        request: "remove Docker's bridges".to_owned(),
         why: error.to_string(),
     };
     let mut route = RouteSocket::open().map_err(failed)?;
@@ -107,7 +107,7 @@ fn clean(program: &str, changes: &dyn Fn(&str) -> String) -> Result<()> {
     match output.status.success() {
         true => Ok(()),
         false => Err(AdoptError::Api {
-            asked: restore,
+            request: restore,
             why: String::from_utf8_lossy(&output.stderr).trim().to_owned(),
         }),
     }

@@ -11,8 +11,8 @@ use skep_files::FileError;
 use crate::error::{AdoptError, Result};
 
 /// How long a killed process may take to release the lock.
-const PATIENCE: Duration = Duration::from_secs(2);
-const POLL: Duration = Duration::from_millis(50);
+const LOCK_TIMEOUT: Duration = Duration::from_secs(2);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Locks the folder of skep's socket until the file is dropped or the process exits.
 pub(crate) fn take(socket: &Path) -> Result<File> {
@@ -21,12 +21,12 @@ pub(crate) fn take(socket: &Path) -> Result<File> {
     let file = File::open(folder).map_err(FileError::on("open", folder))?;
     let begun = Instant::now();
     while !is_ours(&file) {
-        if begun.elapsed() > PATIENCE {
+        if begun.elapsed() > LOCK_TIMEOUT {
             return Err(AdoptError::Refused(
                 "Another `skep adopt` is running on this host: wait for it to finish".to_owned(),
             ));
         }
-        std::thread::sleep(POLL);
+        std::thread::sleep(POLL_INTERVAL);
     }
     Ok(file)
 }
@@ -40,7 +40,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_second_call_has_no_turn_until_the_first_has_ended() {
+    fn a_second_run_gets_the_lock_only_after_the_first_has_ended() {
         let dir = tempfile::tempdir().unwrap();
         let socket = dir.path().join("run/skep.sock");
         let first = take(&socket).unwrap();

@@ -3,9 +3,9 @@
 use std::time::{Duration, Instant};
 
 /// What dockerd saves and skep unpacks in a second, on a machine with two cores.
-pub(crate) const SAVED_BYTES_A_SECOND: u64 = 25 << 20;
+pub(crate) const SAVED_BYTES_PER_SECOND: u64 = 25 << 20;
 /// The same of files that are copied.
-pub(crate) const COPIED_BYTES_A_SECOND: u64 = 150 << 20;
+pub(crate) const COPIED_BYTES_PER_SECOND: u64 = 150 << 20;
 
 /// Reports copy progress once a second.
 pub(crate) struct Meter<'a> {
@@ -13,35 +13,35 @@ pub(crate) struct Meter<'a> {
     total: u64,
     done: u64,
     begun: Instant,
-    told: Instant,
-    tell: Option<&'a mut dyn FnMut(&str)>,
+    reported_at: Instant,
+    report: Option<&'a mut dyn FnMut(&str)>,
 }
 
 impl<'a> Meter<'a> {
-    pub fn new(what: &'static str, total: u64, tell: Option<&'a mut dyn FnMut(&str)>) -> Self {
+    pub fn new(what: &'static str, total: u64, report: Option<&'a mut dyn FnMut(&str)>) -> Self {
         let now = Instant::now();
         Self {
             what,
             total,
             done: 0,
             begun: now,
-            told: now,
-            tell,
+            reported_at: now,
+            report,
         }
     }
 
     pub fn add(&mut self, bytes: u64) {
         self.done += bytes;
-        let Some(tell) = &mut self.tell else {
+        let Some(report) = &mut self.report else {
             return;
         };
-        if self.told.elapsed() < Duration::from_secs(1) {
+        if self.reported_at.elapsed() < Duration::from_secs(1) {
             return;
         }
-        self.told = Instant::now();
+        self.reported_at = Instant::now();
         let left = self.total.saturating_sub(self.done);
         let speed = self.done / self.begun.elapsed().as_secs().max(1);
-        tell(&format!(
+        report(&format!(
             "{}: {} of {} copied, about {} left",
             self.what,
             size(self.done),

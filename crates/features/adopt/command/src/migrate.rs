@@ -7,19 +7,19 @@ use skep_files::FileError;
 
 use crate::containers::{Containers, bridges};
 use crate::error::{AdoptError, Result};
-use crate::finding::{Fate, Finding};
+use crate::finding::{Finding, Verdict};
 use crate::handover::{self, Handover};
 use crate::host::{Api, Host, adoption};
 use crate::images::Images;
 use crate::meter::size;
-use crate::migration::{Site, Stage};
+use crate::migration::{Migration, Stage};
 use crate::part::Part;
 use crate::purge::purged_with_docker;
 use crate::swarm::Swarm;
 use crate::{copies, finishing, guard, leftovers, mounts, overlays, start, systemd, tree};
 
 /// Prints a progress message.
-pub(crate) type Tell = fn(&str);
+pub(crate) type Report = fn(&str);
 
 /// All parts of a migration, in order.
 pub(crate) struct Parts {
@@ -29,11 +29,11 @@ pub(crate) struct Parts {
 }
 
 impl Parts {
-    pub fn new(tell: Tell) -> Self {
+    pub fn new(report: Report) -> Self {
         Self {
-            images: Images::telling(tell),
-            swarm: Swarm::telling(tell),
-            containers: Containers::telling(tell),
+            images: Images::reporting(report),
+            swarm: Swarm::reporting(report),
+            containers: Containers::reporting(report),
         }
     }
 
@@ -49,7 +49,7 @@ impl Parts {
         }
         findings.extend(lacking_space(host, &findings)?);
         findings.extend(purged_data_root(host));
-        findings.sort_by_key(|finding| finding.fate);
+        findings.sort_by_key(|finding| finding.verdict);
         Ok(findings)
     }
 }
@@ -57,7 +57,7 @@ impl Parts {
 /// Nothing moves into a directory that is deleted with Docker's packages.
 fn purged_data_root(host: &Host) -> Option<Finding> {
     let purged = purged_with_docker(&host.skep)?;
-    Some(Finding::hinders(
+    Some(Finding::blocker(
         format!(
             "skep's data root {} is in {}, which is deleted when Docker's packages are purged.",
             host.skep.display(),
@@ -76,7 +76,7 @@ fn lacking_space(host: &Host, findings: &[Finding]) -> Result<Option<Finding>> {
     // What a killed migration has copied is not copied again.
     let free = disk.f_bavail * disk.f_frsize + copies::bytes(&host.copies())?;
     Ok((wanted > free).then(|| {
-        Finding::hinders(
+        Finding::blocker(
             format!(
                 "Not enough space: {} must be copied, and {} has {} free.",
                 size(wanted),
@@ -96,134 +96,144 @@ pub(crate) struct Outcome {
 }
 
 /// Migrates everything. Rolls back to dockerd if something fails before skep has the containers.
-pub(crate) fn adopt(site: &mut Site, host: &Host, skep: &Api, tell: Tell) -> Result<Outcome> {
-    let mut parts = Parts::new(tell);
-    site.save()?;
+pub(crate) fn adopt(
+    migration: &mut Migration,
+    host: &Host,
+    skep: &Api,
+    report: Report,
+) -> Result<Outcome> {
+    let mut parts = Parts::new(report);
+    migration.save()?;
     let mut is_started = false;
-    let moved = leave_docker(site, host, &mut parts, tell).and_then(|begun| {
+    let moved = leave_docker(migration, host, &mut parts, report).and_then(|begun| {
         is_started = true;
-        site.skepd.start(&site.log("skepd"))?;
-        start::await_answer(skep)?;
+        migration.skepd.start(&migration.log("skepd"))?;
+        start::wait_until_ready(skep)?;
         Ok(begun)
     });
     let begun = match moved {
         Ok(begun) => begun,
         Err(error) => {
-            tell("Migration failed: rolling back to Docker");
+            report("Migration failed: rolling back to Docker");
             // It may have been started, and have failed.
-            site.skepd.stop()?;
-            if is_started && let Err(error) = site.skepd.run_with("--tear-down") {
-                tell(&error.to_string());
+            migration.skepd.stop()?;
+            if is_started && let Err(error) = migration.skepd.run_with("--tear-down") {
+                report(&error.to_string());
             }
-            undo_steps(site)?;
-            restart_docker(site, host)?;
-            for finding in parts.swarm.welcome_tasks(&host.dockerd, "docker") {
-                tell(&finding.what);
+            undo_steps(migration)?;
+            restart_docker(migration, host)?;
+            for finding in parts.swarm.reactivate(&host.dockerd, "docker") {
+                report(&finding.what);
             }
             // The record of imported images is kept, because they stay in skep's store.
-            site.forget()?;
-            site.skepd.start(&site.log("skepd"))?;
+            migration.forget()?;
+            migration.skepd.start(&migration.log("skepd"))?;
             return Err(error);
         }
     };
-    complete(site, skep, &mut parts, Some(begun))
+    complete(migration, skep, &mut parts, Some(begun))
 }
 
 /// Starts the containers that ran before, and syncs the journal. All data is in place by now.
 pub(crate) fn complete(
-    site: &mut Site,
+    migration: &mut Migration,
     skep: &Api,
     parts: &mut Parts,
     begun: Option<Instant>,
 ) -> Result<Outcome> {
-    let one_by_one = handover::go_on(site, skep)?;
-    let mut failed = start::start_all(skep, &site.ran);
+    let one_by_one = handover::resume(migration, skep)?;
+    let mut failed = start::start_all(skep, &migration.ran);
     let pause = one_by_one.or(begun.map(|begun| begun.elapsed()));
-    leftovers::close(&site.bridges)?;
-    failed.extend(systemd::restart(&site.dependents));
+    leftovers::close(&migration.bridges)?;
+    failed.extend(systemd::restart(&migration.dependents));
     for part in parts.all() {
         failed.extend(part.after_start(skep)?);
     }
-    site.journal()?.seal()?;
-    site.stage = Stage::Moved;
-    site.dependents.clear();
-    site.save()?;
-    tree::remove(&adoption(&site.skep).join("staging"))?;
+    migration.journal()?.seal()?;
+    migration.stage = Stage::Moved;
+    migration.dependents.clear();
+    migration.save()?;
+    tree::remove(&adoption(&migration.skep).join("staging"))?;
     Ok(Outcome { pause, failed })
 }
 
 /// Moves all of Docker's data into place. Returns when the downtime began.
-fn leave_docker(site: &mut Site, host: &Host, parts: &mut Parts, tell: Tell) -> Result<Instant> {
+fn leave_docker(
+    migration: &mut Migration,
+    host: &Host,
+    parts: &mut Parts,
+    report: Report,
+) -> Result<Instant> {
     // It reads its records when it starts. Its own containers go on.
-    site.skepd.stop()?;
+    migration.skepd.stop()?;
     tree::remove(&host.staging())?;
-    let mut preparation = site.preparation()?;
-    tell("Linking images while containers keep running");
+    let mut preparation = migration.preparation()?;
+    report("Linking images while containers keep running");
     for part in parts.all() {
         let steps = part.before_stop(host)?;
         preparation.perform(steps, &mut |_| {})?;
     }
     preparation.seal()?;
-    site.bridges = bridges(parts.containers.networks());
-    site.ran = start::running(&host.dockerd)?;
-    site.note_dependents()?;
-    site.stops = true;
-    site.save()?;
-    if site.dockerd.has_unit() {
-        guard::install(site.dockerd.units(), &site.switch())?;
+    migration.bridges = bridges(parts.containers.networks());
+    migration.ran = start::running(&host.dockerd)?;
+    migration.note_dependents()?;
+    migration.stops = true;
+    migration.save()?;
+    if migration.dockerd.has_unit() {
+        guard::install(migration.dockerd.units(), &migration.switch())?;
     }
-    parts.containers.ran.clone_from(&site.ran);
-    let (begun, living) = stop_docker(site, host, parts, tell)?;
-    mounts::release(&site.docker)?;
-    tell("Moving container data");
+    parts.containers.ran.clone_from(&migration.ran);
+    let (begun, live) = stop_docker(migration, host, parts, report)?;
+    mounts::release(&migration.docker)?;
+    report("Moving container data");
     let mut steps = Vec::new();
     for part in parts.all() {
         steps.extend(part.after_stop(host)?);
     }
-    match living {
-        Some(living) => {
-            let steps = living.plan(&site.skep, steps)?;
-            site.journal()?.perform(steps, &mut |_| {})?;
+    match live {
+        Some(live) => {
+            let steps = live.plan(&migration.skep, steps)?;
+            migration.journal()?.perform(steps, &mut |_| {})?;
         }
         None => {
-            site.journal()?.perform(steps, &mut |_| {})?;
-            leftovers::remove(&site.bridges)?;
-            overlays::remove(&site.dockerd.exec_root())?;
+            migration.journal()?.perform(steps, &mut |_| {})?;
+            leftovers::remove(&migration.bridges)?;
+            overlays::remove(&migration.dockerd.exec_root())?;
         }
     }
-    tell("Starting skep");
+    report("Starting skep");
     Ok(begun)
 }
 
 /// Stops dockerd, and its containers unless they can move one after the other.
 fn stop_docker(
-    site: &Site,
+    migration: &Migration,
     host: &Host,
     parts: &Parts,
-    tell: Tell,
+    report: Report,
 ) -> Result<(Instant, Option<Handover>)> {
-    let outlives = site.info["LiveRestoreEnabled"] == true;
+    let outlives = migration.info["LiveRestoreEnabled"] == true;
     if outlives && !parts.containers.needs_standstill && leftovers::are_in_iptables() {
-        tell("Stopping Docker; its containers keep running and are migrated one at a time");
-        let living = Handover::of(&host.dockerd, &site.ran)?;
-        site.dockerd.stop()?;
-        return Ok((Instant::now(), Some(living)));
+        report("Stopping Docker; its containers keep running and are migrated one at a time");
+        let live = Handover::of(&host.dockerd, &migration.ran)?;
+        migration.dockerd.stop()?;
+        return Ok((Instant::now(), Some(live)));
     }
-    let deaf = start::deaf(&host.dockerd, &site.ran);
-    if !deaf.is_empty() {
-        tell(
+    let ignoring_signal = start::ignoring_signal(&host.dockerd, &migration.ran);
+    if !ignoring_signal.is_empty() {
+        report(
             "Stopping containers that ignore their stop signal first, while the others keep running",
         );
-        start::stop_all(&host.dockerd, &deaf)?;
+        start::stop_all(&host.dockerd, &ignoring_signal)?;
     }
-    tell("Stopping Docker and its containers");
+    report("Stopping Docker and its containers");
     let begun = Instant::now();
     if outlives {
         // They would write to what is moved.
-        start::stop_all(&host.dockerd, &(&site.ran - &deaf))?;
+        start::stop_all(&host.dockerd, &(&migration.ran - &ignoring_signal))?;
     }
-    site.dockerd.stop()?;
-    if let Some(id) = start::survivor(&site.ran) {
+    migration.dockerd.stop()?;
+    if let Some(id) = start::survivor(&migration.ran) {
         let why = format!(
             "Container {id} is still running although Docker has stopped. Run `docker stop {id}` first"
         );
@@ -233,54 +243,54 @@ fn stop_docker(
 }
 
 /// Undoes all steps; from then on dockerd may start.
-pub(crate) fn undo_steps(site: &Site) -> Result<()> {
-    leftovers::close(&site.bridges)?;
-    let (mut journal, mut preparation) = (site.journal()?, site.preparation()?);
+pub(crate) fn undo_steps(migration: &Migration) -> Result<()> {
+    leftovers::close(&migration.bridges)?;
+    let (mut journal, mut preparation) = (migration.journal()?, migration.preparation()?);
     journal.undo(&mut |_| {})?;
     preparation.undo(&mut |_| {})?;
-    site.changes()?.close()?;
+    migration.changes()?.close()?;
     preparation.close()?;
     journal.close()
 }
 
 /// Nothing was moved when the last attempt was killed: dockerd runs as before it.
-pub(crate) fn resume_docker(site: &mut Site, host: &Host, skep: &Api) -> Result<()> {
-    if !site.stops {
+pub(crate) fn resume_docker(migration: &mut Migration, host: &Host, skep: &Api) -> Result<()> {
+    if !migration.stops {
         return Ok(());
     }
     // skep's daemon took Docker's socket if that was free when it started.
-    site.skepd.stop()?;
+    migration.skepd.stop()?;
     // It may be stopping still.
-    site.dockerd.stop()?;
-    restart_docker(site, host)?;
-    site.skepd.start(&site.log("skepd"))?;
-    start::await_answer(skep)
+    migration.dockerd.stop()?;
+    restart_docker(migration, host)?;
+    migration.skepd.start(&migration.log("skepd"))?;
+    start::wait_until_ready(skep)
 }
 
 /// Docker has everything, and runs with all that ran.
-fn restart_docker(site: &mut Site, host: &Host) -> Result<()> {
-    start_dockerd(site, host)?;
-    start::start_all(&host.dockerd, &site.ran);
-    systemd::restart(&site.dependents);
+fn restart_docker(migration: &mut Migration, host: &Host) -> Result<()> {
+    start_dockerd(migration, host)?;
+    start::start_all(&host.dockerd, &migration.ran);
+    systemd::restart(&migration.dependents);
     Ok(())
 }
 
 /// Starts dockerd, unless it runs.
-pub(crate) fn start_dockerd(site: &mut Site, host: &Host) -> Result<()> {
-    if site.dockerd.has_unit() {
-        guard::remove(site.dockerd.units())?;
+pub(crate) fn start_dockerd(migration: &mut Migration, host: &Host) -> Result<()> {
+    if migration.dockerd.has_unit() {
+        guard::remove(migration.dockerd.units())?;
     }
-    if site.dockerd.has_unit() || host.dockerd.get("/version").is_err() {
-        if !site.dockerd.has_unit() {
+    if migration.dockerd.has_unit() || host.dockerd.get("/version").is_err() {
+        if !migration.dockerd.has_unit() {
             // One that runs without its socket would keep another from starting.
-            site.dockerd.stop()?;
+            migration.dockerd.stop()?;
         }
-        site.dockerd.start(&site.log("dockerd"))?;
-        site.save()?;
-        start::await_answer(&host.dockerd).map_err(|_| {
+        migration.dockerd.start(&migration.log("dockerd"))?;
+        migration.save()?;
+        start::wait_until_ready(&host.dockerd).map_err(|_| {
             AdoptError::Refused(format!(
                 "dockerd does not respond: see `journalctl -u docker`, or {} without systemd",
-                site.log("dockerd").display()
+                migration.log("dockerd").display()
             ))
         })?;
     }
@@ -293,38 +303,38 @@ pub(crate) fn start_dockerd(site: &mut Site, host: &Host) -> Result<()> {
 /// # Errors
 /// A file cannot be moved. The daemon must not start then: it would treat containers as half-created.
 pub fn settle(skep: &Path) -> Result<()> {
-    let Some(mut site) = Site::load(skep)? else {
+    let Some(mut migration) = Migration::load(skep)? else {
         return Ok(());
     };
-    let (mut journal, mut changes) = (site.journal()?, site.changes()?);
+    let (mut journal, mut changes) = (migration.journal()?, migration.changes()?);
     if journal.returns() || !changes.is_empty() {
-        changes.go_on(&mut |_| {})?;
-        undo_steps(&site)?;
-        if site.dockerd.has_unit() {
+        changes.resume(&mut |_| {})?;
+        undo_steps(&migration)?;
+        if migration.dockerd.has_unit() {
             // With the guard's settings its units wait for this daemon.
-            guard::remove(site.dockerd.units())?;
+            guard::remove(migration.dockerd.units())?;
         }
         // A later `skep adopt --undo` does the rest.
-        site.dockerd.start(&site.log("dockerd"))?;
-        return site.save();
+        migration.dockerd.start(&migration.log("dockerd"))?;
+        return migration.save();
     }
-    if site.stage == Stage::Finished {
-        return finishing::stay_finished(&site).map(drop);
+    if migration.stage == Stage::Finished {
+        return finishing::stay_finished(&migration).map(drop);
     }
-    if site.stage == Stage::Begun && journal.is_open() {
-        journal.go_on(&mut |_| {})?;
+    if migration.stage == Stage::Begun && journal.is_open() {
+        journal.resume(&mut |_| {})?;
         if handover::settle(skep, &mut journal)? {
-            leftovers::remove(&site.bridges)?;
-            overlays::remove(&site.dockerd.exec_root())?;
+            leftovers::remove(&migration.bridges)?;
+            overlays::remove(&migration.dockerd.exec_root())?;
         }
     }
-    match site.dockerd.has_unit() {
+    match migration.dockerd.has_unit() {
         true => guard::open(),
         false => Ok(()),
     }
 }
 
 /// Whether there is a blocker.
-pub(crate) fn is_hindered(findings: &[Finding]) -> bool {
-    findings.iter().any(|it| it.fate == Fate::Hinders)
+pub(crate) fn is_blocked(findings: &[Finding]) -> bool {
+    findings.iter().any(|it| it.verdict == Verdict::Blocker)
 }

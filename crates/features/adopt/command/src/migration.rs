@@ -1,4 +1,4 @@
-//! [`Site`]: the persistent state of one migration: both daemons, and what they had.
+//! [`Migration`]: the persistent state of one migration: both daemons, and what they had.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -29,7 +29,7 @@ pub(crate) enum Stage {
 }
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
-pub(crate) struct Site {
+pub(crate) struct Migration {
     pub stage: Stage,
     pub docker: PathBuf,
     pub containerd: Option<PathBuf>,
@@ -53,10 +53,11 @@ pub(crate) struct Site {
     /// What skep had before the migration.
     pub own: BTreeSet<String>,
     /// What skep had when the rollback began.
-    pub returning: Option<SkepObjects>,
+    #[serde(rename = "returning")]
+    pub rollback: Option<SkepObjects>,
 }
 
-impl Site {
+impl Migration {
     /// The migration of this data root, if there is one.
     pub fn load(skep: &Path) -> Result<Option<Self>> {
         let path = path(skep);
@@ -64,8 +65,9 @@ impl Site {
             Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
             text => text.map_err(FileError::on("read", &path))?,
         };
-        let site = serde_json::from_slice(&text);
-        site.map(Some)
+        let migration = serde_json::from_slice(&text);
+        migration
+            .map(Some)
             .map_err(|error| AdoptError::content(path, error))
     }
 
@@ -132,7 +134,7 @@ impl Site {
     /// Whether a rollback has begun and skep no longer has the containers' data.
     pub fn has_returned(&self) -> Result<bool> {
         let journal = self.journal()?;
-        let is_undone = self.returning.is_some() && journal.is_empty();
+        let is_undone = self.rollback.is_some() && journal.is_empty();
         Ok(is_undone || journal.returns() || !self.changes()?.is_empty())
     }
 
@@ -157,24 +159,24 @@ mod tests {
     use crate::journal::Step;
 
     #[test]
-    fn docker_has_its_data_again_from_the_first_step_back() {
+    fn docker_has_its_data_again_from_the_first_step_of_a_rollback() {
         let dir = tempfile::tempdir().unwrap();
-        let mut site = Site {
+        let mut migration = Migration {
             skep: dir.path().to_owned(),
-            ..Site::default()
+            ..Migration::default()
         };
-        assert!(!site.has_returned().unwrap());
+        assert!(!migration.has_returned().unwrap());
         let step = Step::Make {
             path: dir.path().join("made"),
             mode: 0o755,
         };
-        let mut journal = site.journal().unwrap();
+        let mut journal = migration.journal().unwrap();
         journal.perform(vec![step], &mut |_| {}).unwrap();
-        site.returning = Some(SkepObjects::default());
-        assert!(!site.has_returned().unwrap());
+        migration.rollback = Some(SkepObjects::default());
+        assert!(!migration.has_returned().unwrap());
         journal.undo(&mut |_| {}).unwrap();
-        assert!(site.has_returned().unwrap());
+        assert!(migration.has_returned().unwrap());
         journal.close().unwrap();
-        assert!(site.has_returned().unwrap());
+        assert!(migration.has_returned().unwrap());
     }
 }

@@ -96,7 +96,7 @@ pub(crate) fn named(name: &str) -> Result<Vec<PathBuf>> {
 }
 
 /// The mount that a folder is on, without those of folders on themselves.
-fn holder(all: &[Mount], folder: &Path) -> Option<u32> {
+fn mount_of(all: &[Mount], folder: &Path) -> Option<u32> {
     let holding = all.iter().filter(|mount| folder.starts_with(&mount.point));
     // Of several on one place the last is seen.
     let mut mount = holding.max_by_key(|mount| mount.point.components().count())?;
@@ -110,7 +110,7 @@ fn holder(all: &[Mount], folder: &Path) -> Option<u32> {
 pub(crate) fn are_together(one: &Path, other: &Path) -> Result<bool> {
     let all = table()?;
     let real = |path: &Path| fs::canonicalize(path).map_err(FileError::on("stat", path));
-    Ok(holder(&all, &real(one)?) == holder(&all, &real(other)?))
+    Ok(mount_of(&all, &real(one)?) == mount_of(&all, &real(other)?))
 }
 
 /// Takes away mounts of a folder on itself, and of those in it.
@@ -143,7 +143,7 @@ mod tests {
             ("/mnt/docker/volumes", 31),
             ("/srv/docker", 32),
         ] {
-            assert_eq!(holder(&all, Path::new(folder)), Some(expect), "{folder}");
+            assert_eq!(mount_of(&all, Path::new(folder)), Some(expect), "{folder}");
         }
     }
 

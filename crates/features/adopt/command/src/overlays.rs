@@ -22,7 +22,7 @@ pub(crate) fn remove(exec_root: &Path) -> Result<()> {
         let entry = entry.map_err(FileError::on("read", &folder))?;
         if is_of_overlay(&entry.file_name().to_string_lossy()) {
             remove_namespace(&entry.path()).map_err(|why| AdoptError::Api {
-                asked: "remove Docker's overlay networks".to_owned(),
+                request: "remove Docker's overlay networks".to_owned(),
                 why: why.to_string(),
             })?;
         }

@@ -12,18 +12,18 @@ use crate::finding::Finding;
 use crate::host::Api;
 
 /// How long a daemon may take to respond: it restores its containers first.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(120);
-const POLL: Duration = Duration::from_millis(20);
+const READY_TIMEOUT: Duration = Duration::from_secs(120);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// The signal that no process can ignore.
 const KILL: i32 = 9;
 
 /// Waits until a daemon that was started answers.
-pub(crate) fn await_answer(engine: &Api) -> Result<()> {
+pub(crate) fn wait_until_ready(engine: &Api) -> Result<()> {
     let begun = Instant::now();
     loop {
         match engine.get("/version") {
-            Err(error) if begun.elapsed() > ANSWER_TIMEOUT => return Err(error),
-            Err(_) => engine.wait(tokio::time::sleep(POLL)),
+            Err(error) if begun.elapsed() > READY_TIMEOUT => return Err(error),
+            Err(_) => engine.wait(tokio::time::sleep(POLL_INTERVAL)),
             Ok(_) => return Ok(()),
         }
     }
@@ -53,7 +53,7 @@ pub(crate) fn start_all(engine: &Api, containers: &BTreeSet<String>) -> Vec<Find
             return failed
                 .into_iter()
                 .map(|(id, why)| {
-                    Finding::stays(
+                    Finding::warning(
                         format!("Container {} failed to start: {why}.", name(engine, &id)),
                         "Fix the cause and start it manually",
                     )
@@ -70,7 +70,7 @@ pub(crate) fn stop_all(engine: &Api, containers: &BTreeSet<String>) -> Result<()
         let path = format!("/containers/{id}/stop");
         let stopped = engine.client().post_empty(&path).await;
         stopped.map_err(|error| AdoptError::Api {
-            asked: path,
+            request: path,
             why: error.message,
         })
     });
@@ -79,8 +79,8 @@ pub(crate) fn stop_all(engine: &Api, containers: &BTreeSet<String>) -> Result<()
 }
 
 /// Those that end by their timeout only, because their program ignores its stop signal.
-pub(crate) fn deaf(engine: &Api, containers: &BTreeSet<String>) -> BTreeSet<String> {
-    let is_deaf = |id: &&String| {
+pub(crate) fn ignoring_signal(engine: &Api, containers: &BTreeSet<String>) -> BTreeSet<String> {
+    let ignores_signal = |id: &&String| {
         let Ok(container) = engine.get(&format!("/containers/{id}/json")) else {
             return false;
         };
@@ -92,7 +92,7 @@ pub(crate) fn deaf(engine: &Api, containers: &BTreeSet<String>) -> BTreeSet<Stri
             _ => false,
         }
     };
-    containers.iter().filter(is_deaf).cloned().collect()
+    containers.iter().filter(ignores_signal).cloned().collect()
 }
 
 /// Whether a signal does nothing, by what the kernel says of a process. The first one of a namespace gets only those for which
@@ -138,10 +138,10 @@ fn name(engine: &Api, id: &str) -> String {
 
 /// Ids of the containers that run, but for those that the swarm made.
 pub(crate) fn running(engine: &Api) -> Result<BTreeSet<String>> {
-    let asked = "/containers/json";
-    let answer = engine.get(asked)?;
+    let request = "/containers/json";
+    let answer = engine.get(request)?;
     let all = answer.as_array().ok_or_else(|| AdoptError::Api {
-        asked: asked.to_owned(),
+        request: request.to_owned(),
         why: "the response is not a list".to_owned(),
     })?;
     let is_task = |it: &&Value| it["Labels"]["com.docker.swarm.task.id"].is_string();
@@ -156,7 +156,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_first_process_of_a_container_hears_what_it_waits_for() {
+    fn pid_1_gets_only_signals_that_it_handles_or_blocks() {
         let check = |numbers: &str, blocked: &str, caught: &str, signal: i32| {
             let status =
                 format!("Name:\tx\nNSpid:\t{numbers}\nSigBlk:\t{blocked}\nSigCgt:\t{caught}\n");

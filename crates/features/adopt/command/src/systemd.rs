@@ -13,7 +13,7 @@ use crate::finding::Finding;
 const NEEDED_BY: &str = "RequiredBy,BoundBy,ConsistsOf,UpheldBy,WantedBy";
 
 /// Whether systemd is the host's init.
-pub(crate) fn lives() -> bool {
+pub(crate) fn is_init() -> bool {
     Path::new("/run/systemd/system").exists()
 }
 
@@ -24,7 +24,7 @@ pub(crate) fn ctl(arguments: &[&str]) -> Result<String> {
     match output.status.success() {
         true => Ok(String::from_utf8_lossy(&output.stdout).trim().to_owned()),
         false => Err(AdoptError::Api {
-            asked: format!("systemctl {}", arguments.join(" ")),
+            request: format!("systemctl {}", arguments.join(" ")),
             why: String::from_utf8_lossy(&output.stderr).trim().to_owned(),
         }),
     }
@@ -37,7 +37,7 @@ fn show(properties: &str, unit: &str) -> Result<String> {
 /// The units that run the process behind a socket, those of sockets first; none for a plain process. `name` is what the
 /// service is called whose socket systemd itself listens on.
 pub(crate) fn units_of(pid: i32, name: &str) -> Result<Vec<String>> {
-    if !lives() {
+    if !is_init() {
         return Ok(Vec::new());
     }
     let service = if pid == 1 {
@@ -99,7 +99,7 @@ pub(crate) fn restart(services: &[String]) -> Vec<Finding> {
         let _ = ctl(&["reset-failed", service]);
         if let Err(error) = ctl(&["start", service]) {
             let advice = format!("It needs Docker. See `journalctl -u {service}`");
-            failed.push(Finding::stays(
+            failed.push(Finding::warning(
                 format!("{service} failed to start: {error}."),
                 advice,
             ));

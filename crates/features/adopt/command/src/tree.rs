@@ -63,13 +63,13 @@ pub(crate) struct Linker<'a> {
     /// Receives the bytes of each file that had to be copied.
     copied: &'a mut dyn FnMut(u64),
     /// Copies of files with several hard links, by device and inode, once there are any.
-    several: HashMap<(u64, u64), Option<PathBuf>>,
+    hard_links: HashMap<(u64, u64), Option<PathBuf>>,
 }
 
 impl<'a> Linker<'a> {
     pub fn new(copied: &'a mut dyn FnMut(u64)) -> Self {
-        let several = HashMap::new();
-        Self { copied, several }
+        let hard_links = HashMap::new();
+        Self { copied, hard_links }
     }
 
     /// Makes `to`, which is not there, from `from`; gives the bytes of the files in it.
@@ -94,7 +94,7 @@ impl<'a> Linker<'a> {
         let file = (meta.dev(), meta.ino());
         let before = match meta.nlink() {
             1 => None,
-            _ => self.several.get(&file).cloned(),
+            _ => self.hard_links.get(&file).cloned(),
         };
         let own_bytes = if meta.is_file() && before.is_none() {
             meta.len()
@@ -118,7 +118,7 @@ impl<'a> Linker<'a> {
             linked => linked.map_err(FileError::on("link", from))?,
         }
         if meta.nlink() > 1 {
-            self.several.insert(file, place.or(copy_before));
+            self.hard_links.insert(file, place.or(copy_before));
         }
         Ok(own_bytes)
     }

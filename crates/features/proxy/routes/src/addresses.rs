@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use skep_proxy::table::{Rule, Step, Target};
+use skep_proxy::table::{Middleware, Rule, Target};
 
 use crate::Sites;
 
@@ -20,15 +20,15 @@ impl Sites {
     pub fn addresses(&self) -> Vec<Address> {
         let services = |target: &Target| match target {
             Target::Service(name) => Some(self.backends.get(name)?.service_ids.clone()),
-            Target::Closed => None,
+            Target::Disabled => None,
         };
         let mut addresses = BTreeSet::new();
         for route in &self.table.routes {
-            let leads_on = route
-                .steps
+            let is_redirect = route
+                .middlewares
                 .iter()
-                .any(|step| matches!(step, Step::ToScheme { .. }));
-            let Some(service_ids) = services(&route.target).filter(|_| !leads_on) else {
+                .any(|middleware| matches!(middleware, Middleware::RedirectScheme { .. }));
+            let Some(service_ids) = services(&route.target).filter(|_| !is_redirect) else {
                 continue;
             };
             let scheme = if route.has_tls { "https" } else { "http" };
@@ -36,7 +36,7 @@ impl Sites {
                 (true, 443) | (false, 80) => String::new(),
                 (_, port) => format!(":{port}"),
             };
-            for (host, path) in places(&route.rule) {
+            for (host, path) in hosts_and_paths(&route.rule) {
                 addresses.insert(Address {
                     url: format!("{scheme}://{host}{port}{path}"),
                     host: host.to_owned(),
@@ -69,20 +69,20 @@ impl Sites {
                 Target::Service(name) if at == port || Some(at) == secure => {
                     self.backends.get(name)
                 }
-                Target::Service(_) | Target::Closed => None,
+                Target::Service(_) | Target::Disabled => None,
             });
         backends.flat_map(|it| it.service_ids.clone()).collect()
     }
 }
 
 /// The domains of a rule, each with its first path.
-fn places(rule: &Rule) -> Vec<(&str, &str)> {
+fn hosts_and_paths(rule: &Rule) -> Vec<(&str, &str)> {
     match rule {
         Rule::Host(name) => vec![(name.as_str(), "")],
-        Rule::Any(rules) => rules.iter().flat_map(places).collect(),
+        Rule::Any(rules) => rules.iter().flat_map(hosts_and_paths).collect(),
         Rule::All(rules) => {
             let path = rules.iter().find_map(path).unwrap_or_default();
-            let hosts = rules.iter().flat_map(places);
+            let hosts = rules.iter().flat_map(hosts_and_paths);
             hosts
                 .map(|(host, own)| (host, if own.is_empty() { path } else { own }))
                 .collect()

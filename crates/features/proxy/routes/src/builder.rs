@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use skep_proxy::table::{Entry, Route, Rule, Service, Step, Stream, Table, Target, ToHttps};
+use skep_proxy::table::{Entry, Middleware, Route, Rule, Service, Stream, Table, Target, ToHttps};
 
-use crate::domains::check_name;
+use crate::domains::check_domain;
 use crate::{Account, Authority, Backend, Labelled, Problem, Sites, Wanted};
 
 pub(crate) const HTTP: u16 = 80;
@@ -16,24 +16,24 @@ pub(crate) struct Builder {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Door {
+pub(crate) struct Listener {
     pub port: u16,
     pub has_tls: bool,
 }
 
 /// The default listeners: HTTP on port 80 and HTTPS on port 443.
-pub(crate) fn usual_doors() -> Vec<Door> {
-    let door = |port: u16| Door {
+pub(crate) fn default_listeners() -> Vec<Listener> {
+    let listener = |port: u16| Listener {
         port,
         has_tls: port == HTTPS,
     };
-    vec![door(HTTP), door(HTTPS)]
+    vec![listener(HTTP), listener(HTTPS)]
 }
 
 /// The words of a label that look like domain names.
 pub(crate) fn hosts_in(text: &str) -> impl Iterator<Item = &str> {
     let words = text.split(|char: char| !char.is_ascii_alphanumeric() && !"._-*".contains(char));
-    words.filter(|it| it.contains('.') && check_name(it).is_ok())
+    words.filter(|it| it.contains('.') && check_domain(it).is_ok())
 }
 
 impl Builder {
@@ -66,22 +66,22 @@ impl Builder {
     pub fn route(
         &mut self,
         name: &str,
-        doors: &[Door],
+        listeners: &[Listener],
         rule: &Rule,
         priority: u64,
-        steps: &[Step],
+        middlewares: &[Middleware],
         target: Option<&str>,
     ) {
-        for door in doors {
-            self.entry(door.port);
+        for listener in listeners {
+            self.entry(listener.port);
             self.sites.table.routes.push(Route {
                 name: name.to_owned(),
-                port: door.port,
-                has_tls: door.has_tls,
+                port: listener.port,
+                has_tls: listener.has_tls,
                 rule: rule.clone(),
                 priority,
-                steps: steps.to_vec(),
-                target: target.map_or(Target::Closed, |it| Target::Service(it.to_owned())),
+                middlewares: middlewares.to_vec(),
+                target: target.map_or(Target::Disabled, |it| Target::Service(it.to_owned())),
             });
         }
     }
@@ -93,10 +93,10 @@ impl Builder {
     }
 
     /// Disables the domains in a label that cannot be parsed: another route might serve what it was meant to protect.
-    pub fn close(&mut self, name: &str, doors: &[Door], text: &str) {
+    pub fn disable_domains(&mut self, name: &str, listeners: &[Listener], text: &str) {
         for host in hosts_in(text) {
             let rule = Rule::Host(host.to_ascii_lowercase());
-            self.route(name, doors, &rule, u64::MAX, &[], None);
+            self.route(name, listeners, &rule, u64::MAX, &[], None);
         }
     }
 

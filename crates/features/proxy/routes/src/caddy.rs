@@ -2,10 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use skep_proxy::table::{HeaderChange, Redirect, Rule, Service, Step};
+use skep_proxy::table::{HeaderChange, Middleware, Redirect, Rule, Service};
 
-use crate::builder::{Builder, Door, HTTP, HTTPS};
-use crate::domains::{authority, check_name};
+use crate::builder::{Builder, HTTP, HTTPS, Listener};
+use crate::domains::{check_domain, issuer};
 use crate::{Authority, Backend, Labelled};
 
 /// `caddy`, `caddy_0`, `caddy.reverse_proxy`
@@ -41,14 +41,14 @@ pub(crate) fn read(service: &Labelled, builder: &mut Builder) {
     }
 }
 
-type Wrong = (String, String);
+type LabelError = (String, String);
 
 fn site(
     service: &Labelled,
     label: &str,
     directives: &BTreeMap<&str, &str>,
     builder: &mut Builder,
-) -> Result<(), Wrong> {
+) -> Result<(), LabelError> {
     let wrong = |directive: &str, text: &str| (directive.to_owned(), text.to_owned());
     let names = directives.get("").copied().unwrap_or_default();
     if names.starts_with('(') {
@@ -58,10 +58,10 @@ fn site(
     let read = directives
         .iter()
         .filter(|(directive, _)| !directive.is_empty());
-    let mut closed = None;
+    let mut disabled = None;
     for (directive, value) in read {
         if let Err(error) = parts.take(directive, value) {
-            closed = Some((
+            disabled = Some((
                 (*directive).to_owned(),
                 format!("{error}: the site is disabled"),
             ));
@@ -73,16 +73,16 @@ fn site(
         let plain = address.strip_prefix("http://");
         let host = plain.unwrap_or_else(|| address.trim_start_matches("https://"));
         let host = host.trim_end_matches('/').to_ascii_lowercase();
-        check_name(&host).map_err(|error| (String::new(), error))?;
+        check_domain(&host).map_err(|error| (String::new(), error))?;
         let rule = Rule::Host(host.clone());
         let priority = host.len() as u64;
-        let door = |port: u16| Door {
+        let listener = |port: u16| Listener {
             port,
             has_tls: port == HTTPS,
         };
         let served = if plain.is_some() { HTTP } else { HTTPS };
         for (route, extra) in parts.routes(&rule) {
-            let target = closed.is_none().then(|| format!("{name}:{}", extra.port));
+            let target = disabled.is_none().then(|| format!("{name}:{}", extra.port));
             let backend = Backend {
                 service_ids: BTreeSet::from([service.id.clone()]),
                 port: Some(extra.port),
@@ -93,24 +93,29 @@ fn site(
                 Service::default(),
             );
             let priority = priority + extra.priority;
-            let steps: Vec<Step> = parts.steps.iter().chain(&extra.steps).cloned().collect();
+            let middlewares: Vec<Middleware> = parts
+                .middlewares
+                .iter()
+                .chain(&extra.middlewares)
+                .cloned()
+                .collect();
             builder.route(
                 &name,
-                &[door(served)],
+                &[listener(served)],
                 &route,
                 priority,
-                &steps,
+                &middlewares,
                 target.as_deref(),
             );
             if served == HTTPS {
-                let to_https = Step::ToScheme {
+                let to_https = Middleware::RedirectScheme {
                     scheme: "https".to_owned(),
                     port: None,
                     redirect: Redirect::Permanent,
                 };
                 builder.route(
                     &name,
-                    &[door(HTTP)],
+                    &[listener(HTTP)],
                     &route,
                     priority,
                     &[to_https],
@@ -122,12 +127,12 @@ fn site(
             let from = if parts.is_internal {
                 Authority::SelfSigned
             } else {
-                authority(&host)
+                issuer(&host)
             };
             builder.certificate(&[&host], from);
         }
     }
-    closed.map_or(Ok(()), Err)
+    disabled.map_or(Ok(()), Err)
 }
 
 /// What the directives of a site say.
@@ -136,14 +141,14 @@ struct Parts {
     port: Option<u16>,
     /// Path prefixes that are stripped, with their ports.
     paths: BTreeMap<String, Option<u16>>,
-    steps: Vec<Step>,
+    middlewares: Vec<Middleware>,
     is_internal: bool,
 }
 
 struct Extra {
     port: u16,
     priority: u64,
-    steps: Vec<Step>,
+    middlewares: Vec<Middleware>,
 }
 
 impl Parts {
@@ -165,11 +170,11 @@ impl Parts {
                 self.port = self.port.or(port);
             }
             "tls" => self.is_internal = words == ["internal"],
-            "encode" => self.steps.push(Step::Compress {
+            "encode" => self.middlewares.push(Middleware::Compress {
                 min_bytes: 512,
                 excluded: Vec::new(),
             }),
-            "redir" => self.steps.push(Step::ToAddress {
+            "redir" => self.middlewares.push(Middleware::RedirectRegex {
                 pattern: "^.*$".to_owned(),
                 replacement: words
                     .first()
@@ -190,9 +195,9 @@ impl Parts {
                 } else {
                     value.trim().trim_matches('"')
                 };
-                self.steps.push(Step::Headers {
+                self.middlewares.push(Middleware::Headers {
                     request: Vec::new(),
-                    answer: vec![HeaderChange {
+                    response: vec![HeaderChange {
                         name: name.trim_start_matches(['-', '+']).to_owned(),
                         value: value.to_owned(),
                     }],
@@ -213,7 +218,7 @@ impl Parts {
             let extra = Extra {
                 port: port.unwrap_or(usual),
                 priority: path.len() as u64,
-                steps: vec![Step::StripPrefix(vec![path.clone()])],
+                middlewares: vec![Middleware::StripPrefix(vec![path.clone()])],
             };
             (rule, extra)
         };
@@ -222,7 +227,7 @@ impl Parts {
             let extra = Extra {
                 port: usual,
                 priority: 0,
-                steps: Vec::new(),
+                middlewares: Vec::new(),
             };
             routes.push((host.clone(), extra));
         }

@@ -17,7 +17,7 @@ const PRIVATE: [&str; 10] = [
 ];
 
 /// Private domains get a self-signed certificate, since no public CA issues one.
-pub(crate) fn authority(name: &str) -> Authority {
+pub(crate) fn issuer(name: &str) -> Authority {
     let is_private = |ending: &str| {
         let before = name.strip_suffix(ending);
         before.is_some_and(|before| before.is_empty() || before.ends_with('.'))
@@ -34,7 +34,7 @@ pub(crate) fn read_port(text: &str) -> Result<u16, String> {
     port.ok_or_else(|| format!("invalid port {text:?}"))
 }
 
-pub(crate) fn check_name(name: &str) -> Result<(), String> {
+pub(crate) fn check_domain(name: &str) -> Result<(), String> {
     let plain = name.strip_prefix("*.").unwrap_or(name);
     let is_label = |label: &str| {
         let fits = |byte: u8| byte.is_ascii_alphanumeric() || byte == b'-' || byte == b'_';
@@ -51,7 +51,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_that_no_authority_knows_get_a_certificate_of_our_own() {
+    fn private_domains_get_a_self_signed_certificate() {
         for (name, from) in [
             ("shop.example.com", Authority::Usual),
             ("shop.localhost", Authority::SelfSigned),
@@ -60,7 +60,7 @@ mod tests {
             ("mylocal.org", Authority::Usual),
             ("192.0.2.1", Authority::SelfSigned),
         ] {
-            assert_eq!(authority(name), from, "{name}");
+            assert_eq!(issuer(name), from, "{name}");
         }
     }
 }

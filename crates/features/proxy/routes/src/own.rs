@@ -2,16 +2,16 @@
 
 use std::collections::BTreeSet;
 
-use skep_proxy::table::{Redirect, Rule, Service, Step};
+use skep_proxy::table::{Middleware, Redirect, Rule, Service};
 
-use crate::builder::{Builder, Door, HTTP, HTTPS};
-use crate::domains::{authority, check_name, read_port};
+use crate::builder::{Builder, HTTP, HTTPS, Listener};
+use crate::domains::{check_domain, issuer, read_port};
 use crate::{Backend, Labelled};
 
 pub(crate) const LABEL: &str = skep_objects::HTTP_LABEL;
 
 #[derive(Debug, PartialEq, Eq)]
-struct Site {
+struct Domain {
     name: String,
     path: String,
     port: Option<u16>,
@@ -27,19 +27,19 @@ pub(crate) fn check(value: &str) -> Result<(), String> {
 
 /// The ports of containers that the label names.
 pub(crate) fn ports(value: &str) -> BTreeSet<u16> {
-    let sites = parse(value).unwrap_or_default();
-    sites.iter().filter_map(|site| site.port).collect()
+    let domains = parse(value).unwrap_or_default();
+    domains.iter().filter_map(|domain| domain.port).collect()
 }
 
 pub(crate) fn read(service: &Labelled, builder: &mut Builder) {
     let Some(value) = service.labels.get(LABEL) else {
         return;
     };
-    let sites = match parse(value) {
-        Ok(sites) => sites,
+    let domains = match parse(value) {
+        Ok(domains) => domains,
         Err(error) => return builder.problem(service, LABEL, error),
     };
-    let ports: BTreeSet<Option<u16>> = sites.iter().map(|site| site.port).collect();
+    let ports: BTreeSet<Option<u16>> = domains.iter().map(|domain| domain.port).collect();
     for port in ports {
         let backend = Backend {
             service_ids: BTreeSet::from([service.id.clone()]),
@@ -47,30 +47,30 @@ pub(crate) fn read(service: &Labelled, builder: &mut Builder) {
         };
         builder.backend(&target(service, port), backend, Service::default());
     }
-    for site in &sites {
-        let mut rule = Rule::Host(site.name.clone());
-        if !site.path.is_empty() {
-            let below = Rule::PathPrefix(format!("{}/", site.path));
-            let paths = Rule::Any(vec![Rule::Path(site.path.clone()), below]);
+    for domain in &domains {
+        let mut rule = Rule::Host(domain.name.clone());
+        if !domain.path.is_empty() {
+            let below = Rule::PathPrefix(format!("{}/", domain.path));
+            let paths = Rule::Any(vec![Rule::Path(domain.path.clone()), below]);
             rule = Rule::All(vec![rule, paths]);
         }
         // A longer path wins over a shorter one, and an exact domain over a wildcard.
-        let is_own_name = u64::from(!site.name.starts_with("*."));
-        let priority = 1_000 * is_own_name + site.path.len() as u64 + 1;
-        let secure = Door {
+        let is_own_name = u64::from(!domain.name.starts_with("*."));
+        let priority = 1_000 * is_own_name + domain.path.len() as u64 + 1;
+        let secure = Listener {
             port: HTTPS,
             has_tls: true,
         };
-        let plain = Door {
+        let plain = Listener {
             port: HTTP,
             has_tls: false,
         };
-        let to_https = Step::ToScheme {
+        let to_https = Middleware::RedirectScheme {
             scheme: "https".to_owned(),
             port: None,
             redirect: Redirect::Moved,
         };
-        let target = target(service, site.port);
+        let target = target(service, domain.port);
         let target = Some(target.as_str());
         builder.route(&service.name, &[secure], &rule, priority, &[], target);
         builder.route(
@@ -81,7 +81,7 @@ pub(crate) fn read(service: &Labelled, builder: &mut Builder) {
             &[to_https],
             target,
         );
-        builder.certificate(&[&site.name], authority(&site.name));
+        builder.certificate(&[&domain.name], issuer(&domain.name));
     }
 }
 
@@ -92,8 +92,8 @@ fn target(service: &Labelled, port: Option<u16>) -> String {
     }
 }
 
-fn parse(value: &str) -> Result<Vec<Site>, String> {
-    let mut sites = Vec::new();
+fn parse(value: &str) -> Result<Vec<Domain>, String> {
+    let mut domains = Vec::new();
     let mut port_of_all = None;
     for item in value.split(',').map(str::trim).filter(|it| !it.is_empty()) {
         if let Some(port) = item.strip_prefix(':') {
@@ -115,7 +115,7 @@ fn parse(value: &str) -> Result<Vec<Site>, String> {
             _ => (path, port),
         };
         let name = name.to_ascii_lowercase();
-        check_name(&name)?;
+        check_domain(&name)?;
         let path = path.trim_matches('/');
         let path = match path {
             "" => String::new(),
@@ -126,15 +126,15 @@ fn parse(value: &str) -> Result<Vec<Site>, String> {
                 "invalid path {path:?}: {odd:?} is not allowed in a URL"
             ));
         }
-        sites.push(Site { name, path, port });
+        domains.push(Domain { name, path, port });
     }
-    if sites.is_empty() {
+    if domains.is_empty() {
         return Err("needs a domain, such as shop.example.com".to_owned());
     }
-    for site in &mut sites {
-        site.port = site.port.or(port_of_all);
+    for domain in &mut domains {
+        domain.port = domain.port.or(port_of_all);
     }
-    Ok(sites)
+    Ok(domains)
 }
 
 #[cfg(test)]
@@ -143,16 +143,16 @@ mod tests {
 
     #[track_caller]
     fn reads(value: &str, expected: &[(&str, &str, Option<u16>)]) {
-        let sites = parse(value).unwrap();
-        let sites: Vec<_> = sites
+        let domains = parse(value).unwrap();
+        let domains: Vec<_> = domains
             .iter()
-            .map(|site| (site.name.as_str(), site.path.as_str(), site.port))
+            .map(|domain| (domain.name.as_str(), domain.path.as_str(), domain.port))
             .collect();
-        assert_eq!(sites, expected, "{value}");
+        assert_eq!(domains, expected, "{value}");
     }
 
     #[test]
-    fn names_paths_and_ports_are_told_apart() {
+    fn domains_paths_and_ports_are_parsed() {
         reads("shop.example.com", &[("shop.example.com", "", None)]);
         reads("Example.com/shop/", &[("example.com", "/shop", None)]);
         reads("*.example.com", &[("*.example.com", "", None)]);

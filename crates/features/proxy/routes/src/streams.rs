@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use skep_proxy::table::{Service, Stream, Target};
 
 use crate::builder::{Builder, HTTPS};
-use crate::domains::{authority, check_name, read_port};
+use crate::domains::{check_domain, issuer, read_port};
 use crate::{Backend, Labelled};
 
 /// The proxy terminates TLS.
@@ -14,7 +14,7 @@ pub(crate) const ENDED: &str = "skep.tls";
 pub(crate) const PASSED_ON: &str = "skep.tls-passthrough";
 
 #[derive(Debug, PartialEq, Eq)]
-struct Named {
+struct TcpRoute {
     name: String,
     /// The nodes' port, to which clients connect.
     outer: u16,
@@ -51,7 +51,7 @@ pub(crate) fn read(service: &Labelled, builder: &mut Builder) {
             };
             builder.backend(&target, backend, Service::default());
             if label == ENDED {
-                builder.certificate(&[&named.name], authority(&named.name));
+                builder.certificate(&[&named.name], issuer(&named.name));
             }
             builder.stream(Stream {
                 name: service.name.clone(),
@@ -65,12 +65,12 @@ pub(crate) fn read(service: &Labelled, builder: &mut Builder) {
 }
 
 /// `db.example.com`, `db.example.com:5432`, `mail.example.com:993:143`, several with commas.
-fn parse(value: &str) -> Result<Vec<Named>, String> {
+fn parse(value: &str) -> Result<Vec<TcpRoute>, String> {
     let items = value.split(',').map(str::trim).filter(|it| !it.is_empty());
     let named = items.map(|item| {
         let mut parts = item.split(':');
         let name = parts.next().unwrap_or_default().to_ascii_lowercase();
-        check_name(&name)?;
+        check_domain(&name)?;
         let ports: Vec<u16> = parts.map(read_port).collect::<Result<_, _>>()?;
         let (outer, port) = match ports[..] {
             [] => (HTTPS, None),
@@ -78,9 +78,9 @@ fn parse(value: &str) -> Result<Vec<Named>, String> {
             [outer, port] => (outer, Some(port)),
             _ => return Err(format!("{item:?} has more than two ports")),
         };
-        Ok(Named { name, outer, port })
+        Ok(TcpRoute { name, outer, port })
     });
-    let named: Vec<Named> = named.collect::<Result<_, String>>()?;
+    let named: Vec<TcpRoute> = named.collect::<Result<_, String>>()?;
     match named.is_empty() {
         true => Err("needs a domain, such as db.example.com:5432".to_owned()),
         false => Ok(named),
@@ -92,8 +92,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_name_has_the_container_s_port_and_perhaps_one_of_its_own() {
-        let named = |name: &str, outer: u16, port: Option<u16>| Named {
+    fn a_domain_has_a_container_port_and_an_optional_node_port() {
+        let named = |name: &str, outer: u16, port: Option<u16>| TcpRoute {
             name: name.to_owned(),
             outer,
             port,

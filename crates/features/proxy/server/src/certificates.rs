@@ -21,7 +21,7 @@ pub(crate) const CHALLENGE_PROTOCOL: &[u8] = b"acme-tls/1";
 pub(crate) struct Certificates {
     known: ArcSwap<ByName>,
     /// A self-signed fallback for domains without a certificate, so that they get a response. Browsers warn about it.
-    stand_in: Option<Arc<CertifiedKey>>,
+    fallback: Option<Arc<CertifiedKey>>,
 }
 
 #[derive(Debug, Default)]
@@ -40,13 +40,13 @@ pub(crate) enum CertificateError {
 
 impl Certificates {
     pub fn new(provider: &CryptoProvider) -> Self {
-        let stand_in = stand_in(provider);
-        if stand_in.is_none() {
+        let fallback = fallback(provider);
+        if fallback.is_none() {
             tracing::warn!("failed to generate the fallback certificate");
         }
         Self {
             known: ArcSwap::default(),
-            stand_in,
+            fallback,
         }
     }
 
@@ -62,12 +62,12 @@ impl Certificates {
                     continue;
                 }
             };
-            let place = match certificate.is_challenge {
+            let map = match certificate.is_challenge {
                 true => &mut known.challenges,
                 false => &mut known.names,
             };
             for name in &certificate.names {
-                place.insert(name.to_ascii_lowercase(), Arc::clone(&key));
+                map.insert(name.to_ascii_lowercase(), Arc::clone(&key));
             }
         }
         self.known.store(Arc::new(known));
@@ -80,7 +80,7 @@ impl Certificates {
             let (_, parent) = name.split_once('.')?;
             known.names.get(&format!("*.{parent}"))
         };
-        own.or_else(wildcard).or(self.stand_in.as_ref()).cloned()
+        own.or_else(wildcard).or(self.fallback.as_ref()).cloned()
     }
 }
 
@@ -131,7 +131,7 @@ fn read(
     Ok(CertifiedKey::from_der(chain, key, provider)?)
 }
 
-fn stand_in(provider: &CryptoProvider) -> Option<Arc<CertifiedKey>> {
+fn fallback(provider: &CryptoProvider) -> Option<Arc<CertifiedKey>> {
     let made = rcgen::generate_simple_self_signed(vec!["skep.invalid".to_owned()]).ok()?;
     let key = PrivateKeyDer::try_from(made.signing_key.serialize_der()).ok()?;
     let chain = vec![made.cert.der().clone()];
@@ -156,19 +156,19 @@ mod tests {
     }
 
     #[test]
-    fn an_authority_is_shown_its_question() {
+    fn a_challenge_certificate_is_kept_apart_from_the_others() {
         let provider = rustls::crypto::ring::default_provider();
         let certificates = Certificates::new(&provider);
         let mut params = rcgen::CertificateParams::new(vec!["a.example".to_owned()]).unwrap();
         params.custom_extensions = vec![rcgen::CustomExtension::new_acme_identifier(&[7; 32])];
         let key = rcgen::KeyPair::generate().unwrap();
-        let question = Certificate {
+        let challenge = Certificate {
             names: vec!["a.example".to_owned()],
             chain: params.self_signed(&key).unwrap().pem(),
             key: key.serialize_pem(),
             is_challenge: true,
         };
-        certificates.set(&[question], &provider);
+        certificates.set(&[challenge], &provider);
         assert!(
             certificates
                 .known
@@ -180,7 +180,7 @@ mod tests {
     }
 
     #[test]
-    fn a_name_gets_its_own_certificate_before_that_of_all() {
+    fn an_exact_certificate_wins_over_a_wildcard() {
         let provider = rustls::crypto::ring::default_provider();
         let certificates = Certificates::new(&provider);
         let (own, all) = (made(&["a.example"]), made(&["*.example"]));
@@ -192,7 +192,7 @@ mod tests {
             |made: &Certificate| CertificateDer::from_pem_slice(made.chain.as_bytes()).unwrap();
         assert_eq!(shown("a.example"), der(&own));
         assert_eq!(shown("b.example"), der(&all));
-        let stand_in = shown("c.b.example");
-        assert!(stand_in != der(&own) && stand_in != der(&all));
+        let fallback = shown("c.b.example");
+        assert!(fallback != der(&own) && fallback != der(&all));
     }
 }

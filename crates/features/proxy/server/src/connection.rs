@@ -18,10 +18,10 @@ use crate::proxy_header::{Header, read};
 use crate::requests::{Requests, Serving, Stream};
 use crate::rewound::Rewound;
 use crate::services::Service;
-use crate::streams::{greeting, pass_on};
+use crate::streams::{forward_stream, read_client_hello};
 
 /// For the PROXY protocol header and for the TLS handshake.
-const GREETING: Duration = Duration::from_secs(10);
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 /// The first byte of TLS.
 const HANDSHAKE: u8 = 0x16;
 
@@ -33,19 +33,24 @@ pub(crate) struct Host {
     /// For what is not HTTP.
     pub stream_tls: Arc<ServerConfig>,
     /// Turns true when the process shuts down.
-    pub is_leaving: watch::Receiver<bool>,
+    pub is_shutting_down: watch::Receiver<bool>,
 }
 
 impl Host {
     /// Serves a connection to its end. Errors are the client's, and only traced.
     pub async fn serve(self, stream: TcpStream, peer: SocketAddr, port: u16) {
-        let greeted = Box::pin(self.greet(stream, peer, port)).await;
-        if let Err(error) = async { greeted?.await }.await {
+        let accepted = Box::pin(self.handshake(stream, peer, port)).await;
+        if let Err(error) = async { accepted?.await }.await {
             tracing::trace!(%peer, %error, "connection failed");
         }
     }
 
-    async fn greet(self, stream: TcpStream, peer: SocketAddr, port: u16) -> io::Result<Serving> {
+    async fn handshake(
+        self,
+        stream: TcpStream,
+        peer: SocketAddr,
+        port: u16,
+    ) -> io::Result<Serving> {
         let serving = self.proxy.shared.serving();
         let is_secure = serving.routes(port, true).is_some_and(|it| !it.is_empty());
         let is_plain = serving.routes(port, false).is_some_and(|it| !it.is_empty())
@@ -64,34 +69,36 @@ impl Host {
         };
         let mut stream = Rewound::new(stream);
         if has_header {
-            let greeting = tokio::time::timeout(GREETING, client_behind(stream));
-            let (client, rest) = greeting.await??;
+            let hello = tokio::time::timeout(HANDSHAKE_TIMEOUT, client_behind(stream));
+            let (client, rest) = hello.await??;
             from.peer = client.unwrap_or(peer);
             stream = rest;
         }
         if has_streams
             && !is_secure
             && !is_plain
-            && let Some(service) = self.anybody_s(port)
+            && let Some(service) = self.default_stream(port)
         {
             // The service may be the one that speaks first.
             return Ok(self.stream_to(service, stream));
         }
         if is_secure && is_plain || has_streams {
             let mut first = [0];
-            tokio::time::timeout(GREETING, stream.read_exact(&mut first)).await??;
+            tokio::time::timeout(HANDSHAKE_TIMEOUT, stream.read_exact(&mut first)).await??;
             from.has_tls = first[0] == HANDSHAKE;
             stream.put_back(&first);
         }
         if has_streams && from.has_tls {
-            let greeting = tokio::time::timeout(GREETING, greeting(&mut stream)).await??;
-            let found = self.stream_of(port, greeting.name.as_deref());
+            let hello =
+                tokio::time::timeout(HANDSHAKE_TIMEOUT, read_client_hello(&mut stream)).await??;
+            let found = self.stream_of(port, hello.name.as_deref());
             match found {
                 Some((service, false)) => return Ok(self.stream_to(service, stream)),
                 // A TLS-ALPN-01 challenge is answered by the proxy itself.
-                Some((service, true)) if !greeting.is_challenge => {
+                Some((service, true)) if !hello.is_challenge => {
                     let acceptor = TlsAcceptor::from(Arc::clone(&self.stream_tls));
-                    let inside = tokio::time::timeout(GREETING, acceptor.accept(stream)).await??;
+                    let inside =
+                        tokio::time::timeout(HANDSHAKE_TIMEOUT, acceptor.accept(stream)).await??;
                     return Ok(self.stream_to(service, inside));
                 }
                 _ => {}
@@ -100,13 +107,13 @@ impl Host {
         let requests = Requests {
             proxy: self.proxy,
             from,
-            is_leaving: self.is_leaving,
+            is_shutting_down: self.is_shutting_down,
         };
         if !from.has_tls {
             return requests.of_any_version(stream).await;
         }
         let acceptor = TlsAcceptor::from(self.tls);
-        let stream = tokio::time::timeout(GREETING, acceptor.accept(stream)).await??;
+        let stream = tokio::time::timeout(HANDSHAKE_TIMEOUT, acceptor.accept(stream)).await??;
         match stream.get_ref().1.alpn_protocol() {
             Some(b"h2") => requests.of_any_version(Rewound::new(stream)).await,
             // The handshake was all that the CA needed.
@@ -116,7 +123,7 @@ impl Host {
     }
 
     /// The service that has this port to itself, with or without TLS.
-    fn anybody_s(&self, port: u16) -> Option<Arc<Service>> {
+    fn default_stream(&self, port: u16) -> Option<Arc<Service>> {
         let serving = self.proxy.shared.serving();
         let stream = serving.stream(port, None).filter(|stream| !stream.ends_tls);
         serving.service_of(&stream?.target).cloned()
@@ -132,7 +139,7 @@ impl Host {
 
     /// Forwards a TCP stream.
     fn stream_to(self, service: Arc<Service>, stream: impl Stream) -> Serving {
-        Box::pin(async move { pass_on(&self.proxy, &service, stream).await })
+        Box::pin(async move { forward_stream(&self.proxy, &service, stream).await })
     }
 }
 

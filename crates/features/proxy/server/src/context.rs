@@ -1,11 +1,11 @@
-//! [`Visit`]: what is known of a request besides its head, and the `X-Forwarded-*` headers.
+//! [`RequestContext`]: what is known of a request besides its head, and the `X-Forwarded-*` headers.
 
 use std::net::{IpAddr, SocketAddr};
 
 use http::request::Parts;
 use http::{HeaderMap, HeaderName, HeaderValue, header};
 
-use crate::permit::Place;
+use crate::permit::Permit;
 
 const FOR: HeaderName = HeaderName::from_static("x-forwarded-for");
 const PROTO: HeaderName = HeaderName::from_static("x-forwarded-proto");
@@ -14,7 +14,7 @@ const PORT: HeaderName = HeaderName::from_static("x-forwarded-port");
 const REAL: HeaderName = HeaderName::from_static("x-real-ip");
 
 #[derive(Debug)]
-pub(crate) struct Visit {
+pub(crate) struct RequestContext {
     /// The client's address: the peer's, or the one that a trusted proxy reports.
     pub client: IpAddr,
     pub peer: SocketAddr,
@@ -31,10 +31,10 @@ pub(crate) struct Visit {
     /// How many tasks may be tried.
     pub attempts: u32,
     /// Released when the response has ended.
-    pub places: Vec<Place>,
+    pub permits: Vec<Permit>,
 }
 
-impl Visit {
+impl RequestContext {
     pub fn scheme(&self) -> &'static str {
         if self.has_tls { "https" } else { "http" }
     }
@@ -61,7 +61,7 @@ impl Visit {
     }
 
     /// Removes the forwarding headers of an untrusted peer, before middlewares set the same headers.
-    pub fn drop_claims(&self, headers: &mut HeaderMap) {
+    pub fn drop_untrusted_headers(&self, headers: &mut HeaderMap) {
         if self.is_trusted || !headers.keys().any(forwarded) {
             return;
         }
@@ -154,8 +154,8 @@ fn addresses(headers: &HeaderMap) -> impl DoubleEndedIterator<Item = IpAddr> {
 mod tests {
     use super::*;
 
-    fn visit(is_trusted: bool) -> Visit {
-        Visit {
+    fn context(is_trusted: bool) -> RequestContext {
+        RequestContext {
             client: "192.0.2.7".parse().unwrap(),
             peer: "198.51.100.1:4000".parse().unwrap(),
             is_trusted,
@@ -166,7 +166,7 @@ mod tests {
             sent_host: None,
             max_body_bytes: u64::MAX,
             attempts: 1,
-            places: Vec::new(),
+            permits: Vec::new(),
         }
     }
 
@@ -178,15 +178,15 @@ mod tests {
     }
 
     #[test]
-    fn what_a_stranger_says_of_itself_does_not_reach_the_service() {
+    fn only_a_trusted_proxy_sets_forwarding_headers() {
         let mut sent = headers();
-        visit(false).drop_claims(&mut sent);
-        visit(false).forward(&mut sent);
+        context(false).drop_untrusted_headers(&mut sent);
+        context(false).forward(&mut sent);
         assert_eq!(sent[FOR], "198.51.100.1");
         assert!(!sent.contains_key("x-forwarded-user"));
         let mut sent = headers();
-        visit(true).drop_claims(&mut sent);
-        visit(true).forward(&mut sent);
+        context(true).drop_untrusted_headers(&mut sent);
+        context(true).forward(&mut sent);
         assert_eq!(sent[FOR], "203.0.113.9, 192.0.2.7, 198.51.100.1");
         assert_eq!(sent["x-forwarded-user"], "admin");
         assert_eq!(sent[PROTO], "https");

@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
 use crate::table::{Certificate, Table};
 
 /// The other side only changes tables in memory.
-const ANSWER: Duration = Duration::from_secs(10);
+const REPLY_TIMEOUT: Duration = Duration::from_secs(10);
 const MAX_BYTES: usize = 256 << 20;
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -79,8 +79,8 @@ impl Control {
     /// No process listens there.
     pub fn connect(socket: &Path) -> Result<Self, ControlError> {
         let connected = UnixStream::connect(socket).and_then(|stream| {
-            stream.set_read_timeout(Some(ANSWER))?;
-            stream.set_write_timeout(Some(ANSWER))?;
+            stream.set_read_timeout(Some(REPLY_TIMEOUT))?;
+            stream.set_write_timeout(Some(REPLY_TIMEOUT))?;
             Ok(stream)
         });
         let failed = |error| ControlError::Connect(socket.display().to_string(), error);

@@ -6,18 +6,18 @@ use std::time::Duration;
 use http::{Request, Uri};
 
 use crate::proxy::Proxy;
-use crate::request_body::Question;
+use crate::request_body::RequestBody;
 use crate::services::{Service, Task};
 use crate::shared::Shared;
-use crate::table::Check;
+use crate::table::HealthCheck;
 
 /// How often the table is scanned for due checks.
-const LOOK: Duration = Duration::from_secs(1);
+const SCAN_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Runs for as long as the process does.
 pub(crate) async fn run(shared: Arc<Shared>) {
     let proxy = Arc::new(Proxy::new(&shared));
-    let mut look = tokio::time::interval(LOOK);
+    let mut scan = tokio::time::interval(SCAN_INTERVAL);
     let mut changed = shared.gone();
     let mut round = 0_u64;
     loop {
@@ -36,7 +36,7 @@ pub(crate) async fn run(shared: Arc<Shared>) {
             }
             continue;
         }
-        look.tick().await;
+        scan.tick().await;
         round += 1;
         for service in &checked {
             let Some(check) = &service.spec.check else {
@@ -44,28 +44,28 @@ pub(crate) async fn run(shared: Arc<Shared>) {
             };
             if round.is_multiple_of((check.interval_ms / 1_000).max(1)) {
                 for task in service.tasks().iter() {
-                    tokio::spawn(look_at(Arc::clone(&proxy), task.clone(), check.clone()));
+                    tokio::spawn(probe(Arc::clone(&proxy), task.clone(), check.clone()));
                 }
             }
         }
     }
 }
 
-async fn look_at(proxy: Arc<Proxy>, task: Task, check: Check) {
-    let mut request = Request::new(Question::Whole(bytes::Bytes::new()));
+async fn probe(proxy: Arc<Proxy>, task: Task, check: HealthCheck) {
+    let mut request = Request::new(RequestBody::Whole(bytes::Bytes::new()));
     let Ok(uri) = check.path.parse::<Uri>() else {
         return;
     };
     *request.uri_mut() = uri;
-    let asked = proxy.ask_task(&task, request);
+    let sent = proxy.probe(&task, request);
     let limit = Duration::from_millis(check.timeout_ms);
-    let answer = tokio::time::timeout(limit, asked).await.ok().flatten();
-    let is_well = answer.is_some_and(|status| status.is_success() || status.is_redirection());
+    let response = tokio::time::timeout(limit, sent).await.ok().flatten();
+    let is_healthy = response.is_some_and(|status| status.is_success() || status.is_redirection());
     let address = task.upstream.address;
-    match is_well {
+    match is_healthy {
         true => proxy.shared.failing.remove(&address),
         false => {
-            let until_next = Duration::from_millis(check.interval_ms) + limit + LOOK;
+            let until_next = Duration::from_millis(check.interval_ms) + limit + SCAN_INTERVAL;
             proxy.shared.failing.add_for(address, until_next);
         }
     }

@@ -8,9 +8,9 @@ use std::time::Duration;
 const BUCKETS_MS: [u64; 11] = [5, 10, 25, 50, 100, 250, 500, 1_000, 2_500, 5_000, 10_000];
 
 #[derive(Debug, Default)]
-pub(crate) struct Figures {
+pub(crate) struct Metrics {
     /// By the first digit of their status.
-    answers: [AtomicU64; 5],
+    responses: [AtomicU64; 5],
     /// Those within each limit, but not the one before.
     durations: [AtomicU64; BUCKETS_MS.len()],
     duration_us: AtomicU64,
@@ -18,15 +18,15 @@ pub(crate) struct Figures {
     open: AtomicU64,
 }
 
-impl Figures {
+impl Metrics {
     pub fn begin(&self) {
         self.open.fetch_add(1, Ordering::Relaxed);
     }
 
     pub fn end(&self, status: u16, duration: Duration, sent_bytes: u64) {
         self.open.fetch_sub(1, Ordering::Relaxed);
-        let class = usize::from(status / 100).clamp(1, self.answers.len());
-        self.answers[class - 1].fetch_add(1, Ordering::Relaxed);
+        let class = usize::from(status / 100).clamp(1, self.responses.len());
+        self.responses[class - 1].fetch_add(1, Ordering::Relaxed);
         let within = |limit: &u64| duration <= Duration::from_millis(*limit);
         if let Some(bucket) = BUCKETS_MS.iter().position(within) {
             self.durations[bucket].fetch_add(1, Ordering::Relaxed);
@@ -38,13 +38,13 @@ impl Figures {
 }
 
 /// The metrics of all services, in Prometheus' text format.
-pub(crate) fn write<'a>(services: impl Iterator<Item = (&'a str, &'a Figures)> + Clone) -> String {
+pub(crate) fn write<'a>(services: impl Iterator<Item = (&'a str, &'a Metrics)> + Clone) -> String {
     let mut text = String::new();
     let mut family =
-        |name: &str, kind: &str, help: &str, lines: &dyn Fn(&str, &Figures) -> String| {
+        |name: &str, kind: &str, help: &str, lines: &dyn Fn(&str, &Metrics) -> String| {
             let _ = writeln!(text, "# HELP {name} {help}\n# TYPE {name} {kind}");
-            for (service, figures) in services.clone() {
-                text.push_str(&lines(&escape(service), figures));
+            for (service, metrics) in services.clone() {
+                text.push_str(&lines(&escape(service), metrics));
             }
         };
     let value = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
@@ -52,22 +52,22 @@ pub(crate) fn write<'a>(services: impl Iterator<Item = (&'a str, &'a Figures)> +
         "skep_front_requests_total",
         "counter",
         "Requests by status class.",
-        &|service, figures| {
+        &|service, metrics| {
             let line = |(class, count): (usize, &AtomicU64)| {
                 let (code, count) = (class + 1, value(count));
                 format!(
                     "skep_front_requests_total{{service=\"{service}\",code=\"{code}xx\"}} {count}\n"
                 )
             };
-            figures.answers.iter().enumerate().map(line).collect()
+            metrics.responses.iter().enumerate().map(line).collect()
         },
     );
     family(
         "skep_front_open_requests",
         "gauge",
         "Requests in flight.",
-        &|service, figures| {
-            let open = value(&figures.open);
+        &|service, metrics| {
+            let open = value(&metrics.open);
             format!("skep_front_open_requests{{service=\"{service}\"}} {open}\n")
         },
     );
@@ -75,8 +75,8 @@ pub(crate) fn write<'a>(services: impl Iterator<Item = (&'a str, &'a Figures)> +
         "skep_front_sent_bytes_total",
         "counter",
         "Bytes sent in response bodies.",
-        &|service, figures| {
-            let sent = value(&figures.sent_bytes);
+        &|service, metrics| {
+            let sent = value(&metrics.sent_bytes);
             format!("skep_front_sent_bytes_total{{service=\"{service}\"}} {sent}\n")
         },
     );
@@ -90,11 +90,11 @@ pub(crate) fn write<'a>(services: impl Iterator<Item = (&'a str, &'a Figures)> +
 }
 
 #[allow(clippy::cast_precision_loss)] // sums of microseconds, for display
-fn histogram(service: &str, figures: &Figures) -> String {
+fn histogram(service: &str, metrics: &Metrics) -> String {
     const NAME: &str = "skep_front_request_seconds";
     let mut text = String::new();
     let mut sum = 0;
-    for (limit, count) in BUCKETS_MS.iter().zip(&figures.durations) {
+    for (limit, count) in BUCKETS_MS.iter().zip(&metrics.durations) {
         sum += count.load(Ordering::Relaxed);
         let limit = *limit as f64 / 1_000.0;
         let _ = writeln!(
@@ -102,9 +102,9 @@ fn histogram(service: &str, figures: &Figures) -> String {
             "{NAME}_bucket{{service=\"{service}\",le=\"{limit}\"}} {sum}"
         );
     }
-    let answers = figures.answers.iter();
-    let all: u64 = answers.map(|count| count.load(Ordering::Relaxed)).sum();
-    let seconds = figures.duration_us.load(Ordering::Relaxed) as f64 / 1e6;
+    let responses = metrics.responses.iter();
+    let all: u64 = responses.map(|count| count.load(Ordering::Relaxed)).sum();
+    let seconds = metrics.duration_us.load(Ordering::Relaxed) as f64 / 1e6;
     let _ = writeln!(
         text,
         "{NAME}_bucket{{service=\"{service}\",le=\"+Inf\"}} {all}"
@@ -127,12 +127,12 @@ mod tests {
 
     #[test]
     fn durations_are_counted_up_to_each_limit() {
-        let figures = Figures::default();
+        let metrics = Metrics::default();
         for (status, millis) in [(200, 3), (204, 7), (502, 20_000)] {
-            figures.begin();
-            figures.end(status, Duration::from_millis(millis), 10);
+            metrics.begin();
+            metrics.end(status, Duration::from_millis(millis), 10);
         }
-        let text = write([("a\"b", &figures)].into_iter());
+        let text = write([("a\"b", &metrics)].into_iter());
         for line in [
             r#"skep_front_requests_total{service="a\"b",code="2xx"} 2"#,
             r#"skep_front_requests_total{service="a\"b",code="5xx"} 1"#,

@@ -15,19 +15,19 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 
-use crate::request_body::Question;
+use crate::request_body::RequestBody;
 use crate::table::Scheme;
 use crate::trust;
 
 /// A task that does not accept within this time is skipped.
-const CONNECT: Duration = Duration::from_secs(2);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 /// A host that is gone is noticed after this time, also while a request waits for its response.
-const HOST_GONE: Duration = Duration::from_secs(30);
-const IDLE_FOR_EACH: usize = 256;
-const IDLE: Duration = Duration::from_secs(60);
+const DEAD_PEER_TIMEOUT: Duration = Duration::from_secs(30);
+const MAX_IDLE_PER_UPSTREAM: usize = 256;
+const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 /// Node.js closes connections after five idle seconds. A request that must not be sent twice does not take one that
 /// may be closing.
-const SURELY_OPEN: Duration = Duration::from_secs(4);
+const NON_IDEMPOTENT_IDLE_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// Where a request goes, and how.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -41,32 +41,32 @@ pub(crate) struct Upstream {
 pub(crate) struct Pool {
     idle: Mutex<HashMap<Upstream, Vec<Idle>>>,
     /// One connection carries all requests of HTTP/2.
-    shared: Mutex<HashMap<Upstream, http2::SendRequest<Question>>>,
+    shared: Mutex<HashMap<Upstream, http2::SendRequest<RequestBody>>>,
 }
 
 #[derive(Debug)]
 struct Idle {
-    sender: http1::SendRequest<Question>,
+    sender: http1::SendRequest<RequestBody>,
     since: Instant,
 }
 
 /// A connection in use. Dropping it closes it.
 #[derive(Debug)]
-pub(crate) struct Lease {
+pub(crate) struct PooledConnection {
     pool: Arc<Pool>,
     to: Upstream,
-    sender: http1::SendRequest<Question>,
+    sender: http1::SendRequest<RequestBody>,
 }
 
-impl Lease {
-    pub fn give_back(self) {
+impl PooledConnection {
+    pub fn release(self) {
         let Self { pool, to, sender } = self;
         if sender.is_closed() {
             return;
         }
         let mut idle = pool.idle.lock();
         let idle = idle.entry(to).or_default();
-        if idle.len() < IDLE_FOR_EACH {
+        if idle.len() < MAX_IDLE_PER_UPSTREAM {
             let since = Instant::now();
             idle.push(Idle { sender, since });
         }
@@ -80,7 +80,7 @@ pub(crate) enum SendError {
     Connect {
         address: SocketAddr,
         source: io::Error,
-        request: Box<Request<Question>>,
+        request: Box<Request<RequestBody>>,
     },
     #[error("send a request to {address}")]
     Broken {
@@ -94,8 +94,8 @@ impl Pool {
     pub async fn send(
         self: &Arc<Self>,
         to: Upstream,
-        request: Request<Question>,
-    ) -> Result<(Response<Incoming>, Option<Lease>), SendError> {
+        request: Request<RequestBody>,
+    ) -> Result<(Response<Incoming>, Option<PooledConnection>), SendError> {
         match to.scheme {
             Scheme::H2c => self.send_shared(to, request).await,
             Scheme::Http | Scheme::Https => self.send_alone(to, request).await,
@@ -105,8 +105,8 @@ impl Pool {
     async fn send_alone(
         self: &Arc<Self>,
         to: Upstream,
-        mut request: Request<Question>,
-    ) -> Result<(Response<Incoming>, Option<Lease>), SendError> {
+        mut request: Request<RequestBody>,
+    ) -> Result<(Response<Incoming>, Option<PooledConnection>), SendError> {
         let address = to.address;
         let is_repeatable = request.method().is_idempotent();
         loop {
@@ -132,7 +132,7 @@ impl Pool {
             match sender.try_send_request(request).await {
                 Ok(response) => {
                     let pool = Arc::clone(self);
-                    return Ok((response, Some(Lease { pool, to, sender })));
+                    return Ok((response, Some(PooledConnection { pool, to, sender })));
                 }
                 Err(mut error) => match error.take_message() {
                     Some(unsent) if !is_new => request = unsent,
@@ -157,8 +157,8 @@ impl Pool {
     async fn send_shared(
         &self,
         to: Upstream,
-        request: Request<Question>,
-    ) -> Result<(Response<Incoming>, Option<Lease>), SendError> {
+        request: Request<RequestBody>,
+    ) -> Result<(Response<Incoming>, Option<PooledConnection>), SendError> {
         let address = to.address;
         let kept = self.shared.lock().get(&to).cloned();
         let mut sender = match kept.filter(|sender| !sender.is_closed()) {
@@ -195,8 +195,12 @@ impl Pool {
     }
 
     /// The connection that was used last, so that others grow old and close.
-    fn take(&self, to: Upstream, is_repeatable: bool) -> Option<http1::SendRequest<Question>> {
-        let limit = if is_repeatable { IDLE } else { SURELY_OPEN };
+    fn take(&self, to: Upstream, is_repeatable: bool) -> Option<http1::SendRequest<RequestBody>> {
+        let limit = if is_repeatable {
+            IDLE_TIMEOUT
+        } else {
+            NON_IDEMPOTENT_IDLE_TIMEOUT
+        };
         let mut idle = self.idle.lock();
         let idle = idle.get_mut(&to)?;
         while let Some(kept) = idle.pop() {
@@ -219,7 +223,7 @@ impl Pool {
     /// Closes connections to tasks that are gone, and idle ones.
     pub fn sweep(&self, is_known: impl Fn(&SocketAddr) -> bool) {
         self.idle.lock().retain(|to, idle| {
-            idle.retain(|kept| kept.since.elapsed() < IDLE && !kept.sender.is_closed());
+            idle.retain(|kept| kept.since.elapsed() < IDLE_TIMEOUT && !kept.sender.is_closed());
             is_known(&to.address) && !idle.is_empty()
         });
         let mut shared = self.shared.lock();
@@ -227,14 +231,14 @@ impl Pool {
     }
 }
 
-async fn connect(to: Upstream) -> io::Result<http1::SendRequest<Question>> {
+async fn connect(to: Upstream) -> io::Result<http1::SendRequest<RequestBody>> {
     let stream = open(to.address).await?;
     match to.scheme {
         Scheme::Https => {
             let connector = TlsConnector::from(trust::client(to.verifies_certificate)?);
             let name = rustls_pki_types::ServerName::IpAddress(to.address.ip().into());
-            let greeting = tokio::time::timeout(CONNECT, connector.connect(name, stream));
-            begin(greeting.await.map_err(io::Error::from)??).await
+            let handshake = tokio::time::timeout(CONNECT_TIMEOUT, connector.connect(name, stream));
+            begin(handshake.await.map_err(io::Error::from)??).await
         }
         Scheme::Http | Scheme::H2c => begin(stream).await,
     }
@@ -242,7 +246,7 @@ async fn connect(to: Upstream) -> io::Result<http1::SendRequest<Question>> {
 
 async fn begin(
     stream: impl AsyncRead + AsyncWrite + Send + Unpin + 'static,
-) -> io::Result<http1::SendRequest<Question>> {
+) -> io::Result<http1::SendRequest<RequestBody>> {
     let handshake = http1::handshake(TokioIo::new(stream)).await;
     let (sender, connection) = handshake.map_err(io::Error::other)?;
     // It ends with its sender, which also receives its errors.
@@ -250,24 +254,24 @@ async fn begin(
     Ok(sender)
 }
 
-async fn connect_shared(to: Upstream) -> io::Result<http2::SendRequest<Question>> {
+async fn connect_shared(to: Upstream) -> io::Result<http2::SendRequest<RequestBody>> {
     let stream = TokioIo::new(open(to.address).await?);
     let mut builder = http2::Builder::new(TokioExecutor::new());
     builder.timer(TokioTimer::new());
-    builder.keep_alive_interval(HOST_GONE / 2);
+    builder.keep_alive_interval(DEAD_PEER_TIMEOUT / 2);
     let (sender, connection) = builder.handshake(stream).await.map_err(io::Error::other)?;
     tokio::spawn(connection);
     Ok(sender)
 }
 
 pub(crate) async fn open(address: SocketAddr) -> io::Result<TcpStream> {
-    let stream = tokio::time::timeout(CONNECT, TcpStream::connect(address)).await??;
+    let stream = tokio::time::timeout(CONNECT_TIMEOUT, TcpStream::connect(address)).await??;
     stream.set_nodelay(true)?;
     let socket = socket2::SockRef::from(&stream);
     let keepalive = socket2::TcpKeepalive::new()
-        .with_time(HOST_GONE / 3)
-        .with_interval(HOST_GONE / 6);
+        .with_time(DEAD_PEER_TIMEOUT / 3)
+        .with_interval(DEAD_PEER_TIMEOUT / 6);
     socket.set_tcp_keepalive(&keepalive)?;
-    socket.set_tcp_user_timeout(Some(HOST_GONE))?;
+    socket.set_tcp_user_timeout(Some(DEAD_PEER_TIMEOUT))?;
     Ok(stream)
 }

@@ -11,7 +11,7 @@ use tokio::sync::watch;
 use crate::certificates::HTTP;
 use crate::control::{Command, Reply, receive, send};
 use crate::shared::Shared;
-use crate::worker::{self, Orders, Ports};
+use crate::worker::{self, Ports, WorkerConfig};
 
 /// Serves until it receives [`Command::Leave`]. The control socket is its standard input, so that it needs no privilege
 /// to create one.
@@ -21,25 +21,25 @@ use crate::worker::{self, Orders, Ports};
 pub fn run(version: &str) -> io::Result<()> {
     let socket = UnixListener::from(io::stdin().as_fd().try_clone_to_owned()?);
     let shared = Arc::new(Shared::new()?);
-    let (ports, hears_ports) = watch::channel(Ports::new());
-    let (leaving, is_leaving) = watch::channel(false);
-    let orders = Orders {
-        ports: hears_ports,
-        is_leaving,
+    let (ports, ports_receiver) = watch::channel(Ports::new());
+    let (shutdown, is_shutting_down) = watch::channel(false);
+    let config = WorkerConfig {
+        ports: ports_receiver,
+        is_shutting_down,
         clients: Arc::default(),
         tls: crate::certificates::server(&shared.certificates, shared.provider(), &HTTP)?,
         stream_tls: crate::certificates::server(&shared.certificates, shared.provider(), &[])?,
     };
-    let door = Door {
+    let controller = Controller {
         shared: Arc::clone(&shared),
         ports,
-        leaving,
+        shutdown,
         version: version.to_owned(),
     };
     let count = std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
     let mut workers = Vec::new();
     for number in 0..count {
-        let (shared, orders) = (Arc::clone(&shared), orders.clone());
+        let (shared, config) = (Arc::clone(&shared), config.clone());
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_all()
             .build()?;
@@ -48,7 +48,7 @@ pub fn run(version: &str) -> io::Result<()> {
                 if number == 0 {
                     tokio::spawn(crate::health_checks::run(Arc::clone(&shared)));
                 }
-                worker::run(shared, orders).await;
+                worker::run(shared, config).await;
             });
         };
         let thread = std::thread::Builder::new().name(format!("front {number}"));
@@ -57,7 +57,7 @@ pub fn run(version: &str) -> io::Result<()> {
     // It ends with the process: nothing waits for it.
     std::thread::Builder::new()
         .name("front control".to_owned())
-        .spawn(move || Arc::new(door).listen(&socket))?;
+        .spawn(move || Arc::new(controller).listen(&socket))?;
     for worker in workers {
         if worker.join().is_err() {
             return Err(io::Error::other("a reverse proxy worker failed"));
@@ -66,27 +66,27 @@ pub fn run(version: &str) -> io::Result<()> {
     Ok(())
 }
 
-struct Door {
+struct Controller {
     shared: Arc<Shared>,
     ports: watch::Sender<Ports>,
-    leaving: watch::Sender<bool>,
+    shutdown: watch::Sender<bool>,
     version: String,
 }
 
-impl Door {
+impl Controller {
     /// Starts a thread for each control connection: one sends changes, others fetch metrics.
     fn listen(self: Arc<Self>, socket: &UnixListener) {
         loop {
             match socket.accept() {
                 Ok((mut stream, _)) => {
-                    let door = Arc::clone(&self);
-                    let hear = move || {
-                        if let Err(error) = door.hear(&mut stream) {
+                    let controller = Arc::clone(&self);
+                    let serve = move || {
+                        if let Err(error) = controller.serve(&mut stream) {
                             tracing::warn!(%error, "the control connection to the daemon failed");
                         }
                     };
                     let thread = std::thread::Builder::new().name("front daemon".to_owned());
-                    if let Err(error) = thread.spawn(hear) {
+                    if let Err(error) = thread.spawn(serve) {
                         tracing::error!(%error, "failed to start a thread for a control connection");
                     }
                 }
@@ -98,9 +98,9 @@ impl Door {
         }
     }
 
-    fn hear(&self, stream: &mut UnixStream) -> io::Result<()> {
+    fn serve(&self, stream: &mut UnixStream) -> io::Result<()> {
         while let Some((command, descriptor)) = receive::<Command>(stream)? {
-            let reply = match self.obey(command, descriptor) {
+            let reply = match self.execute(command, descriptor) {
                 Ok(reply) => reply,
                 Err(error) => Reply::Refused(error.to_string()),
             };
@@ -109,7 +109,7 @@ impl Door {
         Ok(())
     }
 
-    fn obey(&self, command: Command, descriptor: Option<OwnedFd>) -> io::Result<Reply> {
+    fn execute(&self, command: Command, descriptor: Option<OwnedFd>) -> io::Result<Reply> {
         match command {
             Command::Table(table) => self.shared.set_table(*table),
             Command::Tasks { service, tasks } => self.shared.set_tasks(&service, &tasks),
@@ -136,9 +136,9 @@ impl Door {
                 let version = self.version.clone();
                 return Ok(Reply::Description { ports, version });
             }
-            Command::Figures => return Ok(Reply::Figures(self.shared.figures())),
+            Command::Figures => return Ok(Reply::Figures(self.shared.metrics())),
             Command::Leave => {
-                self.leaving.send_replace(true);
+                self.shutdown.send_replace(true);
             }
         }
         Ok(Reply::Done)

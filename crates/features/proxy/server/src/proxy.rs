@@ -8,9 +8,9 @@ use http::uri::Authority;
 use http::{HeaderValue, Request, Response, StatusCode, Uri, Version, header};
 use hyper::body::{Body as _, Incoming};
 
-use crate::pool::{self, Lease, Pool, SendError, Upstream};
-use crate::request_body::Question;
-use crate::response_body::Answer;
+use crate::pool::{self, Pool, PooledConnection, SendError, Upstream};
+use crate::request_body::RequestBody;
+use crate::response_body::ResponseBody;
 use crate::services::{Service, Task, Wait};
 use crate::shared::Shared;
 use crate::table::Scheme;
@@ -27,7 +27,7 @@ pub(crate) struct Proxy {
 
 /// How a request may be sent.
 #[derive(Debug, Default)]
-pub(crate) struct Wishes<'a> {
+pub(crate) struct SendOptions<'a> {
     pub cookie: Option<&'a str>,
     /// How many tasks may receive an idempotent request.
     pub attempts: u32,
@@ -36,7 +36,7 @@ pub(crate) struct Wishes<'a> {
 #[derive(Debug)]
 pub(crate) struct Sent {
     pub response: Response<Incoming>,
-    pub lease: Option<Lease>,
+    pub connection: Option<PooledConnection>,
     pub task: Task,
 }
 
@@ -79,8 +79,8 @@ impl Proxy {
     pub async fn send(
         &self,
         service: &Arc<Service>,
-        mut request: Request<Question>,
-        wishes: &Wishes<'_>,
+        mut request: Request<RequestBody>,
+        options: &SendOptions<'_>,
     ) -> Result<Sent, StatusCode> {
         let is_grpc = is_grpc(&request);
         let copy = Copy::of(&request);
@@ -89,7 +89,7 @@ impl Proxy {
         let service = &self.ready(service).await?;
         loop {
             let failing = &self.shared.failing;
-            let Some(mut task) = service.pick(failing, wishes.cookie, &tried) else {
+            let Some(mut task) = service.pick(failing, options.cookie, &tried) else {
                 return Err(StatusCode::BAD_GATEWAY);
             };
             if is_grpc && task.upstream.scheme == Scheme::Http {
@@ -98,11 +98,11 @@ impl Proxy {
             let address = task.upstream.address;
             address_to(&mut request, &task.upstream, service.spec.hides_host);
             let error = match self.pool.send(task.upstream, request).await {
-                Ok((response, lease)) => {
+                Ok((response, connection)) => {
                     failing.remove(&address);
                     return Ok(Sent {
                         response,
-                        lease,
+                        connection,
                         task,
                     });
                 }
@@ -120,7 +120,7 @@ impl Proxy {
             );
             request = match (error, &copy) {
                 (SendError::Connect { request, .. }, _) if tried.len() < MAX_CONNECTS => *request,
-                (SendError::Broken { .. }, Some(copy)) if seen + 1 < wishes.attempts.max(2) => {
+                (SendError::Broken { .. }, Some(copy)) if seen + 1 < options.attempts.max(2) => {
                     seen += 1;
                     copy.request()
                 }
@@ -166,20 +166,26 @@ impl Proxy {
     }
 
     /// The same for the proxy's own subrequests.
-    pub async fn ask(
+    pub async fn subrequest(
         &self,
         service: &Arc<Service>,
-        request: Request<Question>,
-    ) -> Option<Response<Answer>> {
-        let sent = self.send(service, request, &Wishes::default()).await.ok()?;
-        Some(sent.response.map(|body| Answer::passed(body, sent.lease)))
+        request: Request<RequestBody>,
+    ) -> Option<Response<ResponseBody>> {
+        let sent = self
+            .send(service, request, &SendOptions::default())
+            .await
+            .ok()?;
+        Some(
+            sent.response
+                .map(|body| ResponseBody::passed(body, sent.connection)),
+        )
     }
 
     /// The response status of one task, bypassing load balancing.
-    pub async fn ask_task(
+    pub async fn probe(
         &self,
         task: &Task,
-        mut request: Request<Question>,
+        mut request: Request<RequestBody>,
     ) -> Option<StatusCode> {
         address_to(&mut request, &task.upstream, true);
         let sent = self.pool.send(task.upstream, request).await;
@@ -187,14 +193,17 @@ impl Proxy {
     }
 
     /// Sends a request to the host in its URI: a service of the table, or an external host.
-    pub async fn ask_address(&self, mut request: Request<Question>) -> Option<Response<Answer>> {
+    pub async fn subrequest_to_uri(
+        &self,
+        mut request: Request<RequestBody>,
+    ) -> Option<Response<ResponseBody>> {
         let uri = request.uri().clone();
         let host = uri.host()?;
         let authority = uri.authority()?.as_str();
         let value = HeaderValue::from_str(authority).ok()?;
         request.headers_mut().insert(header::HOST, value);
         if let Some(service) = self.service(authority).or_else(|| self.service(host)) {
-            return self.ask(&service, request).await;
+            return self.subrequest(&service, request).await;
         }
         let scheme = match uri.scheme_str() {
             Some("https") => Scheme::Https,
@@ -210,20 +219,20 @@ impl Proxy {
             verifies_certificate: true,
         };
         address_to(&mut request, &to, false);
-        let (response, lease) = self.pool.send(to, request).await.ok()?;
-        Some(response.map(|body| Answer::passed(body, lease)))
+        let (response, connection) = self.pool.send(to, request).await.ok()?;
+        Some(response.map(|body| ResponseBody::passed(body, connection)))
     }
 }
 
 /// Servers of gRPC speak HTTP/2 alone. gRPC-Web is made for those that do not.
-fn is_grpc(request: &Request<Question>) -> bool {
+fn is_grpc(request: &Request<RequestBody>) -> bool {
     let kind = request.headers().get(header::CONTENT_TYPE);
     let rest = kind.and_then(|kind| kind.as_bytes().strip_prefix(b"application/grpc"));
     rest.is_some_and(|rest| !rest.starts_with(b"-web"))
 }
 
 /// Writes the address as the task's protocol has it.
-fn address_to(request: &mut Request<Question>, to: &Upstream, hides_host: bool) {
+fn address_to(request: &mut Request<RequestBody>, to: &Upstream, hides_host: bool) {
     if hides_host && let Ok(host) = HeaderValue::from_str(&to.address.to_string()) {
         request.headers_mut().insert(header::HOST, host);
     }
@@ -249,7 +258,7 @@ fn address_to(request: &mut Request<Question>, to: &Upstream, hides_host: bool) 
 struct Copy(Parts);
 
 impl Copy {
-    fn of(request: &Request<Question>) -> Option<Self> {
+    fn of(request: &Request<RequestBody>) -> Option<Self> {
         let is_repeatable = request.method().is_idempotent() && request.body().is_end_stream();
         let is_upgrade = request.headers().contains_key(header::UPGRADE);
         if !is_repeatable || is_upgrade {
@@ -262,7 +271,7 @@ impl Copy {
         Some(Self(copy.into_parts().0))
     }
 
-    fn request(&self) -> Request<Question> {
-        Request::from_parts(self.0.clone(), Question::Whole(bytes::Bytes::new()))
+    fn request(&self) -> Request<RequestBody> {
+        Request::from_parts(self.0.clone(), RequestBody::Whole(bytes::Bytes::new()))
     }
 }

@@ -12,21 +12,21 @@ use time::OffsetDateTime;
 use time::format_description::BorrowedFormatItem;
 use time::macros::format_description;
 
-use crate::metrics::Figures;
-use crate::permit::Place;
+use crate::metrics::Metrics;
+use crate::permit::Permit;
 use crate::table::LogFormat;
 
 /// Lines that wait for the disk. More are left out, so that a full disk does not hold up requests.
-const WAITING_LINES: usize = 10_000;
+const MAX_QUEUED_LINES: usize = 10_000;
 
 /// Is written when it is dropped.
 #[derive(Debug)]
 pub(crate) struct Record {
-    pub figures: Option<Arc<Figures>>,
+    pub metrics: Option<Arc<Metrics>>,
     pub status: u16,
     pub sent_bytes: u64,
     /// Held until the response has ended.
-    pub places: Vec<Place>,
+    pub permits: Vec<Permit>,
     started: Instant,
     line: Option<(Line, Log)>,
 }
@@ -50,10 +50,10 @@ pub(crate) struct Line {
 impl Record {
     pub fn new() -> Self {
         Self {
-            figures: None,
+            metrics: None,
             status: 0,
             sent_bytes: 0,
-            places: Vec::new(),
+            permits: Vec::new(),
             started: Instant::now(),
             line: None,
         }
@@ -71,8 +71,8 @@ impl Record {
 impl Drop for Record {
     fn drop(&mut self) {
         let duration = self.started.elapsed();
-        if let Some(figures) = &self.figures {
-            figures.end(self.status, duration, self.sent_bytes);
+        if let Some(metrics) = &self.metrics {
+            metrics.end(self.status, duration, self.sent_bytes);
         }
         if let Some((line, log)) = self.line.take() {
             log.write(Entry {
@@ -96,10 +96,10 @@ struct Entry {
 
 /// Writes lines to a file that a daemon has opened, on a thread of its own.
 #[derive(Clone, Debug)]
-pub(crate) struct Log(SyncSender<News>);
+pub(crate) struct Log(SyncSender<Message>);
 
 #[derive(Debug)]
-enum News {
+enum Message {
     File(std::fs::File),
     Line(Box<Entry>),
 }
@@ -112,37 +112,37 @@ impl std::fmt::Debug for Entry {
 
 impl Log {
     pub fn start() -> std::io::Result<Self> {
-        let (sender, news) = sync_channel(WAITING_LINES);
+        let (sender, message) = sync_channel(MAX_QUEUED_LINES);
         std::thread::Builder::new()
             .name("access log".to_owned())
-            .spawn(move || write_all(&news))?;
+            .spawn(move || write_all(&message))?;
         Ok(Self(sender))
     }
 
     /// Lines go there from now on.
     pub fn write_to(&self, file: std::fs::File) {
         // The thread ends with the process only.
-        let _ = self.0.send(News::File(file));
+        let _ = self.0.send(Message::File(file));
     }
 
     fn write(&self, entry: Entry) {
-        if let Err(TrySendError::Full(_)) = self.0.try_send(News::Line(Box::new(entry))) {
+        if let Err(TrySendError::Full(_)) = self.0.try_send(Message::Line(Box::new(entry))) {
             tracing::debug!("dropped an access log line because the disk is too slow");
         }
     }
 }
 
-fn write_all(all: &Receiver<News>) {
+fn write_all(all: &Receiver<Message>) {
     let mut out = None;
-    while let Ok(news) = all.recv() {
-        let mut next = Some(news);
-        while let Some(news) = next {
-            match news {
-                News::File(file) => {
+    while let Ok(message) = all.recv() {
+        let mut next = Some(message);
+        while let Some(message) = next {
+            match message {
+                Message::File(file) => {
                     // The one before has all of its lines.
                     drop(out.replace(std::io::BufWriter::new(file)));
                 }
-                News::Line(entry) => {
+                Message::Line(entry) => {
                     if let Some(out) = &mut out {
                         // A log that cannot be written to is no reason to stop serving.
                         let _ = writeln!(out, "{}", entry.text());

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use hyper::body::{Body, Frame, Incoming, SizeHint};
 
 #[derive(Debug)]
-pub(crate) enum Question {
+pub(crate) enum RequestBody {
     Client {
         body: Incoming,
         /// How many bytes may still come.
@@ -17,21 +17,21 @@ pub(crate) enum Question {
 }
 
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum QuestionError {
+pub(crate) enum RequestBodyError {
     #[error("failed to read the client's request body")]
     Client(#[from] hyper::Error),
     #[error("the request is larger than allowed")]
     TooLarge,
 }
 
-impl Body for Question {
+impl Body for RequestBody {
     type Data = Bytes;
-    type Error = QuestionError;
+    type Error = RequestBodyError;
 
     fn poll_frame(
         self: Pin<&mut Self>,
         context: &mut Context<'_>,
-    ) -> Poll<Option<Result<Frame<Bytes>, QuestionError>>> {
+    ) -> Poll<Option<Result<Frame<Bytes>, RequestBodyError>>> {
         match self.get_mut() {
             Self::Client { body, left } => {
                 let frame = std::task::ready!(Pin::new(body).poll_frame(context));
@@ -41,7 +41,7 @@ impl Body for Question {
                 let length = frame.data_ref().map_or(0, |data| data.len() as u64);
                 match left.checked_sub(length) {
                     Some(rest) => *left = rest,
-                    None => return Poll::Ready(Some(Err(QuestionError::TooLarge))),
+                    None => return Poll::Ready(Some(Err(RequestBodyError::TooLarge))),
                 }
                 Poll::Ready(Some(Ok(frame)))
             }

@@ -14,12 +14,12 @@ use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite};
 use tokio::sync::watch;
 
-use crate::exchange::{From, Tunnel, answer};
+use crate::exchange::{From, Tunnel, handle};
 use crate::proxy::Proxy;
 use crate::rewound::Rewound;
 
 /// For reading a request's head, and for an idle connection.
-const HEAD: Duration = Duration::from_secs(60);
+const HEADER_TIMEOUT: Duration = Duration::from_secs(60);
 const MAX_HEAD_BYTES: u16 = u16::MAX;
 /// Requests on one connection at a time.
 const MAX_STREAMS: u32 = 200;
@@ -39,7 +39,7 @@ pub(crate) struct Requests {
     pub proxy: Arc<Proxy>,
     pub from: From,
     /// Turns true when the process shuts down.
-    pub is_leaving: watch::Receiver<bool>,
+    pub is_shutting_down: watch::Receiver<bool>,
 }
 
 impl Requests {
@@ -55,7 +55,7 @@ impl Requests {
             }
             Ok(())
         };
-        tokio::time::timeout(HEAD, begun).await??;
+        tokio::time::timeout(HEADER_TIMEOUT, begun).await??;
         stream.put_back(&first);
         Ok(match first.starts_with(PREFACE) {
             true => self.of_version_2(stream),
@@ -73,11 +73,11 @@ impl Requests {
             }
             let proxy = Arc::clone(&proxy);
             // Boxed, or an idle connection would reserve memory for it.
-            Box::pin(async move { Ok::<_, Infallible>(answer(&proxy, from, request).await) })
+            Box::pin(async move { Ok::<_, Infallible>(handle(&proxy, from, request).await) })
         });
         let mut connection = http1::Builder::new()
             .timer(TokioTimer::new())
-            .header_read_timeout(HEAD)
+            .header_read_timeout(HEADER_TIMEOUT)
             .max_buf_size(MAX_HEAD_BYTES.into())
             .serve_connection(TokioIo::new(stream), service)
             .with_upgrades();
@@ -85,7 +85,7 @@ impl Requests {
             let served = tokio::select! {
                 biased;
                 served = &mut connection => served,
-                () = left(&mut self.is_leaving) => {
+                () = shutdown_requested(&mut self.is_shutting_down) => {
                     Pin::new(&mut connection).graceful_shutdown();
                     (&mut connection).await
                 }
@@ -100,12 +100,12 @@ impl Requests {
         let (proxy, from) = (self.proxy, self.from);
         let service = service_fn(move |request| {
             let proxy = Arc::clone(&proxy);
-            async move { Ok::<_, Infallible>(answer(&proxy, from, request).await) }
+            async move { Ok::<_, Infallible>(handle(&proxy, from, request).await) }
         });
         Box::pin(async move {
             let connection = http2::Builder::new(TokioExecutor::new())
                 .timer(TokioTimer::new())
-                .keep_alive_interval(HEAD)
+                .keep_alive_interval(HEADER_TIMEOUT)
                 .max_concurrent_streams(MAX_STREAMS)
                 .max_header_list_size(MAX_HEAD_BYTES.into())
                 .serve_connection(TokioIo::new(stream), service);
@@ -113,7 +113,7 @@ impl Requests {
             let served = tokio::select! {
                 biased;
                 served = connection.as_mut() => served,
-                () = left(&mut self.is_leaving) => {
+                () = shutdown_requested(&mut self.is_shutting_down) => {
                     connection.as_mut().graceful_shutdown();
                     connection.await
                 }
@@ -124,7 +124,9 @@ impl Requests {
 }
 
 /// Waits until the process shuts down.
-pub(crate) async fn left(is_leaving: &mut watch::Receiver<bool>) {
+pub(crate) async fn shutdown_requested(is_shutting_down: &mut watch::Receiver<bool>) {
     // An error means that the sender is gone, which is a shutdown too.
-    let _ = is_leaving.wait_for(|is_leaving| *is_leaving).await;
+    let _ = is_shutting_down
+        .wait_for(|is_shutting_down| *is_shutting_down)
+        .await;
 }

@@ -10,20 +10,20 @@ use arc_swap::ArcSwap;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
-use crate::metrics::Figures;
+use crate::metrics::Metrics;
 use crate::pool::Upstream;
 use crate::table;
 
 /// How long a task that did not answer gets no requests, if another one can have them.
-const LEFT_OUT: Duration = Duration::from_secs(3);
+const FAIL_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long a request waits for a service that has no task.
-const NEXT_TASK: Duration = Duration::from_secs(5);
+const TASK_WAIT_TIMEOUT: Duration = Duration::from_secs(5);
 
 #[derive(Debug)]
 pub(crate) struct Service {
     pub name: String,
     pub spec: table::Service,
-    pub figures: Arc<Figures>,
+    pub metrics: Arc<Metrics>,
     tasks: ArcSwap<Vec<Task>>,
     turn: AtomicUsize,
     changed: Notify,
@@ -48,11 +48,11 @@ pub(crate) struct Task {
 }
 
 impl Service {
-    pub fn new(name: &str, spec: &table::Service, figures: Arc<Figures>) -> Self {
+    pub fn new(name: &str, spec: &table::Service, metrics: Arc<Metrics>) -> Self {
         let service = Self {
             name: name.to_owned(),
             spec: spec.clone(),
-            figures,
+            metrics,
             tasks: ArcSwap::default(),
             turn: AtomicUsize::new(0),
             changed: Notify::new(),
@@ -102,7 +102,7 @@ impl Service {
                 changed.await;
             }
         };
-        let waited = tokio::time::timeout(NEXT_TASK, come).await;
+        let waited = tokio::time::timeout(TASK_WAIT_TIMEOUT, come).await;
         waited.unwrap_or(Wait::TooLong)
     }
 
@@ -126,17 +126,17 @@ impl Service {
     ) -> Option<Task> {
         let tasks = self.tasks.load();
         let is_left = |task: &&Task| !tried.contains(&task.upstream.address);
-        let is_well = |task: &&Task| !failing.has(&task.upstream.address);
+        let is_healthy = |task: &&Task| !failing.has(&task.upstream.address);
         if let Some(cookie) = cookie {
             let kept = tasks.iter().find(|task| task.mark == cookie);
-            if let Some(kept) = kept.filter(is_left).filter(is_well) {
+            if let Some(kept) = kept.filter(is_left).filter(is_healthy) {
                 return Some(kept.clone());
             }
         }
         let turn = self.turn.fetch_add(1, Ordering::Relaxed) % tasks.len().max(1);
         let in_turn = || tasks[turn..].iter().chain(&tasks[..turn]).filter(is_left);
         in_turn()
-            .find(is_well)
+            .find(is_healthy)
             .or_else(|| in_turn().next())
             .cloned()
     }
@@ -161,7 +161,7 @@ pub(crate) struct Failing {
 
 impl Failing {
     pub fn add(&self, address: SocketAddr) {
-        self.add_for(address, LEFT_OUT);
+        self.add_for(address, FAIL_TIMEOUT);
     }
 
     pub fn add_for(&self, address: SocketAddr, duration: Duration) {
@@ -220,7 +220,7 @@ mod tests {
     }
 
     #[test]
-    fn a_client_keeps_its_task_while_that_is_well() {
+    fn a_sticky_client_keeps_its_task_while_that_is_healthy() {
         let spec = table::Service {
             tasks: (1..=3).map(address).collect(),
             ..table::Service::default()
@@ -236,7 +236,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn who_waits_for_a_task_hears_of_it_and_of_a_new_table() {
+    async fn a_waiting_request_is_woken_by_a_task_or_a_new_table() {
         let service = Service::new("web", &table::Service::default(), Arc::default());
         assert_eq!(service.wait_for_task().await, Wait::TooLong);
         let (waited, ()) = tokio::join!(service.wait_for_task(), async {

@@ -10,7 +10,7 @@ use rustls::crypto::CryptoProvider;
 use tokio::sync::broadcast;
 
 use crate::certificates::Certificates;
-use crate::metrics::{self, Figures};
+use crate::metrics::{self, Metrics};
 use crate::record::Log;
 use crate::routes::Routes;
 use crate::services::{Failing, Service};
@@ -23,7 +23,7 @@ pub(crate) struct Shared {
     pub failing: Failing,
     provider: Arc<CryptoProvider>,
     /// They outlive a change of the table.
-    figures: Mutex<BTreeMap<String, Arc<Figures>>>,
+    metrics: Mutex<BTreeMap<String, Arc<Metrics>>>,
     pub log: Log,
     /// Tasks that left: connections to them are closed at once.
     gone: broadcast::Sender<Arc<Vec<SocketAddr>>>,
@@ -69,7 +69,7 @@ impl Serving {
     pub fn service_of(&self, target: &Target) -> Option<&Arc<Service>> {
         match target {
             Target::Service(name) => self.services.get(name),
-            Target::Closed => None,
+            Target::Disabled => None,
         }
     }
 
@@ -89,7 +89,7 @@ impl Shared {
             certificates: Arc::new(Certificates::new(&provider)),
             failing: Failing::default(),
             provider,
-            figures: Mutex::default(),
+            metrics: Mutex::default(),
             log: Log::start()?,
             gone: broadcast::channel(256).0,
         })
@@ -114,16 +114,16 @@ impl Shared {
             true => Arc::clone(&before.routes),
             false => Arc::new(Routes::of_table(&table)),
         };
-        let mut figures = self.figures.lock();
-        figures.retain(|name, _| table.services.contains_key(name));
+        let mut metrics = self.metrics.lock();
+        metrics.retain(|name, _| table.services.contains_key(name));
         let service = |(name, spec): (&String, &crate::table::Service)| {
-            let figures = figures.entry(name.clone()).or_default();
+            let metrics = metrics.entry(name.clone()).or_default();
             let service = match before.services.get(name) {
                 Some(service) if service.is_like(spec) => {
                     service.set_tasks(spec.tasks.iter().copied());
                     Arc::clone(service)
                 }
-                _ => Arc::new(Service::new(name, spec, Arc::clone(figures))),
+                _ => Arc::new(Service::new(name, spec, Arc::clone(metrics))),
             };
             (name.clone(), service)
         };
@@ -167,9 +167,9 @@ impl Shared {
         self.certificates.set(certificates, &self.provider);
     }
 
-    pub fn figures(&self) -> String {
-        let figures = self.figures.lock();
-        let figures = figures.iter();
-        metrics::write(figures.map(|(name, figures)| (name.as_str(), &**figures)))
+    pub fn metrics(&self) -> String {
+        let metrics = self.metrics.lock();
+        let metrics = metrics.iter();
+        metrics::write(metrics.map(|(name, metrics)| (name.as_str(), &**metrics)))
     }
 }

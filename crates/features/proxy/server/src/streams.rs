@@ -13,40 +13,40 @@ use crate::rewound::Rewound;
 use crate::services::Service;
 
 /// A ClientHello with many keys and a long session ticket has a few thousand bytes.
-const MAX_GREETING_BYTES: usize = 64 << 10;
+const MAX_HELLO_BYTES: usize = 64 << 10;
 
 /// The fields of a TLS ClientHello that routing needs.
 #[derive(Debug)]
-pub(crate) struct Greeting {
+pub(crate) struct ClientHello {
     pub name: Option<String>,
     /// The client is a CA that validates a TLS-ALPN-01 challenge.
     pub is_challenge: bool,
 }
 
 /// Reads the ClientHello, and puts its bytes back into the stream.
-pub(crate) async fn greeting(stream: &mut Rewound) -> io::Result<Greeting> {
+pub(crate) async fn read_client_hello(stream: &mut Rewound) -> io::Result<ClientHello> {
     let mut acceptor = Acceptor::default();
     let mut seen = Vec::new();
-    while seen.len() < MAX_GREETING_BYTES {
+    while seen.len() < MAX_HELLO_BYTES {
         let before = seen.len();
         if stream.read_buf(&mut seen).await? == 0 {
             return Err(io::ErrorKind::UnexpectedEof.into());
         }
-        let mut news = &seen[before..];
-        while !news.is_empty() {
-            acceptor.read_tls(&mut news)?;
-            let greeted = acceptor
+        let mut unread = &seen[before..];
+        while !unread.is_empty() {
+            acceptor.read_tls(&mut unread)?;
+            let accepted = acceptor
                 .accept()
                 .map_err(|(error, _)| io::Error::other(error))?;
-            if let Some(greeted) = greeted {
-                let hello = greeted.client_hello();
+            if let Some(accepted) = accepted {
+                let hello = accepted.client_hello();
                 let mut protocols = hello.alpn().into_iter().flatten();
-                let greeting = Greeting {
+                let parsed = ClientHello {
                     name: hello.server_name().map(str::to_ascii_lowercase),
                     is_challenge: protocols.any(|protocol| protocol == CHALLENGE_PROTOCOL),
                 };
                 stream.put_back(&seen);
-                return Ok(greeting);
+                return Ok(parsed);
             }
         }
     }
@@ -55,16 +55,16 @@ pub(crate) async fn greeting(stream: &mut Rewound) -> io::Result<Greeting> {
 }
 
 /// Passes bytes on both ways until one side has ended.
-pub(crate) async fn pass_on(
+pub(crate) async fn forward_stream(
     proxy: &Proxy,
     service: &Arc<Service>,
     mut client: impl AsyncRead + AsyncWrite + Unpin,
 ) -> io::Result<()> {
     let started = Instant::now();
     let mut task = proxy.connect(service).await?;
-    service.figures.begin();
+    service.metrics.begin();
     let passed = tokio::io::copy_bidirectional(&mut client, &mut task).await;
     let sent = passed.as_ref().map_or(0, |(_, sent)| *sent);
-    service.figures.end(200, started.elapsed(), sent);
+    service.metrics.end(200, started.elapsed(), sent);
     passed.map(drop)
 }

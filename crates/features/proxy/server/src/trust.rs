@@ -12,12 +12,12 @@ use rustls_pki_types::{CertificateDer, ServerName, UnixTime};
 /// What connections to tasks begin with.
 pub(crate) fn client(verifies_certificate: bool) -> io::Result<Arc<ClientConfig>> {
     static CONFIGS: [OnceLock<Arc<ClientConfig>>; 2] = [OnceLock::new(), OnceLock::new()];
-    let place = &CONFIGS[usize::from(verifies_certificate)];
-    if let Some(config) = place.get() {
+    let cell = &CONFIGS[usize::from(verifies_certificate)];
+    if let Some(config) = cell.get() {
         return Ok(Arc::clone(config));
     }
     let config = make(verifies_certificate).map_err(io::Error::other)?;
-    Ok(Arc::clone(place.get_or_init(|| config)))
+    Ok(Arc::clone(cell.get_or_init(|| config)))
 }
 
 fn make(verifies_certificate: bool) -> Result<Arc<ClientConfig>, Error> {

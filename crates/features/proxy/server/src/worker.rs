@@ -13,26 +13,26 @@ use tokio::sync::watch;
 use tokio::task::{AbortHandle, JoinSet};
 
 use crate::connection::Host;
-use crate::permit::Place;
+use crate::permit::Permit;
 use crate::proxy::Proxy;
-use crate::requests::left;
+use crate::requests::shutdown_requested;
 use crate::shared::Shared;
 
 /// How often idle connections are closed.
-const SWEEP: Duration = Duration::from_secs(15);
+const SWEEP_INTERVAL: Duration = Duration::from_secs(15);
 /// After a persistent error, such as running out of file descriptors.
-const ACCEPT_AGAIN: Duration = Duration::from_millis(100);
+const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
 /// How long connections may take to finish at shutdown.
-const LEAVE: Duration = Duration::from_secs(300);
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// A client that is gone, or has taken nothing of a response, for this long loses its connection.
-const CLIENT_GONE: Duration = Duration::from_secs(120);
+const CLIENT_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// What all workers follow while they serve.
 #[derive(Clone, Debug)]
-pub(crate) struct Orders {
+pub(crate) struct WorkerConfig {
     pub ports: watch::Receiver<Ports>,
-    pub is_leaving: watch::Receiver<bool>,
+    pub is_shutting_down: watch::Receiver<bool>,
     pub clients: Arc<Clients>,
     pub tls: Arc<ServerConfig>,
     /// For what is not HTTP.
@@ -48,10 +48,10 @@ pub(crate) struct Clients {
 }
 
 impl Clients {
-    fn take(&self, client: IpAddr, limit: usize) -> Option<Place> {
+    fn take(&self, client: IpAddr, limit: usize) -> Option<Permit> {
         let mut open = self.open.lock();
         let count = open.entry(client).or_default();
-        Place::take(count, limit)
+        Permit::take(count, limit)
     }
 
     /// Forgets those that have none.
@@ -62,38 +62,38 @@ impl Clients {
 }
 
 /// Serves until the process shuts down and its connections have ended.
-pub(crate) async fn run(shared: Arc<Shared>, mut orders: Orders) {
+pub(crate) async fn run(shared: Arc<Shared>, mut config: WorkerConfig) {
     let host = Host {
         proxy: Arc::new(Proxy::new(&shared)),
-        tls: Arc::clone(&orders.tls),
-        stream_tls: Arc::clone(&orders.stream_tls),
-        is_leaving: orders.is_leaving.clone(),
+        tls: Arc::clone(&config.tls),
+        stream_tls: Arc::clone(&config.stream_tls),
+        is_shutting_down: config.is_shutting_down.clone(),
     };
     let mut connections = JoinSet::new();
     let (accepted, mut incoming) = tokio::sync::mpsc::channel(64);
     let mut accepting: BTreeMap<u16, (Arc<Listener>, AbortHandle)> = BTreeMap::new();
-    let mut sweep = tokio::time::interval(SWEEP);
+    let mut sweep = tokio::time::interval(SWEEP_INTERVAL);
     let mut gone = shared.gone();
     loop {
         tokio::select! {
             biased;
-            () = left(&mut orders.is_leaving) => break,
-            changed = orders.ports.changed() => {
+            () = shutdown_requested(&mut config.is_shutting_down) => break,
+            changed = config.ports.changed() => {
                 if changed.is_err() {
                     break;
                 }
-                let ports = orders.ports.borrow_and_update().clone();
+                let ports = config.ports.borrow_and_update().clone();
                 listen(&mut accepting, &ports, &accepted);
             }
             Some((stream, peer, port)) = incoming.recv() => {
                 let limit = shared.serving().table.connections_of_client;
-                let Some(place) = orders.clients.take(peer.ip().to_canonical(), limit) else {
+                let Some(permit) = config.clients.take(peer.ip().to_canonical(), limit) else {
                     continue;
                 };
                 let host = host.clone();
                 connections.spawn(async move {
                     host.serve(stream, peer, port).await;
-                    drop(place);
+                    drop(permit);
                 });
             }
             Some(_) = connections.join_next(), if !connections.is_empty() => {}
@@ -103,7 +103,7 @@ pub(crate) async fn run(shared: Arc<Shared>, mut orders: Orders) {
             },
             _ = sweep.tick() => {
                 host.proxy.sweep();
-                orders.clients.sweep();
+                config.clients.sweep();
             }
         }
     }
@@ -111,7 +111,7 @@ pub(crate) async fn run(shared: Arc<Shared>, mut orders: Orders) {
         accepting.abort();
     }
     let ended = async { while connections.join_next().await.is_some() {} };
-    let _ = tokio::time::timeout(LEAVE, ended).await;
+    let _ = tokio::time::timeout(SHUTDOWN_TIMEOUT, ended).await;
 }
 
 type Accepted = (tokio::net::TcpStream, SocketAddr, u16);
@@ -148,10 +148,10 @@ fn listen(
 fn tune(listener: &Listener) -> std::io::Result<()> {
     let socket = socket2::SockRef::from(listener);
     let keepalive = socket2::TcpKeepalive::new()
-        .with_time(CLIENT_GONE / 2)
-        .with_interval(CLIENT_GONE / 8);
+        .with_time(CLIENT_TIMEOUT / 2)
+        .with_interval(CLIENT_TIMEOUT / 8);
     socket.set_tcp_keepalive(&keepalive)?;
-    socket.set_tcp_user_timeout(Some(CLIENT_GONE))?;
+    socket.set_tcp_user_timeout(Some(CLIENT_TIMEOUT))?;
     socket.set_tcp_nodelay(true)
 }
 
@@ -165,7 +165,7 @@ async fn accept(listener: TcpListener, port: u16, accepted: tokio::sync::mpsc::S
             }
             Err(error) => {
                 tracing::debug!(port, %error, "failed to accept a connection");
-                tokio::time::sleep(ACCEPT_AGAIN).await;
+                tokio::time::sleep(ACCEPT_RETRY_DELAY).await;
             }
         }
     }

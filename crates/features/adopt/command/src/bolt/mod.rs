@@ -23,7 +23,7 @@ use std::io::{self, Read, Seek};
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
-pub(crate) use page::mend;
+pub(crate) use page::fix_checksums;
 use page::{Leaf, Meta, Page};
 
 /// dockerd and containerd keep no database of this size.
@@ -44,7 +44,7 @@ pub enum BoltError {
     #[error("{} is too large for a Docker database", .0.display())]
     TooLarge(PathBuf),
     #[error("{} kept changing while it was read", .0.display())]
-    Restless(PathBuf),
+    KeepsChanging(PathBuf),
     #[error("not a boltdb file, or both of its headers are damaged")]
     NoHeader,
     #[error("the boltdb file is damaged: {0}")]
@@ -93,7 +93,7 @@ impl Bolt {
                 return Ok(read);
             }
         }
-        Err(BoltError::Restless(path.to_owned()))
+        Err(BoltError::KeepsChanging(path.to_owned()))
     }
 
     /// A database in memory.

@@ -62,7 +62,7 @@ fn sum(bytes: &[u8]) -> u64 {
 }
 
 /// Writes valid checksums into the first two pages, so that a fuzzer gets past them.
-pub(crate) fn mend(content: &mut [u8], page_bytes: usize) {
+pub(crate) fn fix_checksums(content: &mut [u8], page_bytes: usize) {
     for at in [0, page_bytes] {
         let meta = content.get_mut(at + HEADER_BYTES..);
         let Some(meta) = meta.and_then(|meta| meta.get_mut(..META_BYTES + 8)) else {

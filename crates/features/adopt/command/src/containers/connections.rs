@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use serde_json::{Map, Value, json};
 
-use super::new_containers::{asked_for, text};
+use super::new_containers::{requested_settings, text};
 use crate::error::Result;
 use crate::host::Host;
 
@@ -44,11 +44,12 @@ fn changes(there: &Value, now: &Value) -> Vec<Change> {
     let (before, after) = (networks(there), networks(now));
     let is_kept = |name: &str| {
         let both = (before.get(name), after.get(name));
-        matches!(both, (Some(one), Some(other)) if wishes(one, id) == wishes(other, id))
+        matches!(both, (Some(one), Some(other)) if requested(one, id) == requested(other, id))
     };
     let left = before.keys().filter(|name| !is_kept(name));
     let joined = after.iter().filter(|(name, _)| !is_kept(name));
-    let joined = joined.map(|(name, endpoint)| Change::Join(name.clone(), asked_for(endpoint)));
+    let joined =
+        joined.map(|(name, endpoint)| Change::Join(name.clone(), requested_settings(endpoint)));
     left.cloned().map(Change::Leave).chain(joined).collect()
 }
 
@@ -61,7 +62,7 @@ fn networks(container: &Value) -> Map<String, Value> {
 }
 
 /// The addresses and aliases that the user requested.
-fn wishes<'v>(endpoint: &'v Value, id: &str) -> (Vec<&'v Value>, BTreeSet<&'v str>) {
+fn requested<'v>(endpoint: &'v Value, id: &str) -> (Vec<&'v Value>, BTreeSet<&'v str>) {
     let addresses = endpoint["IPAMConfig"].as_object().into_iter().flatten();
     let addresses = addresses.map(|(_, address)| address);
     let names = endpoint["Aliases"].as_array().into_iter().flatten();

@@ -13,7 +13,7 @@ use crate::error::Result;
 use crate::finding::Finding;
 use crate::host::Host;
 use crate::journal::Step;
-use crate::meter::{COPIED_BYTES_A_SECOND, Meter, size, time};
+use crate::meter::{COPIED_BYTES_PER_SECOND, Meter, size, time};
 use crate::mounts;
 
 /// Maximum number of copy passes while containers run.
@@ -25,9 +25,9 @@ pub(super) struct Contents<'a> {
     pub host: &'a Host,
     layers: WritableLayers<'a>,
     /// Whether files can be renamed from Docker's data.
-    pub is_near: bool,
+    pub is_same_mount: bool,
     /// The same for writable layers, which containerd may keep elsewhere.
-    are_layers_near: bool,
+    are_layers_on_same_mount: bool,
 }
 
 /// A volume's files, or what one container wrote.
@@ -36,21 +36,21 @@ pub(super) struct Content {
     /// Folder below `copies`, whether there is a copy or not.
     copy: PathBuf,
     source: Source,
-    is_near: bool,
+    is_same_mount: bool,
     /// Whether it is accessible while containers run.
     is_seen: bool,
 }
 
 impl<'a> Contents<'a> {
     pub fn of(host: &'a Host) -> Result<Self> {
-        let is_near = mounts::are_together(&host.docker, &host.skep)?;
+        let is_same_mount = mounts::are_together(&host.docker, &host.skep)?;
         Ok(Self {
             host,
             layers: WritableLayers::of(host)?,
-            is_near,
-            are_layers_near: match &host.containerd {
+            is_same_mount,
+            are_layers_on_same_mount: match &host.containerd {
                 Some(root) => mounts::are_together(root, &host.skep)?,
-                None => is_near,
+                None => is_same_mount,
             },
         })
     }
@@ -63,7 +63,7 @@ impl<'a> Contents<'a> {
                 form: Form::Plain,
                 owners: self.host.owners.clone(),
             },
-            is_near: self.is_near,
+            is_same_mount: self.is_same_mount,
             is_seen: !volume.has_device(),
         }
     }
@@ -78,7 +78,7 @@ impl<'a> Contents<'a> {
                 owners: owners_of(self.host, &container.host.userns_mode),
                 ..layer
             },
-            is_near: self.are_layers_near,
+            is_same_mount: self.are_layers_on_same_mount,
             is_seen: true,
         }))
     }
@@ -101,7 +101,7 @@ impl<'a> Contents<'a> {
     /// The dry run's finding about that.
     pub fn finding(&self, copied: &[Content]) -> Result<Option<Finding>> {
         let why = match layers::driver(self.host) {
-            _ if !self.is_near || !self.are_layers_near => format!(
+            _ if !self.is_same_mount || !self.are_layers_on_same_mount => format!(
                 "{} and Docker's data are on different file systems",
                 self.host.skep.display()
             ),
@@ -109,21 +109,21 @@ impl<'a> Contents<'a> {
             driver => format!("Docker uses {driver}"),
         };
         let bytes = bytes(copied)?;
-        let (size, time) = (size(bytes), time(bytes / COPIED_BYTES_A_SECOND));
+        let (size, time) = (size(bytes), time(bytes / COPIED_BYTES_PER_SECOND));
         let what = format!(
             "{why}: {size} of container data will be copied before anything stops, in about {time}. Later changes are \
              copied while the containers are stopped."
         );
         Ok((!copied.is_empty()).then(|| Finding {
             copied_bytes: bytes,
-            ..Finding::comes(what)
+            ..Finding::migrated(what)
         }))
     }
 }
 
 impl Content {
     fn is_copied(&self) -> bool {
-        !self.is_near || self.source.form != Form::Plain || self.source.owners.is_some()
+        !self.is_same_mount || self.source.form != Form::Plain || self.source.owners.is_some()
     }
 
     /// The step that puts it in place, once nothing writes to it.
@@ -143,23 +143,23 @@ impl Content {
 }
 
 /// Copies while containers run, until a pass finds few changes.
-pub(super) fn copy(all: &[Content], tell: Option<&mut dyn FnMut(&str)>) -> Result<()> {
-    let mut meter = Meter::new("containers and volumes", bytes(all)?, tell);
+pub(super) fn copy(all: &[Content], report: Option<&mut dyn FnMut(&str)>) -> Result<()> {
+    let mut meter = Meter::new("containers and volumes", bytes(all)?, report);
     let mut before = u64::MAX;
     for _ in 0..MAX_ROUNDS {
         let mut copied = 0;
-        let mut hear = |bytes| {
+        let mut on_copied = |bytes| {
             copied += bytes;
             meter.add(bytes);
         };
         for content in all {
-            match copies::refresh(&content.copy, &content.source, true, &mut hear) {
+            match copies::refresh(&content.copy, &content.source, true, &mut on_copied) {
                 // Its container was removed meanwhile.
                 Err(error) if error.is_missing() => {}
                 done => done?,
             }
         }
-        if copied < COPIED_BYTES_A_SECOND || copied > before / 2 {
+        if copied < COPIED_BYTES_PER_SECOND || copied > before / 2 {
             break;
         }
         before = copied;

@@ -31,12 +31,12 @@ struct Logs {
 }
 
 impl Logs {
-    fn of(id: &str, is_near: bool) -> Self {
+    fn of(id: &str, is_same_mount: bool) -> Self {
         let translated = BINARY.map(|(docker, here)| {
             let work: [Work; 2] = [local_log::to_skep, local_log::to_docker];
             (docker.to_owned(), here.to_owned(), work)
         });
-        let copied = (!is_near).then(|| {
+        let copied = (!is_same_mount).then(|| {
             let work: [Work; 2] = [copy_more, copy_more];
             (plain(id), plain(id), work)
         });
@@ -112,7 +112,7 @@ impl Translation {
 /// Translates what is complete already while containers run: most of it, where there is much.
 pub(super) fn prepare(contents: &Contents<'_>, container: &DockerContainer) -> Result<()> {
     let id = &container.record.id;
-    let logs = Logs::of(id, contents.is_near);
+    let logs = Logs::of(id, contents.is_same_mount);
     for log in logs.files(contents.host, &container.folder, id, false)? {
         log.stage(&log.docker)?;
     }
@@ -123,7 +123,7 @@ pub(super) fn prepare(contents: &Contents<'_>, container: &DockerContainer) -> R
 pub(super) fn steps(contents: &Contents<'_>, container: &DockerContainer) -> Result<Vec<Step>> {
     let (host, id) = (contents.host, &container.record.id);
     let mut steps = Vec::new();
-    if contents.is_near {
+    if contents.is_same_mount {
         let folder = host.skep.join(AdoptedContainer::folder(id));
         for suffix in suffixes(&container.folder.join(plain(id)))? {
             let name = plain(id) + &suffix;
@@ -133,7 +133,7 @@ pub(super) fn steps(contents: &Contents<'_>, container: &DockerContainer) -> Res
             });
         }
     }
-    let logs = Logs::of(id, contents.is_near);
+    let logs = Logs::of(id, contents.is_same_mount);
     for log in logs.files(host, &container.folder, id, false)? {
         log.stage(&log.docker)?;
         steps.push(Step::Rename {
@@ -154,7 +154,7 @@ pub(super) fn steps_back(
     let mut steps = Vec::new();
     let host = contents.host;
     let aside = host.docker_staging().join("logs").join(id);
-    let logs = Logs::of(id, contents.is_near);
+    let logs = Logs::of(id, contents.is_same_mount);
     let given = logs.files(host, docker_folder, id, true)?;
     let is_replaced = |log: &Translation| given.iter().any(|it| it.docker == log.docker);
     let old = logs.files(host, docker_folder, id, false)?;

@@ -34,7 +34,7 @@ use crate::part::Part;
 use contents::Contents;
 use docker::DockerContainer;
 pub(crate) use networks::bridges;
-pub use rollback::{Returning, SkepObjects};
+pub use rollback::{Rollback, SkepObjects};
 
 /// The migration of containers, volumes and networks. Images are a separate part.
 #[derive(Debug, Default)]
@@ -47,14 +47,14 @@ pub struct Containers {
     /// Whether files have to be copied or unmounted after all containers have stopped.
     pub(crate) needs_standstill: bool,
     /// Receives the copy progress.
-    tell: Option<fn(&str)>,
+    report: Option<fn(&str)>,
 }
 
 impl Containers {
     /// Reports progress if data has to be copied.
-    pub(crate) fn telling(tell: fn(&str)) -> Self {
+    pub(crate) fn reporting(report: fn(&str)) -> Self {
         Self {
-            tell: Some(tell),
+            report: Some(report),
             ..Self::default()
         }
     }
@@ -101,17 +101,17 @@ impl Part for Containers {
     fn before_stop(&mut self, host: &Host) -> Result<Vec<Step>> {
         let contents = Contents::of(host)?;
         let mut containers = DockerContainer::all(&host.docker)?;
-        containers.retain(|container| survey::obstacle(container).is_none());
+        containers.retain(|container| survey::reason_to_stay(container).is_none());
         let volumes = volumes::all(host)?;
         let copied = contents.copied(&containers, &volumes)?;
         self.needs_standstill = !copied.is_empty() || volumes.iter().any(|it| it.has_device());
         if !copied.is_empty() {
-            let mut tell = self.tell;
-            if let Some(tell) = tell {
-                tell("Copying container data while containers keep running");
+            let mut report = self.report;
+            if let Some(report) = report {
+                report("Copying container data while containers keep running");
             }
-            let tell = tell.as_mut().map(|tell| tell as &mut dyn FnMut(&str));
-            contents::copy(&copied, tell)?;
+            let report = report.as_mut().map(|report| report as &mut dyn FnMut(&str));
+            contents::copy(&copied, report)?;
         }
         for container in &containers {
             logs::prepare(&contents, container)?;
@@ -123,7 +123,7 @@ impl Part for Containers {
 
     fn after_stop(&mut self, host: &Host) -> Result<Vec<Step>> {
         let mut containers = DockerContainer::all(&host.docker)?;
-        containers.retain(|container| survey::obstacle(container).is_none());
+        containers.retain(|container| survey::reason_to_stay(container).is_none());
         let own = fs::read_dir(host.skep.join("containers"));
         let is_new_here = own.map_or(true, |mut all| all.next().is_none());
         let mut steps = networks::steps(host, &self.networks, is_new_here)?;
@@ -155,7 +155,7 @@ pub(crate) fn left_behind(host: &Host) -> Result<(Vec<String>, Vec<Bind>)> {
         Err(error) if error.is_missing() => Vec::new(),
         all => all?,
     };
-    stayed.retain(|it| survey::obstacle(it).is_some());
+    stayed.retain(|it| survey::reason_to_stay(it).is_some());
     let mut binds = Vec::new();
     for container in &stayed {
         let mounts = container.mounts().filter(|it| it.kind == "bind");

@@ -22,8 +22,8 @@ const GATEWAY: &str = "docker_gwbridge";
 
 /// dockerd's networks on this host, without those of the swarm.
 pub(super) fn all(host: &Host) -> Result<Vec<Network>> {
-    let asked = "/networks";
-    let answer = host.dockerd.get(asked)?;
+    let request = "/networks";
+    let answer = host.dockerd.get(request)?;
     let mut all = Vec::new();
     for mut network in answer.as_array().into_iter().flatten().cloned() {
         // Older daemons know no networks without IPv4.
@@ -32,7 +32,7 @@ pub(super) fn all(host: &Host) -> Result<Vec<Network>> {
         }
         let network = serde_json::from_value(network);
         let network: Network = network.map_err(|error| AdoptError::Api {
-            asked: asked.to_owned(),
+            request: request.to_owned(),
             why: error.to_string(),
         })?;
         if network.scope == "local" && network.name != GATEWAY {

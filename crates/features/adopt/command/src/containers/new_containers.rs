@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use serde_json::{Map, Value, json};
 
 /// The endpoint settings that come from the user. The engine assigns the rest.
-const ASKED_FOR: [&str; 4] = ["IPAMConfig", "Links", "Aliases", "DriverOpts"];
+const REQUESTED: [&str; 4] = ["IPAMConfig", "Links", "Aliases", "DriverOpts"];
 
 /// The request, and the networks that it is to join after that: older daemons take one in a request.
 pub(super) fn creation(container: &Value) -> (Value, Vec<(String, Value)>) {
@@ -16,7 +16,7 @@ pub(super) fn creation(container: &Value) -> (Value, Vec<(String, Value)>) {
     let networks = container["NetworkSettings"]["Networks"].as_object();
     let networks = networks.into_iter().flatten();
     let (main, others): (Vec<_>, Vec<_>) = networks
-        .map(|(name, endpoint)| (name.clone(), asked_for(endpoint)))
+        .map(|(name, endpoint)| (name.clone(), requested_settings(endpoint)))
         .partition(|(name, _)| *name == mode);
     let main: Map<String, Value> = main.into_iter().collect();
     request["HostConfig"] = host;
@@ -29,8 +29,8 @@ pub(super) fn text<'v>(value: &'v Value, key: &str) -> &'v str {
     value[key].as_str().unwrap_or_default()
 }
 
-pub(super) fn asked_for(endpoint: &Value) -> Value {
-    let fields = ASKED_FOR.map(|key| (key.to_owned(), endpoint[key].clone()));
+pub(super) fn requested_settings(endpoint: &Value) -> Value {
+    let fields = REQUESTED.map(|key| (key.to_owned(), endpoint[key].clone()));
     Value::Object(fields.into_iter().collect())
 }
 
@@ -61,7 +61,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn volumes_without_names_stay_with_their_container() {
+    fn anonymous_volumes_stay_with_their_container() {
         let container = json!({
             "Config": {"Image": "db:1"},
             "HostConfig": {"Binds": ["/srv:/srv:ro"], "Mounts": [{"Target": "/named"}], "NetworkMode": "back"},

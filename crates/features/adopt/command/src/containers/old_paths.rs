@@ -22,7 +22,7 @@ pub(super) fn findings(host: &Host, volumes: &[DockerVolume]) -> Result<Vec<Find
         let mounts = format!("The {} mounts {}", bind.user, bind.source.display());
         let below = source.strip_prefix(&root);
         if moving.iter().any(|folder| source.starts_with(folder)) {
-            found.push(Finding::stays(
+            found.push(Finding::warning(
                 format!(
                     "{mounts}, which will be a symbolic link to the volume after the migration."
                 ),
@@ -35,7 +35,7 @@ pub(super) fn findings(host: &Host, volumes: &[DockerVolume]) -> Result<Vec<Find
             || root.starts_with(&source)
             || below.is_ok_and(|below| layout::origin(below) != Origin::Other)
         {
-            found.push(Finding::stays(
+            found.push(Finding::warning(
                 format!("{mounts}, and will not find volumes, logs or layers at Docker's paths."),
                 format!(
                     "If it needs them, recreate it with {} or {}",
@@ -47,7 +47,7 @@ pub(super) fn findings(host: &Host, volumes: &[DockerVolume]) -> Result<Vec<Find
     }
     if !moving.is_empty() {
         let (old, new) = (old.display(), new.display());
-        found.push(Finding::stays(
+        found.push(Finding::warning(
             format!("Volumes move to {new}. Each {old}/NAME becomes a symbolic link."),
             format!("A backup of {old} that does not follow links is empty: give it the new path"),
         ));

@@ -81,7 +81,7 @@ impl SkepObjects {
 
 /// The state of a rollback.
 #[derive(Debug)]
-pub struct Returning {
+pub struct Rollback {
     /// What skep had when it was stopped.
     pub now: SkepObjects,
     /// What it had before the migration: that stays.
@@ -94,8 +94,8 @@ fn runs(container: &Value) -> bool {
     container["State"]["Running"] == true
 }
 
-impl Returning {
-    /// Fails if a record of dockerd's that [`Returning::steps`] needs cannot be read.
+impl Rollback {
+    /// Fails if a record of dockerd's that [`Rollback::steps`] needs cannot be read.
     pub(crate) fn check_records(host: &Host) -> Result<()> {
         WritableLayers::of(host)?;
         DockerContainer::all(&host.docker)?;
@@ -107,7 +107,7 @@ impl Returning {
         let mut steps = Vec::new();
         let (layers, contents) = (WritableLayers::of(host)?, Contents::of(host)?);
         for container in DockerContainer::all(&host.docker)? {
-            if survey::obstacle(&container).is_some() {
+            if survey::reason_to_stay(&container).is_some() {
                 continue;
             }
             let id = &container.record.id;
@@ -165,7 +165,7 @@ impl Returning {
                 findings.extend(connected.err().map(|why| {
                     let what =
                         format!("Failed to update the networks of container {name}, which are as before the migration: {why}.");
-                    Finding::stays(what, "Use docker network connect and disconnect")
+                    Finding::warning(what, "Use docker network connect and disconnect")
                 }));
                 self.to_start.extend(runs(container).then(|| id.to_owned()));
                 continue;
@@ -197,7 +197,7 @@ impl Returning {
                         "Failed to remove network {}: {}.",
                         network.name, why.message
                     );
-                    Finding::stays(what, "Remove it: docker network rm")
+                    Finding::warning(what, "Remove it: docker network rm")
                 }));
             }
         }
@@ -210,7 +210,7 @@ fn refusal(kind: &str, name: &str, error: Option<AdoptError>) -> Option<Finding>
         "Failed to move {kind} {name} to Docker, so it stays with skep: {}.",
         error?
     );
-    Some(Finding::stays(what, "Re-create it with Docker"))
+    Some(Finding::warning(what, "Re-create it with Docker"))
 }
 
 /// Moves aside dockerd's folder of a removed object.

@@ -18,12 +18,12 @@ use crate::finding::Finding;
 use crate::host::Host;
 
 /// Why a container cannot run here: it stays with Docker.
-pub(super) fn obstacle(container: &DockerContainer) -> Option<Finding> {
+pub(super) fn reason_to_stay(container: &DockerContainer) -> Option<Finding> {
     let name = container.name();
     let mut mounts = container.mounts();
     let is_foreign = |driver: &str| !matches!(driver, "" | "local");
     if let Some(mount) = mounts.find(|it| it.kind == "volume" && is_foreign(&it.driver)) {
-        return Some(Finding::stays(
+        return Some(Finding::warning(
             format!(
                 "Container {name} uses a volume of the plugin {}, which is not migrated. It stays with Docker.",
                 mount.driver
@@ -32,7 +32,7 @@ pub(super) fn obstacle(container: &DockerContainer) -> Option<Finding> {
         ));
     }
     if container.mounts().any(|it| it.kind == "image") {
-        return Some(Finding::stays(
+        return Some(Finding::warning(
             format!("Container {name} mounts an image. It stays with Docker."),
             "Re-create it after the migration",
         ));
@@ -40,7 +40,7 @@ pub(super) fn obstacle(container: &DockerContainer) -> Option<Finding> {
     let log = container.host.log_config.driver.as_str();
     let is_known = skep_engine::log_drivers().contains(&log) || matches!(log, "" | "none");
     (!is_known).then(|| {
-        Finding::stays(
+        Finding::warning(
             format!(
                 "Container {name} uses the log driver {log}, which skep does not have. It stays with Docker."
             ),
@@ -55,7 +55,7 @@ fn losses(container: &DockerContainer) -> Vec<Finding> {
     let mut losses = Vec::new();
     let options = container.host.storage_opt.iter().flatten();
     for (_, size) in options.filter(|(key, _)| *key == "size") {
-        losses.push(Finding::stays(
+        losses.push(Finding::warning(
             format!(
                 "Container {name} has a storage limit of {size} in Docker. skep has no such limit."
             ),
@@ -64,13 +64,13 @@ fn losses(container: &DockerContainer) -> Vec<Finding> {
     }
     let checkpoints = container.folder.join("checkpoints");
     if fs::read_dir(checkpoints).is_ok_and(|mut all| all.next().is_some()) {
-        losses.push(Finding::stays(
+        losses.push(Finding::warning(
             format!("Checkpoints of container {name} are not migrated."),
             "It starts without them",
         ));
     }
     if container.host.auto_remove {
-        losses.push(Finding::stays(
+        losses.push(Finding::warning(
             format!("Container {name} was started with --rm: Docker removes it when it stops."),
             "Start it again after the migration",
         ));
@@ -79,16 +79,16 @@ fn losses(container: &DockerContainer) -> Vec<Finding> {
 }
 
 /// What blocks the whole migration.
-fn hindrance(host: &Host, containers: &[DockerContainer]) -> Option<Finding> {
+fn blocker(host: &Host, containers: &[DockerContainer]) -> Option<Finding> {
     let options = host.info["SecurityOptions"].to_string();
     if options.contains("name=rootless") {
-        return Some(Finding::hinders(
+        return Some(Finding::blocker(
             "This Docker is rootless, and skep needs root.",
             "Save its images and volumes, and load them into skep",
         ));
     }
     if options.contains("name=userns") && host.owners.is_none() {
-        return Some(Finding::hinders(
+        return Some(Finding::blocker(
             "Docker uses userns-remap, but its id ranges are not in /etc/subuid and /etc/subgid.",
             "Restore the ranges that were there when Docker started",
         ));
@@ -96,7 +96,7 @@ fn hindrance(host: &Host, containers: &[DockerContainer]) -> Option<Finding> {
     let is_known = containers.is_empty() || layers::is_known(host);
     (!is_known).then(|| {
         let driver = layers::driver(host);
-        Finding::hinders(
+        Finding::blocker(
             format!(
                 "Docker uses the storage driver {driver}, whose containers skep cannot migrate."
             ),
@@ -118,15 +118,17 @@ pub(super) fn findings(
     volumes: &[DockerVolume],
     networks: &[Network],
 ) -> Result<Vec<Finding>> {
-    let mut found: Vec<Finding> = hindrance(host, containers).into_iter().collect();
-    let (stay, come): (Vec<_>, Vec<_>) = containers.iter().partition(|it| obstacle(it).is_some());
-    found.extend(stay.into_iter().filter_map(obstacle));
+    let mut found: Vec<Finding> = blocker(host, containers).into_iter().collect();
+    let (stay, come): (Vec<_>, Vec<_>) = containers
+        .iter()
+        .partition(|it| reason_to_stay(it).is_some());
+    found.extend(stay.into_iter().filter_map(reason_to_stay));
     found.extend(come.iter().flat_map(|container| losses(container)));
     let mut moved = 0;
     for volume in volumes {
         match volume.is_local() {
             true => moved += 1,
-            false => found.push(Finding::stays(
+            false => found.push(Finding::warning(
                 format!(
                     "Volume {} belongs to the plugin {}.",
                     volume.name, volume.driver
@@ -137,7 +139,7 @@ pub(super) fn findings(
         found.extend(own_file_system(host, volume)?);
     }
     for network in networks.iter().filter(|it| !networks::is_known(it)) {
-        found.push(Finding::stays(
+        found.push(Finding::warning(
             format!(
                 "Network {} belongs to the plugin {}.",
                 network.name, network.driver
@@ -157,8 +159,10 @@ pub(super) fn findings(
     ] {
         match count {
             0 => {}
-            1 => found.push(Finding::comes(format!("1 {one} will be migrated."))),
-            _ => found.push(Finding::comes(format!("{count} {many} will be migrated."))),
+            1 => found.push(Finding::migrated(format!("1 {one} will be migrated."))),
+            _ => found.push(Finding::migrated(format!(
+                "{count} {many} will be migrated."
+            ))),
         }
     }
     Ok(found)
@@ -172,7 +176,7 @@ fn own_file_system(host: &Host, volume: &DockerVolume) -> Result<Option<Finding>
     if !volume.is_local() || volume.has_device() || !data.exists() || !is_elsewhere()? {
         return Ok(None);
     }
-    Ok(Some(Finding::hinders(
+    Ok(Some(Finding::blocker(
         format!("{} is a mount point.", data.display()),
         "Create a volume with this device (docker volume create --opt device=…), or unmount it",
     )))
@@ -202,7 +206,7 @@ fn taken_names(
     let theirs = |kind, names: Vec<&str>, own: BTreeSet<String>| -> Vec<Finding> {
         let taken = names.into_iter().filter(|name| own.contains(*name));
         let finding = |name: &str| {
-            Finding::hinders(
+            Finding::blocker(
                 format!("Both skep and Docker have a {kind} named {name}."),
                 "Rename or remove one of them",
             )

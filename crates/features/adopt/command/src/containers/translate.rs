@@ -21,7 +21,12 @@ pub(super) fn translate(docker: &DockerContainer) -> AdoptedContainer {
     }
     let networks = record.network_settings.networks.iter().flatten();
     let endpoints = networks
-        .map(|(name, endpoint)| (name.clone(), asked_for(endpoint.as_ref(), &record.id)))
+        .map(|(name, endpoint)| {
+            (
+                name.clone(),
+                requested_settings(endpoint.as_ref(), &record.id),
+            )
+        })
         .collect::<BTreeMap<_, _>>();
     let state = &record.state;
     AdoptedContainer {
@@ -50,7 +55,7 @@ pub(super) fn translate(docker: &DockerContainer) -> AdoptedContainer {
 }
 
 /// Without what dockerd chose: addresses, and the container's id among its names.
-fn asked_for(endpoint: Option<&DockerEndpoint>, id: &str) -> EndpointSettings {
+fn requested_settings(endpoint: Option<&DockerEndpoint>, id: &str) -> EndpointSettings {
     let Some(endpoint) = endpoint else {
         return EndpointSettings::default();
     };
@@ -108,14 +113,14 @@ mod tests {
         let text = r#"{"IPAMConfig":{"IPv4Address":"10.5.0.9"},"Aliases":["web","0123456789ab"],"NetworkID":"n1",
             "IPAddress":"10.5.0.9","MacAddress":"02:42:0a:05:00:09","DesiredMacAddress":"02:00:00:00:00:01","IPAMOperational":false}"#;
         let endpoint: DockerEndpoint = serde_json::from_str(text).unwrap();
-        let asked = asked_for(Some(&endpoint), id);
-        assert_eq!(asked.aliases, Some(vec!["web".to_owned()]));
-        assert_eq!(asked.ipam_config.unwrap().ipv4_address, "10.5.0.9");
-        assert_eq!(asked.mac_address, "02:00:00:00:00:01");
+        let request = requested_settings(Some(&endpoint), id);
+        assert_eq!(request.aliases, Some(vec!["web".to_owned()]));
+        assert_eq!(request.ipam_config.unwrap().ipv4_address, "10.5.0.9");
+        assert_eq!(request.mac_address, "02:00:00:00:00:01");
         assert_eq!(
-            (asked.ip_address.as_str(), asked.network_id.as_str()),
+            (request.ip_address.as_str(), request.network_id.as_str()),
             ("", "n1")
         );
-        assert_eq!(asked_for(None, id), EndpointSettings::default());
+        assert_eq!(requested_settings(None, id), EndpointSettings::default());
     }
 }

@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
 use skep_files::FileError;
 use skep_image::layered_root::is_whiteout;
 
-use super::view::{Item, Place, View};
+use super::view::{Item, Location, View};
 use crate::error::{AdoptError, Result};
 use crate::owners::Owners;
 use crate::{file, tree};
@@ -61,7 +61,7 @@ pub(super) struct Mirror<'a> {
     /// Receives the bytes that were copied.
     pub copied: &'a mut dyn FnMut(u64),
     /// Copies of files with several hard links, by device and inode.
-    pub several: HashMap<(u64, u64), PathBuf>,
+    pub hard_links: HashMap<(u64, u64), PathBuf>,
 }
 
 impl Mirror<'_> {
@@ -113,7 +113,7 @@ impl Mirror<'_> {
             return Ok(false);
         };
         let there = to.symlink_metadata().ok();
-        if item.meta.is_dir() && item.place != Place::Nowhere {
+        if item.meta.is_dir() && item.location != Location::Nowhere {
             if there.is_some_and(|there| !there.is_dir()) {
                 tree::remove(to)?;
             }
@@ -126,10 +126,10 @@ impl Mirror<'_> {
             }
             return Ok(true);
         }
-        let is_done = match (&there, item.place) {
+        let is_done = match (&there, item.location) {
             (None, _) => false,
-            (Some(there), Place::Nowhere) => is_whiteout(there),
-            (Some(there), Place::Below) => looks_same(&item.meta, there, Owners::Same),
+            (Some(there), Location::Nowhere) => is_whiteout(there),
+            (Some(there), Location::Below) => looks_same(&item.meta, there, Owners::Same),
             (Some(there), _) => {
                 let changed = (item.meta.ctime(), item.meta.ctime_nsec());
                 let is_old = is_known && changed < self.known.since;
@@ -149,23 +149,23 @@ impl Mirror<'_> {
             }
             fs::rename(&new, to).map_err(FileError::on("create", to))?;
         }
-        if item.meta.nlink() > 1 && item.place != Place::Nowhere {
+        if item.meta.nlink() > 1 && item.location != Location::Nowhere {
             let file = (item.meta.dev(), item.meta.ino());
-            self.several.entry(file).or_insert_with(|| to.to_owned());
+            self.hard_links.entry(file).or_insert_with(|| to.to_owned());
         }
         Ok(true)
     }
 
     fn make(&mut self, item: &Item, new: &Path) -> Result<()> {
-        if item.place == Place::Nowhere {
+        if item.location == Location::Nowhere {
             let made = rustix::fs::mknodat(CWD, new, FileType::CharacterDevice, Mode::empty(), 0);
             return Ok(made.map_err(FileError::on("create", new))?);
         }
         let file = (item.meta.dev(), item.meta.ino());
-        if let Some(copy) = self.several.get(&file).filter(|_| item.meta.nlink() > 1) {
+        if let Some(copy) = self.hard_links.get(&file).filter(|_| item.meta.nlink() > 1) {
             return Ok(fs::hard_link(copy, new).map_err(FileError::on("link", copy))?);
         }
-        let owners = self.owners_of(item.place == Place::Below);
+        let owners = self.owners_of(item.location == Location::Below);
         file::copy(&item.path, new, &item.meta, owners)?;
         if item.meta.is_file() {
             (self.copied)(item.meta.blocks() * 512);

@@ -59,7 +59,7 @@ impl Source {
             is_inward: false,
             runs,
             copied: &mut |_| {},
-            several: HashMap::new(),
+            hard_links: HashMap::new(),
         };
         let view = View::outward(here, &self.form)?;
         mirror.folder(&view, &self.folder)?;
@@ -122,7 +122,7 @@ pub(crate) fn refresh(
         is_inward: true,
         runs,
         copied,
-        several: HashMap::new(),
+        hard_links: HashMap::new(),
     };
     mirror.folder(&View::inward(&source.folder, &source.form)?, &data(copy))?;
     let about = About {

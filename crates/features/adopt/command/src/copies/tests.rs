@@ -5,9 +5,9 @@ use std::os::unix::fs::{FileTypeExt as _, MetadataExt as _, chown};
 
 use super::*;
 
-struct Place(tempfile::TempDir);
+struct Fixture(tempfile::TempDir);
 
-impl Place {
+impl Fixture {
     fn new() -> Self {
         Self(tempfile::tempdir().unwrap())
     }
@@ -73,7 +73,7 @@ fn pass_time() {
 
 #[test]
 fn only_what_has_changed_is_copied_again() {
-    let place = Place::new();
+    let fixture = Fixture::new();
     for (path, text) in [
         ("docker/same", "a"),
         ("docker/changed", "a"),
@@ -81,58 +81,58 @@ fn only_what_has_changed_is_copied_again() {
         ("docker/old/file", "old"),
         ("docker/new/file", "new"),
     ] {
-        place.write(path, text);
+        fixture.write(path, text);
     }
-    fs::hard_link(place.at("docker/same"), place.at("docker/other")).unwrap();
+    fs::hard_link(fixture.at("docker/same"), fixture.at("docker/other")).unwrap();
     pass_time();
-    let source = place.source(Form::Plain);
-    assert_eq!(place.refresh(&source, true), 5);
-    assert_eq!(place.files("copy/data"), place.files("docker"));
+    let source = fixture.source(Form::Plain);
+    assert_eq!(fixture.refresh(&source, true), 5);
+    assert_eq!(fixture.files("copy/data"), fixture.files("docker"));
 
     // Size and time of these are as before.
-    place.write("docker/changed", "b");
-    fs::remove_dir_all(place.at("docker/gone")).unwrap();
-    fs::remove_dir_all(place.at("docker/old")).unwrap();
-    fs::rename(place.at("docker/new"), place.at("docker/old")).unwrap();
+    fixture.write("docker/changed", "b");
+    fs::remove_dir_all(fixture.at("docker/gone")).unwrap();
+    fs::remove_dir_all(fixture.at("docker/old")).unwrap();
+    fs::rename(fixture.at("docker/new"), fixture.at("docker/old")).unwrap();
     pass_time();
-    assert_eq!(place.refresh(&source, false), 2);
-    assert_eq!(place.files("copy/data"), place.files("docker"));
-    let number = |path: &str| fs::metadata(place.at(path)).unwrap().ino();
+    assert_eq!(fixture.refresh(&source, false), 2);
+    assert_eq!(fixture.files("copy/data"), fixture.files("docker"));
+    let number = |path: &str| fs::metadata(fixture.at(path)).unwrap().ino();
     assert_eq!(number("copy/data/same"), number("copy/data/other"));
 
     // And back.
-    fs::rename(place.at("copy/data"), place.at("skep")).unwrap();
-    place.write("skep/changed", "c");
-    place.write("skep/more/file", "d");
-    fs::remove_file(place.at("skep/same")).unwrap();
-    give_back(&place.at("copy"), &place.at("skep"), true).unwrap();
-    place.write("skep/last", "e");
-    give_back(&place.at("copy"), &place.at("skep"), false).unwrap();
-    assert_eq!(place.files("docker"), place.files("skep"));
-    assert_eq!(place.files("docker")["changed"], "c");
+    fs::rename(fixture.at("copy/data"), fixture.at("skep")).unwrap();
+    fixture.write("skep/changed", "c");
+    fixture.write("skep/more/file", "d");
+    fs::remove_file(fixture.at("skep/same")).unwrap();
+    give_back(&fixture.at("copy"), &fixture.at("skep"), true).unwrap();
+    fixture.write("skep/last", "e");
+    give_back(&fixture.at("copy"), &fixture.at("skep"), false).unwrap();
+    assert_eq!(fixture.files("docker"), fixture.files("skep"));
+    assert_eq!(fixture.files("docker")["changed"], "c");
 }
 
 #[test]
 fn what_a_container_wrote_is_found_in_its_whole_tree_and_comes_back() {
-    let place = Place::new();
+    let fixture = Fixture::new();
     for (path, text) in [
         ("below/bin/sh", "program"),
         ("below/etc/gone", "a"),
         ("below/etc/changed", "a"),
         ("below/opaque/below", "a"),
     ] {
-        place.write(path, text);
-        place.write(&path.replace("below/", "docker/"), text);
+        fixture.write(path, text);
+        fixture.write(&path.replace("below/", "docker/"), text);
     }
-    fs::remove_file(place.at("docker/etc/gone")).unwrap();
-    fs::write(place.at("docker/etc/changed"), "b").unwrap();
-    place.write("docker/data/new", "c");
-    let source = place.source(Form::Whole {
-        below: place.at("below"),
+    fs::remove_file(fixture.at("docker/etc/gone")).unwrap();
+    fs::write(fixture.at("docker/etc/changed"), "b").unwrap();
+    fixture.write("docker/data/new", "c");
+    let source = fixture.source(Form::Whole {
+        below: fixture.at("below"),
     });
     pass_time();
     assert!(source.bytes().unwrap() > 0);
-    assert_eq!(place.refresh(&source, true), 2);
+    assert_eq!(fixture.refresh(&source, true), 2);
     let expect = [
         ("data", "-"),
         ("data/new", "c"),
@@ -141,44 +141,44 @@ fn what_a_container_wrote_is_found_in_its_whole_tree_and_comes_back() {
         ("etc/gone", "x"),
     ];
     let expect = expect.map(|(name, text)| (name.to_owned(), text.to_owned()));
-    assert_eq!(place.files("copy/data"), expect.clone().into());
-    assert_eq!(place.refresh(&source, false), 0);
-    assert_eq!(place.files("copy/data"), expect.into());
+    assert_eq!(fixture.files("copy/data"), expect.clone().into());
+    assert_eq!(fixture.refresh(&source, false), 0);
+    assert_eq!(fixture.files("copy/data"), expect.into());
 
-    fs::rename(place.at("copy/data"), place.at("skep")).unwrap();
-    fs::remove_file(place.at("skep/etc/gone")).unwrap();
-    place.write("skep/opaque/new", "d");
-    let opaque = place.at("skep/opaque");
+    fs::rename(fixture.at("copy/data"), fixture.at("skep")).unwrap();
+    fs::remove_file(fixture.at("skep/etc/gone")).unwrap();
+    fixture.write("skep/opaque/new", "d");
+    let opaque = fixture.at("skep/opaque");
     let flags = rustix::fs::XattrFlags::empty();
     rustix::fs::setxattr(&opaque, "trusted.overlay.opaque", b"y", flags).unwrap();
-    fs::remove_file(place.at("skep/data/new")).unwrap();
-    give_back(&place.at("copy"), &place.at("skep"), false).unwrap();
-    let mut expect = place.files("below");
+    fs::remove_file(fixture.at("skep/data/new")).unwrap();
+    give_back(&fixture.at("copy"), &fixture.at("skep"), false).unwrap();
+    let mut expect = fixture.files("below");
     expect.remove("opaque/below");
     for (name, text) in [("etc/changed", "b"), ("opaque/new", "d"), ("data", "-")] {
         expect.insert(name.to_owned(), text.to_owned());
     }
-    assert_eq!(place.files("docker"), expect);
+    assert_eq!(fixture.files("docker"), expect);
 }
 
 #[test]
 fn files_have_the_owners_that_their_container_knows() {
-    let place = Place::new();
-    place.write("docker/file", "a");
-    chown(place.at("docker/file"), Some(300_033), Some(300_000)).unwrap();
-    let mut source = place.source(Form::Plain);
+    let fixture = Fixture::new();
+    fixture.write("docker/file", "a");
+    chown(fixture.at("docker/file"), Some(300_033), Some(300_000)).unwrap();
+    let mut source = fixture.source(Form::Plain);
     let ids = "x:300000:65536\n";
     source.owners = crate::owners::of_data_root("300000.300000", ids, ids);
     pass_time();
-    assert_eq!(place.refresh(&source, true), 1);
-    assert_eq!(place.refresh(&source, false), 0);
+    assert_eq!(fixture.refresh(&source, true), 1);
+    assert_eq!(fixture.refresh(&source, false), 0);
     let owner = |path: &str| {
-        let meta = fs::metadata(place.at(path)).unwrap();
+        let meta = fs::metadata(fixture.at(path)).unwrap();
         (meta.uid(), meta.gid())
     };
     assert_eq!(owner("copy/data/file"), (33, 0));
-    place.write("copy/data/more", "b");
-    give_back(&place.at("copy"), &place.at("copy/data"), false).unwrap();
+    fixture.write("copy/data/more", "b");
+    give_back(&fixture.at("copy"), &fixture.at("copy/data"), false).unwrap();
     assert_eq!(owner("docker/file"), (300_033, 300_000));
     assert_eq!(owner("docker/more"), (300_000, 300_000));
 }

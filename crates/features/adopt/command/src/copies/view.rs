@@ -46,7 +46,7 @@ enum Kind {
 
 /// Where the content of an item is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Place {
+pub(crate) enum Location {
     Top,
     Below,
     /// A folder in both.
@@ -61,7 +61,7 @@ pub(crate) struct Item {
     pub meta: Metadata,
     /// A path through the open parent, so that no folder in it can be swapped.
     pub path: PathBuf,
-    pub place: Place,
+    pub location: Location,
 }
 
 #[derive(Debug)]
@@ -125,34 +125,40 @@ impl View {
 
     /// None where the other engine is to have nothing.
     pub fn item(&self, name: &OsStr) -> Result<Option<Item>> {
-        let top = self.top.look(name)?;
+        let top = self.top.stat(name)?;
         let below = match &self.below {
-            Some(below) => below.look(name)?,
+            Some(below) => below.stat(name)?,
             None => None,
         };
-        let at = |place| move |(path, meta)| Item { meta, path, place };
+        let at = |location| {
+            move |(path, meta)| Item {
+                meta,
+                path,
+                location,
+            }
+        };
         let are_folders = |one: &Metadata, other: &Metadata| one.is_dir() && other.is_dir();
         Ok(match (self.kind, top, below) {
             (Kind::Marked, _, _) if MARKS.iter().any(|mark| name == *mark) => None,
-            (Kind::Without, None, Some(below)) => Some(at(Place::Nowhere)(below)),
+            (Kind::Without, None, Some(below)) => Some(at(Location::Nowhere)(below)),
             (Kind::Without, Some((path, meta)), Some((_, below))) => {
                 if are_folders(&meta, &below) {
-                    Some(at(Place::Both)((path, meta)))
+                    Some(at(Location::Both)((path, meta)))
                 } else if is_same(&meta, &below) {
                     None
                 } else {
-                    Some(at(Place::Top)((path, meta)))
+                    Some(at(Location::Top)((path, meta)))
                 }
             }
             (Kind::Over, Some((_, meta)), _) if is_whiteout(&meta) => None,
             (Kind::Over, Some((path, meta)), Some((_, below)))
                 if are_folders(&meta, &below) && !is_opaque(&path) =>
             {
-                Some(at(Place::Both)((path, meta)))
+                Some(at(Location::Both)((path, meta)))
             }
-            (Kind::Over, None, below) => below.map(at(Place::Below)),
-            (Kind::Below, top, _) => top.map(at(Place::Below)),
-            (_, top, _) => top.map(at(Place::Top)),
+            (Kind::Over, None, below) => below.map(at(Location::Below)),
+            (Kind::Below, top, _) => top.map(at(Location::Below)),
+            (_, top, _) => top.map(at(Location::Top)),
         })
     }
 
@@ -160,16 +166,19 @@ impl View {
     pub fn enter(&self, name: &OsStr, item: &Item) -> Result<Self> {
         let open =
             |folder: &Folder| Folder::open(&folder.inside(name), &folder.name.join(name), true);
-        let below = self.below.as_ref().filter(|_| item.place == Place::Both);
-        let from = match (item.place, &self.below) {
-            (Place::Below, Some(below)) => below,
+        let below = self
+            .below
+            .as_ref()
+            .filter(|_| item.location == Location::Both);
+        let from = match (item.location, &self.below) {
+            (Location::Below, Some(below)) => below,
             _ => &self.top,
         };
-        let kind = match item.place {
-            Place::Both => self.kind,
-            Place::Below => Kind::Below,
-            Place::Top | Place::Nowhere if self.kind == Kind::Marked => Kind::Marked,
-            Place::Top | Place::Nowhere => Kind::Plain,
+        let kind = match item.location {
+            Location::Both => self.kind,
+            Location::Below => Kind::Below,
+            Location::Top | Location::Nowhere if self.kind == Kind::Marked => Kind::Marked,
+            Location::Top | Location::Nowhere => Kind::Plain,
         };
         Ok(Self {
             kind,
@@ -197,7 +206,7 @@ impl View {
             let Some(item) = self.item(&name)? else {
                 continue;
             };
-            if item.place == Place::Nowhere {
+            if item.location == Location::Nowhere {
                 continue;
             }
             if !item.meta.is_dir() {
@@ -256,7 +265,7 @@ impl Folder {
         names.collect()
     }
 
-    fn look(&self, name: &OsStr) -> Result<Option<(PathBuf, Metadata)>> {
+    fn stat(&self, name: &OsStr) -> Result<Option<(PathBuf, Metadata)>> {
         let path = self.inside(name);
         match path.symlink_metadata() {
             Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),

@@ -8,7 +8,7 @@ use super::decision::each;
 
 /// Half the tasks of each service that runs only on this node but could run on others: the service would be down while
 /// this node is. Their replacements go to the least loaded nodes.
-pub(super) fn gathered(
+pub(super) fn colocated(
     node_id: &str,
     tasks: &Value,
     services: &Value,
@@ -60,7 +60,7 @@ mod tests {
         let services = json!([{"ID": "web", "Spec": spec}]);
         let node = |id: &str, availability: &str| json!({"ID": id, "Spec": {"Availability": availability}, "Status": {"State": "ready"}});
         let nodes = json!([node("here", "active"), node("there", other_node)]);
-        let found = gathered("here", &Value::Array(tasks), &services, &nodes);
+        let found = colocated("here", &Value::Array(tasks), &services, &nodes);
         assert_eq!(found, expect);
     }
 

@@ -24,21 +24,21 @@ pub(crate) use self::decision::each;
 /// Marks a node that was drained or paused for its migration.
 const LABEL: &str = "skep.adopt.drained";
 /// How long tasks may take to start elsewhere, or a node to return, before the command stops.
-const PATIENCE: Duration = Duration::from_secs(300);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(300);
 /// The same for tasks that may have no way to run elsewhere, such as an image that only this host has.
 const SPREAD_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long the managers may take to accept a change of a node: with dockerd's, an election takes 20 s.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(60);
-const POLL: Duration = Duration::from_millis(300);
+const POLL_INTERVAL: Duration = Duration::from_millis(300);
 /// How long dockerd keeps a removed task running while it is taken out of other nodes' tables.
-const FAREWELL: Duration = Duration::from_secs(3);
+const TASK_REMOVAL_DELAY: Duration = Duration::from_secs(3);
 /// Below the folder that dockerd is given with `--exec-root`.
 const CONTROL_SOCKET: &str = "swarm/control.sock";
 
 /// Drains nodes, as a manager.
 pub(crate) struct Drain<'a> {
     engine: &'a Api,
-    say: fn(&str),
+    report: fn(&str),
     /// Of dockerd: it can end single tasks.
     control: Option<PathBuf>,
     /// Services that lacked tasks before the migration. They are not waited for.
@@ -47,10 +47,10 @@ pub(crate) struct Drain<'a> {
 
 impl<'a> Drain<'a> {
     /// `engine` is that of a manager.
-    pub fn open(engine: &'a Api, say: fn(&str)) -> Result<Self> {
+    pub fn open(engine: &'a Api, report: fn(&str)) -> Result<Self> {
         let mut drain = Self {
             engine,
-            say,
+            report,
             control: control_socket(engine),
             short_before: BTreeMap::new(),
         };
@@ -67,7 +67,7 @@ impl<'a> Drain<'a> {
         if leaving.tasks.is_empty() || (leaving.some_stay && control.is_none()) {
             return Ok(());
         }
-        (self.say)(&format!("{name}: moving its tasks to other nodes"));
+        (self.report)(&format!("{name}: moving its tasks to other nodes"));
         let cleared = match control {
             Some(socket) => self.end_each(id, &leaving.tasks, socket),
             None => set_availability(self.engine, id, Some("drain")),
@@ -89,11 +89,11 @@ impl<'a> Drain<'a> {
             return Ok(());
         };
         let (tasks, nodes) = (self.engine.get("/tasks")?, self.engine.get("/nodes")?);
-        let some = gathered(id, &tasks, &self.services()?, &nodes);
+        let some = colocated(id, &tasks, &self.services()?, &nodes);
         if some.is_empty() {
             return Ok(());
         }
-        (self.say)(&format!(
+        (self.report)(&format!(
             "{name}: spreading services that run only on this node"
         ));
         let spread = self.end_each(id, &some, control).and_then(|()| {
@@ -102,7 +102,7 @@ impl<'a> Drain<'a> {
             })
         });
         if let Err(error) = spread {
-            (self.say)(&format!("{name}: failed to spread them: {error}"));
+            (self.report)(&format!("{name}: failed to spread them: {error}"));
         }
         activate(self.engine, id)
     }
@@ -112,11 +112,11 @@ impl<'a> Drain<'a> {
         for task in tasks {
             let removed = self.engine.wait(skep_rpc::remove_task(control, task));
             removed.map_err(|status| AdoptError::Api {
-                asked: format!("remove task {task}"),
+                request: format!("remove task {task}"),
                 why: status.message().to_owned(),
             })?;
         }
-        std::thread::sleep(FAREWELL);
+        std::thread::sleep(TASK_REMOVAL_DELAY);
         Ok(())
     }
 
@@ -177,7 +177,7 @@ fn set_availability(engine: &Api, id: &str, wanted: Option<&str>) -> Result<()> 
     let begun = Instant::now();
     loop {
         match try_availability(engine, id, wanted) {
-            Err(_) if begun.elapsed() < CHANGE_TIMEOUT => std::thread::sleep(POLL),
+            Err(_) if begun.elapsed() < CHANGE_TIMEOUT => std::thread::sleep(POLL_INTERVAL),
             done => return done,
         }
     }
@@ -204,7 +204,7 @@ fn try_availability(engine: &Api, id: &str, wanted: Option<&str>) -> Result<()> 
 
 /// Polls until `missing` returns `None`. Errors are retried, since they occur during an election.
 pub(crate) fn wait_for(what: &str, missing: impl FnMut() -> Result<Option<String>>) -> Result<()> {
-    let waited = wait_within(PATIENCE, what, missing);
+    let waited = wait_within(WAIT_TIMEOUT, what, missing);
     waited.map_err(|error| AdoptError::Refused(format!("{error}; run the command again to resume")))
 }
 
@@ -227,6 +227,6 @@ fn wait_within(
             );
             return Err(AdoptError::Refused(why));
         }
-        std::thread::sleep(POLL);
+        std::thread::sleep(POLL_INTERVAL);
     }
 }

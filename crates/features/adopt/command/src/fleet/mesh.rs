@@ -18,15 +18,15 @@ pub(super) fn answering_port(addr: &str, services: &Value) -> Option<SocketAddr>
     let of_mesh =
         ports.filter(|port| port["PublishMode"] == "ingress" && port["Protocol"] == "tcp");
     let numbers = of_mesh.filter_map(|port| u16::try_from(port["PublishedPort"].as_u64()?).ok());
-    let mut places = numbers
+    let mut addresses = numbers
         .take(MAX_TRIED_PORTS)
         .map(|port| (addr, port).into());
-    places.find(|place| refusal(*place).is_none())
+    addresses.find(|address| refusal(*address).is_none())
 }
 
-pub(super) fn refusal(place: SocketAddr) -> Option<String> {
-    let connected = TcpStream::connect_timeout(&place, CONNECT_TIMEOUT);
-    connected.err().map(|error| format!("{place}: {error}"))
+pub(super) fn refusal(address: SocketAddr) -> Option<String> {
+    let connected = TcpStream::connect_timeout(&address, CONNECT_TIMEOUT);
+    connected.err().map(|error| format!("{address}: {error}"))
 }
 
 #[cfg(test)]
@@ -37,13 +37,13 @@ mod tests {
     #[test]
     fn only_a_port_of_the_mesh_that_answers_is_waited_for() {
         let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-        let place = listener.local_addr().unwrap();
+        let address = listener.local_addr().unwrap();
         let found = |mode: &str| {
             let port =
-                json!({"PublishMode": mode, "Protocol": "tcp", "PublishedPort": place.port()});
+                json!({"PublishMode": mode, "Protocol": "tcp", "PublishedPort": address.port()});
             answering_port("127.0.0.1", &json!([{}, {"Endpoint": {"Ports": [port]}}]))
         };
-        assert_eq!((found("ingress"), found("host")), (Some(place), None));
+        assert_eq!((found("ingress"), found("host")), (Some(address), None));
         drop(listener);
         assert_eq!(found("ingress"), None);
     }

@@ -9,34 +9,34 @@ mod mesh;
 mod plan;
 mod remote;
 
-use self::plan::{Member, Turn, order};
-use self::remote::Order;
+use self::plan::{Member, Rank, order};
+use self::remote::RemoteCommand;
 use crate::drain::{Drain, activate, wait_for};
 use crate::error::{AdoptError, Result};
 use crate::host::Api;
 
 /// Prints a progress message.
-type Tell = fn(&str);
+type Report = fn(&str);
 
 /// The swarm, as a manager on this host sees it.
 struct Fleet<'a> {
     engine: &'a Api,
     own_id: String,
-    say: Tell,
+    report: Report,
 }
 
 /// Runs a dry run on all other hosts, and fails if one has a blocker.
-pub(crate) fn survey_others(engine: &Api, say: Tell) -> Result<()> {
-    Fleet::open(engine, say)?.survey().map(drop)
+pub(crate) fn survey_others(engine: &Api, report: Report) -> Result<()> {
+    Fleet::open(engine, report)?.survey().map(drop)
 }
 
 /// Migrates all hosts but this one, which the caller migrates last. Stops at the first error.
-pub(crate) fn move_others(engine: &Api, say: Tell) -> Result<()> {
-    Fleet::open(engine, say)?.run()
+pub(crate) fn migrate_others(engine: &Api, report: Report) -> Result<()> {
+    Fleet::open(engine, report)?.run()
 }
 
 impl<'a> Fleet<'a> {
-    fn open(engine: &'a Api, say: Tell) -> Result<Self> {
+    fn open(engine: &'a Api, report: Report) -> Result<Self> {
         let info = engine.get("/info")?;
         if info["Swarm"]["ControlAvailable"] != true {
             let why = "this host is not a swarm manager: run this on a manager, or run `skep adopt` on each host";
@@ -46,14 +46,14 @@ impl<'a> Fleet<'a> {
         Ok(Self {
             engine,
             own_id: own_id.to_owned(),
-            say,
+            report,
         })
     }
 
     /// The other hosts, once each has said that it can move.
     fn survey(&self) -> Result<Vec<Member>> {
         let others: Vec<Member> = self.members()?;
-        let others: Vec<Member> = others.into_iter().filter(|m| m.turn != Turn::Own).collect();
+        let others: Vec<Member> = others.into_iter().filter(|m| m.rank != Rank::Own).collect();
         if let Some(away) = others.iter().find(|member| !member.is_ready) {
             let why = format!(
                 "node {} does not respond: start it, or remove it from the swarm",
@@ -62,27 +62,27 @@ impl<'a> Fleet<'a> {
             return Err(AdoptError::Refused(why));
         }
         for member in others.iter().filter(|member| !member.is_moved) {
-            (self.say)(&format!("{}: dry run", member.name));
-            remote::run(&member.addr, Order::Survey)?;
+            (self.report)(&format!("{}: dry run", member.name));
+            remote::run(&member.addr, RemoteCommand::Survey)?;
         }
         Ok(others)
     }
 
     fn run(&self) -> Result<()> {
         let others = self.survey()?;
-        let drain = Drain::open(self.engine, self.say)?;
+        let drain = Drain::open(self.engine, self.report)?;
         for member in &others {
-            self.move_one(member, &drain)?;
+            self.migrate_one(member, &drain)?;
         }
         Ok(())
     }
 
-    fn move_one(&self, member: &Member, drain: &Drain<'_>) -> Result<()> {
+    fn migrate_one(&self, member: &Member, drain: &Drain<'_>) -> Result<()> {
         let answered = mesh::answering_port(&member.addr, &self.engine.get("/services")?);
         if !member.is_moved {
             drain.clear(&member.id, &member.name)?;
-            (self.say)(&format!("{}: moves", member.name));
-            remote::run(&member.addr, Order::Move)?;
+            (self.report)(&format!("{}: moves", member.name));
+            remote::run(&member.addr, RemoteCommand::Move)?;
             wait_for("the node to return", || self.has_returned(&member.id))?;
         }
         activate(self.engine, &member.id)?;
@@ -90,7 +90,7 @@ impl<'a> Fleet<'a> {
         wait_for("its published ports to answer", || {
             Ok(answered.and_then(mesh::refusal))
         })?;
-        (self.say)(&format!("{}: runs skep", member.name));
+        (self.report)(&format!("{}: runs skep", member.name));
         Ok(())
     }
 

@@ -7,7 +7,7 @@ use crate::drain::each;
 
 /// Managers are last, because a swarm of both kinds of managers is slow to find a leader.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Turn {
+pub(super) enum Rank {
     Worker,
     Manager,
     Leader,
@@ -18,7 +18,7 @@ pub(super) enum Turn {
 /// A host of the swarm.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Member {
-    pub(super) turn: Turn,
+    pub(super) rank: Rank,
     pub(super) name: String,
     pub(super) id: String,
     pub(super) addr: String,
@@ -29,7 +29,7 @@ pub(super) struct Member {
 /// The hosts in migration order, from the API's list of nodes.
 pub(super) fn order(nodes: &Value, own_id: &str) -> Vec<Member> {
     let mut members: Vec<Member> = each(nodes).map(|node| member(node, own_id)).collect();
-    members.sort_by(|a, b| (a.turn, &a.name, &a.id).cmp(&(b.turn, &b.name, &b.id)));
+    members.sort_by(|a, b| (a.rank, &a.name, &a.id).cmp(&(b.rank, &b.name, &b.id)));
     members
 }
 
@@ -39,11 +39,11 @@ fn member(node: &Value, own_id: &str) -> Member {
     let is_reachable = manager.is_null() || manager["Reachability"] == "reachable";
     let id = text(&node["ID"]);
     Member {
-        turn: match (id == own_id, manager["Leader"] == true, manager.is_null()) {
-            (true, ..) => Turn::Own,
-            (_, true, _) => Turn::Leader,
-            (_, _, false) => Turn::Manager,
-            _ => Turn::Worker,
+        rank: match (id == own_id, manager["Leader"] == true, manager.is_null()) {
+            (true, ..) => Rank::Own,
+            (_, true, _) => Rank::Leader,
+            (_, _, false) => Rank::Manager,
+            _ => Rank::Worker,
         },
         name: text(&node["Description"]["Hostname"]),
         addr: addr(node),
@@ -70,7 +70,7 @@ mod tests {
     use serde_json::json;
 
     #[test]
-    fn managers_move_last_and_the_own_host_at_the_end() {
+    fn managers_are_migrated_after_workers_and_the_own_host_last() {
         let node = |name: &str, manager: Value, label: &str| {
             json!({
                 "ID": name, "Description": {"Hostname": name, "Engine": {"Labels": {label: ""}}},

@@ -6,13 +6,13 @@ use crate::error::{AdoptError, Result};
 
 /// A command on another host.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Order {
+pub(super) enum RemoteCommand {
     /// A dry run. Fails if the host has a blocker.
     Survey,
     Move,
 }
 
-impl Order {
+impl RemoteCommand {
     /// Its words. They reach the other host's shell as one text.
     fn words(self) -> &'static [&'static str] {
         match self {
@@ -33,14 +33,14 @@ fn quoted(word: &str) -> String {
 }
 
 /// Runs a command on a host, with this terminal for its output.
-pub(super) fn run(addr: &str, order: Order) -> Result<()> {
+pub(super) fn run(addr: &str, command: RemoteCommand) -> Result<()> {
     let failed = |why: String| AdoptError::Api {
-        asked: format!("ssh {addr} {}", order.words().join(" ")),
+        request: format!("ssh {addr} {}", command.words().join(" ")),
         why,
     };
     let mut ssh = Command::new("ssh");
     ssh.args(["-o", "ConnectTimeout=30", "-T", "--", addr]);
-    let status = ssh.arg(order.text()).status();
+    let status = ssh.arg(command.text()).status();
     let status = status.map_err(|error| failed(error.to_string()))?;
     if status.success() {
         return Ok(());
@@ -68,6 +68,6 @@ mod tests {
         let said = Command::new("sh").args(["-c", &script]).output().unwrap();
         let said = String::from_utf8(said.stdout).unwrap();
         assert_eq!(said.split_terminator('\n').collect::<Vec<_>>(), words);
-        assert_eq!(Order::Move.text(), "'skep' 'adopt'");
+        assert_eq!(RemoteCommand::Move.text(), "'skep' 'adopt'");
     }
 }

@@ -1,4 +1,4 @@
-//! [`Living`]: a container that keeps running without dockerd (`live-restore`), and how to stop it.
+//! [`LiveContainer`]: a container that keeps running without dockerd (`live-restore`), and how to stop it.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -22,10 +22,10 @@ use crate::mounts;
 const STOP_SECONDS: u64 = 10;
 /// How long the kernel may take to end what was killed.
 const KILL_TIMEOUT: Duration = Duration::from_secs(20);
-const POLL: Duration = Duration::from_millis(10);
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
-pub(super) struct Living {
+pub(super) struct LiveContainer {
     pub id: String,
     /// In each network, by its id.
     pub addresses: Vec<(String, IpAddr)>,
@@ -38,7 +38,7 @@ pub(super) struct Living {
     pub(super) sandbox: PathBuf,
 }
 
-impl Living {
+impl LiveContainer {
     /// By what dockerd says of it; `ids` has the ids of all containers by their names.
     pub fn of(container: &Value, ids: &BTreeMap<String, String>) -> Self {
         let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
@@ -137,7 +137,7 @@ impl Living {
             for pid in left.into_iter().filter_map(Pid::from_raw) {
                 let _ = kill_process(pid, Signal::KILL);
             }
-            std::thread::sleep(POLL);
+            std::thread::sleep(POLL_INTERVAL);
         }
     }
 
@@ -210,18 +210,15 @@ mod tests {
             "NetworkSettings": {"SandboxKey": "/run/docker/netns/1", "Networks": {
                 "bridge": {"NetworkID": "n1", "IPAddress": "172.17.0.2", "GlobalIPv6Address": ""}}},
         });
-        let living = Living::of(&container, &ids);
+        let live = LiveContainer::of(&container, &ids);
+        assert_eq!((live.pid, live.signal, live.stop_seconds), (4711, 3, 3));
+        assert_eq!(live.needs, ["w2", "w1"]);
         assert_eq!(
-            (living.pid, living.signal, living.stop_seconds),
-            (4711, 3, 3)
-        );
-        assert_eq!(living.needs, ["w2", "w1"]);
-        assert_eq!(
-            living.addresses,
+            live.addresses,
             [("n1".to_owned(), "172.17.0.2".parse().unwrap())]
         );
-        assert!(!living.is_alive());
-        let plain = Living::of(&json!({"Id": "c2"}), &ids);
+        assert!(!live.is_alive());
+        let plain = LiveContainer::of(&json!({"Id": "c2"}), &ids);
         assert_eq!((plain.signal, plain.stop_seconds), (15, STOP_SECONDS));
     }
 }

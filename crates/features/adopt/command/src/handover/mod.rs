@@ -22,20 +22,20 @@ use skep_files::{Durability, FileError};
 use crate::error::{AdoptError, Result};
 use crate::host::{Api, adoption};
 use crate::journal::{Journal, Step};
-use crate::migration::Site;
+use crate::migration::Migration;
 use crate::{leftovers, start, tree};
-use live::Living;
+use live::LiveContainer;
 
 /// Containers that stop together.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 struct Wave {
-    containers: Vec<Living>,
+    containers: Vec<LiveContainer>,
     steps: Vec<Step>,
 }
 
 /// The containers that still run under Docker, inspected just before dockerd stops.
 #[derive(Debug)]
-pub(crate) struct Handover(Vec<Living>);
+pub(crate) struct Handover(Vec<LiveContainer>);
 
 impl Handover {
     pub fn of(dockerd: &Api, running: &BTreeSet<String>) -> Result<Self> {
@@ -56,7 +56,7 @@ impl Handover {
             Some((name.to_owned(), container["Id"].as_str()?.to_owned()))
         };
         let ids: BTreeMap<String, String> = containers.iter().filter_map(name).collect();
-        let containers = containers.iter().map(|it| Living::of(it, &ids));
+        let containers = containers.iter().map(|it| LiveContainer::of(it, &ids));
         Ok(Self(containers.collect()))
     }
 
@@ -108,17 +108,17 @@ fn save(skep: &Path, waves: &[Wave]) -> Result<()> {
 }
 
 /// Migrates the remaining containers, and returns the longest downtime.
-pub(crate) fn go_on(site: &mut Site, skep: &Api) -> Result<Option<Duration>> {
+pub(crate) fn resume(migration: &mut Migration, skep: &Api) -> Result<Option<Duration>> {
     let mut longest = None;
     let mut is_open = false;
     loop {
         // skep's daemon does the rest itself where nothing of it runs any more.
-        let mut waves = load(&site.skep)?;
+        let mut waves = load(&migration.skep)?;
         if waves.is_empty() {
             return Ok(longest);
         }
         if !is_open {
-            leftovers::open(&site.bridges)?;
+            leftovers::open(&migration.bridges)?;
             is_open = true;
         }
         let wave = waves.remove(0);
@@ -131,19 +131,19 @@ pub(crate) fn go_on(site: &mut Site, skep: &Api) -> Result<Option<Duration>> {
         let with_docker = with_docker
             .filter(|it| it.is_alive())
             .map(|it| it.pid.into());
-        let with_skep = site.ran.iter().filter_map(|id| {
+        let with_skep = migration.ran.iter().filter_map(|id| {
             let container = skep.get(&format!("/containers/{id}/json")).ok()?;
             container["State"]["Pid"].as_i64()
         });
-        neighbours::forget(&addresses, &site.bridges, with_docker.chain(with_skep));
-        site.skepd.stop()?;
-        site.journal()?.perform(wave.steps, &mut |_| {})?;
-        save(&site.skep, &waves)?;
+        neighbours::forget(&addresses, &migration.bridges, with_docker.chain(with_skep));
+        migration.skepd.stop()?;
+        migration.journal()?.perform(wave.steps, &mut |_| {})?;
+        save(&migration.skep, &waves)?;
         if waves.is_empty() {
-            leftovers::remove(&site.bridges)?;
+            leftovers::remove(&migration.bridges)?;
         }
-        site.skepd.start(&site.log("skepd"))?;
-        start::await_answer(skep)?;
+        migration.skepd.start(&migration.log("skepd"))?;
+        start::wait_until_ready(skep)?;
         let ids = wave.containers.into_iter().map(|it| it.id).collect();
         // A container that fails to start is retried and reported after all are migrated.
         start::start_all(skep, &ids);
@@ -152,7 +152,7 @@ pub(crate) fn go_on(site: &mut Site, skep: &Api) -> Result<Option<Duration>> {
 }
 
 /// Stops these in parallel, each with its own timeout.
-fn end(containers: &[Living]) -> Result<()> {
+fn end(containers: &[LiveContainer]) -> Result<()> {
     std::thread::scope(|scope| {
         let ends: Vec<_> = containers
             .iter()
@@ -173,7 +173,7 @@ pub(crate) fn settle(skep: &Path, journal: &mut Journal) -> Result<bool> {
     if waves
         .iter()
         .flat_map(|wave| &wave.containers)
-        .any(Living::is_alive)
+        .any(LiveContainer::is_alive)
     {
         return Ok(false);
     }

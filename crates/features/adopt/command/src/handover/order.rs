@@ -2,17 +2,17 @@
 
 use std::ops::Range;
 
-use super::live::Living;
+use super::live::LiveContainer;
 
 /// Sorts the containers, and returns the ranges that stop together, in order.
 ///
 /// skep assigns the lowest free address and does not know the containers that still run under Docker. So a container
 /// with a lower address in a network goes before or with the others there. One that uses another's network goes with
 /// it.
-pub(super) fn waves(containers: &mut [Living]) -> Vec<Range<usize>> {
-    let all: Vec<Living> = containers.to_vec();
+pub(super) fn waves(containers: &mut [LiveContainer]) -> Vec<Range<usize>> {
+    let all: Vec<LiveContainer> = containers.to_vec();
     // A container without its own network sorts next to the one whose network it uses.
-    let place = |one: &Living| {
+    let place = |one: &LiveContainer| {
         let needed = all.iter().filter(|it| one.needs.contains(&it.id));
         let mut found = std::iter::once(one)
             .chain(needed)
@@ -35,8 +35,8 @@ pub(super) fn waves(containers: &mut [Living]) -> Vec<Range<usize>> {
 }
 
 /// Whether the one that would go first could take the other's address, or one needs the other.
-fn go_together(first: &Living, second: &Living) -> bool {
-    let needs = |one: &Living, other: &Living| one.needs.contains(&other.id);
+fn go_together(first: &LiveContainer, second: &LiveContainer) -> bool {
+    let needs = |one: &LiveContainer, other: &LiveContainer| one.needs.contains(&other.id);
     let is_above = first.addresses.iter().any(|(network, address)| {
         let others = second.addresses.iter().filter(|(name, _)| name == network);
         let mut others = others.filter(|(_, other)| other.is_ipv4() == address.is_ipv4());
@@ -52,9 +52,9 @@ mod tests {
     #[test]
     fn containers_go_one_by_one_unless_an_address_or_a_network_forbids_it() {
         let check = |containers: &[(&str, &str, &str)], expect: &str| {
-            let mut all: Vec<Living> = containers
+            let mut all: Vec<LiveContainer> = containers
                 .iter()
-                .map(|(id, addresses, needs)| Living {
+                .map(|(id, addresses, needs)| LiveContainer {
                     id: (*id).to_owned(),
                     addresses: addresses
                         .split_whitespace()
@@ -62,7 +62,7 @@ mod tests {
                         .map(|(network, ip)| (network.to_owned(), ip.parse().unwrap()))
                         .collect(),
                     needs: needs.split_whitespace().map(str::to_owned).collect(),
-                    ..Living::default()
+                    ..LiveContainer::default()
                 })
                 .collect();
             let waves = waves(&mut all);

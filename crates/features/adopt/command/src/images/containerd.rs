@@ -30,7 +30,7 @@ const YEAR_1970: i64 = 62_135_596_800;
 /// An OCI descriptor in a manifest or an index.
 #[derive(Debug, Clone, Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct Named {
+struct Descriptor {
     digest: String,
     #[serde(default)]
     media_type: String,
@@ -57,11 +57,11 @@ struct NamedPlatform {
 #[serde(rename_all = "camelCase")]
 struct Document {
     #[serde(default)]
-    manifests: Option<Vec<Named>>,
+    manifests: Option<Vec<Descriptor>>,
     #[serde(default)]
-    config: Option<Named>,
+    config: Option<Descriptor>,
     #[serde(default)]
-    layers: Option<Vec<Named>>,
+    layers: Option<Vec<Descriptor>>,
 }
 
 /// containerd's store below its root.
@@ -235,8 +235,8 @@ impl ContainerdStore {
     }
 
     /// The attestations that an index has for one of its images: provenance and SBOM.
-    fn statements(&self, image: &str, manifests: &[Named]) -> Vec<PathBuf> {
-        let about = |entry: &&Named| {
+    fn statements(&self, image: &str, manifests: &[Descriptor]) -> Vec<PathBuf> {
+        let about = |entry: &&Descriptor| {
             let of = entry.annotations.get("vnd.docker.reference.digest");
             of.is_some_and(|of| of == image)
         };

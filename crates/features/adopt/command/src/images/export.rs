@@ -56,10 +56,10 @@ impl ListedImage {
             let api = &host.dockerd;
             let get = api.client().stream(http::Method::GET, &path, &[], None);
             let stream = api.wait(get).map_err(|error| AdoptError::Api {
-                asked: path,
+                request: path,
                 why: error.message,
             })?;
-            let archive = Answer {
+            let archive = BodyReader {
                 api,
                 stream,
                 chunk: io::Cursor::default(),
@@ -82,14 +82,14 @@ impl ListedImage {
 }
 
 /// A response body as a blocking reader.
-struct Answer<'a, S, C> {
+struct BodyReader<'a, S, C> {
     api: &'a Api,
     stream: S,
     chunk: io::Cursor<C>,
     read: &'a mut dyn FnMut(u64),
 }
 
-impl<S, C, E> Read for Answer<'_, S, C>
+impl<S, C, E> Read for BodyReader<'_, S, C>
 where
     S: futures::Stream<Item = std::result::Result<C, E>> + Unpin,
     C: AsRef<[u8]>,

@@ -31,15 +31,15 @@ use one_mount::OneMount;
 use source::Source;
 
 /// How often imported images are synced. At most this much work is repeated after a crash.
-const SETTLE_EVERY: Duration = Duration::from_secs(5);
+const SYNC_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Receives the copy progress.
-type Tell = dyn FnMut(&str);
+type Report = dyn FnMut(&str);
 
 /// The images of a host as a part of its migration.
 #[derive(Default)]
 pub struct Images {
-    tell: Option<Box<Tell>>,
+    report: Option<Box<Report>>,
     /// Tags that this migration added. Those that Docker has removed since are removed again.
     names: BTreeSet<Reference>,
 }
@@ -52,9 +52,9 @@ impl fmt::Debug for Images {
 
 impl Images {
     /// Reports progress if data has to be copied.
-    pub fn telling(tell: impl FnMut(&str) + 'static) -> Self {
+    pub fn reporting(report: impl FnMut(&str) + 'static) -> Self {
         Self {
-            tell: Some(Box::new(tell)),
+            report: Some(Box::new(report)),
             ..Self::default()
         }
     }
@@ -69,33 +69,33 @@ impl Images {
         let mut adoption = Adoption::new(&store);
         let found = source::read(host, from)?;
         let total = survey::copied_bytes(from, to, &found.source)?;
-        let tell = self.tell.as_deref_mut();
+        let report = self.report.as_deref_mut();
         let mut meter = Meter::new(
             "images",
             total,
-            tell.map(|tell| tell as &mut dyn FnMut(&str)),
+            report.map(|report| report as &mut dyn FnMut(&str)),
         );
         let mut names = BTreeSet::new();
         let mut settled = Instant::now();
-        let mut hear = |bytes| meter.add(bytes);
+        let mut on_copied = |bytes| meter.add(bytes);
         match &found.source {
             Source::Folders(images) => {
                 for image in images {
-                    match image.take(&mut adoption, &mut hear) {
+                    match image.take(&mut adoption, &mut on_copied) {
                         // It was removed meanwhile.
                         Err(error) if error.is_missing() => continue,
                         done => done?,
                     }
                     names.extend(image.names.iter().cloned());
-                    if settled.elapsed() > SETTLE_EVERY {
+                    if settled.elapsed() > SYNC_INTERVAL {
                         adoption.settle()?;
                         settled = Instant::now();
                     }
                 }
             }
-            Source::Asked { images, .. } => {
+            Source::Exported { images, .. } => {
                 for image in images {
-                    image.take(host, &store, &mut adoption, &mut hear)?;
+                    image.take(host, &store, &mut adoption, &mut on_copied)?;
                     names.extend(image.names.iter().cloned());
                     adoption.settle()?;
                 }

@@ -19,7 +19,7 @@ pub(super) struct OneMount {
 impl OneMount {
     /// None where they are in one mount anyway, or in no common one: on different file systems above all.
     pub fn of(from: &Path, to: &Path) -> Option<Self> {
-        let (from, to) = (Place::of(from)?, Place::of(to)?);
+        let (from, to) = (Location::of(from)?, Location::of(to)?);
         if from.mount == to.mount || from.device != to.device {
             return None;
         }
@@ -36,7 +36,7 @@ impl OneMount {
 }
 
 /// Where a folder is, whatever mount shows it.
-struct Place {
+struct Location {
     device: String,
     /// Within the file system.
     path: PathBuf,
@@ -46,7 +46,7 @@ struct Place {
     root: PathBuf,
 }
 
-impl Place {
+impl Location {
     fn of(folder: &Path) -> Option<Self> {
         let folder = fs::canonicalize(folder).ok()?;
         let found = statx(CWD, &folder, AtFlags::empty(), StatxFlags::MNT_ID).ok()?;

@@ -73,7 +73,7 @@ pub(super) fn give_back(host: &Host, store: &Images) -> Result<Vec<Finding>> {
                 let what = format!(
                     "Failed to move image {name} to Docker, so it stays with skep: {error}."
                 );
-                findings.push(Finding::stays(what, "Build or pull it again"));
+                findings.push(Finding::warning(what, "Build or pull it again"));
             }
         }
         findings.len() == before
@@ -106,7 +106,7 @@ fn give(host: &Host, store: &Images, image: &Image, tag: &Reference) -> Result<(
             streamed(archive),
         );
         let refused = |error: skep_client::CliError| AdoptError::Api {
-            asked: "/images/load".to_owned(),
+            request: "/images/load".to_owned(),
             why: error.message,
         };
         let answer = load.await.map_err(refused)?;

@@ -22,7 +22,7 @@ pub(crate) enum Source {
     /// Folders that skep can link.
     Folders(Vec<FoundImage>),
     /// dockerd has to save them, because of the way in which it keeps them.
-    Asked {
+    Exported {
         /// The beginning of a sentence.
         why: String,
         images: Vec<ListedImage>,
@@ -34,7 +34,7 @@ impl Source {
     pub fn ids(&self) -> Box<dyn Iterator<Item = &str> + '_> {
         match self {
             Self::Folders(images) => Box::new(images.iter().map(|image| image.id.as_str())),
-            Self::Asked { images, .. } => Box::new(images.iter().map(|image| image.id.as_str())),
+            Self::Exported { images, .. } => Box::new(images.iter().map(|image| image.id.as_str())),
         }
     }
 }
@@ -50,7 +50,7 @@ pub(super) fn read(host: &Host, root: &Path) -> Result<FoundImages> {
     if let Some(why) = foreign_form(host) {
         let images = export::list(host, &used)?;
         return Ok(FoundImages {
-            source: Source::Asked { why, images },
+            source: Source::Exported { why, images },
             left: Vec::new(),
         });
     }

@@ -13,7 +13,7 @@ use super::source::{self, Source};
 use crate::error::Result;
 use crate::finding::Finding;
 use crate::host::Host;
-use crate::meter::{COPIED_BYTES_A_SECOND, SAVED_BYTES_A_SECOND, size, time};
+use crate::meter::{COPIED_BYTES_PER_SECOND, SAVED_BYTES_PER_SECOND, size, time};
 
 pub(super) fn findings(host: &Host) -> Result<Vec<Finding>> {
     let root = source::root(host);
@@ -24,8 +24,8 @@ pub(super) fn findings(host: &Host) -> Result<Vec<Finding>> {
     };
     let mut findings = Vec::new();
     let (count, speed, why) = match &found.source {
-        Source::Folders(images) => (images.len(), COPIED_BYTES_A_SECOND, ""),
-        Source::Asked { why, images } => (images.len(), SAVED_BYTES_A_SECOND, why.as_str()),
+        Source::Folders(images) => (images.len(), COPIED_BYTES_PER_SECOND, ""),
+        Source::Exported { why, images } => (images.len(), SAVED_BYTES_PER_SECOND, why.as_str()),
     };
     let what = match bytes {
         0 => "Nothing is copied: files are hard-linked".to_owned(),
@@ -41,20 +41,20 @@ pub(super) fn findings(host: &Host) -> Result<Vec<Finding>> {
         };
         findings.push(Finding {
             copied_bytes: bytes,
-            ..Finding::comes(format!("{all}. {what}."))
+            ..Finding::migrated(format!("{all}. {what}."))
         });
     }
     for (name, why) in found.left {
         let advice = format!("Pull or build it again, or remove it: docker rmi {name}");
         let what = format!("Image {name} is damaged and stays with Docker: {why}.");
-        findings.push(Finding::stays(what, advice));
+        findings.push(Finding::warning(what, advice));
     }
-    findings.extend(nameless(host)?);
+    findings.extend(untagged(host)?);
     Ok(findings)
 }
 
 /// Images that lost their name to a newer build, and stay behind.
-fn nameless(host: &Host) -> Result<Option<Finding>> {
+fn untagged(host: &Host) -> Result<Option<Finding>> {
     let filters = r#"{"dangling":["true"]}"#;
     let all = host
         .dockerd
@@ -69,7 +69,7 @@ fn nameless(host: &Host) -> Result<Option<Finding>> {
         1 => "1 untagged image stays with Docker.".to_owned(),
         _ => format!("{count} untagged images stay with Docker."),
     };
-    Ok(Some(Finding::stays(what, advice)))
+    Ok(Some(Finding::warning(what, advice)))
 }
 
 /// Bytes that have to be copied, because they cannot be linked.
@@ -77,13 +77,13 @@ pub(super) fn copied_bytes(from: &Path, to: &Path, source: &Source) -> Result<u6
     let images = match source {
         Source::Folders(images) => images,
         // skep keeps a layer's archive beside its files.
-        Source::Asked { images, .. } => {
+        Source::Exported { images, .. } => {
             return Ok(2 * images.iter().map(|one| one.bytes).sum::<u64>());
         }
     };
-    let is_near = is_linkable(from, to)?;
+    let is_same_mount = is_linkable(from, to)?;
     let layers = images.iter().flat_map(|image: &FoundImage| &image.layers);
-    let copied = layers.filter(|layer| !is_near || layer.dir.is_none());
+    let copied = layers.filter(|layer| !is_same_mount || layer.dir.is_none());
     let each: BTreeMap<&str, u64> = copied
         .map(|layer| (layer.diff_id.as_str(), layer.bytes))
         .collect();

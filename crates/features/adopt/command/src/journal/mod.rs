@@ -108,11 +108,11 @@ impl Journal {
             self.write(&Line::Begin(steps.clone()))?;
             self.steps.extend(steps);
         }
-        self.go_on(progress)
+        self.resume(progress)
     }
 
     /// Performs all steps that are not known to be complete.
-    pub fn go_on(&mut self, progress: &mut dyn FnMut(&Step)) -> Result<()> {
+    pub fn resume(&mut self, progress: &mut dyn FnMut(&Step)) -> Result<()> {
         for at in self.done..self.steps.len() {
             self.burn()?;
             step::perform(&self.steps[at])?;

@@ -92,7 +92,7 @@ fn kill_again_and_again(root: &Root, fuels: &[usize], work: fn(&mut Journal) -> 
 }
 
 #[test]
-fn a_move_that_is_killed_at_any_step_goes_on_and_loses_nothing() {
+fn a_migration_killed_at_any_step_resumes_and_loses_nothing() {
     let whole = Root::new();
     let steps = whole.steps();
     whole.journal(None).perform(steps, &mut |_| {}).unwrap();
@@ -110,7 +110,7 @@ fn a_move_that_is_killed_at_any_step_goes_on_and_loses_nothing() {
             let begun = root.journal(Some(first)).perform(steps, &mut |_| {});
             assert_eq!(begun.is_ok(), first >= 9);
             assert!(root.journal(None).is_open());
-            kill_again_and_again(&root, &[second, first], |it| it.go_on(&mut |_| {}));
+            kill_again_and_again(&root, &[second, first], |it| it.resume(&mut |_| {}));
             assert_eq!(root.files(), moved, "{first} {second}");
             root.journal(None).seal().unwrap();
             assert!(!root.journal(None).is_open());
@@ -119,7 +119,7 @@ fn a_move_that_is_killed_at_any_step_goes_on_and_loses_nothing() {
 }
 
 #[test]
-fn a_move_that_is_killed_at_any_step_goes_back_with_what_was_written_since() {
+fn a_migration_killed_at_any_step_rolls_back_with_later_writes() {
     for first in 0..10 {
         for second in 0..10 {
             let root = Root::new();
@@ -159,14 +159,14 @@ fn a_line_that_was_cut_off_was_not_begun() {
     text += &line[..line.len() - 9];
     fs::write(&path, text).unwrap();
     let mut journal = root.journal(None);
-    journal.go_on(&mut |_| {}).unwrap();
+    journal.resume(&mut |_| {}).unwrap();
     assert!(root.at("docker/volumes/db/_data").exists());
     journal.undo(&mut |_| {}).unwrap();
     assert_eq!(root.files(), before);
 }
 
 #[test]
-fn what_the_user_removed_meanwhile_is_no_obstacle_on_the_way_back() {
+fn what_the_user_removed_meanwhile_does_not_block_a_rollback() {
     let root = Root::new();
     let steps = root.steps();
     root.journal(None).perform(steps, &mut |_| {}).unwrap();
@@ -179,7 +179,7 @@ fn what_the_user_removed_meanwhile_is_no_obstacle_on_the_way_back() {
 #[test]
 fn the_check_finds_exactly_what_keeps_steps_from_being_undone() {
     // What is created at an old path, and whether that is in the way. A name that ends with a slash is a directory.
-    for (created, is_obstacle) in [
+    for (created, is_blocked) in [
         ("docker/other", false),
         ("docker/volumes/db/_data/", false),
         ("docker/volumes/db/_data/a/b/", false),
@@ -205,11 +205,11 @@ fn the_check_finds_exactly_what_keeps_steps_from_being_undone() {
                 fs::write(root.at(created), "later").unwrap();
             }
             let problems = UndoCheck::new(&steps, &root.at("staging"), &[]).problems();
-            assert_eq!(!problems.is_empty(), is_obstacle, "{created}: {problems:?}");
-            assert_eq!(journal.undo(&mut |_| {}).is_err(), is_obstacle, "{created}");
+            assert_eq!(!problems.is_empty(), is_blocked, "{created}: {problems:?}");
+            assert_eq!(journal.undo(&mut |_| {}).is_err(), is_blocked, "{created}");
             let mut after = root.files();
             assert_eq!(after.remove(created).is_some(), !file.is_empty());
-            assert!(is_obstacle || after == before, "{created}: {after:?}");
+            assert!(is_blocked || after == before, "{created}: {after:?}");
         }
     }
 }

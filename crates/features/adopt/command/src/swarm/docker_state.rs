@@ -60,9 +60,9 @@ impl DockerState {
         let host = Addresses::new(all);
         let listen = host.listen(&self.listen_addr);
         let listen = listen.map_err(|error| refused(&error))?;
-        let told = [self.advertise_addr.as_str(), known_as, &self.local_addr];
-        let told = told.into_iter().find(|told| !told.is_empty());
-        let advertise = host.advertise(told.unwrap_or_default(), None, listen);
+        let given = [self.advertise_addr.as_str(), known_as, &self.local_addr];
+        let given = given.into_iter().find(|given| !given.is_empty());
+        let advertise = host.advertise(given.unwrap_or_default(), None, listen);
         let advertise = advertise.map_err(|error| refused(&error))?;
         let data_path = host.data_path(&self.data_path_addr);
         let mut settings = Settings::new(listen, advertise);
@@ -91,7 +91,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_nodes_addresses_come_along_and_go_back() {
+    fn a_nodes_addresses_are_migrated_and_rolled_back() {
         let text = r#"{"LocalAddr":"192.0.2.7","RemoteAddr":"192.0.2.1:2377","ListenAddr":"0.0.0.0:2377","AdvertiseAddr":"",
             "DataPathAddr":"","DefaultAddressPool":null,"SubnetSize":0,"DataPathPort":4789,"JoinInProgress":false}"#;
         let mut state: DockerState = serde_json::from_str(text).unwrap();

@@ -33,21 +33,21 @@ use crate::part::Part;
 
 /// How long a node may take to reach its swarm before that is reported. With dockerd's managers an election takes 20 s.
 const CONTACT_TIMEOUT: Duration = Duration::from_secs(60);
-const CONTACT_POLL: Duration = Duration::from_millis(100);
+const CONTACT_POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The part of a migration that covers the swarm node.
 #[derive(Debug)]
 pub struct Swarm {
     /// Prints a progress message.
-    tell: fn(&str),
+    report: fn(&str),
     /// What unlocks the managers' keys, with autolock.
     unlock_key: Option<Kek>,
 }
 
 impl Swarm {
-    pub fn telling(tell: fn(&str)) -> Self {
+    pub fn reporting(report: fn(&str)) -> Self {
         Self {
-            tell,
+            report,
             unlock_key: None,
         }
     }
@@ -55,24 +55,28 @@ impl Swarm {
     /// Moves this node's tasks to other nodes if it is a manager. A worker cannot do that.
     fn clear(&self, host: &Host) -> Result<()> {
         match managed_node(&host.dockerd)? {
-            Some(id) => Drain::open(&host.dockerd, self.tell)?.clear(&id, "This host"),
+            Some(id) => Drain::open(&host.dockerd, self.report)?.clear(&id, "This host"),
             None => Ok(()),
         }
     }
 
     /// Activates this node again if it was drained or paused for the migration.
-    pub fn welcome_tasks(&self, engine: &Api, command: &str) -> Vec<Finding> {
+    pub fn reactivate(&self, engine: &Api, command: &str) -> Vec<Finding> {
         let Ok(Some(id)) = managed_node(engine) else {
             return Vec::new();
         };
-        let told = |error| {
+        let describe = |error| {
             let advice = format!("Run `{command} node update --availability active {id}`.");
-            Finding::stays(
+            Finding::warning(
                 format!("Failed to activate this node, so it gets no tasks: {error}."),
                 advice,
             )
         };
-        activate(engine, &id).err().map(told).into_iter().collect()
+        activate(engine, &id)
+            .err()
+            .map(describe)
+            .into_iter()
+            .collect()
     }
 
     /// Asks an engine for the unlock key. It is on no disk, so after a crash the user is asked.
@@ -118,10 +122,10 @@ impl Swarm {
                 }
                 (Some("locked"), None) => {
                     let advice = format!("Run `{command} swarm unlock`.");
-                    return Ok(vec![Finding::stays("This manager is locked.", advice)]);
+                    return Ok(vec![Finding::warning("This manager is locked.", advice)]);
                 }
                 _ if begun.elapsed() > CONTACT_TIMEOUT => return Ok(vec![out_of_reach(swarm)]),
-                _ => std::thread::sleep(CONTACT_POLL),
+                _ => std::thread::sleep(CONTACT_POLL_INTERVAL),
             }
         }
     }
@@ -133,7 +137,7 @@ impl Part for Swarm {
         let is_member = DockerState::read(&docker_dir(host))?.is_some();
         if is_member && skep_dir(host).join("node.json").exists() {
             let what = "skep on this host is already part of a swarm.";
-            findings.push(Finding::hinders(what, "Run `skep swarm leave` first."));
+            findings.push(Finding::blocker(what, "Run `skep swarm leave` first."));
         }
         Ok(findings)
     }
@@ -170,7 +174,7 @@ impl Part for Swarm {
     fn after_start(&mut self, skep: &Api) -> Result<Vec<Finding>> {
         let mut findings = self.reach_swarm(skep, "skep")?;
         if findings.is_empty() {
-            findings = self.welcome_tasks(skep, "skep");
+            findings = self.reactivate(skep, "skep");
         }
         Ok(findings)
     }
@@ -209,7 +213,7 @@ impl Part for Swarm {
         remove(&returned_dir(host))?;
         let mut findings = self.reach_swarm(&host.dockerd, "docker")?;
         if findings.is_empty() {
-            findings = self.welcome_tasks(&host.dockerd, "docker");
+            findings = self.reactivate(&host.dockerd, "docker");
         }
         Ok(findings)
     }
@@ -243,7 +247,7 @@ fn managed_node(engine: &Api) -> Result<Option<String>> {
 fn out_of_reach(swarm: &Value) -> Finding {
     let why = swarm["Error"].as_str().filter(|why| !why.is_empty());
     let why = why.unwrap_or("no manager responds");
-    Finding::stays(
+    Finding::warning(
         format!("This node has not reached its swarm yet: {why}."),
         "See `docker info`.",
     )

@@ -15,7 +15,7 @@ pub(super) fn survey(host: &Host) -> Result<Vec<Finding>> {
         "" | "inactive" => return Ok(Vec::new()),
         "active" => {}
         "locked" => {
-            return Ok(vec![Finding::hinders(
+            return Ok(vec![Finding::blocker(
                 "This manager is locked.",
                 "Run `docker swarm unlock` first.",
             )]);
@@ -23,7 +23,7 @@ pub(super) fn survey(host: &Host) -> Result<Vec<Finding>> {
         state => {
             let what = format!("This node has not reached its swarm: {state}.");
             let advice = "See `docker info`, or leave the swarm with `docker swarm leave`.";
-            return Ok(vec![Finding::hinders(what, advice)]);
+            return Ok(vec![Finding::blocker(what, advice)]);
         }
     }
     let networks = host.dockerd.get("/networks")?;
@@ -31,24 +31,24 @@ pub(super) fn survey(host: &Host) -> Result<Vec<Finding>> {
         .into_iter()
         .chain(encrypted(&networks));
     if !is_manager {
-        let worker = Finding::comes("This host stays a worker of its swarm.");
+        let worker = Finding::migrated("This host stays a worker of its swarm.");
         let running = host.dockerd.get("/containers/json")?;
         let is_task = |it: &Value| it["Labels"]["com.docker.swarm.task.id"].is_string();
         let busy = each(&running).any(is_task).then(|| {
             let advice = "To keep them running on other nodes, use `skep adopt --swarm` on a manager, or run `docker node update \
              --availability drain` first.";
-            Finding::stays("Tasks on this host are stopped during the migration.", advice)
+            Finding::warning("Tasks on this host are stopped during the migration.", advice)
         });
         return Ok([worker].into_iter().chain(busy).chain(of_kernel).collect());
     }
-    let mut findings = vec![Finding::comes(
+    let mut findings = vec![Finding::migrated(
         "This host stays a manager of its swarm, with all services, secrets, configs and networks.",
     )];
     if swarm["Cluster"]["ID"]
         .as_str()
         .is_some_and(|id| id.starts_with("FIPS."))
     {
-        findings.push(Finding::hinders(
+        findings.push(Finding::blocker(
             "This swarm runs in FIPS mode, which skep does not support.",
             "",
         ));
@@ -66,7 +66,7 @@ pub(super) fn survey(host: &Host) -> Result<Vec<Finding>> {
 fn mesh(networks: &Value, lacks_mesh: impl FnOnce() -> bool) -> Option<Finding> {
     let has_mesh = each(networks).any(|network| network["Ingress"] == true);
     (has_mesh && lacks_mesh()).then(|| {
-        Finding::hinders(
+        Finding::blocker(
             "Tasks with published ports would not start: skep's routing mesh needs Linux 5.16 with CONFIG_NETFILTER_EGRESS \
              and CONFIG_NF_TABLES_NETDEV.",
             "Start this host with a newer kernel. On Ubuntu 22.04: `apt install linux-generic-hwe-22.04`.",
@@ -87,7 +87,7 @@ fn encrypted(networks: &Value) -> Option<Finding> {
         names.join(", ")
     );
     let advice = "This kernel lacks ESP (modules esp4 and esp6), which dockerd uses for encryption";
-    Some(Finding::stays(what, advice))
+    Some(Finding::warning(what, advice))
 }
 
 fn encrypted_networks(networks: &Value) -> Vec<&str> {
@@ -120,7 +120,7 @@ fn quorum(nodes: &Value) -> Option<Finding> {
         return None;
     }
     if missing.is_empty() {
-        return Some(Finding::stays(
+        return Some(Finding::warning(
             "The swarm accepts no changes while this manager is migrated, because the other manager alone has no \
              quorum.",
             "Services keep running. With three managers the swarm also keeps accepting changes.",
@@ -131,7 +131,7 @@ fn quorum(nodes: &Value) -> Option<Finding> {
         missing.len(),
         missing.join(", ")
     );
-    Some(Finding::hinders(
+    Some(Finding::blocker(
         what,
         "Start them, or demote and remove them.",
     ))
@@ -145,12 +145,12 @@ fn service(service: &Value) -> Option<Finding> {
         let what = format!(
             "Service {name} installs a plugin. Nodes will pull it again, without its stored data."
         );
-        return Some(Finding::stays(what, "Copy its data yourself."));
+        return Some(Finding::warning(what, "Copy its data yourself."));
     }
     let mut mounts = each(&task["ContainerSpec"]["Mounts"]);
     mounts.any(|mount| mount["Type"] == "cluster").then(|| {
         let what = format!("Service {name} uses a cluster volume. Its plugin is not migrated.");
-        Finding::stays(what, "Install the plugin on each node after the migration.")
+        Finding::warning(what, "Install the plugin on each node after the migration.")
     })
 }
 
@@ -162,17 +162,17 @@ fn secret(secret: &Value) -> Option<Finding> {
     let name = spec["Name"].as_str().unwrap_or_default();
     let what = format!("Secret {name} comes from the plugin {driver}, which is not migrated.");
     let advice = "Install the plugin on each manager after the migration.";
-    Some(Finding::stays(what, advice))
+    Some(Finding::warning(what, advice))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::finding::Fate;
+    use crate::finding::Verdict;
     use serde_json::json;
 
     #[track_caller]
-    fn check(reachable: &[bool], expect: Option<Fate>) {
+    fn check(reachable: &[bool], expect: Option<Verdict>) {
         let node = |is_reachable: &bool| {
             let reachability = if *is_reachable {
                 "reachable"
@@ -184,31 +184,35 @@ mod tests {
         let mut nodes: Vec<Value> = reachable.iter().map(node).collect();
         nodes.push(json!({"Description": {"Hostname": "worker"}}));
         let found = quorum(&Value::Array(nodes));
-        assert_eq!(found.map(|finding| finding.fate), expect, "{reachable:?}");
+        assert_eq!(
+            found.map(|finding| finding.verdict),
+            expect,
+            "{reachable:?}"
+        );
     }
 
     #[test]
-    fn a_manager_waits_while_the_others_are_no_majority() {
+    fn a_manager_is_blocked_while_the_others_have_no_quorum() {
         check(&[true], None);
-        check(&[true, true], Some(Fate::Stays));
+        check(&[true, true], Some(Verdict::Warning));
         check(&[true, true, true], None);
-        check(&[true, true, false], Some(Fate::Hinders));
+        check(&[true, true, false], Some(Verdict::Blocker));
         check(&[true, true, true, true, false], None);
-        check(&[true, true, true, false, false], Some(Fate::Hinders));
+        check(&[true, true, true, false, false], Some(Verdict::Blocker));
     }
 
     #[test]
-    fn a_kernel_without_the_mesh_hinders_a_swarm_that_has_one() {
-        let fate = |is_ingress: bool, is_lacking: bool| {
+    fn a_kernel_without_the_mesh_blocks_a_swarm_that_has_one() {
+        let verdict = |is_ingress: bool, is_lacking: bool| {
             let networks = json!([{"Name": "bridge"}, {"Name": "way-in", "Ingress": is_ingress}]);
-            mesh(&networks, || is_lacking).map(|finding| finding.fate)
+            mesh(&networks, || is_lacking).map(|finding| finding.verdict)
         };
-        assert_eq!(fate(true, true), Some(Fate::Hinders));
-        assert_eq!((fate(true, false), fate(false, true)), (None, None));
+        assert_eq!(verdict(true, true), Some(Verdict::Blocker));
+        assert_eq!((verdict(true, false), verdict(false, true)), (None, None));
     }
 
     #[test]
-    fn encrypted_networks_are_told_from_others() {
+    fn encrypted_networks_are_recognised() {
         let network = |name: &str, options: Value| json!({"Name": name, "Driver": "overlay", "Options": options});
         let networks = json!([
             network("plain", json!({"com.docker.network.driver.overlay.vxlanid_list": "4097"})),
@@ -221,14 +225,15 @@ mod tests {
 
     #[test]
     fn what_needs_a_plugin_is_named() {
-        let told = |finding: Option<Finding>| finding.map(|finding| finding.what);
+        let describe = |finding: Option<Finding>| finding.map(|finding| finding.what);
         let cluster = json!({"Spec": {"Name": "db", "TaskTemplate": {"ContainerSpec": {"Mounts": [{"Type": "cluster"}]}}}});
         assert!(
-            told(service(&cluster)).is_some_and(|what| what.contains("db uses a cluster volume"))
+            describe(service(&cluster))
+                .is_some_and(|what| what.contains("db uses a cluster volume"))
         );
         let plain = json!({"Spec": {"Name": "db", "TaskTemplate": {"ContainerSpec": {}}}});
         assert_eq!(service(&plain), None);
         let driven = json!({"Spec": {"Name": "s", "Driver": {"Name": "vault"}}});
-        assert!(told(secret(&driven)).is_some_and(|what| what.contains("plugin vault")));
+        assert!(describe(secret(&driven)).is_some_and(|what| what.contains("plugin vault")));
     }
 }

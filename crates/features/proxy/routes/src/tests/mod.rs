@@ -1,6 +1,6 @@
 mod restrictions;
 
-use skep_proxy::table::{Redirect, Rule, Step, Target};
+use skep_proxy::table::{Middleware, Redirect, Rule, Target};
 
 use super::*;
 
@@ -34,10 +34,17 @@ fn sites(services: &[Labelled]) -> Sites {
 fn routes(sites: &Sites) -> Vec<(u16, bool, usize, Option<Option<u16>>)> {
     let backend = |target: &Target| match target {
         Target::Service(name) => Some(sites.backends[name].port),
-        Target::Closed => None,
+        Target::Disabled => None,
     };
     let routes = sites.table.routes.iter();
-    let routes = routes.map(|it| (it.port, it.has_tls, it.steps.len(), backend(&it.target)));
+    let routes = routes.map(|it| {
+        (
+            it.port,
+            it.has_tls,
+            it.middlewares.len(),
+            backend(&it.target),
+        )
+    });
     routes.collect()
 }
 
@@ -49,7 +56,7 @@ fn problems(sites: &Sites) -> Vec<String> {
 }
 
 #[test]
-fn a_name_is_served_with_tls_and_without_it_leads_there() {
+fn a_domain_is_served_over_https_and_http_redirects_to_it() {
     let sites = sites(&[service("shop", &[("skep.http", "shop.example.com")])]);
     assert_eq!(
         routes(&sites),
@@ -67,7 +74,7 @@ fn a_name_is_served_with_tls_and_without_it_leads_there() {
 }
 
 #[test]
-fn people_are_told_the_addresses_of_a_service() {
+fn the_addresses_of_a_service_are_listed() {
     let labels = [
         ("skep.http", "a.example.com/shop,*.example.org"),
         ("skep.tls", "db.example.com:993:5432"),
@@ -83,20 +90,20 @@ fn people_are_told_the_addresses_of_a_service() {
 }
 
 #[test]
-fn a_rule_that_cannot_be_read_closes_the_names_in_it() {
+fn an_invalid_rule_disables_its_domains() {
     let open = ("traefik.http.routers.a.rule", "Host(`a.example`)");
     let guard = (
         "traefik.http.routers.b.rule",
         "Host(`a.example`) && PathPrefx(`/admin`)",
     );
     let sites = sites(&[service("a", &[open, guard])]);
-    let closed = sites
+    let disabled = sites
         .table
         .routes
         .iter()
-        .filter(|route| route.target == Target::Closed);
-    let closed: Vec<_> = closed.map(|route| (route.port, route.priority)).collect();
-    assert_eq!(closed, [(80, u64::MAX), (443, u64::MAX)]);
+        .filter(|route| route.target == Target::Disabled);
+    let disabled: Vec<_> = disabled.map(|route| (route.port, route.priority)).collect();
+    assert_eq!(disabled, [(80, u64::MAX), (443, u64::MAX)]);
     let text = "unknown matcher \"PathPrefx\": the route is disabled";
     assert!(
         problems(&sites)[0].ends_with(text),
@@ -106,7 +113,7 @@ fn a_rule_that_cannot_be_read_closes_the_names_in_it() {
 }
 
 #[test]
-fn what_is_not_http_is_told_apart_by_its_name_in_tls() {
+fn tcp_routers_are_selected_by_sni() {
     let sites = sites(&[service(
         "db",
         &[
@@ -153,20 +160,22 @@ fn labels_of_traefik_mean_what_they_meant() {
     )]);
     assert_eq!(problems(&sites), [""; 0]);
     assert_eq!(routes(&sites), [(443, true, 3, Some(Some(8080)))]);
-    let steps = &sites.table.routes[0].steps;
+    let middlewares = &sites.table.routes[0].middlewares;
     assert_eq!(
-        steps[0],
-        Step::StripPrefix(vec!["/a".to_owned(), "/b".to_owned()])
+        middlewares[0],
+        Middleware::StripPrefix(vec!["/a".to_owned(), "/b".to_owned()])
     );
-    let Step::Password { users, .. } = &steps[1] else {
-        panic!("{steps:?}");
+    let Middleware::BasicAuth { users, .. } = &middlewares[1] else {
+        panic!("{middlewares:?}");
     };
     assert_eq!(users, &["eve:$apr1$a$b"]);
-    assert!(matches!(&steps[2], Step::Headers { request, .. } if request[0].value == "a"));
+    assert!(
+        matches!(&middlewares[2], Middleware::Headers { request, .. } if request[0].value == "a")
+    );
 }
 
 #[test]
-fn a_label_that_is_not_understood_never_opens_a_door() {
+fn an_unsupported_label_disables_its_route() {
     let rule = ("traefik.http.routers.a.rule", "Host(`a.example`)");
     let web = ("traefik.http.routers.a.entrypoints", "web");
     for (label, value, problem) in [
@@ -201,7 +210,7 @@ fn a_label_that_is_not_understood_never_opens_a_door() {
 }
 
 #[test]
-fn names_that_two_services_define_differently_belong_to_nobody() {
+fn conflicting_definitions_disable_a_middleware() {
     let router = |name: &str, prefix: &str| {
         let rule = format!("Host(`{name}`)");
         service(
@@ -289,7 +298,7 @@ fn older_labels_and_caddy_s_are_read_too() {
 }
 
 #[test]
-fn no_label_is_too_odd_to_be_read() {
+fn no_label_causes_a_panic() {
     for seed in fuzz::seeds() {
         for length in 0..=seed.len() {
             fuzz::sites(&seed[..length]);

@@ -44,14 +44,14 @@ fn check(proxies: &[Labelled], app: Labelled, open: &[u16], reason: &str) {
     let streams = sites.table.streams.iter().map(|it| (it.port, &it.target));
     let served = routes
         .chain(streams)
-        .filter(|(_, target)| **target != Target::Closed);
+        .filter(|(_, target)| **target != Target::Disabled);
     let served: BTreeSet<u16> = served.map(|(port, _)| port).collect();
-    let told = sites.problems.iter().filter(|it| it.service_id == "id-a");
-    let told: String = told.map(|it| it.text.as_str()).collect();
-    assert_eq!(Vec::from_iter(served), open, "{told}");
+    let reported = sites.problems.iter().filter(|it| it.service_id == "id-a");
+    let reported: String = reported.map(|it| it.text.as_str()).collect();
+    assert_eq!(Vec::from_iter(served), open, "{reported}");
     assert!(
-        told.contains(reason) && told.is_empty() == reason.is_empty(),
-        "{reason:?} in {told:?}"
+        reported.contains(reason) && reported.is_empty() == reason.is_empty(),
+        "{reason:?} in {reported:?}"
     );
 }
 
@@ -254,7 +254,7 @@ fn a_router_of_a_file_keeps_its_requests_from_the_routes_of_labels() {
         .iter()
         .max_by_key(|route| route.priority)
         .unwrap();
-    assert_eq!((first.port, &first.target), (443, &Target::Closed));
+    assert_eq!((first.port, &first.target), (443, &Target::Disabled));
     assert!(format!("{:?}", first.rule).contains("/admin"));
     check(
         &[router("rule: 'Host(`dashboard.example`)'")],

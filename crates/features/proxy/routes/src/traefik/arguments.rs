@@ -137,7 +137,7 @@ impl Arguments {
                     .disable(covered, Scope::Everything, reason);
             }
         }
-        self.lead_on(given);
+        self.resolve_redirects(given);
         let files = dynamic_files(service, given)?.into_iter();
         self.files
             .extend(files.map(|file| (service.id.clone(), file)));
@@ -211,7 +211,7 @@ impl Arguments {
     }
 
     /// Resolves the target port of each entry point's redirect, and drops redirects without a target.
-    fn lead_on(&mut self, given: &BTreeMap<String, String>) {
+    fn resolve_redirects(&mut self, given: &BTreeMap<String, String>) {
         let ports: BTreeMap<String, u16> = self
             .entry_points
             .0

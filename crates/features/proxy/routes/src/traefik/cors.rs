@@ -1,10 +1,10 @@
 //! The CORS options of the `headers` middleware.
 
-use skep_proxy::table::{Cors, Step};
+use skep_proxy::table::{Cors, Middleware};
 
 use super::middlewares::Options;
 
-pub(super) fn read(options: &mut Options<'_>) -> Result<Option<Step>, String> {
+pub(super) fn read(options: &mut Options<'_>) -> Result<Option<Middleware>, String> {
     options.text("addvaryheader");
     let max_age = options.text("accesscontrolmaxage").map(str::parse);
     let cors = Cors {
@@ -18,5 +18,5 @@ pub(super) fn read(options: &mut Options<'_>) -> Result<Option<Step>, String> {
             .transpose()
             .map_err(|_| "accesscontrolmaxage is not a number")?,
     };
-    Ok((cors != Cors::default()).then_some(Step::Cors(cors)))
+    Ok((cors != Cors::default()).then_some(Middleware::Cors(cors)))
 }

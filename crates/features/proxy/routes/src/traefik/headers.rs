@@ -1,6 +1,6 @@
 //! The `headers` middleware: custom headers and security headers.
 
-use skep_proxy::table::{HeaderChange, Step, StrictTransport};
+use skep_proxy::table::{HeaderChange, Middleware, StrictTransport};
 
 use super::middlewares::Options;
 
@@ -24,23 +24,23 @@ const SWITCHES: [(&str, &str, &str); 3] = [
     ("browserxssfilter", "X-XSS-Protection", "1; mode=block"),
 ];
 
-pub(super) fn read(options: &mut Options<'_>) -> Result<Option<Step>, String> {
+pub(super) fn read(options: &mut Options<'_>) -> Result<Option<Middleware>, String> {
     let change = |(name, value): (String, String)| HeaderChange { name, value };
     let request = options.below("customrequestheaders").into_iter();
     let request: Vec<HeaderChange> = request.map(change).collect();
-    let mut answer = Vec::new();
+    let mut response = Vec::new();
     for (key, name, value) in SWITCHES {
         if options.is_true(key)? {
-            answer.push(change((name.to_owned(), value.to_owned())));
+            response.push(change((name.to_owned(), value.to_owned())));
         }
     }
     for (key, name) in VALUES {
         if let Some(value) = options.text(key) {
-            answer.push(change((name.to_owned(), value.to_owned())));
+            response.push(change((name.to_owned(), value.to_owned())));
         }
     }
     let custom = options.below("customresponseheaders").into_iter();
-    answer.extend(custom.map(change));
+    response.extend(custom.map(change));
     let strict_transport = StrictTransport {
         seconds: options.number("stsseconds", 0)?,
         with_subdomains: options.is_true("stsincludesubdomains")?,
@@ -59,10 +59,10 @@ pub(super) fn read(options: &mut Options<'_>) -> Result<Option<Step>, String> {
     }
     options.below("sslproxyheaders");
     let strict_transport = (strict_transport.seconds > 0).then_some(strict_transport);
-    let is_empty = request.is_empty() && answer.is_empty() && strict_transport.is_none();
-    Ok((!is_empty).then_some(Step::Headers {
+    let is_empty = request.is_empty() && response.is_empty() && strict_transport.is_none();
+    Ok((!is_empty).then_some(Middleware::Headers {
         request,
-        answer,
+        response,
         strict_transport,
     }))
 }

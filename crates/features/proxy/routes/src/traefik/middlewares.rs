@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use skep_proxy::table::{Redirect, Rule, Step};
+use skep_proxy::table::{Middleware, Redirect, Rule};
 
 use super::tree::{Keys, Tree};
 use super::{boolean, cors, duration_ms, headers, list, reference, rule};
@@ -18,7 +18,7 @@ pub(super) struct Middlewares(BTreeMap<String, Defined>);
 struct Defined {
     keys: Keys,
     /// Two services define it differently.
-    is_disputed: bool,
+    is_conflicting: bool,
 }
 
 impl Middlewares {
@@ -35,44 +35,44 @@ impl Middlewares {
     /// Whether there is no other one of this name.
     pub fn define(&mut self, name: &str, keys: &Keys) -> bool {
         let keys = keys.clone();
-        let is_disputed = false;
+        let is_conflicting = false;
         let defined = self.0.entry(name.to_owned());
         let defined = defined.or_insert_with(|| Defined {
             keys: keys.clone(),
-            is_disputed,
+            is_conflicting,
         });
-        defined.is_disputed |= defined.keys != keys;
-        !defined.is_disputed
+        defined.is_conflicting |= defined.keys != keys;
+        !defined.is_conflicting
     }
 
     /// Resolves a router's list of middlewares, in order.
-    pub fn steps(&self, names: &str) -> Result<Vec<Step>, String> {
+    pub fn resolve(&self, names: &str) -> Result<Vec<Middleware>, String> {
         self.nested(names, 0)
     }
 
-    fn nested(&self, names: &str, depth: usize) -> Result<Vec<Step>, String> {
+    fn nested(&self, names: &str, depth: usize) -> Result<Vec<Middleware>, String> {
         if depth > MAX_DEPTH {
             return Err("middleware chains form a cycle".to_owned());
         }
-        let mut steps = Vec::new();
+        let mut middlewares = Vec::new();
         for name in list(names) {
             let name = reference(&name);
             let Some(defined) = self.0.get(&name) else {
                 return Err(format!("middleware {name:?} not found"));
             };
-            if defined.is_disputed {
+            if defined.is_conflicting {
                 return Err(format!("middleware {name:?} has conflicting definitions"));
             }
             if let Some(chain) = defined.keys.get("chain.middlewares")
                 && defined.keys.len() == 1
             {
-                steps.extend(self.nested(chain, depth + 1)?);
+                middlewares.extend(self.nested(chain, depth + 1)?);
                 continue;
             }
             let read = read(&defined.keys);
-            steps.extend(read.map_err(|error| format!("middleware {name:?}: {error}"))?);
+            middlewares.extend(read.map_err(|error| format!("middleware {name:?}: {error}"))?);
         }
-        Ok(steps)
+        Ok(middlewares)
     }
 }
 
@@ -126,12 +126,12 @@ impl<'a> Options<'a> {
     }
 
     /// Keys that change nothing that a client could notice.
-    fn pass_over(&mut self, keys: &[&str]) {
+    fn ignore(&mut self, keys: &[&str]) {
         self.read.extend(keys.iter().map(|key| (*key).to_owned()));
     }
 }
 
-fn read(keys: &Keys) -> Result<Vec<Step>, String> {
+fn read(keys: &Keys) -> Result<Vec<Middleware>, String> {
     let kinds = keys.keys().map(|key| key.split('.').next().unwrap_or(key));
     let kinds: BTreeSet<&str> = kinds.collect();
     let mut kinds = kinds.into_iter();
@@ -147,52 +147,52 @@ fn read(keys: &Keys) -> Result<Vec<Step>, String> {
         keys: own.collect(),
         read: BTreeSet::new(),
     };
-    let steps = step(kind, &mut options)?;
+    let middlewares = of_kind(kind, &mut options)?;
     let unknown = options
         .keys
         .keys()
         .find(|key| !options.read.contains(**key));
     match unknown {
         Some(unknown) => Err(format!("{kind}.{unknown} is not supported")),
-        None => Ok(steps),
+        None => Ok(middlewares),
     }
 }
 
-fn step(kind: &str, options: &mut Options<'_>) -> Result<Vec<Step>, String> {
+fn of_kind(kind: &str, options: &mut Options<'_>) -> Result<Vec<Middleware>, String> {
     let text = |value: Option<&str>, key: &str| {
         let value = value.filter(|value| !value.is_empty());
         value
             .map(str::to_owned)
             .ok_or_else(|| format!("{kind}.{key} is missing"))
     };
-    let step = match kind {
+    let middleware = match kind {
         "stripprefix" => {
-            options.pass_over(&["forceslash"]);
-            Step::StripPrefix(options.list("prefixes"))
+            options.ignore(&["forceslash"]);
+            Middleware::StripPrefix(options.list("prefixes"))
         }
-        "stripprefixregex" => Step::StripPattern(options.list("regex")),
-        "addprefix" => Step::AddPrefix(text(options.text("prefix"), "prefix")?),
-        "replacepath" => Step::ReplacePath(text(options.text("path"), "path")?),
-        "replacepathregex" => Step::ReplacePathPattern {
+        "stripprefixregex" => Middleware::StripPattern(options.list("regex")),
+        "addprefix" => Middleware::AddPrefix(text(options.text("prefix"), "prefix")?),
+        "replacepath" => Middleware::ReplacePath(text(options.text("path"), "path")?),
+        "replacepathregex" => Middleware::ReplacePathPattern {
             pattern: text(options.text("regex"), "regex")?,
             replacement: options.text("replacement").unwrap_or_default().to_owned(),
         },
         "headers" => {
-            let mut steps: Vec<Step> = cors::read(options)?.into_iter().collect();
-            steps.extend(headers::read(options)?);
-            return Ok(steps);
+            let mut middlewares: Vec<Middleware> = cors::read(options)?.into_iter().collect();
+            middlewares.extend(headers::read(options)?);
+            return Ok(middlewares);
         }
         "redirectscheme" | "redirectregex" => redirect(kind, options)?,
         "basicauth" | "forwardauth" | "ipallowlist" | "ipwhitelist" => guard(kind, options)?,
         "ratelimit" | "inflightreq" | "buffering" | "retry" => limit(kind, options)?,
         "compress" => {
-            options.pass_over(&["encodings", "defaultencoding", "includedcontenttypes"]);
-            Step::Compress {
+            options.ignore(&["encodings", "defaultencoding", "includedcontenttypes"]);
+            Middleware::Compress {
                 min_bytes: options.number("minresponsebodybytes", 1_024)?,
                 excluded: options.list("excludedcontenttypes"),
             }
         }
-        "errors" => Step::ErrorPages {
+        "errors" => Middleware::ErrorPages {
             codes: codes(&options.list("status"))?,
             service: format!(
                 "{}@traefik",
@@ -202,21 +202,21 @@ fn step(kind: &str, options: &mut Options<'_>) -> Result<Vec<Step>, String> {
         },
         // The proxy already keeps services' content types, and skips failing tasks.
         "contenttype" | "circuitbreaker" => {
-            options.pass_over(&[
+            options.ignore(&[
                 "autodetect",
                 "expression",
                 "checkperiod",
                 "fallbackduration",
             ]);
-            options.pass_over(&["recoveryduration", "responsecode"]);
+            options.ignore(&["recoveryduration", "responsecode"]);
             return Ok(Vec::new());
         }
         _ => return Err(format!("{kind} is not supported")),
     };
-    Ok(vec![step])
+    Ok(vec![middleware])
 }
 
-fn redirect(kind: &str, options: &mut Options<'_>) -> Result<Step, String> {
+fn redirect(kind: &str, options: &mut Options<'_>) -> Result<Middleware, String> {
     let redirect = match options.is_true("permanent")? {
         true => Redirect::Moved,
         false => Redirect::Found,
@@ -227,14 +227,14 @@ fn redirect(kind: &str, options: &mut Options<'_>) -> Result<Step, String> {
                 .map(str::to_owned)
                 .ok_or("regex and replacement are required")
         };
-        return Ok(Step::ToAddress {
+        return Ok(Middleware::RedirectRegex {
             pattern: needed(options.text("regex"))?,
             replacement: needed(options.text("replacement"))?,
             redirect,
         });
     }
     let port = options.text("port").map(str::parse);
-    Ok(Step::ToScheme {
+    Ok(Middleware::RedirectScheme {
         scheme: options
             .text("scheme")
             .unwrap_or("https")
@@ -244,14 +244,14 @@ fn redirect(kind: &str, options: &mut Options<'_>) -> Result<Step, String> {
     })
 }
 
-fn guard(kind: &str, options: &mut Options<'_>) -> Result<Step, String> {
+fn guard(kind: &str, options: &mut Options<'_>) -> Result<Middleware, String> {
     Ok(match kind {
         "basicauth" => {
             let users = options.list("users");
             if users.is_empty() {
                 return Err("basicauth.users is missing".to_owned());
             }
-            Step::Password {
+            Middleware::BasicAuth {
                 // Only stack files unescape `$$`.
                 users: users.iter().map(|user| user.replace("$$", "$")).collect(),
                 realm: options.text("realm").unwrap_or("traefik").to_owned(),
@@ -260,7 +260,7 @@ fn guard(kind: &str, options: &mut Options<'_>) -> Result<Step, String> {
             }
         }
         "forwardauth" => {
-            options.pass_over(&[
+            options.ignore(&[
                 "tls.insecureskipverify",
                 "maxbodysize",
                 "preserverequestmethod",
@@ -268,7 +268,7 @@ fn guard(kind: &str, options: &mut Options<'_>) -> Result<Step, String> {
             let address = options
                 .text("address")
                 .ok_or("forwardauth.address is missing")?;
-            Step::AskAbout {
+            Middleware::ForwardAuth {
                 address: address.to_owned(),
                 copied: options.list("authresponseheaders"),
                 copied_pattern: options.text("authresponseheadersregex").map(str::to_owned),
@@ -280,7 +280,7 @@ fn guard(kind: &str, options: &mut Options<'_>) -> Result<Step, String> {
             let ranges = options.list("sourcerange");
             let ranges = ranges.iter().map(|range| rule::range(range));
             let depth = options.number("ipstrategy.depth", 0)?;
-            Step::AllowFrom {
+            Middleware::IpAllowList {
                 ranges: ranges.collect::<Result<_, _>>()?,
                 depth: usize::try_from(depth).map_err(|_| "ipstrategy.depth is too large")?,
             }
@@ -288,30 +288,32 @@ fn guard(kind: &str, options: &mut Options<'_>) -> Result<Step, String> {
     })
 }
 
-fn limit(kind: &str, options: &mut Options<'_>) -> Result<Step, String> {
+fn limit(kind: &str, options: &mut Options<'_>) -> Result<Middleware, String> {
     Ok(match kind {
-        "ratelimit" => Step::RateLimit {
+        "ratelimit" => Middleware::RateLimit {
             average: options.number("average", 0)?,
             period_ms: options.duration_ms("period", 1_000)?,
             burst: options.number("burst", 1)?,
         },
         "inflightreq" => {
             let amount = options.number("amount", 0)?;
-            Step::AtOnce(usize::try_from(amount).map_err(|_| "inflightreq.amount is too large")?)
+            Middleware::InFlightLimit(
+                usize::try_from(amount).map_err(|_| "inflightreq.amount is too large")?,
+            )
         }
         "retry" => {
-            options.pass_over(&["initialinterval"]);
+            options.ignore(&["initialinterval"]);
             let attempts = options.number("attempts", 1)?;
-            Step::Retry(u32::try_from(attempts).map_err(|_| "retry.attempts is too large")?)
+            Middleware::Retry(u32::try_from(attempts).map_err(|_| "retry.attempts is too large")?)
         }
         _ => {
-            options.pass_over(&[
+            options.ignore(&[
                 "memrequestbodybytes",
                 "maxresponsebodybytes",
                 "memresponsebodybytes",
             ]);
-            options.pass_over(&["retryexpression"]);
-            Step::BodyLimit(match options.number("maxrequestbodybytes", 0)? {
+            options.ignore(&["retryexpression"]);
+            Middleware::BodyLimit(match options.number("maxrequestbodybytes", 0)? {
                 0 => u64::MAX,
                 bytes => bytes,
             })

@@ -37,7 +37,7 @@ pub(crate) fn read(services: &[Labelled], files: &[String], builder: &mut Builde
     arguments.open_entries(builder);
     let trees: Vec<(&Labelled, Tree)> = services
         .iter()
-        .filter(|service| takes_part(service, &arguments, builder))
+        .filter(|service| is_exposed(service, &arguments, builder))
         .map(|service| (service, Tree::new(&service.labels)))
         .collect();
     let mut middlewares = Middlewares::default();
@@ -60,7 +60,7 @@ pub(crate) fn read(services: &[Labelled], files: &[String], builder: &mut Builde
         backends.add(service, tree, builder);
     }
     for (service, tree) in &trees {
-        let unknown = not_understood(tree);
+        let unknown = unsupported_label(tree);
         arguments
             .restrictions
             .apply(service, unknown, builder, |builder| {
@@ -75,7 +75,7 @@ pub(crate) fn read(services: &[Labelled], files: &[String], builder: &mut Builde
 }
 
 /// An unsupported label that cannot be attributed to one route, and so may protect any route of its service.
-fn not_understood(tree: &Tree) -> Option<String> {
+fn unsupported_label(tree: &Tree) -> Option<String> {
     // `traefik.http.router.a.middlewares` lacks one letter.
     let unknown = tree.unknown.iter().find(|it| !allow_list::has_label(it));
     let has_no_host = |text: &String| hosts_in(text).next().is_none() && rule::parse(text).is_err();
@@ -136,7 +136,7 @@ fn below<'a>(label: &'a str, start: &str) -> Option<&'a str> {
 }
 
 /// A service without a router label is never served, whatever the default is: that would expose databases.
-fn takes_part(service: &Labelled, arguments: &Arguments, builder: &mut Builder) -> bool {
+fn is_exposed(service: &Labelled, arguments: &Arguments, builder: &mut Builder) -> bool {
     let labels: BTreeMap<String, &String> = service
         .labels
         .iter()
@@ -220,7 +220,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_look_at_the_labels_tells_who_is_served_and_where() {
+    fn labels_decide_whether_a_service_is_routed_and_to_which_port() {
         for (label, value, is_served, port) in [
             ("traefik.http.routers.a.rule", "Host(`a`)", true, None),
             (

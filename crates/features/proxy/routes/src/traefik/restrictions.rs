@@ -150,11 +150,11 @@ impl Restrictions {
                     Scope::Router { rule, priority } => table.routes.push(Route {
                         rule: Rule::All(vec![route.rule.clone(), rule.clone()]),
                         priority: priority.saturating_add(1),
-                        target: Target::Closed,
+                        target: Target::Disabled,
                         ..route.clone()
                     }),
                     Scope::Everything | Scope::Tls | Scope::Hosts(_) => {
-                        route.target = Target::Closed
+                        route.target = Target::Disabled
                     }
                 }
                 reasons.insert(&setting.reason);
@@ -173,7 +173,7 @@ impl Restrictions {
                 let hosts = host.as_ref().map(std::slice::from_ref);
                 let is_for_http = matches!(setting.scope, Scope::Router { .. });
                 if !is_for_http && setting.covers(stream.port, stream.ends_tls, hosts) {
-                    stream.target = Target::Closed;
+                    stream.target = Target::Disabled;
                     reasons.insert(&setting.reason);
                 }
             }

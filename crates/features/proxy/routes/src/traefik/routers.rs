@@ -2,22 +2,22 @@
 
 use std::collections::BTreeSet;
 
-use skep_proxy::table::{Rule, Service, Step};
+use skep_proxy::table::{Middleware, Rule, Service};
 
 use super::arguments::Arguments;
 use super::middlewares::{Middlewares, domains};
 use super::services::Services;
 use super::tree::{Keys, Tree};
 use super::{allow_list, boolean, list, rule};
-use crate::builder::{Builder, Door, HTTPS, usual_doors};
-use crate::domains::authority;
+use crate::builder::{Builder, HTTPS, Listener, default_listeners};
+use crate::domains::issuer;
 use crate::{Authority, Backend, Labelled};
 
 pub(super) fn read(
     service: &Labelled,
     tree: &Tree,
     arguments: &Arguments,
-    middlewares: &Middlewares,
+    definitions: &Middlewares,
     backends: &Services,
     builder: &mut Builder,
 ) {
@@ -35,7 +35,7 @@ pub(super) fn read(
             name,
             keys,
         };
-        router.read(arguments, middlewares, backends, builder);
+        router.read(arguments, definitions, backends, builder);
     }
 }
 
@@ -50,7 +50,7 @@ impl Router<'_> {
     fn read(
         &self,
         arguments: &Arguments,
-        middlewares: &Middlewares,
+        definitions: &Middlewares,
         backends: &Services,
         builder: &mut Builder,
     ) {
@@ -63,28 +63,30 @@ impl Router<'_> {
             Ok(read) => read,
             Err(error) => {
                 // Another router may serve what this one was meant to protect.
-                let doors = self.doors(arguments).unwrap_or_else(|_| usual_doors());
-                builder.close(self.name, &doors, &text);
+                let listeners = self
+                    .listeners(arguments)
+                    .unwrap_or_else(|_| default_listeners());
+                builder.disable_domains(self.name, &listeners, &text);
                 return self.problem(builder, "rule", &format!("{error}: the route is disabled"));
             }
         };
-        let doors = match self.doors(arguments) {
-            Ok(doors) => doors,
+        let listeners = match self.listeners(arguments) {
+            Ok(listeners) => listeners,
             Err(error) => {
-                builder.close(self.name, &usual_doors(), &text);
+                builder.disable_domains(self.name, &default_listeners(), &text);
                 let text = format!("{error}: the route is disabled");
                 return self.problem(builder, "entrypoints", &text);
             }
         };
-        let mut steps = Vec::new();
+        let mut middlewares = Vec::new();
         let mut target = None;
         let guarded = self
             .unknown()
-            .and_then(|()| self.steps(arguments, middlewares, &doors))
+            .and_then(|()| self.resolve_middlewares(arguments, definitions, &listeners))
             .map_err(|error| ("middlewares", error))
-            .and_then(|steps| self.check_settings(arguments).map(|()| steps));
+            .and_then(|middlewares| self.check_settings(arguments).map(|()| middlewares));
         let served = guarded.and_then(|read| {
-            steps = read;
+            middlewares = read;
             self.target(backends, builder)
                 .map_err(|error| ("service", error))
         });
@@ -94,10 +96,17 @@ impl Router<'_> {
                 self.problem(builder, key, &format!("{error}: the route is disabled"))
             }
         }
-        self.add_helpers(&steps, arguments, backends, builder);
+        self.add_helpers(&middlewares, arguments, backends, builder);
         let name = format!("{}@traefik", self.name);
-        builder.route(&name, &doors, &rule, priority, &steps, target.as_deref());
-        if doors.iter().any(|door| door.has_tls) {
+        builder.route(
+            &name,
+            &listeners,
+            &rule,
+            priority,
+            &middlewares,
+            target.as_deref(),
+        );
+        if listeners.iter().any(|listener| listener.has_tls) {
             self.certificates(&rule, builder);
         }
     }
@@ -143,21 +152,21 @@ impl Router<'_> {
         checked.map_err(|error| ("tls.options", error))
     }
 
-    fn doors(&self, arguments: &Arguments) -> Result<Vec<Door>, String> {
+    fn listeners(&self, arguments: &Arguments) -> Result<Vec<Listener>, String> {
         let wants_tls = self
             .keys
             .iter()
             .any(|(key, value)| key.starts_with("tls") && boolean(value) != Some(false));
         let points = &arguments.entry_points.0;
         let named = self.keys.get("entrypoints").map(|value| list(value));
-        let mut doors = Vec::new();
+        let mut listeners = Vec::new();
         let mut add = |point: &crate::builder::EntryPoint| {
             let has_tls = wants_tls || point.has_tls || point.port == HTTPS;
             let port = point.port;
-            let door = Door { port, has_tls };
+            let listener = Listener { port, has_tls };
             // Clients do not reach every port of Traefik's container.
-            if port != 0 && !doors.contains(&door) {
-                doors.push(door);
+            if port != 0 && !listeners.contains(&listener) {
+                listeners.push(listener);
             }
         };
         match named {
@@ -173,25 +182,25 @@ impl Router<'_> {
                 usual.for_each(add);
             }
         }
-        Ok(doors)
+        Ok(listeners)
     }
 
-    fn steps(
+    fn resolve_middlewares(
         &self,
         arguments: &Arguments,
-        middlewares: &Middlewares,
-        doors: &[Door],
-    ) -> Result<Vec<Step>, String> {
-        let ports: BTreeSet<u16> = doors.iter().map(|door| door.port).collect();
-        let mut steps = Vec::new();
+        definitions: &Middlewares,
+        listeners: &[Listener],
+    ) -> Result<Vec<Middleware>, String> {
+        let ports: BTreeSet<u16> = listeners.iter().map(|listener| listener.port).collect();
+        let mut middlewares = Vec::new();
         for point in arguments.entry_points.0.values() {
             if ports.contains(&point.port) {
-                steps.extend(middlewares.steps(&point.middlewares.join(","))?);
+                middlewares.extend(definitions.resolve(&point.middlewares.join(","))?);
             }
         }
         let own = self.keys.get("middlewares").map_or("", String::as_str);
-        steps.extend(middlewares.steps(own)?);
-        Ok(steps)
+        middlewares.extend(definitions.resolve(own)?);
+        Ok(middlewares)
     }
 
     /// None: Traefik's own pages, which are not served.
@@ -221,21 +230,21 @@ impl Router<'_> {
     /// Adds the services that middlewares call, which need no router of their own.
     fn add_helpers(
         &self,
-        steps: &[Step],
+        middlewares: &[Middleware],
         arguments: &Arguments,
         backends: &Services,
         builder: &mut Builder,
     ) {
-        for step in steps {
-            match step {
-                Step::ErrorPages { service, .. } => {
+        for middleware in middlewares {
+            match middleware {
+                Middleware::ErrorPages { service, .. } => {
                     let name = service.trim_end_matches("@traefik").to_owned();
                     if backends.serve(&name, builder).is_none() {
                         let text = format!("error page service {name:?} not found");
                         self.problem(builder, "middlewares", &text);
                     }
                 }
-                Step::AskAbout { address, .. } => {
+                Middleware::ForwardAuth { address, .. } => {
                     let authority = address.split("//").nth(1).unwrap_or_default();
                     let authority = authority.split('/').next().unwrap_or_default();
                     let (host, port) = authority.split_once(':').unwrap_or((authority, "80"));
@@ -271,7 +280,7 @@ impl Router<'_> {
         }
         for wanted in [Authority::Usual, Authority::SelfSigned] {
             let names = domains.iter().map(String::as_str);
-            let names: Vec<&str> = names.filter(|name| authority(name) == wanted).collect();
+            let names: Vec<&str> = names.filter(|name| issuer(name) == wanted).collect();
             builder.certificate(&names, wanted);
         }
     }

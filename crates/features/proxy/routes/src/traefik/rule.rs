@@ -216,7 +216,7 @@ fn query(values: &[String]) -> Result<Rule, String> {
 
 pub(super) fn host(name: &str) -> Result<Rule, String> {
     let name = name.trim().trim_end_matches('.').to_ascii_lowercase();
-    crate::domains::check_name(&name)?;
+    crate::domains::check_domain(&name)?;
     Ok(Rule::Host(name))
 }
 

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use skep_proxy::table::{Check, Scheme, Service, Sticky};
+use skep_proxy::table::{HealthCheck, Scheme, Service, Sticky};
 
 use super::tree::{Keys, Tree};
 use super::{boolean, duration_ms, reference};
@@ -80,7 +80,7 @@ impl Services {
     }
 }
 
-pub(super) fn usual_cookie() -> Sticky {
+pub(super) fn default_cookie() -> Sticky {
     Sticky {
         cookie: COOKIE.to_owned(),
         is_secure: false,
@@ -92,7 +92,7 @@ pub(super) fn usual_cookie() -> Sticky {
 fn read(keys: &Keys) -> Result<(Option<u16>, Service), (String, String)> {
     let mut port = None;
     let mut service = Service::default();
-    let mut check = Check {
+    let mut check = HealthCheck {
         path: String::new(),
         interval_ms: CHECK_INTERVAL_MS,
         timeout_ms: CHECK_TIMEOUT_MS,
@@ -122,18 +122,18 @@ fn read(keys: &Keys) -> Result<(Option<u16>, Service), (String, String)> {
             // Traefik ignores the first one, but a user who writes it means the cookie.
             "sticky" | "sticky.cookie" => {
                 if is_true()? {
-                    sticky.get_or_insert_with(usual_cookie);
+                    sticky.get_or_insert_with(default_cookie);
                 }
             }
             "sticky.cookie.name" => sticky
-                .get_or_insert_with(usual_cookie)
+                .get_or_insert_with(default_cookie)
                 .cookie
                 .clone_from(value),
             "sticky.cookie.secure" => {
-                sticky.get_or_insert_with(usual_cookie).is_secure = is_true()?
+                sticky.get_or_insert_with(default_cookie).is_secure = is_true()?
             }
             "sticky.cookie.httponly" => {
-                sticky.get_or_insert_with(usual_cookie).is_http_only = is_true()?
+                sticky.get_or_insert_with(default_cookie).is_http_only = is_true()?
             }
             "healthcheck.path" => check.path.clone_from(value),
             "healthcheck.interval" => check.interval_ms = millis()?,

@@ -27,7 +27,7 @@ pub(super) fn is_proxy(service: &Labelled) -> bool {
     let is_set_up_as_one = has_web_port(service)
         || variables(service).next().is_some()
         || service.arguments.iter().any(names_file)
-        || usual_paths().any(has_file);
+        || default_paths().any(has_file);
     name.split([':', '@']).next() == Some("traefik")
         || crate::is_traefik("", &service.arguments)
         || crate::is_traefik(&service.image, &[]) && is_set_up_as_one
@@ -47,7 +47,7 @@ pub(super) fn given(service: &Labelled) -> Result<Keys, String> {
     given.extend(arguments(&service.arguments)?);
     let is_there = |path: &String| paths(service).any(|has| is_within(path, &has));
     let named = given.get("configfile").map(|path| absolute(path));
-    if let Some(path) = named.or_else(|| usual_paths().find(is_there)) {
+    if let Some(path) = named.or_else(|| default_paths().find(is_there)) {
         let file = parse(read(service, &path)?).map_err(|error| format!("file {path}: {error}"))?;
         // `redis: {}` turns a provider on, and has no key below it.
         let providers = get(&file, "providers").and_then(|it| it.as_object());
@@ -167,7 +167,7 @@ fn variables(service: &Labelled) -> impl Iterator<Item = (String, String)> {
     variables.filter(|(key, _)| VARIABLES.iter().any(|start| key.starts_with(start)))
 }
 
-fn usual_paths() -> impl Iterator<Item = String> {
+fn default_paths() -> impl Iterator<Item = String> {
     let files = |folder: &str| EXTENSIONS.map(|extension| format!("{folder}/traefik.{extension}"));
     FOLDERS.into_iter().flat_map(files)
 }

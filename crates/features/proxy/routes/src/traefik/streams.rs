@@ -8,7 +8,7 @@ use super::arguments::Arguments;
 use super::tree::{Keys, Tree};
 use super::{boolean, list, rule};
 use crate::builder::Builder;
-use crate::domains::authority;
+use crate::domains::issuer;
 use crate::{Backend, Labelled};
 
 pub(super) fn read(service: &Labelled, tree: &Tree, arguments: &Arguments, builder: &mut Builder) {
@@ -20,7 +20,7 @@ pub(super) fn read(service: &Labelled, tree: &Tree, arguments: &Arguments, build
     }
 }
 
-type Wrong = (&'static str, String);
+type LabelError = (&'static str, String);
 
 fn router(
     service: &Labelled,
@@ -29,7 +29,7 @@ fn router(
     keys: &Keys,
     arguments: &Arguments,
     builder: &mut Builder,
-) -> Result<(), Wrong> {
+) -> Result<(), LabelError> {
     const KNOWN: [&str; 7] = [
         "rule",
         "entrypoints",
@@ -44,7 +44,7 @@ fn router(
     }
     let is_true = |key: &str| keys.get(key).and_then(|value| boolean(value)) == Some(true);
     let has_tls = keys.keys().any(|key| key.starts_with("tls"));
-    let is_passed_on = is_true("tls.passthrough");
+    let is_passthrough = is_true("tls.passthrough");
     let text = keys
         .get("rule")
         .ok_or(("rule", "it is missing".to_owned()))?;
@@ -77,19 +77,19 @@ fn router(
                 name: format!("{name}@traefik"),
                 port: outer,
                 host: host.clone(),
-                ends_tls: has_tls && !is_passed_on,
+                ends_tls: has_tls && !is_passthrough,
                 target: Target::Service(target.clone()),
             });
         }
     }
-    for host in hosts.iter().flatten().filter(|_| !is_passed_on) {
-        builder.certificate(&[host], authority(host));
+    for host in hosts.iter().flatten().filter(|_| !is_passthrough) {
+        builder.certificate(&[host], issuer(host));
     }
     Ok(())
 }
 
 /// The port of the router's service, if a label names one.
-fn port(tree: &Tree, keys: &Keys) -> Result<Option<u16>, Wrong> {
+fn port(tree: &Tree, keys: &Keys) -> Result<Option<u16>, LabelError> {
     let services = &tree.streams.services;
     let keys = match keys.get("service") {
         Some(name) => services.get(&super::reference(name)),

@@ -22,8 +22,8 @@ fn translate(text: &str, any: &str) -> Result<Option<String>, String> {
     let mut is_template = false;
     while let Some(begin) = rest.find('{') {
         let end = closing(&rest[begin..]).ok_or_else(|| format!("unclosed brace in {text:?}"))?;
-        let place = &rest[begin + 1..begin + end];
-        let (name, pattern) = place.split_once(':').unwrap_or((place, any));
+        let placeholder = &rest[begin + 1..begin + end];
+        let (name, pattern) = placeholder.split_once(':').unwrap_or((placeholder, any));
         let is_name = name.starts_with(|char: char| char.is_ascii_alphabetic() || char == '_')
             && name
                 .chars()
@@ -58,7 +58,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn places_become_expressions_and_expressions_stay() {
+    fn placeholders_become_regular_expressions() {
         let host = |text: &str| host(text).unwrap();
         assert_eq!(host("{x}.a.b"), r"^(?:[^.]+)\.a\.b$");
         assert_eq!(host("{x:[a-z]{2}}.a"), r"^(?:[a-z]{2})\.a$");

@@ -2,17 +2,17 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use skep_proxy::table::{Redirect, Rule, Scheme, Service, Step};
+use skep_proxy::table::{Middleware, Redirect, Rule, Scheme, Service};
 
 use super::arguments::Arguments;
-use super::services::usual_cookie;
+use super::services::default_cookie;
 use super::{boolean, list, rule, templates};
-use crate::builder::{Builder, Door, HTTPS, usual_doors};
-use crate::domains::authority;
+use crate::builder::{Builder, HTTPS, Listener, default_listeners};
+use crate::domains::issuer;
 use crate::{Backend, Labelled};
 
 /// Known ones that change nothing of what is served.
-const PASSED_OVER: [&str; 7] = [
+const IGNORED: [&str; 7] = [
     "enable",
     "docker.network",
     "tags",
@@ -23,16 +23,16 @@ const PASSED_OVER: [&str; 7] = [
 ];
 
 pub(super) fn read(service: &Labelled, arguments: &Arguments, builder: &mut Builder) {
-    for (word, keys) in frontends(service) {
+    for (segment, keys) in frontends(service) {
         let read = Frontend {
             service,
-            word: &word,
+            segment: &segment,
             keys: &keys,
         };
         if let Err((key, error)) = read.read(arguments, builder) {
             let label = format!("traefik.{key}");
             if let Some(rule) = keys.get("frontend.rule") {
-                builder.close(&word, &usual_doors(), rule);
+                builder.disable_domains(&segment, &default_listeners(), rule);
             }
             builder.problem(service, &label, format!("{error}: the route is disabled"));
         }
@@ -49,9 +49,9 @@ fn frontends(service: &Labelled) -> BTreeMap<String, BTreeMap<String, String>> {
             continue;
         };
         let (first, rest) = key.split_once('.').unwrap_or((key, ""));
-        let has_word = !["frontend", "backend", "docker"].contains(&first)
+        let has_segment = !["frontend", "backend", "docker"].contains(&first)
             && ["port", "protocol", "weight"].contains(&rest) | rest.starts_with("frontend.");
-        match has_word {
+        match has_segment {
             true => {
                 let keys = frontends.entry(first.to_owned()).or_default();
                 keys.insert(rest.to_owned(), value.clone());
@@ -75,17 +75,17 @@ fn frontends(service: &Labelled) -> BTreeMap<String, BTreeMap<String, String>> {
 
 struct Frontend<'a> {
     service: &'a Labelled,
-    word: &'a str,
+    segment: &'a str,
     keys: &'a BTreeMap<String, String>,
 }
 
-type Wrong = (String, String);
+type LabelError = (String, String);
 
 impl Frontend<'_> {
-    fn read(&self, arguments: &Arguments, builder: &mut Builder) -> Result<(), Wrong> {
-        let name = match self.word {
+    fn read(&self, arguments: &Arguments, builder: &mut Builder) -> Result<(), LabelError> {
+        let name = match self.segment {
             "" => format!("{}@traefik1", self.service.name),
-            word => format!("{}.{word}@traefik1", self.service.name),
+            segment => format!("{}.{segment}@traefik1", self.service.name),
         };
         let wrong = |key: &str| {
             let key = key.to_owned();
@@ -93,18 +93,18 @@ impl Frontend<'_> {
         };
         let usual = format!("Host:{}", self.service.name.replace('_', "-"));
         let text = self.keys.get("frontend.rule").unwrap_or(&usual);
-        let (rule, mut steps) = rule_of(text).map_err(wrong("frontend.rule"))?;
+        let (rule, mut middlewares) = rule_of(text).map_err(wrong("frontend.rule"))?;
         rule::check_patterns(&rule).map_err(wrong("frontend.rule"))?;
         let priority = rule::priority(self.keys.get("frontend.priority"), text);
         let priority = priority.map_err(wrong("frontend.priority"))?;
-        let doors = self
-            .doors(arguments)
+        let listeners = self
+            .listeners(arguments)
             .map_err(wrong("frontend.entryPoints"))?;
         let (backend, spec) = self.backend().map_err(wrong("port"))?;
         let guard = self.guard(arguments);
         let target = match guard {
             Ok(more) => {
-                steps.extend(more);
+                middlewares.extend(more);
                 Some(name.as_str())
             }
             Err((key, error)) => {
@@ -118,19 +118,19 @@ impl Frontend<'_> {
             }
         };
         builder.backend(&name, backend, spec);
-        builder.route(&name, &doors, &rule, priority, &steps, target);
-        if doors.iter().any(|door| door.has_tls) {
+        builder.route(&name, &listeners, &rule, priority, &middlewares, target);
+        if listeners.iter().any(|listener| listener.has_tls) {
             for host in super::middlewares::names(&rule) {
-                builder.certificate(&[host], authority(host));
+                builder.certificate(&[host], issuer(host));
             }
         }
         Ok(())
     }
 
-    fn doors(&self, arguments: &Arguments) -> Result<Vec<Door>, String> {
+    fn listeners(&self, arguments: &Arguments) -> Result<Vec<Listener>, String> {
         let named = self.keys.get("frontend.entrypoints");
         let named = list(named.unwrap_or(&arguments.default_entry_points));
-        let door = |name: &String| {
+        let listener = |name: &String| {
             let point = arguments.entry_points.0.get(&name.to_ascii_lowercase());
             let point = point.filter(|point| point.port != 0);
             let point =
@@ -141,12 +141,12 @@ impl Frontend<'_> {
                     "the middlewares of entry point {name:?} need Traefik 2 labels"
                 ));
             }
-            Ok(Door {
+            Ok(Listener {
                 port: point.port,
                 has_tls: point.port == HTTPS || point.has_tls,
             })
         };
-        named.iter().map(door).collect()
+        named.iter().map(listener).collect()
     }
 
     fn backend(&self) -> Result<(Backend, Service), String> {
@@ -164,7 +164,7 @@ impl Frontend<'_> {
         });
         let has_tls = self.keys.get("protocol").is_some_and(|it| it == "https");
         let service = Service {
-            sticky: is_sticky.then(usual_cookie),
+            sticky: is_sticky.then(default_cookie),
             scheme: if has_tls { Scheme::Https } else { Scheme::Http },
             ..Service::default()
         };
@@ -176,8 +176,8 @@ impl Frontend<'_> {
     }
 
     /// The frontend's middlewares. An unknown label may restrict access, so it disables the route.
-    fn guard(&self, arguments: &Arguments) -> Result<Vec<Step>, Wrong> {
-        let mut steps = Vec::new();
+    fn guard(&self, arguments: &Arguments) -> Result<Vec<Middleware>, LabelError> {
+        let mut middlewares = Vec::new();
         for (key, value) in self.keys {
             match key.as_str() {
                 "port"
@@ -186,33 +186,35 @@ impl Frontend<'_> {
                 | "frontend.entrypoints"
                 | "frontend.priority" => {}
                 "backend.loadbalancer.stickiness" | "backend.loadbalancer.sticky" => {}
-                "frontend.auth.basic" | "frontend.auth.basic.users" => steps.push(Step::Password {
-                    users: list(value).iter().map(|it| it.replace("$$", "$")).collect(),
-                    realm: "traefik".to_owned(),
-                    is_removed: false,
-                    user_header: None,
-                }),
+                "frontend.auth.basic" | "frontend.auth.basic.users" => {
+                    middlewares.push(Middleware::BasicAuth {
+                        users: list(value).iter().map(|it| it.replace("$$", "$")).collect(),
+                        realm: "traefik".to_owned(),
+                        is_removed: false,
+                        user_header: None,
+                    })
+                }
                 "frontend.redirect.entrypoint" => {
                     let point = arguments.entry_points.0.get(&value.to_ascii_lowercase());
                     let missing = || (key.clone(), format!("entry point {value:?} not found"));
-                    steps.push(Step::ToScheme {
+                    middlewares.push(Middleware::RedirectScheme {
                         scheme: "https".to_owned(),
                         port: Some(point.ok_or_else(missing)?.port),
                         redirect: Redirect::Found,
                     });
                 }
-                key if PASSED_OVER.contains(&key) => {}
+                key if IGNORED.contains(&key) => {}
                 key => return Err((key.to_owned(), "unsupported label".to_owned())),
             }
         }
-        Ok(steps)
+        Ok(middlewares)
     }
 }
 
 /// `Host:a.example,b.example;PathPrefixStrip:/api`
-fn rule_of(text: &str) -> Result<(Rule, Vec<Step>), String> {
+fn rule_of(text: &str) -> Result<(Rule, Vec<Middleware>), String> {
     let mut rules = Vec::new();
-    let mut steps = Vec::new();
+    let mut middlewares = Vec::new();
     for part in text.split(';').map(str::trim).filter(|it| !it.is_empty()) {
         let (name, values) = part
             .split_once(':')
@@ -239,11 +241,11 @@ fn rule_of(text: &str) -> Result<(Rule, Vec<Step>), String> {
             .collect::<Result<Vec<Rule>, String>>()?;
         rules.push(Rule::Any(found));
         if name.trim().to_ascii_lowercase().ends_with("strip") {
-            steps.push(Step::StripPrefix(values));
+            middlewares.push(Middleware::StripPrefix(values));
         }
     }
     match rules.is_empty() {
         true => Err("it is empty".to_owned()),
-        false => Ok((Rule::All(rules), steps)),
+        false => Ok((Rule::All(rules), middlewares)),
     }
 }

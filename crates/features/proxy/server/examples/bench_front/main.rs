@@ -18,7 +18,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result};
 
-use proxies::{Place, Proxy};
+use proxies::{Fixture, Proxy};
 
 const ROWS: [&str; 7] = [
     "answers a second, 64 kept connections",
@@ -41,7 +41,7 @@ struct Size {
 fn main() -> Result<()> {
     if std::env::args()
         .nth(1)
-        .is_some_and(|first| first == proxies::DOOR)
+        .is_some_and(|first| first == proxies::PROXY_ARGUMENT)
     {
         return Ok(skep_proxy::run("bench")?);
     }
@@ -60,14 +60,14 @@ fn main() -> Result<()> {
     if shipped.is_none() {
         eprintln!("the profile dist is not built: using the proxy in this program");
     }
-    let place = Place::new()?;
+    let fixture = Fixture::new()?;
     let mut proxies = vec![
-        Proxy::skep(&place, shipped.as_deref())?,
-        Proxy::nginx(&place)?,
-        Proxy::haproxy(&place)?,
+        Proxy::skep(&fixture, shipped.as_deref())?,
+        Proxy::nginx(&fixture)?,
+        Proxy::haproxy(&fixture)?,
     ];
-    proxies.extend(Proxy::traefik(&place)?);
-    let columns = measure(&place, &proxies, &size)?;
+    proxies.extend(Proxy::traefik(&fixture)?);
+    let columns = measure(&fixture, &proxies, &size)?;
     let names = proxies.iter().map(|proxy| format!("{:>10}", proxy.name));
     println!("{:<42}{}", "what", names.collect::<String>());
     for (row, what) in ROWS.iter().enumerate() {
@@ -89,11 +89,11 @@ fn main() -> Result<()> {
 }
 
 /// For each proxy its values, in the order of [`ROWS`].
-fn measure(place: &Place, proxies: &[Proxy], size: &Size) -> Result<Vec<Vec<f64>>> {
+fn measure(fixture: &Fixture, proxies: &[Proxy], size: &Size) -> Result<Vec<Vec<f64>>> {
     let idle: Vec<f64> = proxies.iter().map(|it| pss_mb(&it.processes())).collect();
     let mut rounds = vec![Vec::new(); proxies.len()];
     for _ in 0..size.rounds {
-        let direct = wrk(&format!("http://{}/", place.server), 1, size.seconds)?;
+        let direct = wrk(&format!("http://{}/", fixture.server), 1, size.seconds)?;
         for (proxy, rounds) in proxies.iter().zip(&mut rounds) {
             let url = format!("https://{}/", proxy.address);
             let before = processor_us(&proxy.processes());

@@ -16,7 +16,7 @@ use crate::await_listener;
 
 pub const NAME: &str = "bench.test";
 /// The argument with which this program runs as the proxy process.
-pub const DOOR: &str = "front-door";
+pub const PROXY_ARGUMENT: &str = "front-door";
 
 /// Ends with its owner.
 struct ChildGuard(Child);
@@ -81,7 +81,7 @@ tls:
 ";
 
 /// A folder with a certificate, and the server that all proxies lead to.
-pub struct Place {
+pub struct Fixture {
     /// It ends before its folder goes.
     _process: ChildGuard,
     folder: tempfile::TempDir,
@@ -93,7 +93,7 @@ fn free_address() -> Result<SocketAddr> {
     Ok(TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?.local_addr()?)
 }
 
-impl Place {
+impl Fixture {
     pub fn new() -> Result<Self> {
         let folder = tempfile::tempdir()?;
         let made = rcgen::generate_simple_self_signed(vec![NAME.to_owned()])?;
@@ -153,11 +153,13 @@ pub struct Proxy {
 
 impl Proxy {
     /// The reverse proxy's process, as a node's agent starts it.
-    pub fn skep(place: &Place, program: Option<&Path>) -> Result<Self> {
-        let socket = place.path().join("front.sock");
-        let hears = UnixListener::bind(&socket)?;
+    pub fn skep(fixture: &Fixture, program: Option<&Path>) -> Result<Self> {
+        let socket = fixture.path().join("front.sock");
+        let control_listener = UnixListener::bind(&socket)?;
         let mut command = Command::new(program.unwrap_or(&std::env::current_exe()?));
-        command.arg(DOOR).stdin(Stdio::from(OwnedFd::from(hears)));
+        command
+            .arg(PROXY_ARGUMENT)
+            .stdin(Stdio::from(OwnedFd::from(control_listener)));
         let process = ChildGuard(command.spawn()?);
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
         socket2::SockRef::from(&listener).listen(4_096)?;
@@ -168,7 +170,7 @@ impl Proxy {
         };
         table.entries.insert(address.port(), Entry::default());
         let service = Service {
-            tasks: [place.server].into(),
+            tasks: [fixture.server].into(),
             ..Service::default()
         };
         table.services.insert("bench".to_owned(), service);
@@ -178,11 +180,11 @@ impl Proxy {
             has_tls: true,
             rule: Rule::Host(NAME.to_owned()),
             priority: 1,
-            steps: Vec::new(),
+            middlewares: Vec::new(),
             target: Target::Service("bench".to_owned()),
         });
         let mut control = Control::connect(&socket)?;
-        control.ask(&Order::Certificates(vec![place.certificate.clone()]))?;
+        control.ask(&Order::Certificates(vec![fixture.certificate.clone()]))?;
         control.ask(&Order::Table(Box::new(table)))?;
         control.open(address.port(), &listener)?;
         Ok(Self {
@@ -192,9 +194,9 @@ impl Proxy {
         })
     }
 
-    pub fn nginx(place: &Place) -> Result<Self> {
+    pub fn nginx(fixture: &Fixture) -> Result<Self> {
         let address = free_address()?;
-        let process = start_nginx(place.path(), "nginx.conf", NGINX, address, place.server)?;
+        let process = start_nginx(fixture.path(), "nginx.conf", NGINX, address, fixture.server)?;
         let process = ChildGuard(process);
         await_listener(address)?;
         Ok(Self {
@@ -204,12 +206,12 @@ impl Proxy {
         })
     }
 
-    pub fn haproxy(place: &Place) -> Result<Self> {
+    pub fn haproxy(fixture: &Fixture) -> Result<Self> {
         let address = free_address()?;
-        let file = place.path().join("haproxy.cfg");
+        let file = fixture.path().join("haproxy.cfg");
         fs::write(
             &file,
-            settings(HAPROXY, place.path(), address, place.server),
+            settings(HAPROXY, fixture.path(), address, fixture.server),
         )?;
         let started = Command::new("haproxy")
             .args(["-q", "-f"])
@@ -225,12 +227,12 @@ impl Proxy {
     }
 
     /// None where it is not installed: Debian does not have it.
-    pub fn traefik(place: &Place) -> Result<Option<Self>> {
+    pub fn traefik(fixture: &Fixture) -> Result<Option<Self>> {
         let address = free_address()?;
-        let file = place.path().join("traefik.yml");
+        let file = fixture.path().join("traefik.yml");
         fs::write(
             &file,
-            settings(TRAEFIK, place.path(), address, place.server),
+            settings(TRAEFIK, fixture.path(), address, fixture.server),
         )?;
         let started = Command::new("traefik")
             .arg("--global.checknewversion=false")

@@ -16,7 +16,7 @@ use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
 /// Connections that are made at a time.
-const AT_ONCE: usize = 32;
+const CONCURRENCY: usize = 32;
 
 /// This process and those that it starts may have as many open files as the machine allows.
 pub fn allow_many_files() {
@@ -38,7 +38,7 @@ pub fn open(address: SocketAddr, count: usize) -> Result<Open> {
     let connections = runtime.block_on(async {
         let mut connections = Vec::new();
         while connections.len() < count {
-            let batch = (0..AT_ONCE.min(count - connections.len()))
+            let batch = (0..CONCURRENCY.min(count - connections.len()))
                 .map(|_| tokio::spawn(ask(address, crate::proxies::NAME.to_owned())));
             for asked in batch.collect::<Vec<_>>() {
                 connections.push(asked.await??);
@@ -71,7 +71,7 @@ pub fn handshakes(address: SocketAddr, time: Duration) -> Result<f64> {
         anyhow::Ok(count)
     };
     runtime()?.block_on(async {
-        let clients: Vec<_> = (0..AT_ONCE).map(|_| tokio::spawn(client())).collect();
+        let clients: Vec<_> = (0..CONCURRENCY).map(|_| tokio::spawn(client())).collect();
         let mut count = 0;
         for client in clients {
             count += client.await??;
@@ -115,10 +115,10 @@ async fn ask(address: SocketAddr, name: String) -> Result<TlsStream<TcpStream>> 
     ensure!(has_name, "the certificate is not that of {name}");
     let request = format!("GET / HTTP/1.1\r\nHost: {name}\r\n\r\n");
     stream.write_all(request.as_bytes()).await?;
-    let mut answer = vec![0; 1_024];
-    let length = stream.read(&mut answer).await?;
-    let answer = String::from_utf8_lossy(&answer[..length]).into_owned();
-    ensure!(answer.starts_with("HTTP/1.1 200"), "{answer}");
+    let mut response = vec![0; 1_024];
+    let length = stream.read(&mut response).await?;
+    let response = String::from_utf8_lossy(&response[..length]).into_owned();
+    ensure!(response.starts_with("HTTP/1.1 200"), "{response}");
     Ok(stream)
 }
 

@@ -12,14 +12,14 @@ use hyper::body::Incoming;
 use hyper::upgrade::OnUpgrade;
 use hyper_util::rt::TokioIo;
 
-use crate::context::{Visit, client_of};
+use crate::context::{RequestContext, client_of};
 use crate::middlewares::{Before, after, plain, redirect_to};
-use crate::proxy::{Proxy, Sent, Wishes};
+use crate::proxy::{Proxy, SendOptions, Sent};
 use crate::record::{Line, Record, header_text};
-use crate::request_body::Question;
+use crate::request_body::RequestBody;
 use crate::request_path;
-use crate::response_body::Answer;
-use crate::routes::{Asked, Route};
+use crate::response_body::ResponseBody;
+use crate::routes::{RequestInfo, Route};
 use crate::services::Service;
 use crate::shared::Serving;
 use crate::table::{LogFormat, Sticky};
@@ -41,29 +41,29 @@ pub(crate) struct Tunnel {
     pub _open: tokio::sync::watch::Receiver<()>,
 }
 
-pub(crate) async fn answer(
+pub(crate) async fn handle(
     proxy: &Proxy,
     from: From,
     request: Request<Incoming>,
-) -> Response<Answer> {
+) -> Response<ResponseBody> {
     let serving = proxy.shared.serving();
     let mut record = Box::new(Record::new());
     let (mut parts, body) = request.into_parts();
-    let Some(mut visit) = visit(&serving, from, &mut parts) else {
+    let Some(mut context) = context(&serving, from, &mut parts) else {
         let mut refusal = plain(StatusCode::BAD_REQUEST);
         let close = HeaderValue::from_static("close");
         refusal.headers_mut().insert(header::CONNECTION, close);
         return refusal;
     };
     if let Some(format) = serving.table.log {
-        record.set_line(line(format, &parts, &visit), &proxy.shared.log);
+        record.set_line(line(format, &parts, &context), &proxy.shared.log);
     }
-    let mut answer = match own(&serving, &parts, &visit) {
-        Some(answer) => answer,
-        None => match route(&serving, &parts, &visit) {
+    let mut response = match local(&serving, &parts, &context) {
+        Some(response) => response,
+        None => match route(&serving, &parts, &context) {
             Ok((route, service)) => {
-                record.figures = Some(Arc::clone(&service.figures));
-                service.figures.begin();
+                record.metrics = Some(Arc::clone(&service.metrics));
+                service.metrics.begin();
                 if let Some(line) = record.line_mut() {
                     line.route.clone_from(&route.name);
                 }
@@ -73,7 +73,7 @@ pub(crate) async fn answer(
                     &service,
                     parts,
                     body,
-                    &mut visit,
+                    &mut context,
                     &mut record,
                 )
                 .await
@@ -81,20 +81,20 @@ pub(crate) async fn answer(
             Err(status) => plain(status),
         },
     };
-    if answer.status().is_client_error() || answer.status().is_server_error() {
-        show_page(&serving, &mut answer);
+    if response.status().is_client_error() || response.status().is_server_error() {
+        show_page(&serving, &mut response);
     }
-    record.status = answer.status().as_u16();
-    record.places = visit.places;
+    record.status = response.status().as_u16();
+    record.permits = context.permits;
     if let Some(line) = record.line_mut() {
-        line.user = visit.user;
+        line.user = context.user;
     }
-    answer.body_mut().record = Some(record);
-    answer
+    response.body_mut().record = Some(record);
+    response
 }
 
 /// Builds the request's context, and normalises its path and headers. `None`: the request is ambiguous.
-fn visit(serving: &Serving, from: From, parts: &mut Parts) -> Option<Visit> {
+fn context(serving: &Serving, from: From, parts: &mut Parts) -> Option<RequestContext> {
     let mut hosts = parts.headers.get_all(header::HOST).iter();
     let named = hosts.next().cloned();
     let has_two = hosts.next().is_some();
@@ -124,7 +124,7 @@ fn visit(serving: &Serving, from: From, parts: &mut Parts) -> Option<Visit> {
     parts.headers.insert(header::HOST, host);
     let peer = from.peer.ip().to_canonical();
     let is_proxy = |address: &std::net::IpAddr| serving.trusts(from.port, address);
-    let visit = Visit {
+    let context = RequestContext {
         client: client_of(&parts.headers, peer, is_proxy),
         peer: from.peer,
         is_trusted: is_proxy(&peer),
@@ -135,31 +135,35 @@ fn visit(serving: &Serving, from: From, parts: &mut Parts) -> Option<Visit> {
         sent_host: None,
         max_body_bytes: u64::MAX,
         attempts: 1,
-        places: Vec::new(),
+        permits: Vec::new(),
     };
-    visit.drop_claims(&mut parts.headers);
-    Some(visit)
+    context.drop_untrusted_headers(&mut parts.headers);
+    Some(context)
 }
 
 /// Responses that precede all routes: ACME HTTP-01 challenges, and the redirect to HTTPS.
-fn own(serving: &Serving, parts: &Parts, visit: &Visit) -> Option<Response<Answer>> {
+fn local(
+    serving: &Serving,
+    parts: &Parts,
+    context: &RequestContext,
+) -> Option<Response<ResponseBody>> {
     if let Some(token) = parts.uri.path().strip_prefix(CHALLENGES)
         && let Some(expected) = serving.table.challenges.get(token)
     {
-        return Some(Response::new(Answer::whole(expected.clone())));
+        return Some(Response::new(ResponseBody::whole(expected.clone())));
     }
-    if visit.has_tls {
+    if context.has_tls {
         return None;
     }
-    let to = serving.entry(visit.port)?.to_https?;
-    let secure = Visit {
+    let to = serving.entry(context.port)?.to_https?;
+    let secure = RequestContext {
         port: to.port,
         has_tls: true,
-        host: visit.host.clone(),
+        host: context.host.clone(),
         user: None,
         sent_host: None,
-        places: Vec::new(),
-        ..*visit
+        permits: Vec::new(),
+        ..*context
     };
     let address = secure.address(parts);
     Some(redirect_to(&parts.method, &address, to.redirect))
@@ -168,22 +172,22 @@ fn own(serving: &Serving, parts: &Parts, visit: &Visit) -> Option<Response<Answe
 fn route(
     serving: &Serving,
     parts: &Parts,
-    visit: &Visit,
+    context: &RequestContext,
 ) -> Result<(Arc<Route>, Arc<Service>), StatusCode> {
-    let asked = Asked {
-        host: &visit.host,
+    let info = RequestInfo {
+        host: &context.host,
         path: parts.uri.path(),
         query: parts.uri.query().unwrap_or_default(),
         method: &parts.method,
         headers: &parts.headers,
-        client: visit.client,
+        client: context.client,
     };
-    let routes = serving.routes(visit.port, visit.has_tls);
+    let routes = serving.routes(context.port, context.has_tls);
     let routes = routes.ok_or(StatusCode::NOT_FOUND)?;
-    let route = routes.find(&asked).ok_or(StatusCode::NOT_FOUND)?;
+    let route = routes.find(&info).ok_or(StatusCode::NOT_FOUND)?;
     // The service may read `/%2Fadmin` as `/admin`, which another route protects.
-    if let Some(path) = &request_path::lenient_reading(asked.path) {
-        let other = routes.find(&Asked { path, ..asked });
+    if let Some(path) = &request_path::lenient_reading(info.path) {
+        let other = routes.find(&RequestInfo { path, ..info });
         if !other.is_some_and(|other| Arc::ptr_eq(other, route)) {
             return Err(StatusCode::BAD_REQUEST);
         }
@@ -203,35 +207,35 @@ async fn serve(
     service: &Arc<Service>,
     mut parts: Parts,
     body: Incoming,
-    visit: &mut Visit,
+    context: &mut RequestContext,
     record: &mut Record,
-) -> Response<Answer> {
+) -> Response<ResponseBody> {
     let before = Before::new(&parts.headers);
     let mut passed = 0;
-    let mut own = None;
-    for step in &route.steps {
-        own = match step.asks() {
-            Some(ask) => subrequests::before(proxy, ask, &mut parts, visit).await,
-            None => step.before(&mut parts, visit).await,
+    let mut local = None;
+    for middleware in &route.middlewares {
+        local = match middleware.forward_auth() {
+            Some(auth) => subrequests::before(proxy, auth, &mut parts, context).await,
+            None => middleware.before(&mut parts, context).await,
         };
         passed += 1;
-        if own.is_some() {
+        if local.is_some() {
             break;
         }
     }
-    let mut answer = match own {
-        Some(answer) => answer,
-        None => forward(proxy, service, parts, body, visit, record).await,
+    let mut response = match local {
+        Some(response) => response,
+        None => forward(proxy, service, parts, body, context, record).await,
     };
-    for step in route.steps[..passed].iter().rev() {
-        answer = match step.error_page(answer.status()) {
+    for middleware in route.middlewares[..passed].iter().rev() {
+        response = match middleware.error_page(response.status()) {
             Some((service, path)) => {
-                subrequests::error_page(proxy, service, &path, answer, visit).await
+                subrequests::error_page(proxy, service, &path, response, context).await
             }
-            None => after(step, &before, answer, visit),
+            None => after(middleware, &before, response, context),
         };
     }
-    answer
+    response
 }
 
 async fn forward(
@@ -239,15 +243,15 @@ async fn forward(
     service: &Arc<Service>,
     mut parts: Parts,
     body: Incoming,
-    visit: &mut Visit,
+    context: &mut RequestContext,
     record: &mut Record,
-) -> Response<Answer> {
+) -> Response<ResponseBody> {
     let upgrade = headers::upgrade(&parts);
     // Middlewares may have set some.
     drop_hop_headers(&mut parts.headers);
     parts.headers.remove(header::EXPECT);
-    visit.forward(&mut parts.headers);
-    if let Some(host) = visit.sent_host.take() {
+    context.forward(&mut parts.headers);
+    if let Some(host) = context.sent_host.take() {
         parts.headers.insert(header::HOST, host);
     }
     let cookie = service.spec.sticky.as_ref();
@@ -259,13 +263,13 @@ async fn forward(
         let tunnel = parts.extensions.remove::<Tunnel>();
         parts.extensions.remove::<OnUpgrade>().zip(tunnel)
     });
-    let left = visit.max_body_bytes;
-    let request = Request::from_parts(parts, Question::Client { body, left });
-    let wishes = Wishes {
+    let left = context.max_body_bytes;
+    let request = Request::from_parts(parts, RequestBody::Client { body, left });
+    let options = SendOptions {
         cookie: cookie.as_deref(),
-        attempts: visit.attempts,
+        attempts: context.attempts,
     };
-    let sent = match proxy.send(service, request, &wishes).await {
+    let sent = match proxy.send(service, request, &options).await {
         Ok(sent) => sent,
         Err(status) => return plain(status),
     };
@@ -279,19 +283,19 @@ async fn forward(
         }
         _ => None,
     };
-    let mut answer = take_over(sent, client.flatten());
+    let mut response = to_client(sent, client.flatten());
     if let Some(cookie) = set_cookie.and_then(|cookie| HeaderValue::from_str(&cookie).ok()) {
-        answer.headers_mut().append(header::SET_COOKIE, cookie);
+        response.headers_mut().append(header::SET_COOKIE, cookie);
     }
-    answer
+    response
 }
 
 /// The response for the client. After a protocol upgrade, bytes are copied in both directions.
-fn take_over(sent: Sent, client: Option<(OnUpgrade, Tunnel)>) -> Response<Answer> {
+fn to_client(sent: Sent, client: Option<(OnUpgrade, Tunnel)>) -> Response<ResponseBody> {
     let mut response = sent.response;
     if response.status() != StatusCode::SWITCHING_PROTOCOLS {
         drop_hop_headers(response.headers_mut());
-        return response.map(|body| Answer::passed(body, sent.lease));
+        return response.map(|body| ResponseBody::passed(body, sent.connection));
     }
     let Some((client, tunnel)) = client else {
         return plain(StatusCode::BAD_GATEWAY);
@@ -306,7 +310,7 @@ fn take_over(sent: Sent, client: Option<(OnUpgrade, Tunnel)>) -> Response<Answer
         let _ = tokio::io::copy_bidirectional(&mut client, &mut task).await;
         drop(tunnel);
     });
-    response.map(|_| Answer::whole(bytes::Bytes::new()))
+    response.map(|_| ResponseBody::whole(bytes::Bytes::new()))
 }
 
 fn cookie_value(headers: &HeaderMap, name: &str) -> Option<String> {
@@ -331,30 +335,30 @@ fn new_cookie(sticky: &Sticky, mark: &str) -> String {
 }
 
 /// Applies the swarm's error page to errors that the proxy itself generated.
-fn show_page(serving: &Serving, answer: &mut Response<Answer>) {
+fn show_page(serving: &Serving, response: &mut Response<ResponseBody>) {
     let Some(page) = &serving.table.error_page else {
         return;
     };
-    if !answer.body().is_own() {
+    if !response.body().is_own() {
         return;
     }
-    let status = answer.status();
+    let status = response.status();
     let words = status.canonical_reason().unwrap_or_default();
     let page = page
         .replace("{status}", status.as_str())
         .replace("{text}", words);
-    *answer.body_mut() = Answer::whole(page);
+    *response.body_mut() = ResponseBody::whole(page);
     let html = HeaderValue::from_static("text/html; charset=utf-8");
-    answer.headers_mut().insert(header::CONTENT_TYPE, html);
+    response.headers_mut().insert(header::CONTENT_TYPE, html);
 }
 
-fn line(format: LogFormat, parts: &Parts, visit: &Visit) -> Line {
+fn line(format: LogFormat, parts: &Parts, context: &RequestContext) -> Line {
     let path = parts.uri.path_and_query().map_or("/", |path| path.as_str());
     Line {
         format,
-        client: visit.client,
+        client: context.client,
         user: None,
-        host: visit.host.clone(),
+        host: context.host.clone(),
         request: format!("{} {path} {:?}", parts.method, parts.version),
         referrer: header_text(&parts.headers, header::REFERER),
         agent: header_text(&parts.headers, header::USER_AGENT),

@@ -3,9 +3,9 @@
 use http::request::Parts;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Response, StatusCode, header};
 
-use super::{StepError, plain};
+use super::{MiddlewareError, plain};
 use crate::pattern::Pattern;
-use crate::response_body::Answer;
+use crate::response_body::ResponseBody;
 use crate::table::Cors;
 
 #[derive(Debug)]
@@ -15,20 +15,21 @@ pub(crate) struct CorsRules {
     /// The same for every origin that is allowed.
     always: Vec<(HeaderName, HeaderValue)>,
     /// For preflight requests.
-    ahead: Vec<(HeaderName, HeaderValue)>,
+    preflight: Vec<(HeaderName, HeaderValue)>,
 }
 
 impl CorsRules {
-    pub fn new(cors: &Cors) -> Result<Self, StepError> {
+    pub fn new(cors: &Cors) -> Result<Self, MiddlewareError> {
         let patterns = cors.origin_patterns.iter().map(|it| Pattern::new(it));
         let mut always = Vec::new();
-        let mut ahead = Vec::new();
+        let mut preflight = Vec::new();
         let put = |list: &mut Vec<_>, name: HeaderName, value: String| {
             if !value.is_empty() {
-                let value = HeaderValue::from_str(&value).map_err(|_| StepError::Header(value))?;
+                let value =
+                    HeaderValue::from_str(&value).map_err(|_| MiddlewareError::Header(value))?;
                 list.push((name, value));
             }
-            Ok::<(), StepError>(())
+            Ok::<(), MiddlewareError>(())
         };
         let exposed = cors.exposed.join(",");
         put(&mut always, header::ACCESS_CONTROL_EXPOSE_HEADERS, exposed)?;
@@ -37,11 +38,19 @@ impl CorsRules {
             put(&mut always, name, "true".to_owned())?;
         }
         let (methods, headers) = (cors.methods.join(","), cors.headers.join(","));
-        put(&mut ahead, header::ACCESS_CONTROL_ALLOW_METHODS, methods)?;
-        put(&mut ahead, header::ACCESS_CONTROL_ALLOW_HEADERS, headers)?;
+        put(
+            &mut preflight,
+            header::ACCESS_CONTROL_ALLOW_METHODS,
+            methods,
+        )?;
+        put(
+            &mut preflight,
+            header::ACCESS_CONTROL_ALLOW_HEADERS,
+            headers,
+        )?;
         let age = cors.max_age_seconds.map(|seconds| seconds.to_string());
         put(
-            &mut ahead,
+            &mut preflight,
             header::ACCESS_CONTROL_MAX_AGE,
             age.unwrap_or_default(),
         )?;
@@ -49,38 +58,40 @@ impl CorsRules {
             origins: cors.origins.clone(),
             patterns: patterns.collect::<Result<_, _>>()?,
             always,
-            ahead,
+            preflight,
         })
     }
 
     /// Answers a preflight request.
-    pub fn before(&self, parts: &Parts) -> Option<Response<Answer>> {
-        let is_ahead = parts.method == Method::OPTIONS
+    pub fn before(&self, parts: &Parts) -> Option<Response<ResponseBody>> {
+        let is_preflight = parts.method == Method::OPTIONS
             && parts
                 .headers
                 .contains_key(header::ACCESS_CONTROL_REQUEST_METHOD)
             && parts.headers.contains_key(header::ORIGIN);
-        if !is_ahead {
+        if !is_preflight {
             return None;
         }
-        let mut answer = plain(StatusCode::OK);
-        *answer.body_mut() = Answer::whole(bytes::Bytes::new());
-        answer.headers_mut().extend(self.ahead.iter().cloned());
-        Some(answer)
+        let mut response = plain(StatusCode::OK);
+        *response.body_mut() = ResponseBody::whole(bytes::Bytes::new());
+        response
+            .headers_mut()
+            .extend(self.preflight.iter().cloned());
+        Some(response)
     }
 
     pub fn after(
         &self,
-        mut answer: Response<Answer>,
+        mut response: Response<ResponseBody>,
         origin: Option<&HeaderValue>,
-    ) -> Response<Answer> {
-        let headers: &mut HeaderMap = answer.headers_mut();
+    ) -> Response<ResponseBody> {
+        let headers: &mut HeaderMap = response.headers_mut();
         if let Some(allowed) = origin.and_then(|origin| self.allowed(origin)) {
             headers.insert(header::ACCESS_CONTROL_ALLOW_ORIGIN, allowed);
             headers.extend(self.always.iter().cloned());
         }
         headers.append(header::VARY, HeaderValue::from_static("Origin"));
-        answer
+        response
     }
 
     fn allowed(&self, origin: &HeaderValue) -> Option<HeaderValue> {

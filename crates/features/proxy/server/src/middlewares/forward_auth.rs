@@ -3,14 +3,14 @@
 use http::request::Parts;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Request, Uri, header};
 
-use super::{StepError, header_name, with_dashes};
-use crate::context::{Visit, forwarded};
+use super::{MiddlewareError, header_name, with_dashes};
+use crate::context::{RequestContext, forwarded};
 use crate::pattern::Pattern;
-use crate::request_body::Question;
-use crate::table::Step;
+use crate::request_body::RequestBody;
+use crate::table::Middleware;
 
 #[derive(Debug)]
-pub(crate) struct Ask {
+pub(crate) struct ForwardAuth {
     uri: Uri,
     copied: Vec<HeaderName>,
     copied_pattern: Option<Pattern>,
@@ -18,19 +18,19 @@ pub(crate) struct Ask {
     trusts_forwarded: bool,
 }
 
-impl Ask {
-    pub fn new(step: &Step) -> Result<Self, StepError> {
-        let Step::AskAbout {
+impl ForwardAuth {
+    pub fn new(middleware: &Middleware) -> Result<Self, MiddlewareError> {
+        let Middleware::ForwardAuth {
             address,
             copied,
             copied_pattern,
             shown,
             trusts_forwarded,
-        } = step
+        } = middleware
         else {
-            return Err(StepError::Address(format!("{step:?}")));
+            return Err(MiddlewareError::Address(format!("{middleware:?}")));
         };
-        let wrong = || StepError::Address(address.clone());
+        let wrong = || MiddlewareError::Address(address.clone());
         let uri: Uri = address.parse().map_err(|_| wrong())?;
         if uri.host().is_none() {
             return Err(wrong());
@@ -51,18 +51,18 @@ impl Ask {
     }
 
     /// The request to the auth service.
-    pub fn question(&self, parts: &Parts, visit: &Visit) -> Request<Question> {
-        let mut question = Request::new(Question::Whole(bytes::Bytes::new()));
-        *question.method_mut() = Method::GET;
-        *question.uri_mut() = self.uri.clone();
-        *question.headers_mut() = self.headers(parts, visit);
-        question
+    pub fn request(&self, parts: &Parts, context: &RequestContext) -> Request<RequestBody> {
+        let mut request = Request::new(RequestBody::Whole(bytes::Bytes::new()));
+        *request.method_mut() = Method::GET;
+        *request.uri_mut() = self.uri.clone();
+        *request.headers_mut() = self.headers(parts, context);
+        request
     }
 
-    fn headers(&self, parts: &Parts, visit: &Visit) -> HeaderMap {
+    fn headers(&self, parts: &Parts, context: &RequestContext) -> HeaderMap {
         let mut headers = HeaderMap::new();
         for (name, value) in &parts.headers {
-            let is_ours = forwarded(name) && !(self.trusts_forwarded && visit.is_trusted);
+            let is_ours = forwarded(name) && !(self.trusts_forwarded && context.is_trusted);
             let is_shown = self.shown.is_empty() || self.shown.contains(name);
             let is_of_content = [header::CONTENT_LENGTH, header::TRANSFER_ENCODING].contains(name);
             if is_shown && !is_ours && !is_of_content && *name != header::HOST {
@@ -72,10 +72,10 @@ impl Ask {
         let path = parts.uri.path_and_query().map_or("/", |path| path.as_str());
         for (name, value) in [
             ("x-forwarded-method", parts.method.as_str()),
-            ("x-forwarded-proto", visit.scheme()),
-            ("x-forwarded-host", &visit.host_with_port()),
+            ("x-forwarded-proto", context.scheme()),
+            ("x-forwarded-host", &context.host_with_port()),
             ("x-forwarded-uri", path),
-            ("x-forwarded-for", &visit.client.to_string()),
+            ("x-forwarded-for", &context.client.to_string()),
         ] {
             if let Ok(value) = HeaderValue::from_str(value)
                 && !(self.trusts_forwarded && headers.contains_key(name))
@@ -136,7 +136,7 @@ mod tests {
             };
             pairs.iter().map(pair).collect()
         };
-        let ask = Ask::new(&Step::AskAbout {
+        let auth = ForwardAuth::new(&Middleware::ForwardAuth {
             address: "http://auth/".to_owned(),
             copied: vec!["Remote-User".to_owned()],
             copied_pattern: Some("^X-Auth-".to_owned()),
@@ -150,8 +150,8 @@ mod tests {
             ("x-auth-role", "admin"),
             ("x_auth_name", "root"),
         ]);
-        let answer = headers(&[("x-auth-name", "ann"), ("server", "auth")]);
-        ask.unwrap().copy(&answer, &mut request);
+        let response = headers(&[("x-auth-name", "ann"), ("server", "auth")]);
+        auth.unwrap().copy(&response, &mut request);
         assert_eq!(
             request,
             headers(&[("accept", "*/*"), ("x-auth-name", "ann")])

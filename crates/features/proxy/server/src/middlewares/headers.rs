@@ -3,24 +3,24 @@
 use http::request::Parts;
 use http::{HeaderMap, HeaderName, HeaderValue, Response, header};
 
-use super::{StepError, header_name};
-use crate::context::Visit;
-use crate::response_body::Answer;
+use super::{MiddlewareError, header_name};
+use crate::context::RequestContext;
+use crate::response_body::ResponseBody;
 use crate::table::{HeaderChange, StrictTransport};
 
 #[derive(Debug)]
 pub(crate) struct Headers {
     request: Vec<(HeaderName, Option<HeaderValue>)>,
-    answer: Vec<(HeaderName, Option<HeaderValue>)>,
+    response: Vec<(HeaderName, Option<HeaderValue>)>,
     strict_transport: Option<(HeaderValue, bool)>,
 }
 
 impl Headers {
     pub fn new(
         request: &[HeaderChange],
-        answer: &[HeaderChange],
+        response: &[HeaderChange],
         strict_transport: Option<StrictTransport>,
-    ) -> Result<Self, StepError> {
+    ) -> Result<Self, MiddlewareError> {
         let strict_transport = strict_transport.map(|wanted| {
             let mut value = format!("max-age={}", wanted.seconds);
             if wanted.with_subdomains {
@@ -29,42 +29,46 @@ impl Headers {
             if wanted.is_preloaded {
                 value.push_str("; preload");
             }
-            let value = HeaderValue::from_str(&value).map_err(|_| StepError::Header(value));
+            let value = HeaderValue::from_str(&value).map_err(|_| MiddlewareError::Header(value));
             value.map(|value| (value, wanted.is_forced))
         });
         Ok(Self {
             request: request.iter().map(read).collect::<Result<_, _>>()?,
-            answer: answer.iter().map(read).collect::<Result<_, _>>()?,
+            response: response.iter().map(read).collect::<Result<_, _>>()?,
             strict_transport: strict_transport.transpose()?,
         })
     }
 
-    pub fn before(&self, parts: &mut Parts, visit: &mut Visit) {
+    pub fn before(&self, parts: &mut Parts, context: &mut RequestContext) {
         for (name, value) in &self.request {
             if *name == header::HOST
                 && let Some(host) = value
             {
-                visit.sent_host = Some(host.clone());
+                context.sent_host = Some(host.clone());
             }
         }
         change(&mut parts.headers, &self.request);
     }
 
-    pub fn after(&self, mut answer: Response<Answer>, visit: &Visit) -> Response<Answer> {
-        change(answer.headers_mut(), &self.answer);
+    pub fn after(
+        &self,
+        mut response: Response<ResponseBody>,
+        context: &RequestContext,
+    ) -> Response<ResponseBody> {
+        change(response.headers_mut(), &self.response);
         if let Some((value, is_forced)) = &self.strict_transport
-            && (visit.has_tls || *is_forced)
+            && (context.has_tls || *is_forced)
         {
             let name = header::STRICT_TRANSPORT_SECURITY;
-            answer.headers_mut().insert(name, value.clone());
+            response.headers_mut().insert(name, value.clone());
         }
-        answer
+        response
     }
 }
 
-fn read(change: &HeaderChange) -> Result<(HeaderName, Option<HeaderValue>), StepError> {
+fn read(change: &HeaderChange) -> Result<(HeaderName, Option<HeaderValue>), MiddlewareError> {
     let name = header_name(&change.name)?;
-    let wrong = |_| StepError::Header(format!("{}: {}", change.name, change.value));
+    let wrong = |_| MiddlewareError::Header(format!("{}: {}", change.name, change.value));
     let value = match change.value.as_str() {
         "" => None,
         value => Some(HeaderValue::from_str(value).map_err(wrong)?),

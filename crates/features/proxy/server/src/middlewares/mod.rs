@@ -1,4 +1,4 @@
-//! Middlewares, compiled from the table's [`Step`].
+//! Middlewares, compiled from the table's [`Middleware`].
 
 mod cors;
 mod forward_auth;
@@ -16,46 +16,46 @@ use http::request::Parts;
 use http::{HeaderName, HeaderValue, Response, StatusCode, header};
 use ipnet::IpNet;
 
-use crate::context::Visit;
+use crate::context::RequestContext;
 use crate::pattern::{Pattern, PatternError};
-use crate::permit::Place;
-use crate::response_body::Answer;
-use crate::table::{Redirect, Step};
+use crate::permit::Permit;
+use crate::response_body::ResponseBody;
+use crate::table::{Middleware, Redirect};
 
 use cors::CorsRules;
-pub(crate) use forward_auth::Ask;
+pub(crate) use forward_auth::ForwardAuth;
 use headers::Headers;
 use passwords::Passwords;
-use rate_limit::Rates;
+use rate_limit::RateLimiter;
 pub(crate) use responses::{Before, after, plain, redirect_to};
 
 #[derive(Debug)]
 pub(crate) enum Action {
-    ToScheme {
+    RedirectScheme {
         scheme: String,
         port: Option<u16>,
         redirect: Redirect,
     },
-    ToAddress {
+    RedirectRegex {
         pattern: Pattern,
         replacement: String,
         redirect: Redirect,
     },
-    Password(Arc<Passwords>),
+    BasicAuth(Arc<Passwords>),
     Headers(Headers),
     Cors(Box<CorsRules>),
-    AskAbout(Box<Ask>),
+    ForwardAuth(Box<ForwardAuth>),
     Path(paths::Change),
     Compress {
         min_bytes: u64,
         excluded: Vec<String>,
     },
-    AllowFrom {
+    IpAllowList {
         ranges: Vec<IpNet>,
         depth: usize,
     },
-    RateLimit(Rates),
-    AtOnce {
+    RateLimit(RateLimiter),
+    InFlightLimit {
         limit: usize,
         now: Arc<AtomicUsize>,
     },
@@ -69,7 +69,7 @@ pub(crate) enum Action {
 }
 
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum StepError {
+pub(crate) enum MiddlewareError {
     #[error(transparent)]
     Pattern(#[from] PatternError),
     #[error("invalid header {0:?}")]
@@ -79,69 +79,71 @@ pub(crate) enum StepError {
 }
 
 impl Action {
-    pub fn new(step: &Step) -> Result<Self, StepError> {
-        Ok(match step {
-            Step::ToScheme {
+    pub fn new(middleware: &Middleware) -> Result<Self, MiddlewareError> {
+        Ok(match middleware {
+            Middleware::RedirectScheme {
                 scheme,
                 port,
                 redirect,
-            } => Self::ToScheme {
+            } => Self::RedirectScheme {
                 scheme: scheme.clone(),
                 port: *port,
                 redirect: *redirect,
             },
-            Step::ToAddress {
+            Middleware::RedirectRegex {
                 pattern,
                 replacement,
                 redirect,
-            } => Self::ToAddress {
+            } => Self::RedirectRegex {
                 pattern: Pattern::new(pattern)?,
                 replacement: replacement.clone(),
                 redirect: *redirect,
             },
-            Step::Password {
+            Middleware::BasicAuth {
                 users,
                 realm,
                 is_removed,
                 user_header,
             } => {
                 let user_header = user_header.as_deref().map(header_name).transpose()?;
-                Self::Password(Arc::new(Passwords::new(
+                Self::BasicAuth(Arc::new(Passwords::new(
                     users,
                     realm,
                     *is_removed,
                     user_header,
                 )))
             }
-            Step::Headers {
+            Middleware::Headers {
                 request,
-                answer,
+                response,
                 strict_transport,
-            } => Self::Headers(Headers::new(request, answer, strict_transport.clone())?),
-            Step::Cors(cors) => Self::Cors(Box::new(CorsRules::new(cors)?)),
-            Step::AskAbout { .. } => Self::AskAbout(Box::new(Ask::new(step)?)),
-            Step::Compress {
+            } => Self::Headers(Headers::new(request, response, strict_transport.clone())?),
+            Middleware::Cors(cors) => Self::Cors(Box::new(CorsRules::new(cors)?)),
+            Middleware::ForwardAuth { .. } => {
+                Self::ForwardAuth(Box::new(ForwardAuth::new(middleware)?))
+            }
+            Middleware::Compress {
                 min_bytes,
                 excluded,
             } => Self::Compress {
                 min_bytes: *min_bytes,
                 excluded: excluded.clone(),
             },
-            Step::AllowFrom { ranges, depth } => Self::AllowFrom {
+            Middleware::IpAllowList { ranges, depth } => Self::IpAllowList {
                 ranges: ranges.clone(),
                 depth: *depth,
             },
-            Step::RateLimit {
+            Middleware::RateLimit {
                 average,
                 period_ms,
                 burst,
-            } => Self::RateLimit(Rates::new(*average, *period_ms, *burst)),
-            Step::AtOnce(limit) => Self::AtOnce {
+            } => Self::RateLimit(RateLimiter::new(*average, *period_ms, *burst)),
+            Middleware::InFlightLimit(limit) => Self::InFlightLimit {
                 limit: *limit,
                 now: Arc::default(),
             },
-            Step::BodyLimit(bytes) => Self::BodyLimit(*bytes),
-            Step::ErrorPages {
+            Middleware::BodyLimit(bytes) => Self::BodyLimit(*bytes),
+            Middleware::ErrorPages {
                 codes,
                 service,
                 query,
@@ -150,78 +152,82 @@ impl Action {
                 service: service.clone(),
                 query: query.clone(),
             },
-            Step::Retry(attempts) => Self::Retry(*attempts),
-            Step::StripPrefix(_)
-            | Step::StripPattern(_)
-            | Step::AddPrefix(_)
-            | Step::ReplacePath(_)
-            | Step::ReplacePathPattern { .. } => Self::Path(paths::Change::new(step)?),
+            Middleware::Retry(attempts) => Self::Retry(*attempts),
+            Middleware::StripPrefix(_)
+            | Middleware::StripPattern(_)
+            | Middleware::AddPrefix(_)
+            | Middleware::ReplacePath(_)
+            | Middleware::ReplacePathPattern { .. } => Self::Path(paths::Change::new(middleware)?),
         })
     }
 
-    /// Changes a request, or responds instead of the service. The caller handles forward auth ([`Action::asks`]).
-    pub async fn before(&self, parts: &mut Parts, visit: &mut Visit) -> Option<Response<Answer>> {
+    /// Changes a request, or responds instead of the service. The caller handles forward auth ([`Action::forward_auth`]).
+    pub async fn before(
+        &self,
+        parts: &mut Parts,
+        context: &mut RequestContext,
+    ) -> Option<Response<ResponseBody>> {
         match self {
-            Self::ToScheme {
+            Self::RedirectScheme {
                 scheme,
                 port,
                 redirect,
-            } => responses::to_scheme(parts, visit, scheme, *port, *redirect),
-            Self::ToAddress {
+            } => responses::to_scheme(parts, context, scheme, *port, *redirect),
+            Self::RedirectRegex {
                 pattern,
                 replacement,
                 redirect,
             } => {
-                let changed = pattern.replace(&visit.address(parts), replacement)?;
+                let changed = pattern.replace(&context.address(parts), replacement)?;
                 Some(redirect_to(&parts.method, &changed, *redirect))
             }
-            Self::Password(passwords) => Passwords::check(passwords, parts, visit).await,
+            Self::BasicAuth(passwords) => Passwords::check(passwords, parts, context).await,
             Self::Headers(headers) => {
-                headers.before(parts, visit);
+                headers.before(parts, context);
                 None
             }
             Self::Cors(cors) => cors.before(parts),
             Self::Path(change) => (!change.apply(parts)).then(|| plain(StatusCode::BAD_REQUEST)),
-            Self::AllowFrom { ranges, depth } => {
-                let client = visit.client_at(parts, *depth);
+            Self::IpAllowList { ranges, depth } => {
+                let client = context.client_at(parts, *depth);
                 let is_allowed =
                     client.is_some_and(|client| ranges.iter().any(|range| range.contains(&client)));
                 (!is_allowed).then(|| plain(StatusCode::FORBIDDEN))
             }
-            Self::RateLimit(rates) => {
-                let wait = rates.take(visit.client)?;
-                let mut answer = plain(StatusCode::TOO_MANY_REQUESTS);
+            Self::RateLimit(limiter) => {
+                let wait = limiter.take(context.client)?;
+                let mut response = plain(StatusCode::TOO_MANY_REQUESTS);
                 let seconds = HeaderValue::from(wait.as_secs() + 1);
-                answer.headers_mut().insert(header::RETRY_AFTER, seconds);
-                Some(answer)
+                response.headers_mut().insert(header::RETRY_AFTER, seconds);
+                Some(response)
             }
-            Self::AtOnce { limit, now } => match Place::take(now, *limit) {
-                Some(place) => {
-                    visit.places.push(place);
+            Self::InFlightLimit { limit, now } => match Permit::take(now, *limit) {
+                Some(permit) => {
+                    context.permits.push(permit);
                     None
                 }
                 None => Some(plain(StatusCode::TOO_MANY_REQUESTS)),
             },
             Self::BodyLimit(bytes) => {
-                visit.max_body_bytes = visit.max_body_bytes.min(*bytes);
+                context.max_body_bytes = context.max_body_bytes.min(*bytes);
                 let length = parts.headers.get(header::CONTENT_LENGTH);
                 let length = length.and_then(|length| length.to_str().ok()?.parse::<u64>().ok());
                 (length > Some(*bytes)).then(|| plain(StatusCode::PAYLOAD_TOO_LARGE))
             }
             Self::Retry(attempts) => {
-                visit.attempts = (*attempts).max(1);
+                context.attempts = (*attempts).max(1);
                 None
             }
-            Self::AskAbout(_) | Self::Compress { .. } | Self::ErrorPages { .. } => None,
+            Self::ForwardAuth(_) | Self::Compress { .. } | Self::ErrorPages { .. } => None,
         }
     }
 }
 
 impl Action {
     /// The forward auth that has to allow a request.
-    pub fn asks(&self) -> Option<&Ask> {
+    pub fn forward_auth(&self) -> Option<&ForwardAuth> {
         match self {
-            Self::AskAbout(ask) => Some(ask),
+            Self::ForwardAuth(auth) => Some(auth),
             _ => None,
         }
     }
@@ -250,6 +256,6 @@ fn with_dashes(name: &HeaderName) -> String {
     name.as_str().replace('_', "-")
 }
 
-fn header_name(name: &str) -> Result<HeaderName, StepError> {
-    HeaderName::from_bytes(name.as_bytes()).map_err(|_| StepError::Header(name.to_owned()))
+fn header_name(name: &str) -> Result<HeaderName, MiddlewareError> {
+    HeaderName::from_bytes(name.as_bytes()).map_err(|_| MiddlewareError::Header(name.to_owned()))
 }

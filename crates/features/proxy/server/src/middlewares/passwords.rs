@@ -10,8 +10,8 @@ use http::{HeaderName, HeaderValue, Response, StatusCode, header};
 use parking_lot::Mutex;
 
 use super::{hashes, plain};
-use crate::context::Visit;
-use crate::response_body::Answer;
+use crate::context::RequestContext;
+use crate::response_body::ResponseBody;
 
 /// Passwords that were right, as keyed digests: a hash of bcrypt takes far longer than the request that it guards.
 const REMEMBERED: usize = 1_024;
@@ -60,8 +60,8 @@ impl Passwords {
     pub async fn check(
         this: &Arc<Self>,
         parts: &mut Parts,
-        visit: &mut Visit,
-    ) -> Option<Response<Answer>> {
+        visit: &mut RequestContext,
+    ) -> Option<Response<ResponseBody>> {
         let given = parts.headers.get(header::AUTHORIZATION).and_then(read);
         let Some((user, password)) = given else {
             return Some(this.refusal());
@@ -108,7 +108,7 @@ impl Passwords {
         is_right
     }
 
-    fn refusal(&self) -> Response<Answer> {
+    fn refusal(&self) -> Response<ResponseBody> {
         let mut answer = plain(StatusCode::UNAUTHORIZED);
         let wanted = format!("Basic realm=\"{}\"", self.realm);
         if let Ok(wanted) = HeaderValue::from_str(&wanted) {

@@ -4,10 +4,10 @@
 use http::request::Parts;
 use http::{HeaderName, HeaderValue, Uri};
 
-use super::StepError;
+use super::MiddlewareError;
 use crate::pattern::Pattern;
 use crate::request_path::{has_dot_segment, normalize_encoding, with_path};
-use crate::table::Step;
+use crate::table::Middleware;
 
 const PREFIX: HeaderName = HeaderName::from_static("x-forwarded-prefix");
 const REPLACED: HeaderName = HeaderName::from_static("x-replaced-path");
@@ -22,25 +22,25 @@ pub(crate) enum Change {
 }
 
 impl Change {
-    pub fn new(step: &Step) -> Result<Self, StepError> {
-        Ok(match step {
-            Step::StripPrefix(prefixes) => Self::Strip(
+    pub fn new(middleware: &Middleware) -> Result<Self, MiddlewareError> {
+        Ok(match middleware {
+            Middleware::StripPrefix(prefixes) => Self::Strip(
                 prefixes
                     .iter()
                     .map(|it| normalize_encoding(it).into())
                     .collect(),
             ),
-            Step::StripPattern(patterns) => {
+            Middleware::StripPattern(patterns) => {
                 let anchored = |pattern: &String| Pattern::new(&format!("^(?:{pattern})"));
                 Self::StripPattern(patterns.iter().map(anchored).collect::<Result<_, _>>()?)
             }
-            Step::AddPrefix(prefix) => Self::Add(prefix.clone()),
-            Step::ReplacePath(path) => Self::Replace(path.clone()),
-            Step::ReplacePathPattern {
+            Middleware::AddPrefix(prefix) => Self::Add(prefix.clone()),
+            Middleware::ReplacePath(path) => Self::Replace(path.clone()),
+            Middleware::ReplacePathPattern {
                 pattern,
                 replacement,
             } => Self::ReplacePattern(Pattern::new(pattern)?, replacement.clone()),
-            other => return Err(StepError::Address(format!("{other:?}"))),
+            other => return Err(MiddlewareError::Address(format!("{other:?}"))),
         })
     }
 
@@ -94,9 +94,9 @@ mod tests {
     use super::*;
 
     #[track_caller]
-    fn check(step: &Step, from: &str, to: &str, header: Option<(&HeaderName, &str)>) {
+    fn check(middleware: &Middleware, from: &str, to: &str, header: Option<(&HeaderName, &str)>) {
         let (mut parts, ()) = http::Request::get(from).body(()).unwrap().into_parts();
-        assert!(Change::new(step).unwrap().apply(&mut parts));
+        assert!(Change::new(middleware).unwrap().apply(&mut parts));
         assert_eq!(parts.uri, to);
         if let Some((name, value)) = header {
             assert_eq!(parts.headers[name], value);
@@ -107,23 +107,23 @@ mod tests {
 
     #[test]
     fn paths_change_and_say_so() {
-        let strip = Step::StripPrefix(vec!["/api".to_owned(), "/x/".to_owned()]);
+        let strip = Middleware::StripPrefix(vec!["/api".to_owned(), "/x/".to_owned()]);
         check(&strip, "/api/v1?a=1", "/v1?a=1", Some((&PREFIX, "/api")));
         check(&strip, "/api", "/", Some((&PREFIX, "/api")));
         check(&strip, "/x/y", "/y", Some((&PREFIX, "/x/")));
         check(&strip, "/b/api", "/b/api", None);
-        let pattern = Step::StripPattern(vec!["/v[0-9]+".to_owned()]);
+        let pattern = Middleware::StripPattern(vec!["/v[0-9]+".to_owned()]);
         check(&pattern, "/v12/a", "/a", Some((&PREFIX, "/v12")));
         check(&pattern, "/a/v12", "/a/v12", None);
         check(
-            &Step::AddPrefix("/app".to_owned()),
+            &Middleware::AddPrefix("/app".to_owned()),
             "/a?b",
             "/app/a?b",
             None,
         );
-        let replace = Step::ReplacePath("/one".to_owned());
+        let replace = Middleware::ReplacePath("/one".to_owned());
         check(&replace, "/a", "/one", Some((&REPLACED, "/a")));
-        let replace = Step::ReplacePathPattern {
+        let replace = Middleware::ReplacePathPattern {
             pattern: "^/old/(.*)".to_owned(),
             replacement: "/new/$1".to_owned(),
         };

@@ -7,10 +7,10 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 
 /// Clients that are remembered. When there are more, those that have not asked for a while are forgotten.
-const CLIENTS: usize = 65_536;
+const MAX_CLIENTS: usize = 65_536;
 
 #[derive(Debug)]
-pub(crate) struct Rates {
+pub(crate) struct RateLimiter {
     /// The time that one request costs.
     cost: Duration,
     /// The burst: how far ahead of its rate a client may be.
@@ -19,7 +19,7 @@ pub(crate) struct Rates {
     paid: Mutex<HashMap<IpAddr, Instant>>,
 }
 
-impl Rates {
+impl RateLimiter {
     pub fn new(average: u64, period_ms: u64, burst: u64) -> Self {
         let period = Duration::from_millis(period_ms.max(1));
         // No average: no limit.
@@ -44,9 +44,9 @@ impl Rates {
             return None;
         }
         let mut paid = self.paid.lock();
-        if paid.len() >= CLIENTS {
+        if paid.len() >= MAX_CLIENTS {
             paid.retain(|_, paid| *paid > now);
-            if paid.len() >= CLIENTS {
+            if paid.len() >= MAX_CLIENTS {
                 paid.clear();
             }
         }
@@ -67,11 +67,11 @@ mod tests {
 
     #[test]
     fn a_client_may_send_a_burst_and_then_the_average() {
-        let rates = Rates::new(2, 1_000, 3);
+        let limiter = RateLimiter::new(2, 1_000, 3);
         let client = |host: u8| IpAddr::from([192, 0, 2, host]);
         let start = Instant::now();
         let at = |host: u8, millis: u64| {
-            rates
+            limiter
                 .take_at(client(host), start + Duration::from_millis(millis))
                 .is_none()
         };
@@ -81,6 +81,6 @@ mod tests {
         );
         assert!(at(2, 0));
         assert_eq!([at(1, 500), at(1, 500)], [true, false]);
-        assert!(Rates::new(0, 1_000, 1).take(client(1)).is_none());
+        assert!(RateLimiter::new(0, 1_000, 1).take(client(1)).is_none());
     }
 }

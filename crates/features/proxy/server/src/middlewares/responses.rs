@@ -4,21 +4,21 @@ use http::request::Parts;
 use http::{HeaderMap, HeaderValue, Method, Response, StatusCode, header};
 
 use super::Action;
-use crate::context::Visit;
-use crate::response_body::Answer;
+use crate::context::RequestContext;
+use crate::response_body::ResponseBody;
 use crate::table::Redirect;
 
 /// A response with nothing but its status, as text.
-pub(crate) fn plain(status: StatusCode) -> Response<Answer> {
+pub(crate) fn plain(status: StatusCode) -> Response<ResponseBody> {
     let text = format!("{}\n", status.canonical_reason().unwrap_or("Error"));
-    let mut answer = Response::new(Answer::whole(text));
-    *answer.status_mut() = status;
+    let mut response = Response::new(ResponseBody::whole(text));
+    *response.status_mut() = status;
     let kind = HeaderValue::from_static("text/plain; charset=utf-8");
-    answer.headers_mut().insert(header::CONTENT_TYPE, kind);
-    answer
+    response.headers_mut().insert(header::CONTENT_TYPE, kind);
+    response
 }
 
-pub(crate) fn redirect_to(method: &Method, to: &str, redirect: Redirect) -> Response<Answer> {
+pub(crate) fn redirect_to(method: &Method, to: &str, redirect: Redirect) -> Response<ResponseBody> {
     let keeps_method = method != Method::GET && method != Method::HEAD;
     let status = match (redirect, keeps_method) {
         (Redirect::Found, false) => StatusCode::FOUND,
@@ -29,30 +29,30 @@ pub(crate) fn redirect_to(method: &Method, to: &str, redirect: Redirect) -> Resp
     let Ok(to) = HeaderValue::from_str(to) else {
         return plain(StatusCode::BAD_REQUEST);
     };
-    let mut answer = plain(status);
-    answer.headers_mut().insert(header::LOCATION, to);
-    answer
+    let mut response = plain(status);
+    response.headers_mut().insert(header::LOCATION, to);
+    response
 }
 
 pub(super) fn to_scheme(
     parts: &Parts,
-    visit: &Visit,
+    context: &RequestContext,
     scheme: &str,
     port: Option<u16>,
     redirect: Redirect,
-) -> Option<Response<Answer>> {
+) -> Option<Response<ResponseBody>> {
     let usual = match scheme {
         "https" => 443,
         _ => 80,
     };
-    let is_there = visit.scheme() == scheme && port.unwrap_or(usual) == visit.port;
+    let is_there = context.scheme() == scheme && port.unwrap_or(usual) == context.port;
     if is_there {
         return None;
     }
     let port = port.filter(|port| *port != usual);
     let port = port.map(|port| format!(":{port}")).unwrap_or_default();
     let path = parts.uri.path_and_query().map_or("/", |path| path.as_str());
-    let to = format!("{scheme}://{}{port}{path}", visit.host);
+    let to = format!("{scheme}://{}{port}{path}", context.host);
     Some(redirect_to(&parts.method, &to, redirect))
 }
 
@@ -81,47 +81,49 @@ impl Before {
 pub(crate) fn after(
     action: &Action,
     before: &Before,
-    answer: Response<Answer>,
-    visit: &Visit,
-) -> Response<Answer> {
+    response: Response<ResponseBody>,
+    context: &RequestContext,
+) -> Response<ResponseBody> {
     match action {
-        Action::Headers(headers) => headers.after(answer, visit),
-        Action::Cors(cors) => cors.after(answer, before.origin.as_ref()),
+        Action::Headers(headers) => headers.after(response, context),
+        Action::Cors(cors) => cors.after(response, before.origin.as_ref()),
         Action::Compress {
             min_bytes,
             excluded,
-        } if before.takes_gzip && is_worth_packing(&answer, *min_bytes, excluded) => pack(answer),
-        _ => answer,
+        } if before.takes_gzip && should_compress(&response, *min_bytes, excluded) => {
+            compress(response)
+        }
+        _ => response,
     }
 }
 
-fn is_worth_packing(answer: &Response<Answer>, min_bytes: u64, excluded: &[String]) -> bool {
-    let headers = answer.headers();
+fn should_compress(response: &Response<ResponseBody>, min_bytes: u64, excluded: &[String]) -> bool {
+    let headers = response.headers();
     let kind = headers.get(header::CONTENT_TYPE);
     let kind = kind.and_then(|kind| kind.to_str().ok()).unwrap_or_default();
     let kind = kind.split(';').next().unwrap_or_default().trim();
-    let is_short = hyper::body::Body::size_hint(answer.body())
+    let is_short = hyper::body::Body::size_hint(response.body())
         .exact()
         .is_some_and(|length| length < min_bytes);
     let has_content = !matches!(
-        answer.status(),
+        response.status(),
         StatusCode::NO_CONTENT | StatusCode::NOT_MODIFIED | StatusCode::PARTIAL_CONTENT
     );
-    let is_packed = headers.contains_key(header::CONTENT_ENCODING)
+    let is_compressed = headers.contains_key(header::CONTENT_ENCODING)
         || ["image/png", "image/jpeg", "image/webp", "image/gif"].contains(&kind)
         || ["video/", "audio/", "application/grpc", "font/woff"]
             .iter()
             .any(|prefix| kind.starts_with(prefix));
-    has_content && !is_short && !is_packed && !excluded.iter().any(|excluded| excluded == kind)
+    has_content && !is_short && !is_compressed && !excluded.iter().any(|excluded| excluded == kind)
 }
 
-fn pack(answer: Response<Answer>) -> Response<Answer> {
-    let (mut parts, body) = answer.into_parts();
+fn compress(response: Response<ResponseBody>) -> Response<ResponseBody> {
+    let (mut parts, body) = response.into_parts();
     parts.headers.remove(header::CONTENT_LENGTH);
     parts.headers.remove(header::ACCEPT_RANGES);
     let gzip = HeaderValue::from_static("gzip");
     parts.headers.insert(header::CONTENT_ENCODING, gzip);
     let varies = HeaderValue::from_static("Accept-Encoding");
     parts.headers.append(header::VARY, varies);
-    Response::from_parts(parts, body.packed())
+    Response::from_parts(parts, body.compressed())
 }

@@ -9,22 +9,22 @@ use flate2::Compression;
 use flate2::write::GzEncoder;
 use hyper::body::{Body as _, Frame};
 
-use super::Answer;
+use super::ResponseBody;
 
 /// What is gathered before it is sent on.
 const CHUNK_BYTES: usize = 16 << 10;
 
 #[derive(Debug)]
-pub(crate) struct Packed {
-    source: Answer,
+pub(crate) struct Compressed {
+    source: ResponseBody,
     /// It is taken when the task's answer has ended.
     encoder: Option<GzEncoder<Vec<u8>>>,
     /// Bytes were put in that have not come out.
     has_rest: bool,
 }
 
-impl Packed {
-    pub fn new(source: Answer) -> Self {
+impl Compressed {
+    pub fn new(source: ResponseBody) -> Self {
         Self {
             source,
             encoder: Some(GzEncoder::new(Vec::new(), Compression::fast())),

@@ -9,14 +9,14 @@ use bytes::Bytes;
 use http_body_util::BodyExt as _;
 use hyper::body::{Body, Frame, Incoming, SizeHint};
 
-use crate::pool::Lease;
+use crate::pool::PooledConnection;
 use crate::record::Record;
-use compressed::Packed;
+use compressed::Compressed;
 
 /// When it ends, the connection to the task goes back to the pool, and the request is
 /// recorded.
 #[derive(Debug)]
-pub(crate) struct Answer {
+pub(crate) struct ResponseBody {
     content: Content,
     pub record: Option<Box<Record>>,
 }
@@ -26,12 +26,12 @@ enum Content {
     Whole(Bytes),
     Passed {
         body: Incoming,
-        lease: Option<Lease>,
+        connection: Option<PooledConnection>,
     },
-    Packed(Box<Packed>),
+    Compressed(Box<Compressed>),
 }
 
-impl Answer {
+impl ResponseBody {
     pub fn whole(content: impl Into<Bytes>) -> Self {
         Self {
             content: Content::Whole(content.into()),
@@ -39,20 +39,20 @@ impl Answer {
         }
     }
 
-    pub fn passed(body: Incoming, lease: Option<Lease>) -> Self {
-        let content = Content::Passed { body, lease };
-        let mut answer = Self {
+    pub fn passed(body: Incoming, connection: Option<PooledConnection>) -> Self {
+        let content = Content::Passed { body, connection };
+        let mut response = Self {
             content,
             record: None,
         };
-        answer.end_early();
-        answer
+        response.end_early();
+        response
     }
 
     /// The same, compressed.
-    pub fn packed(self) -> Self {
+    pub fn compressed(self) -> Self {
         Self {
-            content: Content::Packed(Box::new(Packed::new(self))),
+            content: Content::Compressed(Box::new(Compressed::new(self))),
             record: None,
         }
     }
@@ -64,11 +64,11 @@ impl Answer {
 
     /// Gives the connection back at once where nothing follows.
     fn end_early(&mut self) {
-        if let Content::Passed { body, lease } = &mut self.content
+        if let Content::Passed { body, connection } = &mut self.content
             && body.is_end_stream()
-            && let Some(lease) = lease.take()
+            && let Some(connection) = connection.take()
         {
-            lease.give_back();
+            connection.release();
         }
     }
 
@@ -79,7 +79,7 @@ impl Answer {
     }
 }
 
-impl Body for Answer {
+impl Body for ResponseBody {
     type Data = Bytes;
     type Error = hyper::Error;
 
@@ -91,16 +91,16 @@ impl Body for Answer {
         let frame = match &mut this.content {
             Content::Whole(bytes) if bytes.is_empty() => None,
             Content::Whole(bytes) => Some(Ok(Frame::data(std::mem::take(bytes)))),
-            Content::Passed { body, lease } => {
+            Content::Passed { body, connection } => {
                 let frame = std::task::ready!(Pin::new(&mut *body).poll_frame(context));
                 if frame.is_none()
-                    && let Some(lease) = lease.take()
+                    && let Some(connection) = connection.take()
                 {
-                    lease.give_back();
+                    connection.release();
                 }
                 frame
             }
-            Content::Packed(packed) => std::task::ready!(packed.poll_frame(context)),
+            Content::Compressed(compressed) => std::task::ready!(compressed.poll_frame(context)),
         };
         if let (Some(record), Some(Ok(frame))) = (&mut this.record, &frame) {
             record.sent_bytes += frame.data_ref().map_or(0, |data| data.len() as u64);
@@ -113,7 +113,7 @@ impl Body for Answer {
         match &self.content {
             Content::Whole(bytes) => bytes.is_empty(),
             Content::Passed { body, .. } => body.is_end_stream(),
-            Content::Packed(_) => false,
+            Content::Compressed(_) => false,
         }
     }
 
@@ -121,7 +121,7 @@ impl Body for Answer {
         match &self.content {
             Content::Whole(bytes) => SizeHint::with_exact(bytes.len() as u64),
             Content::Passed { body, .. } => body.size_hint(),
-            Content::Packed(_) => SizeHint::default(),
+            Content::Compressed(_) => SizeHint::default(),
         }
     }
 }

@@ -9,11 +9,11 @@ use http::{HeaderMap, Method};
 use crate::middlewares::Action;
 use crate::pattern::{Pattern, PatternError};
 use crate::request_path::normalize_encoding;
-use crate::table::{Route as RouteSpec, Rule, Step, Table, Target};
+use crate::table::{Middleware, Route as RouteSpec, Rule, Table, Target};
 
 /// The parts of a request that rules match.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Asked<'a> {
+pub(crate) struct RequestInfo<'a> {
     /// In lower case, without port.
     pub host: &'a str,
     pub path: &'a str,
@@ -26,7 +26,7 @@ pub(crate) struct Asked<'a> {
 #[derive(Debug)]
 pub(crate) struct Route {
     pub name: String,
-    pub steps: Vec<Action>,
+    pub middlewares: Vec<Action>,
     /// Without one the route is disabled, and still keeps its requests from other routes.
     pub service: Option<String>,
     matcher: Matcher,
@@ -63,15 +63,15 @@ impl Routes {
                 return;
             }
         };
-        let steps: Result<Vec<Action>, _> = spec.steps.iter().map(compile).collect();
-        let service = match (&steps, &spec.target) {
+        let middlewares: Result<Vec<Action>, _> = spec.middlewares.iter().map(compile).collect();
+        let service = match (&middlewares, &spec.target) {
             (Ok(_), Target::Service(service)) => Some(service.clone()),
             (Err(error), _) => {
                 let error = error as &dyn std::error::Error;
                 tracing::warn!(route.name = %spec.name, error, "disabled a route with an invalid middleware");
                 None
             }
-            (Ok(_), Target::Closed) => None,
+            (Ok(_), Target::Disabled) => None,
         };
         let index = self.all.len();
         match spec.rule.hosts() {
@@ -87,19 +87,19 @@ impl Routes {
         }
         self.all.push(Arc::new(Route {
             name: spec.name.clone(),
-            steps: steps.unwrap_or_default(),
+            middlewares: middlewares.unwrap_or_default(),
             service,
             matcher,
         }));
     }
 
-    pub fn find(&self, asked: &Asked<'_>) -> Option<&Arc<Route>> {
-        let fits = |index: &&usize| self.all[**index].matcher.fits(asked);
-        let named = self.by_host.get(asked.host);
-        let named = named.and_then(|listed| listed.iter().find(fits));
+    pub fn find(&self, request: &RequestInfo<'_>) -> Option<&Arc<Route>> {
+        let matches = |index: &&usize| self.all[**index].matcher.matches(request);
+        let named = self.by_host.get(request.host);
+        let named = named.and_then(|listed| listed.iter().find(matches));
         // Lower numbers come first.
         let before = |index: &&usize| named.is_none_or(|named| *index < named);
-        let other = self.others.iter().take_while(before).find(fits);
+        let other = self.others.iter().take_while(before).find(matches);
         other.or(named).map(|index| &self.all[*index])
     }
 
@@ -108,8 +108,8 @@ impl Routes {
     }
 }
 
-fn compile(step: &Step) -> Result<Action, crate::middlewares::StepError> {
-    Action::new(step)
+fn compile(middleware: &Middleware) -> Result<Action, crate::middlewares::MiddlewareError> {
+    Action::new(middleware)
 }
 
 /// A rule with its expressions compiled.
@@ -151,45 +151,45 @@ impl Matcher {
         })
     }
 
-    fn fits(&self, asked: &Asked<'_>) -> bool {
+    fn matches(&self, request: &RequestInfo<'_>) -> bool {
         match self {
-            Self::All(matchers) => matchers.iter().all(|matcher| matcher.fits(asked)),
-            Self::Any(matchers) => matchers.iter().any(|matcher| matcher.fits(asked)),
-            Self::Not(matcher) => !matcher.fits(asked),
+            Self::All(matchers) => matchers.iter().all(|matcher| matcher.matches(request)),
+            Self::Any(matchers) => matchers.iter().any(|matcher| matcher.matches(request)),
+            Self::Not(matcher) => !matcher.matches(request),
             Self::AnyBelow(parent) => {
-                let below = asked.host.strip_suffix(parent.as_str());
+                let below = request.host.strip_suffix(parent.as_str());
                 below.is_some_and(|name| !name.is_empty() && !name.contains('.'))
             }
-            Self::HostPattern(pattern) => pattern.matches(asked.host),
+            Self::HostPattern(pattern) => pattern.matches(request.host),
             // An expression may be written for `/bücher` or for `/b%C3%BCcher`.
             Self::PathPattern(pattern) => {
                 let decoded =
-                    || percent_encoding::percent_decode_str(asked.path).decode_utf8_lossy();
-                pattern.matches(asked.path)
-                    || asked.path.contains('%') && pattern.matches(&decoded())
+                    || percent_encoding::percent_decode_str(request.path).decode_utf8_lossy();
+                pattern.matches(request.path)
+                    || request.path.contains('%') && pattern.matches(&decoded())
             }
             Self::HeaderPattern(name, pattern) => {
-                values(asked, name).any(|value| pattern.matches(value))
+                values(request, name).any(|value| pattern.matches(value))
             }
             Self::QueryPattern(name, pattern) => {
-                parameters(asked, name).any(|value| pattern.matches(&value))
+                parameters(request, name).any(|value| pattern.matches(&value))
             }
-            Self::Plain(rule) => fits_plain(rule, asked),
+            Self::Plain(rule) => matches_plain(rule, request),
         }
     }
 }
 
-fn fits_plain(rule: &Rule, asked: &Asked<'_>) -> bool {
+fn matches_plain(rule: &Rule, request: &RequestInfo<'_>) -> bool {
     match rule {
-        Rule::Host(name) => asked.host == name,
-        Rule::Path(path) => asked.path == path,
-        Rule::PathPrefix(prefix) => asked.path.starts_with(prefix.as_str()),
-        Rule::Method(method) => asked.method.as_str().eq_ignore_ascii_case(method),
-        Rule::Header { name, value } => values(asked, name).any(|has| has == value),
+        Rule::Host(name) => request.host == name,
+        Rule::Path(path) => request.path == path,
+        Rule::PathPrefix(prefix) => request.path.starts_with(prefix.as_str()),
+        Rule::Method(method) => request.method.as_str().eq_ignore_ascii_case(method),
+        Rule::Header { name, value } => values(request, name).any(|has| has == value),
         Rule::Query { name, value } => {
-            parameters(asked, name).any(|has| value.as_ref().is_none_or(|value| has == *value))
+            parameters(request, name).any(|has| value.as_ref().is_none_or(|value| has == *value))
         }
-        Rule::Client(ranges) => ranges.iter().any(|range| range.contains(&asked.client)),
+        Rule::Client(ranges) => ranges.iter().any(|range| range.contains(&request.client)),
         // The others are compiled.
         Rule::All(_)
         | Rule::Any(_)
@@ -201,14 +201,14 @@ fn fits_plain(rule: &Rule, asked: &Asked<'_>) -> bool {
     }
 }
 
-fn values<'a>(asked: &Asked<'a>, name: &str) -> impl Iterator<Item = &'a str> {
-    let values = asked.headers.get_all(name).iter();
+fn values<'a>(request: &RequestInfo<'a>, name: &str) -> impl Iterator<Item = &'a str> {
+    let values = request.headers.get_all(name).iter();
     values.filter_map(|value| value.to_str().ok())
 }
 
-fn parameters<'a>(asked: &Asked<'a>, name: &str) -> impl Iterator<Item = String> {
+fn parameters<'a>(request: &RequestInfo<'a>, name: &str) -> impl Iterator<Item = String> {
     let name = name.to_owned();
-    let pairs = asked.query.split('&').filter(|pair| !pair.is_empty());
+    let pairs = request.query.split('&').filter(|pair| !pair.is_empty());
     let pairs = pairs.map(|pair| pair.split_once('=').unwrap_or((pair, "")));
     pairs
         .filter(move |(key, _)| decode(key) == name)

@@ -7,7 +7,7 @@ fn route(name: &str, priority: u64, rule: Rule) -> RouteSpec {
         has_tls: false,
         rule,
         priority,
-        steps: Vec::new(),
+        middlewares: Vec::new(),
         target: Target::Service(name.to_owned()),
     }
 }
@@ -30,7 +30,7 @@ fn check(routes: &Routes, address: &str, expected: Option<&str>) {
     let (path, query) = rest.split_once('?').unwrap_or((rest, ""));
     let mut headers = HeaderMap::new();
     headers.insert("x-kind", "b".parse().unwrap());
-    let asked = Asked {
+    let request = RequestInfo {
         host,
         path,
         query,
@@ -38,7 +38,7 @@ fn check(routes: &Routes, address: &str, expected: Option<&str>) {
         headers: &headers,
         client: "192.0.2.7".parse().unwrap(),
     };
-    let found = routes.find(&asked).map(|route| route.name.as_str());
+    let found = routes.find(&request).map(|route| route.name.as_str());
     assert_eq!(found, expected, "{address}");
 }
 
@@ -68,7 +68,7 @@ fn rules_look_at_everything_that_they_name() {
         value: value.map(str::to_owned),
     };
     let client = |range: &str| Rule::Client(vec![range.parse().unwrap()]);
-    for (rule, address, fits) in [
+    for (rule, address, matches) in [
         (Rule::HostPattern(pattern("^a[0-9]$")), "a1/", true),
         (Rule::PathPattern(pattern("^/v[0-9]/")), "a/v1/x", true),
         (Rule::PathPattern(pattern("^/v[0-9]/")), "a/vx/", false),
@@ -89,17 +89,17 @@ fn rules_look_at_everything_that_they_name() {
         ),
     ] {
         let routes = routes(vec![route("one", 1, rule)]);
-        check(&routes, address, fits.then_some("one"));
+        check(&routes, address, matches.then_some("one"));
     }
 }
 
 #[test]
-fn a_route_with_a_step_that_fails_stays_closed() {
+fn a_route_with_an_invalid_middleware_is_disabled() {
     let mut wrong = route("guarded", 9, host("a"));
-    wrong.steps = vec![Step::StripPattern(vec!["(".to_owned()])];
+    wrong.middlewares = vec![Middleware::StripPattern(vec!["(".to_owned()])];
     let routes = routes(vec![wrong, route("open", 1, host("a"))]);
     let headers = HeaderMap::new();
-    let asked = Asked {
+    let request = RequestInfo {
         host: "a",
         path: "/",
         query: "",
@@ -107,6 +107,6 @@ fn a_route_with_a_step_that_fails_stays_closed() {
         headers: &headers,
         client: "192.0.2.7".parse().unwrap(),
     };
-    let found = routes.find(&asked).unwrap();
+    let found = routes.find(&request).unwrap();
     assert_eq!((found.name.as_str(), &found.service), ("guarded", &None));
 }

@@ -1,4 +1,4 @@
-//! [`Step`]: the configuration of what a route does to a request and its response.
+//! [`Middleware`]: the configuration of what a route does to a request and its response.
 
 use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
@@ -8,19 +8,22 @@ use super::Redirect;
 /// Patterns are regular expressions as Go has them; replacements name their groups: `$1`, `${name}`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Step {
-    ToScheme {
+pub enum Middleware {
+    #[serde(rename = "to_scheme")]
+    RedirectScheme {
         scheme: String,
         port: Option<u16>,
         redirect: Redirect,
     },
     /// Replaces in the whole URL, and redirects if that changes it.
-    ToAddress {
+    #[serde(rename = "to_address")]
+    RedirectRegex {
         pattern: String,
         replacement: String,
         redirect: Redirect,
     },
-    Password {
+    #[serde(rename = "password")]
+    BasicAuth {
         /// `name:hash`, as htpasswd writes them.
         users: Vec<String>,
         realm: String,
@@ -31,13 +34,15 @@ pub enum Step {
     },
     Headers {
         request: Vec<HeaderChange>,
-        answer: Vec<HeaderChange>,
+        #[serde(rename = "answer")]
+        response: Vec<HeaderChange>,
         strict_transport: Option<StrictTransport>,
     },
     /// Cross-origin resource sharing.
     Cors(Cors),
     /// Another service authorises each request.
-    AskAbout {
+    #[serde(rename = "ask_about")]
+    ForwardAuth {
         address: String,
         /// Headers of its response that the request gets.
         copied: Vec<String>,
@@ -58,7 +63,8 @@ pub enum Step {
         min_bytes: u64,
         excluded: Vec<String>,
     },
-    AllowFrom {
+    #[serde(rename = "allow_from")]
+    IpAllowList {
         ranges: Vec<IpNet>,
         /// The client is the address this far from the right in `X-Forwarded-For`; 0: who connected.
         depth: usize,
@@ -68,7 +74,8 @@ pub enum Step {
         period_ms: u64,
         burst: u64,
     },
-    AtOnce(usize),
+    #[serde(rename = "at_once")]
+    InFlightLimit(usize),
     BodyLimit(u64),
     /// Responses with these status codes are replaced by a service's page at this path.
     ErrorPages {

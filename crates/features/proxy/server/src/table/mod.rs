@@ -10,7 +10,7 @@ use std::net::SocketAddr;
 use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
 
-pub use middleware::{Cors, HeaderChange, Step, StrictTransport};
+pub use middleware::{Cors, HeaderChange, Middleware, StrictTransport};
 pub use rule::Rule;
 
 /// Everything that is needed to route a request.
@@ -86,8 +86,8 @@ pub struct Route {
     pub rule: Rule,
     /// The matching route with the highest priority wins.
     pub priority: u64,
-    #[serde(default)]
-    pub steps: Vec<Step>,
+    #[serde(default, rename = "steps")]
+    pub middlewares: Vec<Middleware>,
     pub target: Target,
 }
 
@@ -96,7 +96,8 @@ pub struct Route {
 pub enum Target {
     Service(String),
     /// The route is disabled. It still matches, so that no other route exposes what it was meant to protect.
-    Closed,
+    #[serde(rename = "closed")]
+    Disabled,
 }
 
 /// A TCP route, selected by SNI.
@@ -125,7 +126,7 @@ pub struct Service {
     pub hides_host: bool,
     /// Sticky sessions: clients keep their task by this cookie.
     pub sticky: Option<Sticky>,
-    pub check: Option<Check>,
+    pub check: Option<HealthCheck>,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -149,7 +150,7 @@ pub struct Sticky {
 
 /// An active health check. A task that fails it is skipped.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Check {
+pub struct HealthCheck {
     pub path: String,
     pub interval_ms: u64,
     pub timeout_ms: u64,

@@ -1,13 +1,13 @@
 //! No spelling of a path or header gets a request past a middleware.
 
 use super::*;
-use crate::table::{HeaderChange, Step};
+use crate::table::{HeaderChange, Middleware};
 
 /// `eve:secret`
 const CREDENTIALS: &str = "Authorization: Basic ZXZlOnNlY3JldA==\r\n";
 
-fn password() -> Step {
-    Step::Password {
+fn password() -> Middleware {
+    Middleware::BasicAuth {
         users: vec!["eve:{SHA}5en6G6MezRroT3XKqkdPOmY/BfQ=".to_owned()],
         realm: "test".to_owned(),
         is_removed: false,
@@ -15,22 +15,22 @@ fn password() -> Step {
     }
 }
 
-fn add_route(table: &mut Table, rule: Rule, step: Step) {
+fn add_route(table: &mut Table, rule: Rule, middleware: Middleware) {
     table.routes.push(Route {
         rule,
         priority: 2,
-        steps: vec![step],
+        middlewares: vec![middleware],
         ..table.routes[0].clone()
     });
 }
 
 /// The status, or for 200 the path that the service gets.
-async fn outcome(door: &Door, path: &str) -> String {
+async fn outcome(proxy: &TestProxy, path: &str) -> String {
     let request = format!("GET {path} HTTP/1.1\r\nHost: {NAME}\r\nConnection: close\r\n\r\n");
-    let answer = door.ask(&request).await;
-    let seen = answer.split_once("\r\n\r\nGET ").map(|(_, seen)| seen);
+    let response = proxy.ask(&request).await;
+    let seen = response.split_once("\r\n\r\nGET ").map(|(_, seen)| seen);
     let seen = seen.and_then(|seen| seen.split(' ').next());
-    seen.unwrap_or(&answer[9..12]).to_owned()
+    seen.unwrap_or(&response[9..12]).to_owned()
 }
 
 #[tokio::test]
@@ -40,10 +40,10 @@ async fn rules_and_services_see_the_same_normalised_path() {
             add_route(table, Rule::PathPrefix(prefix.to_owned()), password());
         }
         add_route(table, Rule::PathPattern("^/café".to_owned()), password());
-        let strip = Step::StripPrefix(vec!["/api".to_owned()]);
+        let strip = Middleware::StripPrefix(vec!["/api".to_owned()]);
         add_route(table, Rule::PathPrefix("/api".to_owned()), strip);
     };
-    let door = Door::open(&[echo().await], routes).await;
+    let proxy = TestProxy::open(&[echo().await], routes).await;
     let protected = "/admin //admin /x/../admin /%61dmin /./admin /x/%2e%2e/admin /x/.%2E/admin /../admin \
                      /x//secret /api/../admin http://a.test//admin /b%c3%bccher /~eve /%7eeve /caf%C3%A9";
     // Traefik 3.7 passes the first two lines on to the service.
@@ -52,7 +52,7 @@ async fn rules_and_services_see_the_same_normalised_path() {
                     /a%zz /a% a.test";
     for (paths, status) in [(protected, "401"), (refused, "400")] {
         for path in paths.split_whitespace() {
-            assert_eq!(outcome(&door, path).await, status, "{path}");
+            assert_eq!(outcome(&proxy, path).await, status, "{path}");
         }
     }
     // As Traefik 3.7 passes them on.
@@ -71,26 +71,27 @@ async fn rules_and_services_see_the_same_normalised_path() {
         ("/api/queues/%2F/q", "/queues/%2F/q"),
         ("/a;session=1", "/a;session=1"),
     ] {
-        assert_eq!(outcome(&door, path).await, seen, "{path}");
+        assert_eq!(outcome(&proxy, path).await, seen, "{path}");
     }
 }
 
 #[tokio::test]
 async fn a_client_cannot_remove_a_header_that_a_middleware_sets() {
-    let team = Step::Headers {
+    let team = Middleware::Headers {
         request: vec![HeaderChange {
             name: "X-Team".to_owned(),
             value: "guests".to_owned(),
         }],
-        answer: Vec::new(),
+        response: Vec::new(),
         strict_transport: None,
     };
-    let steps = |table: &mut Table, _: u16| table.routes[0].steps = vec![password(), team];
-    let door = Door::open(&[echo().await], steps).await;
+    let middlewares =
+        |table: &mut Table, _: u16| table.routes[0].middlewares = vec![password(), team];
+    let proxy = TestProxy::open(&[echo().await], middlewares).await;
     let headers = format!(
         "{CREDENTIALS}Connection: X-User, X-Team, X-Hop, Host\r\nX-Hop: 1\r\nX_User: root\r\n"
     );
-    let seen = door.get(NAME, &headers).await;
+    let seen = proxy.get(NAME, &headers).await;
     for header in ["x-user: eve", "x-team: guests", "host: a.test"] {
         assert!(seen.contains(&format!("\n{header}\r")), "{seen}");
     }

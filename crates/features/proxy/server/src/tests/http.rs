@@ -6,8 +6,8 @@ use super::*;
 
 #[tokio::test]
 async fn a_request_that_can_be_read_in_two_ways_is_refused() {
-    let door = Door::open(&[echo().await], |_, _| {}).await;
-    let fine = door.get(NAME, "").await;
+    let proxy = TestProxy::open(&[echo().await], |_, _| {}).await;
+    let fine = proxy.get(NAME, "").await;
     assert!(fine.starts_with("HTTP/1.1 200 OK"), "{fine}");
     for request in [
         "GET / HTTP/1.1\r\nHost: a.test\r\nHost: b.test\r\n\r\n",
@@ -20,30 +20,33 @@ async fn a_request_that_can_be_read_in_two_ways_is_refused() {
         "GET / HTTP/1.1\r\nHost: a.test\r\nX: a\r\n b\r\n\r\n",
     ] {
         let request = request.replacen("\r\n", "\r\nConnection: close\r\n", 1);
-        let answer = door.ask(&request).await;
-        assert!(answer.starts_with("HTTP/1.1 400"), "{request}\n{answer}");
+        let response = proxy.ask(&request).await;
+        assert!(
+            response.starts_with("HTTP/1.1 400"),
+            "{request}\n{response}"
+        );
     }
     // Of two lengths only the chunks count, and the task never sees the other.
     let both = "POST / HTTP/1.1\r\nHost: a.test\r\nContent-Length: 4\r\nTransfer-Encoding: chunked\r\nConnection: close\r\n\r\n0\r\n\r\n";
-    let answer = door.ask(both).await.to_lowercase();
-    assert!(!answer.contains("content-length: 4\r"), "{answer}");
+    let response = proxy.ask(both).await.to_lowercase();
+    assert!(!response.contains("content-length: 4\r"), "{response}");
 }
 
 #[tokio::test]
-async fn what_only_a_proxy_can_know_does_not_come_from_strangers() {
-    let door = Door::open(&[echo().await], |_, _| {}).await;
+async fn forwarding_headers_of_untrusted_clients_are_dropped() {
+    let proxy = TestProxy::open(&[echo().await], |_, _| {}).await;
     let claims = "X-Forwarded-For: 192.0.2.1\r\nX_Forwarded_For: 192.0.2.1\r\nX-Real-IP: 192.0.2.1\r\nForwarded: for=192.0.2.1\r\n";
-    let seen = door.get(NAME, claims).await.to_lowercase();
+    let seen = proxy.get(NAME, claims).await.to_lowercase();
     assert!(!seen.contains("192.0.2.1"), "{seen}");
     assert!(seen.contains("x-forwarded-for: 127.0.0.1"), "{seen}");
     // Nor do headers that belong to one connection, and with them a way past all routes.
     let upgrade = "Connection: Upgrade, HTTP2-Settings\r\nUpgrade: h2c\r\nHTTP2-Settings: AAMAAABkAAQAAP__\r\n";
     let request = format!("GET / HTTP/1.1\r\nHost: {NAME}\r\n{upgrade}\r\n");
-    let mut stream = door.connect().await;
+    let mut stream = proxy.connect().await;
     stream.write_all(request.as_bytes()).await.unwrap();
-    let mut answer = vec![0; 4_096];
-    let length = stream.read(&mut answer).await.unwrap();
-    let seen = String::from_utf8_lossy(&answer[..length]).to_lowercase();
+    let mut response = vec![0; 4_096];
+    let length = stream.read(&mut response).await.unwrap();
+    let seen = String::from_utf8_lossy(&response[..length]).to_lowercase();
     assert!(seen.starts_with("http/1.1 200"), "{seen}");
     assert!(
         !seen.contains("h2c") && !seen.contains("http2-settings"),
@@ -56,35 +59,39 @@ async fn only_a_task_that_takes_no_connection_is_left_out() {
     let breaks = serve(|mut stream| async move {
         let _ = stream.read(&mut [0; 1_024]).await;
     });
-    let (breaks, is_gone) = (breaks.await, nobody().await);
-    let door = Door::open(&[breaks], |_, _| {}).await;
+    let (breaks, is_gone) = (breaks.await, closed_port().await);
+    let proxy = TestProxy::open(&[breaks], |_, _| {}).await;
     let post = format!(
         "POST / HTTP/1.1\r\nHost: {NAME}\r\nConnection: close\r\nContent-Length: 1\r\n\r\nx"
     );
     // The task may have processed the request, so it is not retried.
-    let answer = door.ask(&post).await;
-    assert!(answer.starts_with("HTTP/1.1 502"), "{answer}");
-    assert!(!door.shared.failing.has(&breaks));
-    door.shared
+    let response = proxy.ask(&post).await;
+    assert!(response.starts_with("HTTP/1.1 502"), "{response}");
+    assert!(!proxy.shared.failing.has(&breaks));
+    proxy
+        .shared
         .set_tasks("a", &BTreeSet::from([is_gone, echo().await]));
     for _ in 0..3 {
-        let answer = door.ask(&post).await;
-        assert!(answer.starts_with("HTTP/1.1 200"), "{answer}");
+        let response = proxy.ask(&post).await;
+        assert!(response.starts_with("HTTP/1.1 200"), "{response}");
     }
-    assert!(door.shared.failing.has(&is_gone));
+    assert!(proxy.shared.failing.has(&is_gone));
 }
 
 #[tokio::test]
-async fn a_service_without_a_port_is_answered_for_at_once() {
+async fn a_service_without_a_port_fails_at_once() {
     let page = |table: &mut Table, _: u16| {
         table.services.get_mut("a").unwrap().has_no_port = true;
         table.error_page = Some("<h1>{status}: {text}</h1>".to_owned());
     };
-    let door = Door::open(&[], page).await;
+    let proxy = TestProxy::open(&[], page).await;
     let started = Instant::now();
-    let answer = door.get(NAME, "").await;
-    assert!(answer.ends_with("<h1>502: Bad Gateway</h1>"), "{answer}");
-    let missing = door.get("b.test", "").await;
+    let response = proxy.get(NAME, "").await;
+    assert!(
+        response.ends_with("<h1>502: Bad Gateway</h1>"),
+        "{response}"
+    );
+    let missing = proxy.get("b.test", "").await;
     assert!(missing.ends_with("<h1>404: Not Found</h1>"), "{missing}");
     assert!(started.elapsed() < Duration::from_secs(2));
 }

@@ -17,20 +17,20 @@ use tokio::sync::watch;
 use crate::certificates::{HTTP, server};
 use crate::shared::Shared;
 use crate::table::{Entry, Route, Rule, Service, Table, Target};
-use crate::worker::{self, Orders, Ports};
+use crate::worker::{self, Ports, WorkerConfig};
 
 /// The name that is served if a test says no other.
 const NAME: &str = "a.test";
 
-struct Door {
+struct TestProxy {
     shared: Arc<Shared>,
     port: u16,
     /// The worker ends without them.
     _ports: watch::Sender<Ports>,
-    _leaving: watch::Sender<bool>,
+    _shutdown: watch::Sender<bool>,
 }
 
-impl Door {
+impl TestProxy {
     /// Serves what `change` makes of a table with one name.
     async fn open(tasks: &[SocketAddr], change: impl FnOnce(&mut Table, u16)) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
@@ -39,24 +39,24 @@ impl Door {
         change(&mut table, port);
         let shared = Arc::new(Shared::new().unwrap());
         shared.set_table(table);
-        let (ports, hears_ports) = watch::channel(Ports::new());
-        let (leaving, is_leaving) = watch::channel(false);
+        let (ports, ports_receiver) = watch::channel(Ports::new());
+        let (shutdown, is_shutting_down) = watch::channel(false);
         let tls = |protocols| server(&shared.certificates, shared.provider(), protocols).unwrap();
-        let orders = Orders {
-            ports: hears_ports,
-            is_leaving,
+        let config = WorkerConfig {
+            ports: ports_receiver,
+            is_shutting_down,
             clients: Arc::default(),
             tls: tls(&HTTP),
             stream_tls: tls(&[]),
         };
-        tokio::spawn(worker::run(Arc::clone(&shared), orders));
+        tokio::spawn(worker::run(Arc::clone(&shared), config));
         let listener = Arc::new(listener.into_std().unwrap());
         ports.send_modify(|ports| drop(ports.insert(port, listener)));
         Self {
             shared,
             port,
             _ports: ports,
-            _leaving: leaving,
+            _shutdown: shutdown,
         }
     }
 
@@ -68,10 +68,10 @@ impl Door {
     async fn ask(&self, request: &str) -> String {
         let mut stream = self.connect().await;
         stream.write_all(request.as_bytes()).await.unwrap();
-        let mut answer = Vec::new();
+        let mut response = Vec::new();
         // A refusal may come with a reset.
-        let _ = stream.read_to_end(&mut answer).await;
-        String::from_utf8_lossy(&answer).into_owned()
+        let _ = stream.read_to_end(&mut response).await;
+        String::from_utf8_lossy(&response).into_owned()
     }
 
     /// The same for a request without content.
@@ -90,7 +90,7 @@ fn table(port: u16, tasks: &[SocketAddr]) -> Table {
         has_tls: false,
         rule: Rule::Host(NAME.to_owned()),
         priority: 1,
-        steps: Vec::new(),
+        middlewares: Vec::new(),
         target: Target::Service("a".to_owned()),
     });
     table.services.insert("a".to_owned(), service(tasks));
@@ -118,9 +118,9 @@ async fn echo() -> SocketAddr {
             };
             let head: Vec<u8> = seen.drain(..end + 4).collect();
             seen.clear();
-            let answer = format!("HTTP/1.1 200 OK\r\nContent-Length: {}\r\n\r\n", head.len());
-            let answer = [answer.into_bytes(), head].concat();
-            stream.write_all(&answer).await.unwrap();
+            let response = format!("HTTP/1.1 200 OK\r\nContent-Length: {}\r\n\r\n", head.len());
+            let response = [response.into_bytes(), head].concat();
+            stream.write_all(&response).await.unwrap();
         }
     })
     .await
@@ -128,20 +128,20 @@ async fn echo() -> SocketAddr {
 
 /// A task that does this with each of its connections.
 async fn serve<F: Future<Output = ()> + Send + 'static>(
-    answer: impl Fn(TcpStream) -> F + Send + 'static,
+    response: impl Fn(TcpStream) -> F + Send + 'static,
 ) -> SocketAddr {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
     tokio::spawn(async move {
         while let Ok((stream, _)) = listener.accept().await {
-            tokio::spawn(answer(stream));
+            tokio::spawn(response(stream));
         }
     });
     address
 }
 
 /// An address without a listener.
-async fn nobody() -> SocketAddr {
+async fn closed_port() -> SocketAddr {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     listener.local_addr().unwrap()
 }

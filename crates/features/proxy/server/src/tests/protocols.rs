@@ -11,8 +11,8 @@ use hyper_util::rt::{TokioExecutor, TokioIo};
 
 use super::*;
 
-async fn client(door: &Door) -> SendRequest<Full<Bytes>> {
-    let stream = TokioIo::new(door.connect().await);
+async fn client(proxy: &TestProxy) -> SendRequest<Full<Bytes>> {
+    let stream = TokioIo::new(proxy.connect().await);
     let (client, connection) = handshake(TokioExecutor::new(), stream).await.unwrap();
     tokio::spawn(connection);
     client
@@ -31,12 +31,12 @@ async fn ask(
 }
 
 #[tokio::test]
-async fn a_name_may_be_said_twice_over_http_2_if_it_is_the_same() {
-    let door = Door::open(&[echo().await], |_, _| {}).await;
-    let mut client = client(&door).await;
+async fn host_and_authority_must_match_over_http_2() {
+    let proxy = TestProxy::open(&[echo().await], |_, _| {}).await;
+    let mut client = client(&proxy).await;
     for (host, status) in [(NAME, StatusCode::OK), ("b.test", StatusCode::BAD_REQUEST)] {
-        let answer = ask(&mut client, &[("host", host)]).await;
-        assert_eq!(answer.status(), status, "{host}");
+        let response = ask(&mut client, &[("host", host)]).await;
+        assert_eq!(response.status(), status, "{host}");
     }
 }
 
@@ -60,17 +60,17 @@ async fn grpc() -> SocketAddr {
 }
 
 #[tokio::test]
-async fn calls_of_grpc_go_on_as_http_2_with_their_outcome() {
-    let door = Door::open(&[nobody().await, grpc().await], |_, _| {}).await;
-    let mut client = client(&door).await;
+async fn grpc_is_forwarded_as_http_2_with_its_trailers() {
+    let proxy = TestProxy::open(&[closed_port().await, grpc().await], |_, _| {}).await;
+    let mut client = client(&proxy).await;
     for _ in 0..3 {
-        let answer = ask(
+        let response = ask(
             &mut client,
             &[("content-type", "application/grpc"), ("te", "trailers")],
         )
         .await;
-        assert_eq!(answer.status(), StatusCode::OK);
-        let whole = answer.into_body().collect().await.unwrap();
+        assert_eq!(response.status(), StatusCode::OK);
+        let whole = response.into_body().collect().await.unwrap();
         assert_eq!(whole.trailers().unwrap()["grpc-status"], "0");
         assert_eq!(whole.to_bytes(), "hello");
     }
@@ -86,23 +86,23 @@ async fn a_websocket_is_passed_on() {
             head.contains("upgrade: websocket") && head.contains("connection: upgrade"),
             "{head}"
         );
-        let answer =
+        let response =
             "HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\r\n";
-        stream.write_all(answer.as_bytes()).await.unwrap();
+        stream.write_all(response.as_bytes()).await.unwrap();
         let (mut read, mut write) = stream.split();
         let _ = tokio::io::copy(&mut read, &mut write).await;
     });
-    let door = Door::open(&[task.await], |_, _| {}).await;
-    let mut stream = door.connect().await;
+    let proxy = TestProxy::open(&[task.await], |_, _| {}).await;
+    let mut stream = proxy.connect().await;
     let request = format!(
         "GET / HTTP/1.1\r\nHost: {NAME}\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\r\n"
     );
     stream.write_all(request.as_bytes()).await.unwrap();
-    let mut answer = Vec::new();
-    while !answer.ends_with(b"\r\n\r\n") {
-        assert!(stream.read_buf(&mut answer).await.unwrap() > 0);
+    let mut response = Vec::new();
+    while !response.ends_with(b"\r\n\r\n") {
+        assert!(stream.read_buf(&mut response).await.unwrap() > 0);
     }
-    assert!(answer.starts_with(b"HTTP/1.1 101"));
+    assert!(response.starts_with(b"HTTP/1.1 101"));
     stream.write_all(b"ping").await.unwrap();
     let mut echoed = [0; 4];
     stream.read_exact(&mut echoed).await.unwrap();
@@ -110,9 +110,9 @@ async fn a_websocket_is_passed_on() {
 }
 
 #[tokio::test]
-async fn grpc_for_browsers_goes_on_as_http_1() {
-    let door = Door::open(&[echo().await], |_, _| {}).await;
-    let seen = door
+async fn grpc_web_is_forwarded_as_http_1() {
+    let proxy = TestProxy::open(&[echo().await], |_, _| {}).await;
+    let seen = proxy
         .get(NAME, "Content-Type: application/grpc-web+proto\r\n")
         .await;
     assert!(seen.contains("GET / HTTP/1.1"), "{seen}");
@@ -120,31 +120,34 @@ async fn grpc_for_browsers_goes_on_as_http_1() {
 
 #[tokio::test]
 async fn cookies_of_http_2_are_one_line_for_the_service_and_for_forward_auth() {
-    let (heard, mut hears) = tokio::sync::mpsc::unbounded_channel();
+    let (received, mut receiver) = tokio::sync::mpsc::unbounded_channel();
     let auth = serve(move |mut stream| {
-        let heard = heard.clone();
+        let received = received.clone();
         async move {
             let mut head = Vec::new();
             while !head.ends_with(b"\r\n\r\n") {
                 assert!(stream.read_buf(&mut head).await.unwrap() > 0);
             }
-            heard.send(head).unwrap();
-            let answer = b"HTTP/1.1 204 No Content\r\n\r\n";
-            stream.write_all(answer).await.unwrap();
+            received.send(head).unwrap();
+            let response = b"HTTP/1.1 204 No Content\r\n\r\n";
+            stream.write_all(response).await.unwrap();
         }
     });
-    let step = crate::table::Step::AskAbout {
+    let middleware = crate::table::Middleware::ForwardAuth {
         address: format!("http://{}/", auth.await),
         copied: Vec::new(),
         copied_pattern: None,
         shown: Vec::new(),
         trusts_forwarded: false,
     };
-    let door = Door::open(&[echo().await], |table, _| table.routes[0].steps.push(step)).await;
+    let proxy = TestProxy::open(&[echo().await], |table, _| {
+        table.routes[0].middlewares.push(middleware)
+    })
+    .await;
     let cookies = [("cookie", "a=1"), ("cookie", "b=2"), ("cookie", "c=3")];
-    let answer = ask(&mut client(&door).await, &cookies).await;
-    let service = answer.into_body().collect().await.unwrap().to_bytes();
-    for head in [service.to_vec(), hears.recv().await.unwrap()] {
+    let response = ask(&mut client(&proxy).await, &cookies).await;
+    let service = response.into_body().collect().await.unwrap().to_bytes();
+    for head in [service.to_vec(), receiver.recv().await.unwrap()] {
         let head = String::from_utf8(head).unwrap();
         let lines: Vec<&str> = head.lines().filter(|it| it.starts_with("cookie")).collect();
         assert_eq!(lines, ["cookie: a=1; b=2; c=3"]);

@@ -45,22 +45,22 @@ async fn secure_talker(name: &'static str) -> SocketAddr {
 }
 
 /// What a client with this SNI name receives, and the certificate that it sees.
-async fn heard(door: &Door, name: &'static str) -> (String, Vec<u8>) {
+async fn received(proxy: &TestProxy, name: &'static str) -> (String, Vec<u8>) {
     let connector = TlsConnector::from(trust::client(false).unwrap());
-    let stream = door.connect().await;
+    let stream = proxy.connect().await;
     let server = ServerName::try_from(name).unwrap();
     let mut stream = connector.connect(server, stream).await.unwrap();
     stream.write_all(b"!").await.unwrap();
-    let mut heard = Vec::new();
-    while !heard.ends_with(b"!") {
-        assert!(stream.read_buf(&mut heard).await.unwrap() > 0);
+    let mut received = Vec::new();
+    while !received.ends_with(b"!") {
+        assert!(stream.read_buf(&mut received).await.unwrap() > 0);
     }
     let shown = stream.get_ref().1.peer_certificates().unwrap()[0].to_vec();
-    (String::from_utf8(heard).unwrap(), shown)
+    (String::from_utf8(received).unwrap(), shown)
 }
 
 #[tokio::test]
-async fn names_in_tls_lead_to_services_that_end_it_or_do_not() {
+async fn sni_selects_a_service_with_termination_or_passthrough() {
     let (db, own) = (talker("db").await, secure_talker("own.test").await);
     let streams = |table: &mut Table, port: u16| {
         table.routes.clear();
@@ -75,17 +75,17 @@ async fn names_in_tls_lead_to_services_that_end_it_or_do_not() {
             });
         }
     };
-    let door = Door::open(&[], streams).await;
-    door.shared.set_certificates(&[certificate("*.db.test")]);
-    let (said, first) = heard(&door, "one.db.test").await;
+    let proxy = TestProxy::open(&[], streams).await;
+    proxy.shared.set_certificates(&[certificate("*.db.test")]);
+    let (said, first) = received(&proxy, "one.db.test").await;
     assert_eq!(said, "db!");
-    let (said, second) = heard(&door, "own.test").await;
+    let (said, second) = received(&proxy, "own.test").await;
     assert_eq!(said, "own!");
     assert_ne!(first, second);
 }
 
 #[tokio::test]
-async fn a_port_of_its_own_needs_no_name() {
+async fn a_dedicated_port_needs_no_sni() {
     let db = talker("db").await;
     let alone = |table: &mut Table, port: u16| {
         table.routes.clear();
@@ -97,9 +97,9 @@ async fn a_port_of_its_own_needs_no_name() {
             target: Target::Service("a".to_owned()),
         });
     };
-    let door = Door::open(&[db], alone).await;
-    let mut stream = door.connect().await;
-    let mut heard = [0; 2];
-    stream.read_exact(&mut heard).await.unwrap();
-    assert_eq!(&heard, b"db");
+    let proxy = TestProxy::open(&[db], alone).await;
+    let mut stream = proxy.connect().await;
+    let mut received = [0; 2];
+    stream.read_exact(&mut received).await.unwrap();
+    assert_eq!(&received, b"db");
 }
