@@ -47,7 +47,7 @@ pub(crate) fn all(engine: &Api) -> Result<Vec<Bind>> {
     Ok(binds)
 }
 
-/// The path without symbolic links, as far as it exists.
+/// The path with symbolic links resolved, as far as it exists.
 pub(crate) fn resolve(path: &Path) -> Result<PathBuf> {
     let missing = [ErrorKind::NotFound, ErrorKind::NotADirectory];
     for above in path.ancestors() {

@@ -82,7 +82,7 @@ async fn run(context: &Context, matches: &Matches) -> Result<(), CliError> {
     done.map_err(|error| CliError::new(error.to_string()))
 }
 
-/// The data root of skep's daemon, which is started if systemd can.
+/// The data root of skep's daemon. Starts the daemon through systemd if needed.
 fn skep_root(skep: &Api) -> Result<PathBuf> {
     if skep.get("/version").is_err() && systemd::is_init() {
         systemd::ctl(&["start", "skep.socket", "skep.service"])?;

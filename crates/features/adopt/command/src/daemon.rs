@@ -25,7 +25,7 @@ const STOP_TIMEOUT: Timespec = Timespec {
     tv_nsec: 0,
 };
 
-/// How a daemon runs, so that it can be started as it was.
+/// How a daemon runs, so that it can be restarted the same way.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct Daemon {
     /// Units of systemd, the socket's first; none for a plain process.
@@ -97,7 +97,7 @@ impl Daemon {
         given.unwrap_or_else(|| "/var/run/docker".into())
     }
 
-    /// Fails where it is certain that this dockerd would not start. `skepd` reads the same file of settings.
+    /// Fails if this dockerd would certainly not start. `skepd` reads the same configuration file.
     pub fn check_dockerd(&self, skepd: &Self) -> Result<()> {
         match (self.units.last(), self.command.first()) {
             (Some(unit), _) if !systemd::is_loaded(unit)? => {
@@ -122,8 +122,8 @@ impl Daemon {
         }
     }
 
-    /// dockerd refuses keys that it does not know. Before release 23 it has no `--validate`: then those are looked for
-    /// that only skep has as flags.
+    /// dockerd rejects unknown keys. Before release 23 it has no `--validate`, so the file is searched for keys that
+    /// only skep has as flags.
     fn check_settings(
         &self,
         file: &Path,
@@ -191,7 +191,7 @@ impl Daemon {
     #[allow(clippy::zombie_processes)] // it outlives this one
     pub fn start(&mut self, log: &Path) -> Result<()> {
         if self.has_unit() {
-            // It may be called again sooner than systemd allows.
+            // Avoids systemd's start rate limit.
             let _ = self.systemctl("reset-failed");
             return self.systemctl("start");
         }
@@ -250,7 +250,7 @@ impl Daemon {
     }
 }
 
-/// The program that a process runs. One that was replaced by an upgrade has a mark behind its name, which is left out.
+/// A process's executable, without the " (deleted)" suffix that an upgrade leaves.
 fn program_of(pid: i32) -> Option<String> {
     let program = fs::read_link(format!("/proc/{pid}/exe")).ok()?;
     let program = program.display().to_string();

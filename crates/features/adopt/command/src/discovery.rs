@@ -16,7 +16,7 @@ use crate::host::Api;
 use crate::migration::Migration;
 use crate::owners;
 
-/// dockerd's flags that say where it is itself, or how much it logs.
+/// dockerd's flags for its own paths and log level.
 const OWN_FLAGS: [&str; 10] = [
     "-H",
     "--host",

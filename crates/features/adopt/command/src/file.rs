@@ -25,7 +25,7 @@ pub(crate) fn copy(from: &Path, to: &Path, meta: &Metadata, owners: Owners<'_>) 
         let flags = OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
         let source = rustix::fs::open(from, flags, Mode::empty());
         let source = File::from(source.map_err(FileError::on("open", from))?);
-        // It is for its owner only, until it has one.
+        // Private until it has its owner.
         let target = File::options()
             .write(true)
             .create_new(true)
@@ -42,7 +42,7 @@ pub(crate) fn copy(from: &Path, to: &Path, meta: &Metadata, owners: Owners<'_>) 
     take_attributes(from, to, meta, owners)
 }
 
-/// Shares the content where the file system can, and else leaves holes where it finds some.
+/// Uses a reflink where the file system supports it, and otherwise copies and preserves holes.
 fn copy_content(mut source: &File, mut target: &File) -> io::Result<()> {
     if rustix::fs::ioctl_ficlone(target, source).is_ok() {
         return Ok(());

@@ -49,7 +49,7 @@ impl Host {
     }
 }
 
-/// Below skep's data root, what a migration keeps.
+/// The migration's own directory below skep's data root.
 pub(crate) fn adoption(skep: &Path) -> PathBuf {
     skep.join("adopt")
 }

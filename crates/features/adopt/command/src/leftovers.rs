@@ -19,8 +19,8 @@ const USER: &str = "DOCKER-USER";
 const OWN_TABLE: &str = "docker-bridges";
 /// Targets of dockerd's rules in chains that are not its own.
 const TARGETS: [&str; 4] = ["ACCEPT", "DROP", "MASQUERADE", "RETURN"];
-/// How the rules of [`open`] end. The condition is true of every packet that is forwarded. skep's daemon counts on no rule
-/// with such a condition, and so writes its own beside them.
+/// The suffix of the rules of [`open`]. The condition matches every forwarded packet. skep's daemon does not rely on a
+/// rule with such a condition, and so writes its own beside them.
 const PASSAGE: [&str; 7] = ["-m", "addrtype", "!", "--dst-type", "LOCAL", "-j", "ACCEPT"];
 
 /// Removes these bridges, and all of dockerd's rules. Those of [`open`] stay.
@@ -47,13 +47,13 @@ pub(crate) fn remove(bridges: &[String]) -> Result<()> {
     Ok(())
 }
 
-/// Lets all packets of these bridges pass dockerd's filter, which knows no ports of skep's containers. skep's own tables are
-/// behind it.
+/// Lets all packets of these bridges pass dockerd's filter, which does not know the ports of skep's containers. skep's
+/// own tables still apply.
 pub(crate) fn open(bridges: &[String]) -> Result<()> {
     change(|saved| passage(saved, bridges))
 }
 
-/// Takes [`open`] back: when skep's daemon has its own rules, or before dockerd has the host again.
+/// Reverts [`open`], once skep's daemon has its own rules or before dockerd gets the host back.
 pub(crate) fn close(bridges: &[String]) -> Result<()> {
     change(|saved| without(saved, |_, rule| is_passage(rule, bridges)))
 }
@@ -141,7 +141,7 @@ fn stale(saved: &str, addresses: &[IpAddr]) -> String {
     })
 }
 
-/// What has the filter let packets of bridges pass, behind the administrator's own chain.
+/// The rules that let the bridges' packets pass the filter, after the administrator's own chain.
 fn passage(saved: &str, bridges: &[String]) -> String {
     let Some(table) = tables(saved).find(|table| table.lines().next() == Some("filter")) else {
         return String::new();

@@ -2,9 +2,9 @@
 
 use std::time::{Duration, Instant};
 
-/// What dockerd saves and skep unpacks in a second, on a machine with two cores.
+/// How fast dockerd exports and skep unpacks, on a machine with two cores.
 pub(crate) const SAVED_BYTES_PER_SECOND: u64 = 25 << 20;
-/// The same of files that are copied.
+/// How fast files are copied.
 pub(crate) const COPIED_BYTES_PER_SECOND: u64 = 150 << 20;
 
 /// Reports copy progress once a second.

@@ -54,7 +54,7 @@ impl Parts {
     }
 }
 
-/// Nothing moves into a directory that is deleted with Docker's packages.
+/// A data root that is deleted with Docker's packages is a blocker.
 fn purged_data_root(host: &Host) -> Option<Finding> {
     let purged = purged_with_docker(&host.skep)?;
     Some(Finding::blocker(
@@ -68,7 +68,7 @@ fn purged_data_root(host: &Host) -> Option<Finding> {
     ))
 }
 
-/// Says if what has to be copied does not fit.
+/// A blocker if the data to copy does not fit.
 fn lacking_space(host: &Host, findings: &[Finding]) -> Result<Option<Finding>> {
     let wanted: u64 = findings.iter().map(|it| it.copied_bytes).sum();
     let root = &host.skep;
@@ -164,7 +164,7 @@ fn leave_docker(
     parts: &mut Parts,
     report: Report,
 ) -> Result<Instant> {
-    // It reads its records when it starts. Its own containers go on.
+    // It reads its records only at its start. Its own containers keep running.
     migration.skepd.stop()?;
     tree::remove(&host.staging())?;
     let mut preparation = migration.preparation()?;
@@ -205,7 +205,7 @@ fn leave_docker(
     Ok(begun)
 }
 
-/// Stops dockerd, and its containers unless they can move one after the other.
+/// Stops dockerd, and its containers unless they can be migrated one at a time.
 fn stop_docker(
     migration: &Migration,
     host: &Host,
@@ -253,7 +253,7 @@ pub(crate) fn undo_steps(migration: &Migration) -> Result<()> {
     journal.close()
 }
 
-/// Nothing was moved when the last attempt was killed: dockerd runs as before it.
+/// Restarts dockerd after an attempt that was killed before it moved anything.
 pub(crate) fn resume_docker(migration: &mut Migration, host: &Host, skep: &Api) -> Result<()> {
     if !migration.stops {
         return Ok(());
@@ -267,7 +267,7 @@ pub(crate) fn resume_docker(migration: &mut Migration, host: &Host, skep: &Api) 
     start::wait_until_ready(skep)
 }
 
-/// Docker has everything, and runs with all that ran.
+/// Restarts dockerd and everything that ran under it.
 fn restart_docker(migration: &mut Migration, host: &Host) -> Result<()> {
     start_dockerd(migration, host)?;
     start::start_all(&host.dockerd, &migration.ran);

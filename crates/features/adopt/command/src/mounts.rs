@@ -36,7 +36,7 @@ impl Mount {
         })
     }
 
-    /// The mount below it, if it shows the same files there.
+    /// The parent mount, if this is a bind mount of a folder onto itself.
     fn itself<'m>(&self, all: &'m [Self]) -> Option<&'m Self> {
         let parent = all.iter().find(|it| it.id == self.parent)?;
         let place = parent
@@ -95,10 +95,10 @@ pub(crate) fn named(name: &str) -> Result<Vec<PathBuf>> {
     Ok(points.filter(has_name).collect())
 }
 
-/// The mount that a folder is on, without those of folders on themselves.
+/// The mount that contains a folder, ignoring bind mounts of folders onto themselves.
 fn mount_of(all: &[Mount], folder: &Path) -> Option<u32> {
     let holding = all.iter().filter(|mount| folder.starts_with(&mount.point));
-    // Of several on one place the last is seen.
+    // Of several mounts on one point, the last is visible.
     let mut mount = holding.max_by_key(|mount| mount.point.components().count())?;
     while let Some(below) = mount.itself(all) {
         mount = below;
@@ -113,7 +113,7 @@ pub(crate) fn are_together(one: &Path, other: &Path) -> Result<bool> {
     Ok(mount_of(&all, &real(one)?) == mount_of(&all, &real(other)?))
 }
 
-/// Takes away mounts of a folder on itself, and of those in it.
+/// Unmounts bind mounts of a folder, and of folders in it, onto themselves.
 pub(crate) fn release(folder: &Path) -> Result<()> {
     let all = table()?;
     let folder = fs::canonicalize(folder).map_err(FileError::on("stat", folder))?;

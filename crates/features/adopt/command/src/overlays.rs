@@ -30,7 +30,7 @@ pub(crate) fn remove(exec_root: &Path) -> Result<()> {
     Ok(())
 }
 
-/// A network's own is called as in `1-9l2kst63wz`; the others are load balancers. Those of containers have an id alone.
+/// A network's namespace has a name like `1-9l2kst63wz`; the others are load balancers. A container's has only an id.
 fn is_of_overlay(name: &str) -> bool {
     let number = name.split_once('-').map(|(number, _)| number);
     number.is_some_and(|number| number.parse::<u32>().is_ok())
@@ -39,7 +39,7 @@ fn is_of_overlay(name: &str) -> bool {
 }
 
 fn remove_namespace(pin: &Path) -> Result<(), Box<dyn std::error::Error>> {
-    // The kernel takes its time with the devices of a namespace that has ended.
+    // The kernel deletes the devices of a dead namespace only after a delay.
     let delete_vxlans = || -> Result<(), NetlinkError> {
         let mut route = RouteSocket::open()?;
         let links = route.links()?;

@@ -52,7 +52,7 @@ impl Owners<'_> {
         }
     }
 
-    /// They hold for the root of a namespace, which is the host's where none is named.
+    /// File capabilities apply to the root of a user namespace, by default the host's.
     fn capability<'v>(self, value: &'v [u8]) -> Cow<'v, [u8]> {
         let Some(plain) = value.get(..CAPABILITY_BYTES) else {
             return value.into();

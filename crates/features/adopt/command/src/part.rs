@@ -14,11 +14,10 @@ use crate::journal::Step;
 /// skep adopt --undo   before_end, [skep stops] before_return, [steps of the migration are undone, dockerd starts] after_return
 /// ```
 pub trait Part {
-    /// What is migrated and what does not. dockerd runs, and nothing may change.
+    /// The dry run. dockerd is running, and nothing may be changed.
     fn survey(&mut self, host: &Host) -> Result<Vec<Finding>>;
 
-    /// What can be done while dockerd and its containers run. What has to be known later and only dockerd can tell is asked
-    /// here.
+    /// What can be done while dockerd and its containers run. Also fetches what is needed later from dockerd's API.
     fn before_stop(&mut self, _host: &Host) -> Result<Vec<Step>> {
         Ok(Vec::new())
     }
@@ -31,7 +30,7 @@ pub trait Part {
         Ok(Vec::new())
     }
 
-    /// During a rollback, while skep still runs: asks what has to be known later and only skep can tell.
+    /// During a rollback, while skep still runs: fetches what is needed later from skep's API.
     fn before_end(&mut self, _skep: &Api) -> Result<()> {
         Ok(())
     }

@@ -29,9 +29,9 @@ pub(crate) fn undo(
 ) -> Result<Vec<Finding>> {
     let mut parts = Parts::new(report);
     let now = match (&migration.rollback, migration.journal()?.is_empty()) {
-        // A crash came after that.
+        // A previous run crashed after undoing the journal.
         (Some(known), true) => known.clone(),
-        // It may have come while containers were being stopped.
+        // A previous run may have crashed while it stopped containers.
         (Some(known), false) => SkepObjects::of(skep)?.running_as_in(known),
         (None, _) => SkepObjects::of(skep)?,
     };

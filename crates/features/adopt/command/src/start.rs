@@ -78,7 +78,7 @@ pub(crate) fn stop_all(engine: &Api, containers: &BTreeSet<String>) -> Result<()
     stopped.try_for_each(|stopped| stopped.map(drop))
 }
 
-/// Those that end by their timeout only, because their program ignores its stop signal.
+/// The containers that stop only by their timeout, because their program ignores the stop signal.
 pub(crate) fn ignoring_signal(engine: &Api, containers: &BTreeSet<String>) -> BTreeSet<String> {
     let ignores_signal = |id: &&String| {
         let Ok(container) = engine.get(&format!("/containers/{id}/json")) else {
@@ -95,8 +95,8 @@ pub(crate) fn ignoring_signal(engine: &Api, containers: &BTreeSet<String>) -> BT
     containers.iter().filter(ignores_signal).cloned().collect()
 }
 
-/// Whether a signal does nothing, by what the kernel says of a process. The first one of a namespace gets only those for which
-/// it has a handler, or waits.
+/// Whether a process ignores a signal, by its `/proc` status. PID 1 of a namespace gets only signals that it handles or
+/// blocks.
 fn ignores(status: &str, signal: i32) -> bool {
     let field = |name: &str| {
         let found = status.lines().find_map(|line| line.strip_prefix(name));

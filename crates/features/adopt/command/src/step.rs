@@ -12,15 +12,15 @@ use skep_files::{Durability, FileError};
 use crate::error::{AdoptError, Result};
 use crate::{copies, tree};
 
-/// Where a directory is kept while a link has its place. No volume can have this name.
+/// Where a directory is kept while a link replaces it. No volume can have this name.
 const ASIDE: &str = ".skep-adopt";
 
 /// A change, as it stands in the journal. Folders above its target are made when they are missing.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Step {
-    /// Makes a folder. Undone, it is removed with all that is in it then: what belongs to the user was renamed into it by a
-    /// later step, and is out again.
+    /// Creates a folder. Undoing it removes the folder with its content: the user's data was renamed into it by a later
+    /// step, which is undone by then.
     Make { path: PathBuf, mode: u32 },
     /// Writes a small file; undone, it is as it was `before`. What is large is made in the staging folder and renamed.
     Write {
@@ -135,7 +135,7 @@ pub(crate) fn undo(step: &Step) -> Result<()> {
             if is_present(aside)? {
                 rename_back(aside, path)?;
             }
-            // It goes with the last one. dockerd would list it as a volume.
+            // Removed with its last entry, because dockerd would list it as a volume.
             let _ = aside.parent().map(fs::remove_dir);
             Ok(())
         }
@@ -176,7 +176,7 @@ pub(crate) fn symlink(path: &Path, target: &Path) -> Result<()> {
     Ok(std::os::unix::fs::symlink(target, path).map_err(FileError::on("create", path))?)
 }
 
-/// Empty directories at the old place give way: a bind mount of a missing path creates them.
+/// Empty directories at the old path are removed: a bind mount of a missing path creates them.
 fn rename_back(from: &Path, to: &Path) -> Result<()> {
     check_vacant(to)?;
     tree::remove(to)?;
@@ -194,7 +194,7 @@ pub(crate) fn check_vacant(path: &Path) -> Result<()> {
     Ok(())
 }
 
-/// Brings all that was done to disk, at once: a sync for each step would take longer than the steps.
+/// Syncs all steps at once: a sync for each would take longer than the steps.
 pub(crate) fn sync(steps: &[Step]) -> Result<()> {
     let mut synced = BTreeSet::new();
     for step in steps {

@@ -17,7 +17,7 @@ pub(crate) struct UndoCheck<'a> {
     steps: &'a [Step],
     /// Paths that are removed by the time of the step in hand.
     freed: HashSet<&'a Path>,
-    /// Directories whose mounts skep takes away when it stops.
+    /// Directories whose mounts skep unmounts when it stops.
     released: &'a [PathBuf],
 }
 

@@ -40,7 +40,7 @@ pub struct Labelled {
     pub id: String,
     pub name: String,
     pub labels: BTreeMap<String, String>,
-    /// The lowest port that its image exposes, where that is known.
+    /// The lowest port that its image exposes, if known.
     pub exposed_port: Option<u16>,
     pub image: String,
     /// Command and arguments. A Traefik service has its configuration there.
@@ -51,7 +51,7 @@ pub struct Labelled {
     pub files: BTreeMap<String, String>,
     /// Paths in the container whose content is not known: bind mounts, volumes, secrets, configs that are not text.
     pub mounts: BTreeSet<String>,
-    /// The ports that it publishes, by those of its container.
+    /// Its published ports, by container port.
     pub published: BTreeMap<u16, u16>,
 }
 

@@ -25,7 +25,7 @@ pub(crate) struct RequestContext {
     /// In lower case, without port.
     pub host: String,
     pub user: Option<String>,
-    /// The `Host` that the service sees, where a middleware says another one.
+    /// The `Host` that the service gets, if a middleware overrides it.
     pub sent_host: Option<HeaderValue>,
     pub max_body_bytes: u64,
     /// How many tasks may be tried.
@@ -73,7 +73,7 @@ impl RequestContext {
 
     /// Sets the forwarding headers for the service.
     pub fn forward(&self, headers: &mut HeaderMap) {
-        // Or the map would grow twice.
+        // Otherwise the map would grow twice.
         let _ = headers.try_reserve(6);
         let mut clients = String::new();
         if self.is_trusted {
@@ -110,9 +110,9 @@ impl RequestContext {
     }
 }
 
-/// Whether a header says what only a proxy can know.
+/// Whether this is a forwarding header, which only a trusted proxy may set.
 pub(crate) fn forwarded(name: &HeaderName) -> bool {
-    // Programs behind CGI take one for the other.
+    // CGI programs treat `_` and `-` as the same.
     let letters = name.as_str().bytes();
     let plain = letters.map(|byte| if byte == b'_' { b'-' } else { byte });
     plain.clone().take(12).eq(*b"x-forwarded-")

@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::table::{Certificate, Table};
 
-/// The other side only changes tables in memory.
+/// The other side only changes tables in memory, so it replies quickly.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(10);
 const MAX_BYTES: usize = 256 << 20;
 

@@ -9,7 +9,7 @@ const BUCKETS_MS: [u64; 11] = [5, 10, 25, 50, 100, 250, 500, 1_000, 2_500, 5_000
 
 #[derive(Debug, Default)]
 pub(crate) struct Metrics {
-    /// By the first digit of their status.
+    /// By status class.
     responses: [AtomicU64; 5],
     /// Those within each limit, but not the one before.
     durations: [AtomicU64; BUCKETS_MS.len()],

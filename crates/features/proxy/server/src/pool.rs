@@ -21,12 +21,12 @@ use crate::trust;
 
 /// A task that does not accept within this time is skipped.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
-/// A host that is gone is noticed after this time, also while a request waits for its response.
+/// A dead host is detected after this time, even while a request waits for its response.
 const DEAD_PEER_TIMEOUT: Duration = Duration::from_secs(30);
 const MAX_IDLE_PER_UPSTREAM: usize = 256;
 const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
-/// Node.js closes connections after five idle seconds. A request that must not be sent twice does not take one that
-/// may be closing.
+/// Node.js closes connections after five idle seconds. A request that is not idempotent does not use one that may be
+/// closing.
 const NON_IDEMPOTENT_IDLE_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// Where a request goes, and how.
@@ -90,7 +90,7 @@ pub(crate) enum SendError {
 }
 
 impl Pool {
-    /// Sends a request; the lease goes with the response's content.
+    /// Sends a request. The connection is held until the response body ends.
     pub async fn send(
         self: &Arc<Self>,
         to: Upstream,
@@ -194,7 +194,7 @@ impl Pool {
         }
     }
 
-    /// The connection that was used last, so that others grow old and close.
+    /// The most recently used connection, so that the others expire.
     fn take(&self, to: Upstream, is_repeatable: bool) -> Option<http1::SendRequest<RequestBody>> {
         let limit = if is_repeatable {
             IDLE_TIMEOUT

@@ -75,7 +75,7 @@ impl Proxy {
         self.pool.sweep(|address| known.contains(address));
     }
 
-    /// The response of one of the service's tasks, or the status that says why there is none.
+    /// The response of one of the service's tasks, or an error status.
     pub async fn send(
         &self,
         service: &Arc<Service>,
@@ -109,7 +109,7 @@ impl Proxy {
                 Err(error) => error,
             };
             tried.push(address);
-            // An exchange may have broken by the client's fault.
+            // A broken exchange may be the client's fault.
             if matches!(error, SendError::Connect { .. }) {
                 failing.add(address);
             }
@@ -147,7 +147,7 @@ impl Proxy {
         }
     }
 
-    /// A connection to one of the service's tasks, for what is not HTTP.
+    /// A TCP connection to one of the service's tasks.
     pub async fn connect(&self, service: &Arc<Service>) -> std::io::Result<tokio::net::TcpStream> {
         let none = |status: StatusCode| std::io::Error::other(format!("no task: {status}"));
         let service = self.ready(service).await.map_err(none)?;
@@ -224,14 +224,14 @@ impl Proxy {
     }
 }
 
-/// Servers of gRPC speak HTTP/2 alone. gRPC-Web is made for those that do not.
+/// gRPC servers need HTTP/2. gRPC-Web is made for those that lack it.
 fn is_grpc(request: &Request<RequestBody>) -> bool {
     let kind = request.headers().get(header::CONTENT_TYPE);
     let rest = kind.and_then(|kind| kind.as_bytes().strip_prefix(b"application/grpc"));
     rest.is_some_and(|rest| !rest.starts_with(b"-web"))
 }
 
-/// Writes the address as the task's protocol has it.
+/// Rewrites the URI and version for the task's protocol.
 fn address_to(request: &mut Request<RequestBody>, to: &Upstream, hides_host: bool) {
     if hides_host && let Ok(host) = HeaderValue::from_str(&to.address.to_string()) {
         request.headers_mut().insert(header::HOST, host);
@@ -243,7 +243,7 @@ fn address_to(request: &mut Request<RequestBody>, to: &Upstream, hides_host: boo
     if to.scheme == Scheme::H2c {
         let host = request.headers_mut().remove(header::HOST);
         let host = host.and_then(|host| Authority::try_from(host.as_bytes()).ok());
-        // One that another task did not get has it there already.
+        // A retried request already has it in its URI.
         let host = host.or_else(|| request.uri().authority().cloned());
         parts.authority = host.or_else(|| to.address.to_string().parse().ok());
         parts.scheme = Some(http::uri::Scheme::HTTP);

@@ -12,7 +12,7 @@ const MAX_BINARY: usize = 2_048;
 pub(crate) enum Header {
     /// More bytes are needed to tell.
     Partial,
-    /// Its length, and the client unless the balancer speaks for itself.
+    /// Its length, and the client unless the connection is the balancer's own.
     Whole(usize, Option<SocketAddr>),
     Wrong,
 }

@@ -16,7 +16,7 @@ use crate::metrics::Metrics;
 use crate::permit::Permit;
 use crate::table::LogFormat;
 
-/// Lines that wait for the disk. More are left out, so that a full disk does not hold up requests.
+/// Lines queued for the disk. More are dropped, so that a full disk does not block requests.
 const MAX_QUEUED_LINES: usize = 10_000;
 
 /// Is written when it is dropped.
@@ -31,7 +31,7 @@ pub(crate) struct Record {
     line: Option<(Line, Log)>,
 }
 
-/// What a line of the log says, beside the response.
+/// The request's fields in an access log line.
 #[derive(Debug)]
 pub(crate) struct Line {
     pub format: LogFormat,
@@ -210,7 +210,7 @@ impl Entry {
     }
 }
 
-/// A client's text stays within its quotes and its line.
+/// Escapes a client's text, so that it stays within its quotes and its line.
 fn escape(text: &str) -> String {
     let mut out = String::with_capacity(text.len());
     for char in text.chars() {

@@ -23,7 +23,7 @@ const HEADER_TIMEOUT: Duration = Duration::from_secs(60);
 const MAX_HEAD_BYTES: u16 = u16::MAX;
 /// Requests on one connection at a time.
 const MAX_STREAMS: u32 = 200;
-/// What a client of HTTP/2 says first.
+/// The HTTP/2 connection preface.
 const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 
 pub(crate) trait Stream: AsyncRead + AsyncWrite + Unpin + Send + 'static {}
@@ -43,7 +43,7 @@ pub(crate) struct Requests {
 }
 
 impl Requests {
-    /// In the version of HTTP that the client begins with.
+    /// Detects the HTTP version from the client's first bytes.
     pub async fn of_any_version(self, mut stream: Rewound<impl Stream>) -> io::Result<Serving> {
         let mut first = Vec::new();
         let begun = async {

@@ -14,7 +14,7 @@ use crate::metrics::Metrics;
 use crate::pool::Upstream;
 use crate::table;
 
-/// How long a task that did not answer gets no requests, if another one can have them.
+/// How long a failed task gets no requests, if another task is available.
 const FAIL_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long a request waits for a service that has no task.
 const TASK_WAIT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -106,7 +106,7 @@ impl Service {
         waited.unwrap_or(Wait::TooLong)
     }
 
-    /// A newer table has taken its place.
+    /// Marks it as replaced by a newer table.
     pub fn retire(&self) {
         self.is_retired.store(true, Ordering::Release);
         self.changed.notify_waiters();
@@ -116,8 +116,8 @@ impl Service {
         self.tasks.load_full()
     }
 
-    /// The task that a cookie names, or the next one in turn that was not tried and does not fail. If all fail, one
-    /// of them gets a chance.
+    /// The task of a sticky cookie, or the next in round-robin order that was not tried and is healthy. If all are
+    /// failing, one of them is used.
     pub fn pick(
         &self,
         failing: &Failing,
@@ -151,7 +151,7 @@ fn mark(service: &str, address: SocketAddr) -> String {
     short.map(|byte| format!("{byte:02x}")).collect()
 }
 
-/// Tasks that did not answer a moment ago, or fail their check.
+/// Tasks that failed recently, or fail their health check.
 #[derive(Debug, Default)]
 pub(crate) struct Failing {
     until: Mutex<HashMap<SocketAddr, Instant>>,

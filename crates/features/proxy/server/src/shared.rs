@@ -151,7 +151,7 @@ impl Shared {
         let _ = self.gone.send(Arc::default());
     }
 
-    /// The change that comes most often costs nothing of the rest.
+    /// Updates one service's tasks, the most frequent change, without touching the rest.
     pub fn set_tasks(&self, service: &str, tasks: &BTreeSet<SocketAddr>) {
         if let Some(service) = self.serving.load().services.get(service) {
             let before = service.tasks();

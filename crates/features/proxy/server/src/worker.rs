@@ -25,10 +25,10 @@ const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
 /// How long connections may take to finish at shutdown.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(300);
 
-/// A client that is gone, or has taken nothing of a response, for this long loses its connection.
+/// A client that is dead, or reads nothing of a response, for this long is disconnected.
 const CLIENT_TIMEOUT: Duration = Duration::from_secs(120);
 
-/// What all workers follow while they serve.
+/// The settings and signals that all workers share.
 #[derive(Clone, Debug)]
 pub(crate) struct WorkerConfig {
     pub ports: watch::Receiver<Ports>,

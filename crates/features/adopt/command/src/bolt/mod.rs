@@ -58,7 +58,7 @@ impl BoltError {
     }
 }
 
-/// A database as it was at one moment, in memory.
+/// An in-memory snapshot of a database.
 #[derive(Debug)]
 pub struct Bolt {
     content: Vec<u8>,
@@ -85,8 +85,8 @@ impl Bolt {
                 return Err(BoltError::TooLarge(path.to_owned()));
             }
             let read = Self::from_bytes(content)?;
-            // A transaction never writes to pages of the one before it. So what was read is whole if its header
-            // is the newest still; else a second transaction may have begun.
+            // A transaction never overwrites pages of the previous one. So the snapshot is consistent if its meta page
+            // is still the newest; otherwise a second transaction may have begun.
             let mut headers = vec![0; 2 * read.meta.page_bytes];
             let headers = file.read_exact_at(&mut headers, 0).map(|()| headers);
             if Meta::newest(&headers.map_err(failed("read"))?) == Some(read.meta) {
@@ -111,7 +111,7 @@ impl Bolt {
         }
     }
 
-    /// A bucket by the names of those that it is in, and its own; none if there is none.
+    /// The nested bucket at this path of names, if it exists.
     pub fn bucket<'a, K: AsRef<[u8]>>(
         &'a self,
         path: impl IntoIterator<Item = K>,
@@ -175,7 +175,7 @@ impl<'a> Bucket<'a> {
         }
     }
 
-    /// Each key with what it leads to. After an error comes nothing.
+    /// Iterates over keys and entries. Iteration ends after an error.
     pub fn iter(&self) -> Entries<'a> {
         let (page, below) = match self.root {
             Root::Page(number) => (None, vec![number]),
@@ -231,9 +231,9 @@ fn left(pages: usize) -> Result<usize, BoltError> {
 #[derive(Debug)]
 pub struct Entries<'a> {
     bucket: Bucket<'a>,
-    /// The leaf page that is gone through, and the next element.
+    /// The current leaf page, and the index of its next element.
     page: Option<(Page<'a>, usize)>,
-    /// Pages to go through after that, the next one last.
+    /// A stack of pages to visit after that.
     below: Vec<u64>,
     pages_left: usize,
 }

@@ -13,7 +13,7 @@ const META_BYTES: usize = 56;
 /// Pages are as large as those of the machine that made the file.
 const PAGE_BYTES: std::ops::RangeInclusive<usize> = 128..=1 << 20;
 
-/// What one of the first two pages says of the file.
+/// The contents of a meta page, one of the first two.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Meta {
     pub page_bytes: usize,
@@ -26,7 +26,7 @@ impl Meta {
     /// The valid meta page with the higher transaction.
     pub fn newest(content: &[u8]) -> Option<Self> {
         let first = Self::read(content, 0);
-        // If the first is damaged, nothing tells where the second begins.
+        // If the first is damaged, the page size is unknown, and so is the offset of the second.
         let sizes = match first {
             Some(first) => vec![first.page_bytes],
             None => (7..=20).map(|bits| 1 << bits).collect(),
@@ -182,7 +182,7 @@ impl<'a> Page<'a> {
         Ok((leaf.key == key).then_some(leaf))
     }
 
-    /// The first element from which on a rule holds.
+    /// Binary search for the first element for which `holds` is true.
     fn first(&self, holds: impl Fn(usize) -> Result<bool, BoltError>) -> Result<usize, BoltError> {
         let (mut start, mut end) = (0, self.count);
         while start < end {

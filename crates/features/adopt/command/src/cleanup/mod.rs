@@ -14,7 +14,7 @@ use crate::journal::Step;
 use crate::layout::{self, Origin};
 use crate::{mounts, step, tree};
 
-/// Of more entries in one directory only the number is printed.
+/// For a directory with more entries than this, only their number is printed.
 const MAX_LISTED: usize = 16;
 
 #[derive(Debug, Default)]
@@ -23,11 +23,11 @@ pub(crate) struct Cleanup {
     pub remove: Vec<PathBuf>,
     /// With the reason.
     pub keep: Vec<(PathBuf, String)>,
-    /// Old paths of volumes, and where they lead.
+    /// Old paths of volumes, and their link targets.
     links: BTreeMap<PathBuf, PathBuf>,
 }
 
-/// What decides on a path. All paths are resolved.
+/// The inputs that decide whether a path is removed. All paths are resolved.
 struct Rules {
     root: PathBuf,
     skep: PathBuf,
@@ -152,7 +152,7 @@ impl Cleanup {
 }
 
 impl Rules {
-    /// Notes dockerd's directory of a volume that has moved. Its content is a duplicate only if it was copied: after a
+    /// Records dockerd's directory of a migrated volume. Its content is a duplicate only if it was copied: after a
     /// rename, whatever is there was written later.
     fn add_volume(&mut self, folder: &Path, is_copied: bool) {
         let content = match is_copied {

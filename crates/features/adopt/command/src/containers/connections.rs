@@ -18,7 +18,7 @@ enum Change {
     Join(String, Value),
 }
 
-/// Connects a container of dockerd's as it was with skep.
+/// Gives a dockerd container the network connections that it had under skep.
 pub(super) fn restore(host: &Host, now: &Value) -> Result<()> {
     let id = text(now, "Id");
     let there = host.dockerd.get(&format!("/containers/{id}/json"))?;

@@ -30,7 +30,7 @@ pub(super) struct Contents<'a> {
     are_layers_on_same_mount: bool,
 }
 
-/// A volume's files, or what one container wrote.
+/// A volume's files, or a container's writable layer.
 #[derive(Debug)]
 pub(super) struct Content {
     /// Folder below `copies`, whether there is a copy or not.
@@ -83,7 +83,7 @@ impl<'a> Contents<'a> {
         }))
     }
 
-    /// What has to be copied of these, and can be while they run.
+    /// The content that has to be copied, and can be while containers run.
     pub fn copied<'c>(
         &self,
         containers: impl IntoIterator<Item = &'c DockerContainer>,
@@ -178,7 +178,7 @@ fn bytes(all: &[Content]) -> Result<u64> {
     Ok(bytes)
 }
 
-/// Where a volume's copy is, or was before it got its place.
+/// The path of a volume's copy before it is put in place.
 fn copy_of_volume(host: &Host, name: &str) -> PathBuf {
     host.copies().join("volumes").join(name)
 }

@@ -108,7 +108,7 @@ impl DockerContainer {
         })
     }
 
-    /// All that dockerd has, but for those of swarm tasks.
+    /// All of dockerd's containers, except those of swarm tasks.
     pub fn all(docker: &Path) -> Result<Vec<Self>> {
         let root = docker.join("containers");
         let mut all = Vec::new();

@@ -10,7 +10,7 @@ use crate::error::Result;
 use crate::host::Host;
 use crate::images::ContainerdStore;
 
-/// Drivers of dockerd's own store that are known here, and where each has its layers.
+/// The supported storage drivers of dockerd's classic store, and where each keeps its layers.
 const DRIVERS: [(&str, &str); 4] = [
     ("overlay2", "overlay2"),
     ("fuse-overlayfs", "fuse-overlayfs"),
@@ -33,7 +33,7 @@ impl<'a> WritableLayers<'a> {
         })
     }
 
-    /// What a container wrote; none where there is nothing.
+    /// A container's writable layer, if it has one.
     pub fn of_container(&self, id: &str) -> Result<Option<Source>> {
         let host = match self {
             Self::Classic(host) => host,
@@ -57,7 +57,7 @@ impl<'a> WritableLayers<'a> {
         }))
     }
 
-    /// All folders of a container that would be left if it went. containerd removes its own.
+    /// All folders that removing a container would leave behind. containerd removes its own.
     pub fn folders(&self, id: &str) -> Result<Vec<PathBuf>> {
         let Self::Classic(host) = self else {
             return Ok(Vec::new());
@@ -68,7 +68,7 @@ impl<'a> WritableLayers<'a> {
     }
 }
 
-/// Whether what containers wrote can be read where this driver has it.
+/// Whether this storage driver's writable layers can be read.
 pub(super) fn is_known(host: &Host) -> bool {
     let driver = driver(host);
     match host.containerd {

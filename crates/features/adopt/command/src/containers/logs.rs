@@ -26,7 +26,7 @@ type Work = fn(&Path, &Path) -> Result<()>;
 
 /// Logs of a container that cannot be renamed.
 struct Logs {
-    /// Their names below dockerd's folder and here, and what translates them: there and back.
+    /// Their names in dockerd's folder and in skep's, and the converters for both directions.
     all: Vec<(String, String, [Work; 2])>,
 }
 
@@ -89,7 +89,7 @@ struct Translation {
 }
 
 impl Translation {
-    /// Translates a file, unless that was done since it was written last.
+    /// Converts a file, unless that was done since its last change.
     fn stage(&self, from: &Path) -> Result<()> {
         let written = |path: &Path| fs::metadata(path).and_then(|meta| meta.modified()).ok();
         if written(&self.staged).is_some_and(|at| Some(at) == written(from)) {
@@ -109,7 +109,7 @@ impl Translation {
     }
 }
 
-/// Translates what is complete already while containers run: most of it, where there is much.
+/// Converts logs while containers run. For large logs this is most of the work.
 pub(super) fn prepare(contents: &Contents<'_>, container: &DockerContainer) -> Result<()> {
     let id = &container.record.id;
     let logs = Logs::of(id, contents.is_same_mount);
@@ -119,7 +119,7 @@ pub(super) fn prepare(contents: &Contents<'_>, container: &DockerContainer) -> R
     Ok(())
 }
 
-/// What brings a stopped container's log here.
+/// The steps that migrate a stopped container's log.
 pub(super) fn steps(contents: &Contents<'_>, container: &DockerContainer) -> Result<Vec<Step>> {
     let (host, id) = (contents.host, &container.record.id);
     let mut steps = Vec::new();
@@ -181,7 +181,8 @@ fn plain(id: &str) -> String {
     format!("{id}-json.log")
 }
 
-/// Copies a log. What was copied before stays, since logs only grow; another file that got the name begins with another time.
+/// Copies a log incrementally, since logs only grow. A rotated-in file of the same name is recognised by its first
+/// timestamp.
 fn copy_more(from: &Path, to: &Path) -> Result<()> {
     let mut source = File::open(from).map_err(FileError::on("open", from))?;
     let mut options = File::options();
@@ -229,7 +230,7 @@ fn is_suffix(text: &str) -> bool {
     text.is_empty() || (!digits.is_empty() && digits.bytes().all(|byte| byte.is_ascii_digit()))
 }
 
-/// The path with more at the end of its name.
+/// The path with a suffix appended.
 pub(super) fn with(path: &Path, suffix: &str) -> PathBuf {
     let mut path = path.as_os_str().to_owned();
     path.push(suffix);

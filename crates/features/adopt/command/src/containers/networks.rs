@@ -66,7 +66,8 @@ pub(crate) fn bridges(networks: &[Network]) -> Vec<String> {
     bridges.map(of).chain([GATEWAY.to_owned()]).collect()
 }
 
-/// Records of all networks. Those that every host has take the place of skep's, unless skep has containers already.
+/// The steps that write all network records. The predefined networks replace skep's, unless skep already has
+/// containers.
 pub(super) fn steps(host: &Host, networks: &[Network], is_new_here: bool) -> Result<Vec<Step>> {
     let mut steps = Vec::new();
     if is_new_here {

@@ -7,7 +7,7 @@ use serde_json::{Map, Value, json};
 /// The endpoint settings that come from the user. The engine assigns the rest.
 const REQUESTED: [&str; 4] = ["IPAMConfig", "Links", "Aliases", "DriverOpts"];
 
-/// The request, and the networks that it is to join after that: older daemons take one in a request.
+/// The create request, and the networks to connect afterwards: older daemons accept only one in the request.
 pub(super) fn creation(container: &Value) -> (Value, Vec<(String, Value)>) {
     let mut request = container["Config"].clone();
     let mut host = container["HostConfig"].clone();

@@ -61,7 +61,7 @@ impl SkepObjects {
         ids.chain(names).map(str::to_owned).collect()
     }
 
-    /// The same, with those as running that ran then.
+    /// The same, with the containers that ran in `before` marked as running.
     pub(crate) fn running_as_in(mut self, before: &Self) -> Self {
         let ran = before.running();
         for container in &mut self.containers {
@@ -291,7 +291,7 @@ fn edited(path: &Path, edit: impl FnOnce(&mut Value)) -> Result<Option<Step>> {
 fn give_volume(host: &Host, volume: &Value) -> Result<()> {
     let name = text(volume, "Name");
     let content = host.skep.join(AdoptedVolume::data(name));
-    // It has this name until Docker has all of it, whenever a call is killed.
+    // It has this name until Docker has all of it, so that a killed run can resume.
     let leaving = logs::with(&content, ".leaving");
     let known = host.docker.join("volumes").join(name).join("_data");
     if !leaving.exists() {
@@ -321,7 +321,7 @@ fn make_volume(host: &Host, volume: &Value, content: &Path) -> Result<()> {
     give(content, &place)
 }
 
-/// Makes a container and gives it what it wrote, and its log; it has another id then.
+/// Re-creates a container with its writable layer and log. Returns its new id.
 fn give_container(host: &Host, container: &Value) -> Result<String> {
     let (request, others) = creation(container);
     let name = text(container, "Name").trim_start_matches('/');
@@ -362,7 +362,7 @@ fn give(here: &Path, place: &Source) -> Result<()> {
     discard(here, &place.folder)
 }
 
-/// Removes what was copied, once the copy is on disk. It loses its name first: a call after a crash finds all of it, or
+/// Removes the original once its copy is on disk. It is renamed first, so that a run after a crash finds all of it or
 /// nothing.
 fn discard(copied: &Path, copy: &Path) -> Result<()> {
     copies::sync(copy)?;
@@ -372,7 +372,7 @@ fn discard(copied: &Path, copy: &Path) -> Result<()> {
     tree::remove(&gone)
 }
 
-/// Puts a file or folder in the place of a new one. dockerd runs, and may have its data root on a mount of its own.
+/// Replaces a new file or folder with this one. dockerd is running, and its data root may be a separate mount.
 fn take_place(from: &Path, to: &Path) -> Result<()> {
     tree::remove(to)?;
     match fs::rename(from, to) {

@@ -168,8 +168,7 @@ pub(super) fn findings(
     Ok(found)
 }
 
-/// A volume whose content is mounted from elsewhere cannot be renamed; one with a device is not mounted while no container
-/// runs.
+/// A volume whose content is a mount point cannot be renamed. One with a device is not mounted while no container runs.
 fn own_file_system(host: &Host, volume: &DockerVolume) -> Result<Option<Finding>> {
     let data = volume.folder(host).join("_data");
     let is_elsewhere = || -> Result<bool> { Ok(device(&data)? != device(&host.docker)?) };

@@ -54,7 +54,7 @@ pub(super) fn translate(docker: &DockerContainer) -> AdoptedContainer {
     }
 }
 
-/// Without what dockerd chose: addresses, and the container's id among its names.
+/// The settings without what dockerd assigned: addresses, and the container's id as an alias.
 fn requested_settings(endpoint: Option<&DockerEndpoint>, id: &str) -> EndpointSettings {
     let Some(endpoint) = endpoint else {
         return EndpointSettings::default();

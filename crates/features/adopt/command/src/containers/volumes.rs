@@ -101,7 +101,7 @@ impl DockerVolume {
     }
 }
 
-/// When each volume was made, as dockerd tells it.
+/// Each volume's creation time, from dockerd's API.
 pub(super) fn creation_times(host: &Host) -> Result<BTreeMap<String, String>> {
     let answer = host.dockerd.get("/volumes")?;
     let volumes = answer["Volumes"].as_array().into_iter().flatten();

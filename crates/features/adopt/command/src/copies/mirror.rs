@@ -24,7 +24,7 @@ use crate::{file, tree};
 
 /// The temporary name of a file while it is copied.
 const NEW: &str = ".skep-adopt-new";
-/// By how much the times of files may be behind the clock.
+/// How far file timestamps may lag behind the clock.
 const CLOCK_STEP: Duration = Duration::from_millis(50);
 
 /// What the last pass synchronised.

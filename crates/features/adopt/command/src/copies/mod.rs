@@ -44,7 +44,7 @@ impl Source {
         View::inward(&self.folder, &self.form)?.bytes()
     }
 
-    /// Brings to Docker's folder all that is in skep's. Nothing is known of what they have in common.
+    /// Copies everything from skep's folder to Docker's, without a previous pass to build on.
     pub fn fill(&self, here: &Path) -> Result<()> {
         self.give(here, &Known::default(), false).map(drop)
     }
@@ -94,7 +94,7 @@ impl About {
     }
 }
 
-/// Where the copy itself is, until it gets its place.
+/// The path of the copied data until it is put in place.
 pub(crate) fn data(copy: &Path) -> PathBuf {
     copy.join("data")
 }
@@ -140,7 +140,7 @@ pub(crate) fn source_folder(copy: &Path) -> Result<PathBuf> {
     Ok(about.source.folder)
 }
 
-/// Brings to Docker's folder what has changed in `here`, the copy's place.
+/// Writes the changes in `here`, where the copy was put, back to Docker's folder.
 pub(crate) fn give_back(copy: &Path, here: &Path, runs: bool) -> Result<()> {
     give_back_to(&source_folder(copy)?, copy, here, runs)
 }
@@ -163,7 +163,7 @@ pub(crate) fn give_back_to(folder: &Path, copy: &Path, here: &Path, runs: bool) 
     About { source, known }.write(copy)
 }
 
-/// How much disk all copies take that have not got their place.
+/// The disk usage of all copies that are not yet in place.
 pub(crate) fn bytes(copies: &Path) -> Result<u64> {
     match copies.exists() {
         true => View::inward(copies, &Form::Plain)?.bytes(),

@@ -20,12 +20,12 @@ use crate::error::Result;
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum Form {
-    /// Volumes, and what a container wrote, as overlayfs has it.
+    /// Volumes, and writable layers in overlayfs's format.
     #[default]
     Plain,
     /// The same, with the marks of fuse-overlayfs beside the kernel's.
     Marked,
-    /// The whole tree of a container. What it was made from is in the folder `below`.
+    /// The whole tree of a container. Its lower layers are in the folder `below`.
     Whole { below: PathBuf },
 }
 
@@ -38,7 +38,7 @@ enum Kind {
     Marked,
     /// A whole tree without what is below.
     Without,
-    /// What a container wrote, over what is below.
+    /// A writable layer on top of the lower layers.
     Over,
     /// Only what is below.
     Below,
@@ -187,7 +187,7 @@ impl View {
         })
     }
 
-    /// Whether nothing is to be said of a folder, if there is nothing in it: the one below is like it.
+    /// Whether an empty folder can be left out, because the lower one has the same mode and owner.
     pub fn is_like_below(&self) -> Result<bool> {
         let Some(below) = self.below.as_ref().filter(|_| self.kind == Kind::Without) else {
             return Ok(false);

@@ -39,7 +39,7 @@ pub(super) fn colocated(
         .collect()
 }
 
-/// Whether nothing says that its tasks belong to certain nodes, such as files there.
+/// Whether nothing, such as a constraint or a mount, ties its tasks to certain nodes.
 fn is_free(spec: &Value) -> bool {
     let task = &spec["TaskTemplate"];
     let mut mounts = each(&task["ContainerSpec"]["Mounts"]);

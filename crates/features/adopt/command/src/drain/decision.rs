@@ -7,7 +7,7 @@ use serde_json::Value;
 /// The prefix of the scheduler's message for a task that cannot be placed.
 const NOWHERE: &str = "no suitable node";
 
-/// What of a node's work can go to other nodes while it moves.
+/// The tasks of a node that can move to other nodes during its migration.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct Leaving {
     /// Tasks whose services run elsewhere too.
@@ -39,12 +39,12 @@ impl Leaving {
     }
 }
 
-/// Services that have fewer running tasks than they should, with both numbers: `2/3`.
+/// Services with fewer running tasks than desired, with both numbers: `2/3`.
 pub(super) fn short(services: &Value) -> BTreeMap<String, String> {
     short_but_for(services, &Value::Null)
 }
 
-/// The same, but for tasks that no node takes: they wait for the one that is to move.
+/// The same, ignoring tasks that no node can take: they wait for the node that is being migrated.
 pub(super) fn short_but_for(services: &Value, tasks: &Value) -> BTreeMap<String, String> {
     let short = each(services).filter_map(|service| {
         let waits = |task: &&Value| {

@@ -58,8 +58,8 @@ impl<'a> Drain<'a> {
         Ok(drain)
     }
 
-    /// Lets those tasks of a node go to other nodes whose services run there too. If they do not start there, the node
-    /// keeps its work.
+    /// Moves the tasks of services that also run elsewhere off a node. If they do not start there, the node is
+    /// activated again.
     pub fn clear(&self, id: &str, name: &str) -> Result<()> {
         self.spread(id, name)?;
         let leaving = Leaving::new(id, &self.engine.get("/tasks")?);
@@ -120,7 +120,7 @@ impl<'a> Drain<'a> {
         Ok(())
     }
 
-    /// Waits until all services run that did before.
+    /// Waits until all services that were complete before are complete again.
     pub fn await_services(&self) -> Result<()> {
         wait_for("all services to run", || {
             Ok(self.missing(short(&self.services()?)))
@@ -151,7 +151,7 @@ impl<'a> Drain<'a> {
     }
 }
 
-/// Where this host's dockerd can be asked to end a task; nowhere if it is no manager, or skep.
+/// The SwarmKit control socket of this host's dockerd. `None` on a worker, and for skep.
 fn control_socket(engine: &Api) -> Option<PathBuf> {
     let Ok(Endpoint::Unix(socket)) = engine.client().endpoint() else {
         return None;

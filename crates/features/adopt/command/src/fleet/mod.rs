@@ -50,7 +50,7 @@ impl<'a> Fleet<'a> {
         })
     }
 
-    /// The other hosts, once each has said that it can move.
+    /// The other hosts, after each has passed its dry run.
     fn survey(&self) -> Result<Vec<Member>> {
         let others: Vec<Member> = self.members()?;
         let others: Vec<Member> = others.into_iter().filter(|m| m.rank != Rank::Own).collect();

@@ -5,7 +5,7 @@ use skep_objects::DATA_PATH_LABEL;
 
 use crate::drain::each;
 
-/// Managers are last, because a swarm of both kinds of managers is slow to find a leader.
+/// Managers come after workers, because a swarm with both kinds of managers is slow to elect a leader.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Rank {
     Worker,

@@ -13,7 +13,7 @@ pub(super) enum RemoteCommand {
 }
 
 impl RemoteCommand {
-    /// Its words. They reach the other host's shell as one text.
+    /// Its arguments. They reach the other host's shell as one string.
     fn words(self) -> &'static [&'static str] {
         match self {
             Self::Survey => &["skep", "adopt", "--dry-run"],
@@ -27,7 +27,7 @@ impl RemoteCommand {
     }
 }
 
-/// A word as a shell reads it back.
+/// Quotes a word for a shell.
 fn quoted(word: &str) -> String {
     format!("'{}'", word.replace('\'', r"'\''"))
 }

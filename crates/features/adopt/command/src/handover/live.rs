@@ -39,7 +39,7 @@ pub(super) struct LiveContainer {
 }
 
 impl LiveContainer {
-    /// By what dockerd says of it; `ids` has the ids of all containers by their names.
+    /// From dockerd's inspect output. `ids` has the ids of all containers by name.
     pub fn of(container: &Value, ids: &BTreeMap<String, String>) -> Self {
         let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
         let (config, host) = (&container["Config"], &container["HostConfig"]);
@@ -93,7 +93,7 @@ impl LiveContainer {
             && fs::read_link(format!("/proc/{pid}/exe")).is_ok()
     }
 
-    /// Ends it as `docker stop` does, with what dockerd keeps for it in the kernel.
+    /// Stops it as `docker stop` does, and releases what dockerd keeps for it in the kernel.
     pub fn end(&self) -> Result<()> {
         if let Some(process) = self.process() {
             let shim = parent(self.pid).filter(|shim| is_shim(*shim));
@@ -106,7 +106,7 @@ impl LiveContainer {
                 has_ended(&process, KILL_TIMEOUT)?;
             }
             self.end_rest()?;
-            // It would wait for containerd, which ended with dockerd, or look after a container that is no more.
+            // The shim would wait for containerd, which exited with dockerd, or supervise a container that is gone.
             if let Some(shim) = shim.and_then(Pid::from_raw) {
                 let _ = kill_process(shim, Signal::KILL);
             }
@@ -118,7 +118,7 @@ impl LiveContainer {
         self.release()
     }
 
-    /// Processes that do not end with the first one: those of a container with the host's processes.
+    /// Kills processes that outlive the first one, as in a container with the host's PID namespace.
     fn end_rest(&self) -> Result<()> {
         let begun = Instant::now();
         loop {
@@ -141,7 +141,7 @@ impl LiveContainer {
         }
     }
 
-    /// Its root, its memory and its network, which dockerd holds by mounts.
+    /// Unmounts its root file system, shared memory and network namespace.
     fn release(&self) -> Result<()> {
         let mut points = mounts::named(&self.id)?;
         points.extend((!self.sandbox.as_os_str().is_empty()).then(|| self.sandbox.clone()));

@@ -60,7 +60,8 @@ impl Handover {
         Ok(Self(containers.collect()))
     }
 
-    /// Keeps what is done when each container stops. The other steps are for all, and can be done while everything runs.
+    /// Saves the steps that run when each container stops, and returns the shared ones, which can be done while
+    /// everything runs.
     pub fn plan(mut self, skep: &Path, steps: Vec<Step>) -> Result<Vec<Step>> {
         let waves = order::waves(&mut self.0);
         let folders = self

@@ -119,7 +119,7 @@ impl<'a> ClassicStore<'a> {
     }
 }
 
-/// What a layer above others is called: the lowest has its own digest.
+/// The chain id of a layer. That of the lowest layer is its own digest.
 pub(crate) fn chain_id(below: Option<&str>, diff_id: &str) -> String {
     match below {
         None => diff_id.to_owned(),

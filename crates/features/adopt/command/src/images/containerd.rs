@@ -141,7 +141,8 @@ impl ContainerdStore {
         Ok(targets)
     }
 
-    /// The image of a manifest; or those of an index whose content is here. That which runs best on this host has the name.
+    /// The image of a manifest, or those of an index whose content is present. The best match for this host's platform
+    /// gets the name.
     fn of_target(&self, digest: &str, target: Target) -> Result<Vec<FoundImage>> {
         let document = self.document(digest)?;
         let Some(manifests) = &document.manifests else {

@@ -30,7 +30,7 @@ pub(crate) fn list(host: &Host, used: &BTreeSet<String>) -> Result<Vec<ListedIma
         let names = names.filter_map(Value::as_str);
         ListedImage {
             id: image["Id"].as_str().unwrap_or_default().to_owned(),
-            // Those without are called `<none>:<none>`, which is no name.
+            // Untagged images are listed as `<none>:<none>`, which is not a reference.
             names: names
                 .filter_map(|name| Reference::parse(name).ok())
                 .collect(),
@@ -43,7 +43,7 @@ pub(crate) fn list(host: &Host, used: &BTreeSet<String>) -> Result<Vec<ListedIma
 }
 
 impl ListedImage {
-    /// Has dockerd save it, and loads that. `read` receives the bytes that came.
+    /// Exports it from dockerd and loads the archive. `read` receives the number of bytes read.
     pub fn take(
         &self,
         host: &Host,

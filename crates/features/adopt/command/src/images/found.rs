@@ -86,7 +86,7 @@ impl FoundImage {
     }
 }
 
-/// A statement as skep keeps it: without the digest of what it is about.
+/// An attestation as skep stores it: without the digest of its subject.
 fn attestation(file: &Path, adoption: &mut Adoption) -> Result<Option<AttestationRecord>> {
     let mut statement = json(file)?;
     let Some(kind) = statement["predicateType"].as_str().map(str::to_owned) else {

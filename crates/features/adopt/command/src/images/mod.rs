@@ -102,11 +102,11 @@ impl Images {
             }
         }
         adoption.settle()?;
-        // Only the names go of an image that is still wanted: a container may be made of it.
+        // An image that is still wanted only loses its tags: a container may use it.
         let wanted = found.source.ids().filter_map(|id| store.hold(id).ok());
         let _wanted: Vec<ImageHold> = wanted.collect();
         for gone in self.names.difference(&names) {
-            // Another name may have taken it along.
+            // It may have been removed with another tag.
             let _ = store.remove(&gone.familiar(), true);
         }
         self.names = names;

@@ -16,7 +16,7 @@ use crate::error::{AdoptError, Result};
 use crate::finding::Finding;
 use crate::host::Host;
 
-/// Notes which images skep has, before the first of a migration comes.
+/// Records which images skep has before the first one is migrated.
 pub(super) fn note_own(host: &Host, store: &Images) -> Result<()> {
     let path = own_path(host);
     if path.exists() {
@@ -51,7 +51,7 @@ fn new_images(host: &Host, store: &Images) -> Result<Vec<Image>> {
 
 /// Takes images out of skep's store.
 fn remove(store: &Images, mut images: Vec<Image>) {
-    // One that others were made from goes after them.
+    // A parent image can only be removed after its children.
     loop {
         let count = images.len();
         images.retain(|image| store.remove(image.id(), true).is_err());
@@ -82,7 +82,7 @@ pub(super) fn give_back(host: &Host, store: &Images) -> Result<Vec<Finding>> {
     Ok(findings)
 }
 
-/// Gives dockerd a name, and the image that it leads to if it has none such.
+/// Tags the image in dockerd, and loads it there if dockerd does not have it.
 fn give(host: &Host, store: &Images, image: &Image, tag: &Reference) -> Result<()> {
     let api = &host.dockerd;
     let inspect = |name: &str| api.get(&format!("/images/{name}/json"));

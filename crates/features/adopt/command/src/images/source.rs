@@ -21,7 +21,7 @@ pub(crate) struct FoundImages {
 pub(crate) enum Source {
     /// Folders that skep can link.
     Folders(Vec<FoundImage>),
-    /// dockerd has to save them, because of the way in which it keeps them.
+    /// dockerd has to export them, because of its storage format.
     Exported {
         /// The beginning of a sentence.
         why: String,

@@ -53,7 +53,7 @@ pub(super) fn findings(host: &Host) -> Result<Vec<Finding>> {
     Ok(findings)
 }
 
-/// Images that lost their name to a newer build, and stay behind.
+/// Dangling images, which are not migrated.
 fn untagged(host: &Host) -> Result<Option<Finding>> {
     let filters = r#"{"dangling":["true"]}"#;
     let all = host
@@ -96,7 +96,7 @@ fn is_linkable(from: &Path, to: &Path) -> Result<bool> {
     Ok(place(from)? == place(to.unwrap_or(Path::new("/")))?)
 }
 
-/// The file system, and the mount by which it is seen: links do not lead from one to the other.
+/// The file system and the mount of a folder. Hard links cannot cross either.
 fn place(folder: &Path) -> Result<(u32, u32, u64)> {
     let wanted = StatxFlags::MNT_ID;
     let found = rustix::fs::statx(CWD, folder, AtFlags::empty(), wanted);

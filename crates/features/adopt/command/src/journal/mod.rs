@@ -35,10 +35,10 @@ enum Line {
 pub struct Journal {
     path: PathBuf,
     steps: Vec<Step>,
-    /// Steps from here on may be half done.
+    /// Steps from this index on may be incomplete.
     done: usize,
     returns: bool,
-    /// Steps that may still be done before the next one fails: tests end a migration wherever they like.
+    /// Steps that may still be done before the next one fails, so that tests can interrupt a migration anywhere.
     #[cfg(test)]
     pub(crate) fuel: Option<usize>,
 }
@@ -92,7 +92,7 @@ impl Journal {
         &self.steps
     }
 
-    /// Whether there are steps that are begun and not known to be on disk.
+    /// Whether some steps were started and are not known to be on disk.
     pub fn is_open(&self) -> bool {
         self.done < self.steps.len()
     }
@@ -148,7 +148,7 @@ impl Journal {
         Ok(())
     }
 
-    /// Forgets the steps. What they did, or undid, is on disk then, and final.
+    /// Syncs the effects of the steps and deletes the journal, which makes them final.
     pub fn close(self) -> Result<()> {
         step::sync(&self.steps)?;
         match fs::remove_file(&self.path) {

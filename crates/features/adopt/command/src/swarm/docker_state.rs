@@ -51,7 +51,7 @@ impl DockerState {
         Ok(written.map_err(FileError::on("write", &path))?)
     }
 
-    /// The same as skep notes it. `known_as` is the address by which the others know this node, where they do.
+    /// The same as skep's settings. `known_as` is the address by which the other nodes know this one, if they do.
     pub fn settings(&self, known_as: &str) -> Result<Settings> {
         let refused = |error: &dyn std::fmt::Display| {
             AdoptError::Refused(format!("resolve this node's swarm addresses: {error}"))
@@ -74,7 +74,7 @@ impl DockerState {
         Ok(settings)
     }
 
-    /// Takes over what skep knows by now.
+    /// Updates it from skep's current settings.
     pub fn update(&mut self, settings: &Settings) {
         let text = |addr: SocketAddr| addr.to_string();
         self.listen_addr = text(settings.listen_addr);

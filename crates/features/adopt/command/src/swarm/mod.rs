@@ -79,7 +79,7 @@ impl Swarm {
             .collect()
     }
 
-    /// Asks an engine for the unlock key. It is on no disk, so after a crash the user is asked.
+    /// Fetches the unlock key from an engine. It is never stored, so after a crash the user is prompted.
     fn ask_unlock_key(&mut self, engine: &Api) -> Result<()> {
         let info = engine.get("/info")?;
         if info["Swarm"]["ControlAvailable"] == true {
@@ -159,7 +159,7 @@ impl Part for Swarm {
         let known_as = host.info["Swarm"]["NodeAddr"].as_str().unwrap_or_default();
         node_files::to_skep(&docker, &staged, known_as, kek.as_ref())?;
         if !skep_dir(host).join("node.json").exists() {
-            // What a swarm left that skep was in before.
+            // Leftovers of a swarm that skep was in before.
             remove(&skep_dir(host))?;
         }
         Ok(vec![

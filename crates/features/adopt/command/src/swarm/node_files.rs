@@ -32,7 +32,7 @@ pub(super) fn to_skep(docker: &Path, skep: &Path, known_as: &str, kek: Option<&K
         let mut log = etcd::read(&docker.join("raft"), &keys)?.ok_or_else(|| {
             AdoptError::content(docker.join("raft"), "this manager's raft log is missing")
         })?;
-        // A manager that has joined has 0.0.0.0 in its own record. The others know better.
+        // A manager that has joined has 0.0.0.0 in its own record. The member list has its real address.
         let members = log.members();
         if let Some(me) = members.get(log.identity.raft_id) {
             log.identity.addr.clone_from(&me.addr);

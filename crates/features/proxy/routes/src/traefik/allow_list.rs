@@ -31,7 +31,7 @@ const DYNAMIC: &str = "http.middlewares http.routers http.serverstransports http
 const TLS_OPTION: &str = "alpnprotocols ciphersuites curvepreferences disablesessiontickets maxversion minversion \
     preferserverciphersuites snistrict";
 
-/// Labels that belong to no HTTP router, service or middleware. A TCP router that names a middleware is disabled.
+/// Labels that belong to no HTTP router, service or middleware. A TCP router that uses a middleware is disabled.
 const LABELS: &str = "traefik.http.serverstransports traefik.tcp.middlewares traefik.tcp.serverstransports traefik.udp";
 
 /// A key of the static configuration that is neither an entry point's nor a label provider's.

@@ -51,7 +51,7 @@ impl Arguments {
             proxied: Vec::new(),
         };
         let proxies: Vec<&Labelled> = services.iter().filter(|it| is_proxy(it)).collect();
-        // Clients do not reach one that publishes nothing, beside one that has port 80 or 443.
+        // A Traefik that publishes nothing is internal if another one has port 80 or 443.
         let has_outer = proxies.iter().any(|it| has_web_port(it));
         let (inner, outer): (Vec<&Labelled>, Vec<&Labelled>) = proxies
             .into_iter()
@@ -71,7 +71,7 @@ impl Arguments {
         }
         let all_ports: BTreeSet<u16> = outer.iter().flat_map(|it| ports(it)).collect();
         for service in outer {
-            // Its settings count wherever another Traefik is not in charge.
+            // Its settings apply on all ports that no other Traefik has.
             let ports = Ports::Except(&all_ports - &ports(service));
             let taken =
                 given(service).and_then(|given| arguments.take(service, &given, &ports, builder));

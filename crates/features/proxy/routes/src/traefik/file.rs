@@ -69,7 +69,7 @@ fn restrict(file: &Value, entry_points: &EntryPoints, restrictions: &mut Restric
     }
 }
 
-/// None: it may take anything. TCP routers go before all HTTP routers.
+/// `None`: it may match anything. TCP routers take precedence over all HTTP routers.
 fn scope_of_router(protocol: &str, keys: &Keys) -> Option<Scope> {
     let text = keys.get("rule")?;
     if protocol == "tcp" {

@@ -125,7 +125,7 @@ impl<'a> Options<'a> {
         found
     }
 
-    /// Keys that change nothing that a client could notice.
+    /// Keys that have no effect that a client could notice.
     fn ignore(&mut self, keys: &[&str]) {
         self.read.extend(keys.iter().map(|key| (*key).to_owned()));
     }

@@ -86,7 +86,7 @@ fn unsupported_label(tree: &Tree) -> Option<String> {
     Some(format!("{label} is not supported"))
 }
 
-/// Whether labels ask for a route, or say how others reach a service. Case does not matter.
+/// Whether labels define a route, or how a service is reached. Case does not matter.
 pub(crate) fn is_routed(labels: &BTreeMap<String, String>) -> bool {
     let is_off = |(label, value): (&String, &String)| {
         label.eq_ignore_ascii_case("traefik.enable") && boolean(value) == Some(false)

@@ -139,7 +139,8 @@ impl Router<'_> {
         }
     }
 
-    /// What the router takes from Traefik's own configuration has to be supported. Else the key, and why not.
+    /// Checks that what the router takes from Traefik's own configuration is supported. The error has the key and the
+    /// reason.
     fn check_settings(&self, arguments: &Arguments) -> Result<(), (&'static str, String)> {
         if arguments.has_default_rule && !self.keys.contains_key("rule") {
             return Err((

@@ -9,7 +9,7 @@ use super::{boolean, duration_ms, reference};
 use crate::builder::Builder;
 use crate::{Backend, Labelled};
 
-/// Traefik's name of the cookie is a hash; ours only has to stay the same.
+/// Traefik's cookie name is a hash; skep's only has to be stable.
 const COOKIE: &str = "skep_task";
 const CHECK_INTERVAL_MS: u64 = 30_000;
 const CHECK_TIMEOUT_MS: u64 = 5_000;
@@ -71,7 +71,7 @@ impl Services {
         }
     }
 
-    /// Puts a service into the table; its name there.
+    /// Adds a service to the table, and returns its name there.
     pub fn serve(&self, name: &str, builder: &mut Builder) -> Option<String> {
         let (backend, spec) = self.0.get(&reference(name))?.as_ref()?;
         let name = format!("{}@traefik", reference(name));
@@ -88,7 +88,7 @@ pub(super) fn default_cookie() -> Sticky {
     }
 }
 
-/// What a service's keys say; else the key that is wrong, and why.
+/// Parses a service's keys. The error has the invalid key and the reason.
 fn read(keys: &Keys) -> Result<(Option<u16>, Service), (String, String)> {
     let mut port = None;
     let mut service = Service::default();
@@ -138,7 +138,7 @@ fn read(keys: &Keys) -> Result<(Option<u16>, Service), (String, String)> {
             "healthcheck.path" => check.path.clone_from(value),
             "healthcheck.interval" => check.interval_ms = millis()?,
             "healthcheck.timeout" => check.timeout_ms = millis()?,
-            // They change nothing of what is served, or only how fast.
+            // These do not change what is served, or only how fast.
             "sticky.cookie.samesite"
             | "sticky.cookie.path"
             | "sticky.cookie.maxage"

@@ -9,7 +9,7 @@ use crate::builder::{HTTP, HTTPS};
 /// Where Traefik looks for its file if no argument says it, in its order.
 const FOLDERS: [&str; 3] = ["/etc/traefik", "/root/.config", ""];
 const EXTENSIONS: [&str; 3] = ["toml", "yaml", "yml"];
-/// Files beside the dynamic configuration that are none.
+/// Files beside the dynamic configuration that are not part of it.
 const OTHER_EXTENSIONS: [&str; 7] = ["cer", "crt", "htpasswd", "json", "key", "log", "pem"];
 /// Variables of other sections are harmless or the user's own, as `TRAEFIK_DOMAIN` is.
 const VARIABLES: [&str; 4] = [

@@ -11,7 +11,7 @@ use crate::builder::{Builder, HTTPS, Listener, default_listeners};
 use crate::domains::issuer;
 use crate::{Backend, Labelled};
 
-/// Known ones that change nothing of what is served.
+/// Known labels that have no effect on what is served.
 const IGNORED: [&str; 7] = [
     "enable",
     "docker.network",

@@ -64,7 +64,7 @@ pub fn handshakes(address: SocketAddr, time: Duration) -> Result<f64> {
         let mut count = 0_u32;
         while started.elapsed() < time {
             let stream = ask(address, crate::proxies::NAME.to_owned()).await?;
-            // Or this machine would run out of ports.
+            // Otherwise this machine would run out of ports.
             socket2::SockRef::from(stream.get_ref().0).set_linger(Some(Duration::ZERO))?;
             count += 1;
         }

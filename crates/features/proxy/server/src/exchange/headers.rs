@@ -36,7 +36,7 @@ pub(super) fn drop_hop_headers(headers: &mut HeaderMap) {
         .filter_map(|value| value.to_str().ok())
         .flat_map(|value| value.split(','))
         .filter_map(|name| name.trim().parse().ok())
-        // A client cannot remove what a load balancer in front says about it.
+        // A client cannot remove a load balancer's forwarding headers.
         .filter(|name| !forwarded(name))
         .collect();
     for name in named {
@@ -51,7 +51,7 @@ pub(super) fn drop_hop_headers(headers: &mut HeaderMap) {
     ] {
         headers.remove(name);
     }
-    // gRPC says by it that it reads trailers.
+    // gRPC uses it to announce that it reads trailers.
     if headers
         .get(header::TE)
         .is_some_and(|value| value != "trailers")

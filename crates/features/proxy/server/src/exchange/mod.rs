@@ -200,7 +200,7 @@ fn route(
     Ok((Arc::clone(route), Arc::clone(service)))
 }
 
-/// Takes a request through the middlewares of its route, and the response back.
+/// Passes a request through the middlewares of its route, and the response back.
 async fn serve(
     proxy: &Proxy,
     route: &Route,
@@ -306,7 +306,7 @@ fn to_client(sent: Sent, client: Option<(OnUpgrade, Tunnel)>) -> Response<Respon
             return;
         };
         let (mut client, mut task) = (TokioIo::new(client), TokioIo::new(task));
-        // It ends with either side; a host that is gone is noticed by the kernel.
+        // It ends with either side. The kernel detects a dead peer.
         let _ = tokio::io::copy_bidirectional(&mut client, &mut task).await;
         drop(tunnel);
     });

@@ -251,7 +251,7 @@ impl Action {
     }
 }
 
-/// Programs behind CGI cannot tell `X_User` from `X-User`, so a client must not send either for a trusted header.
+/// CGI programs cannot tell `X_User` from `X-User`, so a client must not send either for a trusted header.
 fn with_dashes(name: &HeaderName) -> String {
     name.as_str().replace('_', "-")
 }

@@ -44,7 +44,7 @@ impl Change {
         })
     }
 
-    /// Whether the request may go on. Cutting `/api` off `/api../x` makes a dot segment that no rule has seen.
+    /// Whether the request may proceed. Stripping `/api` from `/api../x` makes a dot segment that no rule has seen.
     pub fn apply(&self, parts: &mut Parts) -> bool {
         self.rewrite(parts);
         !has_dot_segment(parts.uri.path())

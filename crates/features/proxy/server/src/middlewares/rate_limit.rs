@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
-/// Clients that are remembered. When there are more, those that have not asked for a while are forgotten.
+/// Clients that are tracked. Beyond that, idle ones are forgotten.
 const MAX_CLIENTS: usize = 65_536;
 
 #[derive(Debug)]

@@ -56,7 +56,7 @@ pub(super) fn to_scheme(
     Some(redirect_to(&parts.method, &to, redirect))
 }
 
-/// What the request said that middlewares have to know when its response comes.
+/// What middlewares need from the request when they handle its response.
 #[derive(Debug)]
 pub(crate) struct Before {
     takes_gzip: bool,

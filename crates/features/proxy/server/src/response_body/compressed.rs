@@ -32,8 +32,7 @@ impl Compressed {
         }
     }
 
-    /// Whatever the task has sent so far goes to the client at once when the task pauses, so that answers that never
-    /// end arrive too.
+    /// Flushes to the client whenever the task pauses, so that streaming responses arrive too.
     pub fn poll_frame(
         &mut self,
         context: &mut Context<'_>,

@@ -57,12 +57,12 @@ impl ResponseBody {
         }
     }
 
-    /// Whether no service wrote it.
+    /// Whether the proxy generated it.
     pub fn is_own(&self) -> bool {
         matches!(self.content, Content::Whole(_))
     }
 
-    /// Gives the connection back at once where nothing follows.
+    /// Releases the connection at once if no body follows.
     fn end_early(&mut self) {
         if let Content::Passed { body, connection } = &mut self.content
             && body.is_end_stream()

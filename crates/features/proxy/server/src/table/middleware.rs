@@ -66,7 +66,7 @@ pub enum Middleware {
     #[serde(rename = "allow_from")]
     IpAllowList {
         ranges: Vec<IpNet>,
-        /// The client is the address this far from the right in `X-Forwarded-For`; 0: who connected.
+        /// The client is the address this far from the right in `X-Forwarded-For`; 0 is the client's own address.
         depth: usize,
     },
     RateLimit {
