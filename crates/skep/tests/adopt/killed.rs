@@ -47,7 +47,8 @@ pub fn kill_at_each_step(host: &DockerHost) {
     let folder = skep.join(JOURNAL);
     let steps = Journal::open(&folder).unwrap().steps().to_vec();
     let files = || files(&[&host.at("docker"), &skep]);
-    let undo = |journal: &mut Journal, hear: &mut dyn FnMut(&Step)| journal.undo(hear).unwrap();
+    let undo =
+        |journal: &mut Journal, progress: &mut dyn FnMut(&Step)| journal.undo(progress).unwrap();
     undo(&mut Journal::open(&folder).unwrap(), &mut |_| {});
     let of_docker = files();
     let mut of_skep = None;
@@ -55,9 +56,11 @@ pub fn kill_at_each_step(host: &DockerHost) {
     for number in 0.. {
         // To close it would bring everything to the disk, which takes longer than the steps.
         fs::remove_file(folder.join("journal")).unwrap();
-        let perform = |journal: &mut Journal, hear: &mut dyn FnMut(&Step)| {
+        let perform = |journal: &mut Journal, progress: &mut dyn FnMut(&Step)| {
             let begun = journal.is_empty().then(|| steps.clone());
-            journal.perform(begun.unwrap_or_default(), hear).unwrap();
+            journal
+                .perform(begun.unwrap_or_default(), progress)
+                .unwrap();
         };
         let died = killed(&folder, number, &perform);
         let now = files();

@@ -1,6 +1,6 @@
 """Real servers and clients for both sides of the reverse proxy: `programs.py ROLE FOLDER`.
 
-FOLDER has `door.pem`, the certificate that the nodes show, and `own.pem` with `own.key`, that of a server which ends TLS itself.
+FOLDER has `edge.pem`, the certificate that the nodes show, and `own.pem` with `own.key`, that of a server which ends TLS itself.
 """
 
 import hashlib
@@ -97,7 +97,7 @@ def serve():
 
 
 def call_grpc():
-    with open(f"{FOLDER}/door.pem", "rb") as root:
+    with open(f"{FOLDER}/edge.pem", "rb") as root:
         trust = grpc.ssl_channel_credentials(root.read())
     options = [("grpc.ssl_target_name_override", "grpc.real.localhost"), ("grpc.enable_http_proxy", 0)]
     with grpc.secure_channel("ipv4:127.0.0.1:443", trust, options) as channel:
@@ -120,7 +120,7 @@ def call_grpc():
 def use_websocket():
     from websockets.sync.client import connect
 
-    trust = ssl.create_default_context(cafile=f"{FOLDER}/door.pem")
+    trust = ssl.create_default_context(cafile=f"{FOLDER}/edge.pem")
     node = socket.create_connection(("127.0.0.1", 443))
     with connect("wss://app.real.localhost/socket", sock=node, ssl=trust, max_size=None, open_timeout=60, close_timeout=60) as server:
         for message in ["hello", bytes(range(256)) * 8192]:

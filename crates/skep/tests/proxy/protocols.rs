@@ -86,7 +86,7 @@ fn clients_of_all_protocols_reach_their_servers_by_domain() {
     let cluster = cluster.start(env!("CARGO_BIN_EXE_skep")).unwrap();
     let (manager, node, folder) = (&cluster.hosts[0], &cluster.hosts[3], cluster.dir());
     let (laptop, _) = cluster.make_client().unwrap();
-    make_certificate(folder, "door", "*.real.localhost");
+    make_certificate(folder, "edge", "*.real.localhost");
     make_certificate(folder, "own", "own.real.localhost");
     let read = |file: &str| std::fs::read(folder.join(file)).unwrap();
     let secret = [
@@ -94,11 +94,11 @@ fn clients_of_all_protocols_reach_their_servers_by_domain() {
         "create",
         "--label",
         "skep.certificate=true",
-        "door",
+        "edge",
         "-",
     ];
     manager
-        .docker_with_input(&secret, &[read("door.pem"), read("door.key")].concat())
+        .docker_with_input(&secret, &[read("edge.pem"), read("edge.key")].concat())
         .ok();
     let page = ["config", "create", "oops", "-"];
     manager.docker_with_input(&page, b"Sorry, {status}").ok();
@@ -113,9 +113,9 @@ fn clients_of_all_protocols_reach_their_servers_by_domain() {
         ])
         .ok();
     let _servers = start_service(manager, folder);
-    let door = folder.join("door.pem");
+    let edge = folder.join("edge.pem");
     eventually("the name answers with the given certificate", || {
-        run(curl(node, &door, APP, "/first").arg("--fail"))
+        run(curl(node, &edge, APP, "/first").arg("--fail"))
     });
 
     let client = |role: &str| {
@@ -128,7 +128,7 @@ fn clients_of_all_protocols_reach_their_servers_by_domain() {
     uploads_arrive_whole(node, folder);
     tcp_is_routed_by_sni(node, folder);
 
-    let missing = run(&mut curl(node, &door, "none.real.localhost", "/"));
+    let missing = run(&mut curl(node, &edge, "none.real.localhost", "/"));
     assert_eq!(missing.unwrap(), "Sorry, 404");
     eventually("requests are in the log", || {
         let log = std::fs::read_to_string(node.data_root().join("front/access.log"));
@@ -170,7 +170,7 @@ fn uploads_arrive_whole(node: &Host, folder: &Path) {
     std::fs::write(&file, images::noise(1, 16).unwrap()).unwrap();
     let digest = run(Command::new("sha256sum").arg(&file)).unwrap();
     for version in ["--http1.1", "--http2"] {
-        let mut upload = curl(node, &folder.join("door.pem"), APP, "/upload");
+        let mut upload = curl(node, &folder.join("edge.pem"), APP, "/upload");
         let seen = run(upload.args([version, "--upload-file"]).arg(&file)).unwrap();
         assert_eq!(seen, digest[..64], "{version}");
     }
@@ -180,7 +180,7 @@ fn tcp_is_routed_by_sni(node: &Host, folder: &Path) {
     let said = folder.join("said");
     std::fs::write(&said, "hello\n").unwrap();
     let connect = "s_client -quiet -verify_return_error -connect 127.0.0.1:443 \
-                   -servername lines.real.localhost -CAfile door.pem";
+                   -servername lines.real.localhost -CAfile edge.pem";
     let mut openssl = node.inside("openssl");
     openssl.current_dir(folder).args(connect.split_whitespace());
     let heard = run(openssl.stdin(std::fs::File::open(said).unwrap()));
@@ -234,7 +234,7 @@ fn the_proxy_protocol_gives_the_client_address(manager: &Host, node: &Host, fold
     );
     for (port, version) in versions {
         let seen = eventually(version, || {
-            let mut curl = curl(manager, &folder.join("door.pem"), APP, "/");
+            let mut curl = curl(manager, &folder.join("edge.pem"), APP, "/");
             let through = format!("::127.0.0.1:{port}");
             run(curl.args([
                 "--fail",

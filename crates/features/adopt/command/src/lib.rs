@@ -16,7 +16,7 @@
 //! - `drain`: a node's tasks go to other nodes before its host is migrated.
 //! - [`images`], [`swarm`], [`containers`]: the parts.
 //! - `guard`, `leftovers`, `overlays`: what keeps dockerd from starting, and what it leaves in the kernel.
-//! - `migration`, `discovery`: the persistent state of a migration.
+//! - `migration`, `discovery`: the persistent state of a migration, and how it is gathered.
 //! - `handover`: containers that outlive dockerd, one after the other.
 //! - `finishing`, `migrate`, `rollback`: `--finish`, and the sequence of a migration and of a rollback.
 //! - [`fleet`]: the other hosts of a swarm, over SSH.

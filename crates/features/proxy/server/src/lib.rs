@@ -11,7 +11,7 @@
 //! - `requests` - HTTP on one connection; `exchange` - one request; `streams` - what is not HTTP.
 //! - `proxy` - forwarding to a service's tasks.
 //! - `shared` - the table, ready to be used; `services`, `routes`, `certificates` - its parts.
-//! - `middlewares` - the middlewares; `context` - what is known of a request.
+//! - `middlewares` - what a route does to requests and responses; `context` - what is known of a request.
 //! - `response_body`, `record`, `metrics`, `pool`, `request_body`, `request_path`, `trust`, `permit`, `pattern`
 //! - `table` - plain data.
 

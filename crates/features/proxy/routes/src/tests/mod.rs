@@ -145,11 +145,11 @@ fn labels_of_traefik_mean_what_they_meant() {
             ("traefik.http.routers.safe.middlewares", "chain, team@file"),
             (
                 "traefik.http.middlewares.chain.chain.middlewares",
-                "cut@docker,door",
+                "cut@docker,auth",
             ),
             ("traefik.http.middlewares.cut.stripPrefix.prefixes", "/a,/b"),
             (
-                "traefik.http.middlewares.door.basicauth.users",
+                "traefik.http.middlewares.auth.basicauth.users",
                 "eve:$$apr1$$a$$b",
             ),
             (
