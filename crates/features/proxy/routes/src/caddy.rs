@@ -93,12 +93,7 @@ fn site(
                 Service::default(),
             );
             let priority = priority + extra.priority;
-            let middlewares: Vec<Middleware> = parts
-                .middlewares
-                .iter()
-                .chain(&extra.middlewares)
-                .cloned()
-                .collect();
+            let middlewares = [&parts.middlewares[..], &extra.middlewares[..]].concat();
             builder.route(
                 &name,
                 &[listener(served)],

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use skep_proxy::table::{Middleware, Rule, Service};
 
 use super::arguments::Arguments;
-use super::middlewares::{Middlewares, domains};
+use super::middlewares::{Middlewares, names};
 use super::services::Services;
 use super::tree::{Keys, Tree};
 use super::{allow_list, boolean, list, rule};
