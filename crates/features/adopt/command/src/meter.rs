@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 /// How fast dockerd exports and skep unpacks, on a machine with two cores.
 pub(crate) const SAVED_BYTES_PER_SECOND: u64 = 25 << 20;
-/// How fast files are copied.
+/// The copy rate on the same machine, for time estimates.
 pub(crate) const COPIED_BYTES_PER_SECOND: u64 = 150 << 20;
 
 /// Reports copy progress once a second.

@@ -49,7 +49,7 @@ pub(super) fn reason_to_stay(container: &DockerContainer) -> Option<Finding> {
     })
 }
 
-/// What a migrated container loses.
+/// Warnings about settings and state that a migrated container loses.
 fn losses(container: &DockerContainer) -> Vec<Finding> {
     let name = container.name();
     let mut losses = Vec::new();
@@ -78,7 +78,7 @@ fn losses(container: &DockerContainer) -> Vec<Finding> {
     losses
 }
 
-/// What blocks the whole migration.
+/// A reason why no container of this Docker can be migrated.
 fn blocker(host: &Host, containers: &[DockerContainer]) -> Option<Finding> {
     let options = host.info["SecurityOptions"].to_string();
     if options.contains("name=rootless") {
@@ -111,7 +111,7 @@ fn device(path: &Path) -> Result<u64> {
         .dev())
 }
 
-/// All findings for them.
+/// Blockers, warnings and counts for all containers, volumes and networks.
 pub(super) fn findings(
     host: &Host,
     containers: &[DockerContainer],

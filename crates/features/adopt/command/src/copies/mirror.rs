@@ -27,7 +27,7 @@ const NEW: &str = ".skep-adopt-new";
 /// How far file timestamps may lag behind the clock.
 const CLOCK_STEP: Duration = Duration::from_millis(50);
 
-/// What the last pass synchronised.
+/// The state after the last pass, which tells what has changed since.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(super) struct Known {
     /// When that began: seconds and nanoseconds of the Unix epoch.
@@ -52,7 +52,7 @@ impl Known {
 pub(super) struct Mirror<'a> {
     pub owners: Owners<'a>,
     pub known: &'a Known,
-    /// What this pass has synchronised.
+    /// The state that this pass builds for the next one.
     pub now: Known,
     /// Whether the content goes to skep.
     pub is_inward: bool,

@@ -40,7 +40,7 @@ pub enum Middleware {
     },
     /// Cross-origin resource sharing.
     Cors(Cors),
-    /// Another service authorises each request.
+    /// Sends a subrequest to an auth service, which allows or denies each request.
     #[serde(rename = "ask_about")]
     ForwardAuth {
         address: String,
