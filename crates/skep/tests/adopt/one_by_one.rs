@@ -1,4 +1,4 @@
-//! Containers that outlive dockerd move one after the other.
+//! `live-restore` containers are migrated one at a time.
 
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
@@ -26,13 +26,13 @@ fn answers(mut asking: Child) -> [Vec<u64>; 2] {
 }
 
 #[test]
-fn containers_that_outlive_dockerd_move_one_after_the_other() {
+fn live_restore_containers_are_migrated_one_at_a_time() {
     one_after_the_other(&skep_testkit::dockerd().unwrap());
 }
 
 /// Its containers have random hardware addresses.
 #[test]
-fn containers_of_the_newest_dockerd_answer_as_soon_as_they_have_moved() {
+fn containers_of_the_newest_dockerd_respond_as_soon_as_they_are_migrated() {
     one_after_the_other(&skep_testkit::newest_dockerd().expect("cargo xtask install fetches it"));
 }
 
@@ -76,7 +76,7 @@ fn one_after_the_other(dockerd: &Path) {
     });
     let said = host.adopt(&[]);
     let [[_, first_with_skep], [second_with_docker, _]] = asking.map(answers);
-    assert!(said.contains("one after the other"), "{said}");
+    assert!(said.contains("one at a time"), "{said}");
     let (back, gone) = (first_with_skep.first(), second_with_docker.last());
     assert!(back.is_some() && back <= gone, "{back:?} {gone:?}\n{said}");
 
@@ -89,7 +89,7 @@ fn one_after_the_other(dockerd: &Path) {
     for trace in ["--to-destination", "addrtype"] {
         assert!(!left.contains(trace), "{left}");
     }
-    // One that is killed between two containers goes on, and dockerd can have everything again.
+    // A migration that is killed between two containers resumes, and can be rolled back.
     host.adopt(&["--undo"]);
     assert!(host.adopt_until(&[], "Starting skep"));
     host.restart_skep();

@@ -1,11 +1,11 @@
-//! Swarms of dockerd move to skep host by host, with everything in them, and go back.
+//! dockerd swarms are migrated to skep host by host, with everything in them, and rolled back.
 
 use serde_json::{Value, json};
 use skep_testkit::eventually;
 
 use crate::swarm_hosts::SwarmHosts;
 
-/// Says what it was given, and ends when told to.
+/// Prints its secret and config, and exits on SIGTERM.
 const TALK: &str = "cat /run/secrets/word /saying; trap 'exit 0' TERM; sleep 9999 & wait";
 
 impl SwarmHosts {
@@ -75,7 +75,7 @@ impl SwarmHosts {
         facts["nodes"] = list("/nodes", &["ID", "Spec"]);
         let pool = &mut facts["swarm"]["DefaultAddrPool"];
         if pool.is_null() {
-            // Where nobody has set one, dockerd names it from its next start on.
+            // If none is set, dockerd reports the default from its next start on.
             *pool = json!(["10.0.0.0/8"]);
         }
         plain(&mut facts);
@@ -92,8 +92,8 @@ impl SwarmHosts {
         ids
     }
 
-    /// A host moves, and the swarm is the same afterwards.
-    fn check_move(&mut self, host: usize, manager: usize, before: &Value) {
+    /// A host is migrated, and the swarm is the same afterwards.
+    fn check_migration(&mut self, host: usize, manager: usize, before: &Value) {
         let said = self.adopt(host);
         assert!(said.contains("This host runs skep."), "{said}");
         self.await_services(manager);
@@ -125,7 +125,7 @@ fn plain(value: &mut Value) {
 }
 
 #[test]
-fn a_locked_manager_and_its_worker_move_and_the_manager_returns() {
+fn a_locked_manager_and_its_worker_are_migrated_and_the_manager_is_rolled_back() {
     let mut swarm = SwarmHosts::start(2, &skep_testkit::dockerd().unwrap());
     swarm.init(" --autolock");
     swarm.join(1, "worker");
@@ -133,15 +133,15 @@ fn a_locked_manager_and_its_worker_move_and_the_manager_returns() {
     swarm.await_services(0);
     let before = swarm.facts(0);
     let tasks = swarm.single_tasks(0);
-    swarm.check_move(0, 0, &before);
+    swarm.check_migration(0, 0, &before);
     assert_eq!(swarm.single_tasks(0), tasks);
-    swarm.check_move(1, 0, &before);
-    // What changes with skep goes back too.
+    swarm.check_migration(1, 0, &before);
+    // Changes made under skep are rolled back too.
     swarm.docker(0, "service scale -d web=2");
     swarm.docker(0, "service rm limited");
     swarm.await_services(0);
     let before = swarm.facts(0);
-    let said = swarm.give_back(0);
+    let said = swarm.roll_back(0);
     assert!(said.contains("Docker runs again"), "{said}");
     swarm.await_services(0);
     same(&swarm.facts(0), &before);
@@ -190,7 +190,7 @@ impl SwarmHosts {
 }
 
 #[test]
-fn a_whole_swarm_moves_by_one_command() {
+fn a_whole_swarm_is_migrated_by_one_command() {
     let mut swarm = SwarmHosts::start(3, &skep_testkit::dockerd().unwrap());
     swarm.init("");
     swarm.join(1, "manager");

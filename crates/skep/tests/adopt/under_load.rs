@@ -1,4 +1,4 @@
-//! Hosts with dockerd move while clients ask their services all the time.
+//! Hosts with dockerd are migrated while clients send requests to their services continuously.
 //!
 //! The kernel of a test may lack IPVS. Then dockerd serves no published ports and no addresses of services. So the clients
 //! ask the ports of a node that has run skep from the start, and services find each other by the addresses of their tasks
@@ -76,7 +76,7 @@ impl SwarmHosts {
 }
 
 #[test]
-fn no_request_is_lost_while_the_hosts_of_a_swarm_move() {
+fn no_request_is_lost_while_a_swarm_is_migrated() {
     let dockerd = skep_testkit::newest_dockerd().expect("cargo xtask install fetches it");
     let mut swarm = SwarmHosts::start_beside(3, 1, &dockerd);
     swarm.init("");

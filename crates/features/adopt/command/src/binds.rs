@@ -1,4 +1,4 @@
-//! [`Bind`]: the paths of the host that an engine's containers and volumes mount.
+//! [`Bind`]: host paths that an engine's containers and volumes mount.
 
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
@@ -19,11 +19,11 @@ pub(crate) struct Bind {
 /// Of all containers, also stopped ones and those of tasks, and of volumes with a path as their `device`.
 pub(crate) fn all(engine: &Api) -> Result<Vec<Bind>> {
     let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
-    let asked = "/containers/json?all=1";
-    let containers = engine.get(asked)?;
+    let request = "/containers/json?all=1";
+    let containers = engine.get(request)?;
     let containers = containers.as_array().ok_or_else(|| AdoptError::Api {
-        asked: asked.to_owned(),
-        why: "the answer is no list".to_owned(),
+        request: request.to_owned(),
+        why: "the response is not a list".to_owned(),
     })?;
     let mut binds = Vec::new();
     for container in containers {
@@ -47,7 +47,7 @@ pub(crate) fn all(engine: &Api) -> Result<Vec<Bind>> {
     Ok(binds)
 }
 
-/// The path without symbolic links, as far as it exists.
+/// The path with symbolic links resolved, as far as it exists.
 pub(crate) fn resolve(path: &Path) -> Result<PathBuf> {
     let missing = [ErrorKind::NotFound, ErrorKind::NotADirectory];
     for above in path.ancestors() {

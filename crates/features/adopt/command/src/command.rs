@@ -1,4 +1,4 @@
-//! `skep adopt` on the command line.
+//! The `skep adopt` command: its flags, prompts and output.
 
 use std::path::PathBuf;
 
@@ -12,18 +12,18 @@ use crate::cleanup::Cleanup;
 use crate::containers::left_behind;
 use crate::daemon::Daemon;
 use crate::error::{AdoptError, Result};
-use crate::finding::{Fate, Finding};
+use crate::finding::{Finding, Verdict};
 use crate::host::{Api, Host};
-use crate::moving::{self, Outcome, Parts};
-use crate::site::{Site, Stage};
-use crate::{discovery, finishing, fleet, guard, start, systemd, turn, undoing};
+use crate::migrate::{self, Outcome, Parts};
+use crate::migration::{Migration, Stage};
+use crate::{discovery, finishing, fleet, guard, lock, rollback, start, systemd};
 
-/// What the command line has for the move.
+/// The commands that this crate adds to the CLI.
 pub const COMMANDS: &[Command] = &[Command {
     path: "adopt",
     aliases: &[],
     usage: "[OPTIONS]",
-    about: "Take over this host from Docker: images, containers, volumes, networks",
+    about: "Migrate this host from Docker: images, containers, volumes, networks",
     arity: Arity::None,
     stops_at_argument: false,
     flags: "--docker-host string=unix:///var/run/docker.sock\n--dry-run\n--finish\n-f, --force\n--swarm\n--undo",
@@ -32,46 +32,48 @@ pub const COMMANDS: &[Command] = &[Command {
 
 async fn run(context: &Context, matches: &Matches) -> Result<(), CliError> {
     if !geteuid().is_root() {
-        return Err(CliError::new("skep adopt has to be run by root"));
+        return Err(CliError::new("skep adopt must be run as root"));
     }
     let flags = ["dry-run", "undo", "finish"].map(|name| matches.flag(name));
     if flags.iter().filter(|given| **given).count() > 1 {
         return Err(CliError::new(
-            "--dry-run, --undo and --finish exclude each other",
+            "--dry-run, --undo and --finish are mutually exclusive",
         ));
     }
     let [dry_run, undo, finish] = flags;
     let swarm = matches.flag("swarm");
     if swarm && (undo || finish) {
         return Err(CliError::new(
-            "--undo and --finish are for each host on its own, without --swarm",
+            "--undo and --finish cannot be used with --swarm: run them on each host",
         ));
     }
     let address = matches.text("docker-host").to_owned();
     let (client, runtime) = (context.client.another(), Handle::current());
     let force = matches.flag("force");
-    // It waits for files and processes.
+    // The migration blocks on files and processes.
     let done = tokio::task::spawn_blocking(move || {
         let skep = Api::new(client, runtime.clone());
-        let _turn = turn::take(&discovery::socket(&skep)?)?;
+        let _lock = lock::take(&discovery::socket(&skep)?)?;
         let root = skep_root(&skep)?;
-        let site = Site::load(&root)?;
+        let migration = Migration::load(&root)?;
         if swarm {
-            let has_moved = site.as_ref().is_some_and(|site| site.stage != Stage::Begun);
+            let is_migrated = migration
+                .as_ref()
+                .is_some_and(|migration| migration.stage != Stage::Begun);
             let dockerd = discovery::dockerd(&address, runtime.clone());
-            let engine = if has_moved { &skep } else { &dockerd };
+            let engine = if is_migrated { &skep } else { &dockerd };
             match dry_run {
-                true => fleet::survey_others(engine, say)?,
-                false => fleet::move_others(engine, say)?,
+                true => fleet::survey_others(engine, report)?,
+                false => fleet::migrate_others(engine, report)?,
             }
-            if has_moved {
+            if is_migrated {
                 return Ok(());
             }
         }
         match (dry_run, undo, finish) {
-            (_, true, _) => go_back(site, &skep, runtime),
-            (_, _, true) => end(site, &skep, runtime, force),
-            _ => adopt(site, &skep, root, &address, runtime, dry_run),
+            (_, true, _) => roll_back(migration, &skep, runtime),
+            (_, _, true) => end(migration, &skep, runtime, force),
+            _ => adopt(migration, &skep, root, &address, runtime, dry_run),
         }
     });
     let done = done
@@ -80,17 +82,17 @@ async fn run(context: &Context, matches: &Matches) -> Result<(), CliError> {
     done.map_err(|error| CliError::new(error.to_string()))
 }
 
-/// The data root of skep's daemon, which is started if systemd can.
+/// The data root of skep's daemon. Starts the daemon through systemd if needed.
 fn skep_root(skep: &Api) -> Result<PathBuf> {
-    if skep.get("/version").is_err() && systemd::lives() {
+    if skep.get("/version").is_err() && systemd::is_init() {
         systemd::ctl(&["start", "skep.socket", "skep.service"])?;
-        start::await_answer(skep)?;
+        start::wait_until_ready(skep)?;
     }
     discovery::data_root(skep)
 }
 
 fn adopt(
-    known: Option<Site>,
+    known: Option<Migration>,
     skep: &Api,
     root: PathBuf,
     address: &str,
@@ -98,120 +100,123 @@ fn adopt(
     dry_run: bool,
 ) -> Result<()> {
     let dockerd = discovery::dockerd(address, runtime.clone());
-    if let Some(mut site) = known {
-        if site.stage != Stage::Begun {
+    if let Some(mut migration) = known {
+        if migration.stage != Stage::Begun {
             return refuse(
-                "This host has moved in already. `skep adopt --undo` goes back to Docker",
+                "This host is already migrated. `skep adopt --undo` rolls back to Docker",
             );
         }
-        // It was started anew since.
+        // The daemon may have been restarted since.
         let skepd = Daemon::serving(&discovery::socket(skep)?, "skep")?;
-        if !site.journal()?.is_empty() {
-            site.skepd = skepd;
-            say("Going on where the last move broke off");
-            let outcome = moving::complete(&mut site, skep, &mut Parts::new(say), None)?;
+        if !migration.journal()?.is_empty() {
+            migration.skepd = skepd;
+            report("Resuming the interrupted migration");
+            let outcome = migrate::complete(&mut migration, skep, &mut Parts::new(report), None)?;
             return conclude(&outcome);
         }
         if !dry_run {
-            site.skepd = skepd;
-            let host = site.host(discovery::dockerd(address, runtime.clone()));
-            moving::resume_docker(&mut site, &host, skep)?;
+            migration.skepd = skepd;
+            let host = migration.host(discovery::dockerd(address, runtime.clone()));
+            migrate::resume_docker(&mut migration, &host, skep)?;
         }
     }
-    let mut site = discovery::site(skep, root, &dockerd, address)?;
-    let host = site.host(dockerd);
-    let mut findings = Parts::new(say).survey(&host)?;
-    findings.extend(discovery::settings(&site.dockerd.command));
-    findings.extend(discovery::start_by_others(&site.dockerd));
+    let mut migration = discovery::migration(skep, root, &dockerd, address)?;
+    let host = migration.host(dockerd);
+    let mut findings = Parts::new(report).survey(&host)?;
+    findings.extend(discovery::settings(&migration.dockerd.command));
+    findings.extend(discovery::start_by_others(&migration.dockerd));
     show(&findings);
-    let is_hindered = moving::is_hindered(&findings);
-    if dry_run && !is_hindered {
+    let is_blocked = migrate::is_blocked(&findings);
+    if dry_run && !is_blocked {
         println!(
-            "\nContainers stand still for their own stop and start, and about 2 seconds more. Docker's data stay until\n\
-             `skep adopt --finish`. Nothing has changed yet."
+            "\nContainers will be down for their own stop and start, plus about 2 seconds. Docker's data is kept \
+             until\n`skep adopt --finish`. Nothing has changed yet."
         );
         return Ok(());
     }
-    if is_hindered {
-        return refuse("Nothing has changed. Settle the first points of the list, and try again");
+    if is_blocked {
+        return refuse("Nothing has changed. Fix the blockers listed above and try again");
     }
-    let outcome = moving::adopt(&mut site, &host, skep, say)?;
+    let outcome = migrate::adopt(&mut migration, &host, skep, report)?;
     conclude(&outcome)
 }
 
-fn go_back(site: Option<Site>, skep: &Api, runtime: Handle) -> Result<()> {
-    let Some(mut site) = site else {
-        return refuse("This host has not moved in from Docker");
+fn roll_back(migration: Option<Migration>, skep: &Api, runtime: Handle) -> Result<()> {
+    let Some(mut migration) = migration else {
+        return refuse("This host was not migrated from Docker");
     };
-    if site.stage == Stage::Finished {
-        return refuse("Docker's data are removed: there is no way back");
+    if migration.stage == Stage::Finished {
+        return refuse("Cannot roll back: Docker's data has been removed");
     }
-    if !guard::is_docker_installed(site.dockerd.command.first()) {
+    if !guard::is_docker_installed(migration.dockerd.command.first()) {
         return refuse(
-            "Docker is not installed: install its packages first. It does not start before it has its data",
+            "Docker is not installed: install its packages first. It will not start until it has its data back",
         );
     }
-    if !site.docker.join("containers").exists() {
+    if !migration.docker.join("containers").exists() {
         let why = format!(
-            "Docker's data in {} are removed: there is no way back",
-            site.docker.display()
+            "Cannot roll back: Docker's data in {} has been removed",
+            migration.docker.display()
         );
         return refuse(&why);
     }
-    site.skepd = Daemon::serving(&discovery::socket(skep)?, "skep")?;
-    let host = site.host(discovery::dockerd(&site.docker_host, runtime));
-    let findings = undoing::undo(&mut site, &host, skep, say)?;
+    migration.skepd = Daemon::serving(&discovery::socket(skep)?, "skep")?;
+    let host = migration.host(discovery::dockerd(&migration.docker_host, runtime));
+    let findings = rollback::undo(&mut migration, &host, skep, report)?;
     show(&findings);
-    println!("Docker runs again, with everything that was written since.");
+    println!("Docker runs again, with all data written since the migration.");
     Ok(())
 }
 
-fn end(site: Option<Site>, skep: &Api, runtime: Handle, force: bool) -> Result<()> {
-    // One that was broken off goes on.
-    let Some(mut site) = site.filter(|site| site.stage != Stage::Begun) else {
-        return refuse("There is no move to finish");
+fn end(migration: Option<Migration>, skep: &Api, runtime: Handle, force: bool) -> Result<()> {
+    // An interrupted `--finish` is resumed.
+    let Some(mut migration) = migration.filter(|migration| migration.stage != Stage::Begun) else {
+        return refuse("There is no migration to finish");
     };
-    if site.has_returned()? {
-        return refuse(
-            "Docker has its data back, or gets them: `skep adopt --undo` completes that",
-        );
+    if migration.has_returned()? {
+        return refuse("A rollback to Docker has started: run `skep adopt --undo` to complete it");
     }
-    let host = site.host(discovery::dockerd(&site.docker_host, runtime));
+    let host = migration.host(discovery::dockerd(&migration.docker_host, runtime));
     let (stayed, _) = left_behind(&host)?;
     if !stayed.is_empty() {
         println!(
-            "These containers stayed with Docker, and go with its data: {}.",
+            "These containers were not migrated and will be removed with Docker's data: {}.",
             stayed.join(", ")
         );
     }
-    if !force && !confirm(&plan_cleanup(&site, &host, skep)?.0)? {
+    if !force && !confirm(&plan_cleanup(&migration, &host, skep)?.0)? {
         return Ok(());
     }
-    // Files and containers may have been added while the question was open.
-    let (cleanup, binds) = plan_cleanup(&site, &host, skep)?;
-    finishing::finish(&mut site, &cleanup)?;
+    // Files and containers may have been added while the prompt was waiting.
+    let (cleanup, binds) = plan_cleanup(&migration, &host, skep)?;
+    finishing::finish(&mut migration, &cleanup)?;
     show_cleanup(&cleanup, "Removed", "Kept");
-    if let Some(warning) = finishing::purge_warning(&site, &cleanup, &binds) {
+    if let Some(warning) = finishing::purge_warning(&migration, &cleanup, &binds) {
         println!("{warning}");
     }
-    let containerd = site.containerd.as_ref();
-    if let Some(root) = containerd.filter(|root| !root.starts_with(&site.docker)) {
+    let containerd = migration.containerd.as_ref();
+    if let Some(root) = containerd.filter(|root| !root.starts_with(&migration.docker)) {
         println!(
-            "{} belongs to containerd: it goes with its package.",
+            "{} belongs to containerd and is removed with its package.",
             root.display()
         );
     }
-    if finishing::stay_finished(&site)? {
-        println!("{}", finishing::what_holds(&site));
+    if finishing::stay_finished(&migration)? {
+        println!("{}", finishing::what_holds(&migration));
     }
     Ok(())
 }
 
 /// What `--finish` would do now, and what containers and volumes mount.
-fn plan_cleanup(site: &Site, host: &Host, skep: &Api) -> Result<(Cleanup, Vec<Bind>)> {
+fn plan_cleanup(migration: &Migration, host: &Host, skep: &Api) -> Result<(Cleanup, Vec<Bind>)> {
     let (_, mut binds) = left_behind(host)?;
     binds.extend(binds::all(skep)?);
-    let cleanup = Cleanup::plan(&site.docker, &site.skep, site.journal()?.steps(), &binds)?;
+    let cleanup = Cleanup::plan(
+        &migration.docker,
+        &migration.skep,
+        migration.journal()?.steps(),
+        &binds,
+    )?;
     Ok((cleanup, binds))
 }
 
@@ -224,12 +229,12 @@ fn show_cleanup(cleanup: &Cleanup, removed: &str, kept: &str) {
     }
 }
 
-/// Names what goes and what stays, and asks.
+/// Lists what will be removed and kept, and asks for confirmation.
 fn confirm(cleanup: &Cleanup) -> Result<bool> {
     show_cleanup(cleanup, "Will remove", "Will keep");
-    println!("There is no way back to Docker then.");
+    println!("After this you cannot roll back to Docker.");
     let answer = prompt("Are you sure you want to continue? [y/N] ", Echo::On);
-    let unasked = "there is no terminal to confirm at: use --force to finish without a question";
+    let unasked = "cannot ask for confirmation without a terminal: use --force";
     let answer = answer.map_err(|_| AdoptError::Refused(unasked.to_owned()))?;
     Ok(answer.eq_ignore_ascii_case("y"))
 }
@@ -238,7 +243,7 @@ fn refuse(why: &str) -> Result<()> {
     Err(AdoptError::Refused(why.to_owned()))
 }
 
-fn say(text: &str) {
+fn report(text: &str) {
     println!("{text}");
 }
 
@@ -246,24 +251,27 @@ fn conclude(outcome: &Outcome) -> Result<()> {
     show(&outcome.failed);
     if let Some(pause) = outcome.pause {
         println!(
-            "Containers stood still for up to {:.1} seconds, their own stop and start among them.",
+            "Containers were down for up to {:.1} seconds, including their own stop and start.",
             pause.as_secs_f64()
         );
     }
     println!(
-        "This host runs skep. Docker's data are still there: `skep adopt --undo` goes back, `skep adopt --finish` removes them."
+        "This host runs skep. Docker's data is kept: `skep adopt --undo` rolls back, `skep adopt --finish` removes it."
     );
     Ok(())
 }
 
-/// Prints findings: what hinders first, and what comes along last.
+/// Prints findings: blockers first, migrated objects last.
 fn show(findings: &[Finding]) {
-    for (fate, title) in [
-        (Fate::Hinders, "To be settled first:"),
-        (Fate::Stays, "Stays behind, or changes:"),
-        (Fate::Comes, "Comes along:"),
+    for (verdict, title) in [
+        (Verdict::Blocker, "Blockers (fix these first):"),
+        (Verdict::Warning, "Not migrated, or changed:"),
+        (Verdict::Migrated, "To be migrated:"),
     ] {
-        let mut all = findings.iter().filter(|it| it.fate == fate).peekable();
+        let mut all = findings
+            .iter()
+            .filter(|it| it.verdict == verdict)
+            .peekable();
         if all.peek().is_some() {
             println!("{title}");
         }

@@ -1,43 +1,43 @@
-//! What a dry run says of each thing on the host: it comes along, it stays behind, or it hinders the move.
+//! [`Finding`]: the dry run's verdict on each object of the host: migrated, left behind, or a blocker.
 
-/// Whether something comes along.
+/// What happens to an object in the migration.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Fate {
-    /// The move does not begin before this is settled.
-    Hinders,
+pub enum Verdict {
+    /// The migration does not start until this is fixed.
+    Blocker,
     /// It stays with Docker, or loses something.
-    Stays,
-    Comes,
+    Warning,
+    Migrated,
 }
 
 /// One line of the dry run.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Finding {
-    pub fate: Fate,
+    pub verdict: Verdict,
     /// What it is about and what happens to it, as a sentence: `Container db logs to splunk.`
     pub what: String,
-    /// What to do instead; empty for what comes along.
+    /// What to do instead; empty for what is migrated.
     pub advice: String,
     /// Content that has to be copied, because it cannot be linked or renamed.
     pub copied_bytes: u64,
 }
 
 impl Finding {
-    pub fn comes(what: impl Into<String>) -> Self {
-        Self::new(Fate::Comes, what, "")
+    pub fn migrated(what: impl Into<String>) -> Self {
+        Self::new(Verdict::Migrated, what, "")
     }
 
-    pub fn stays(what: impl Into<String>, advice: impl Into<String>) -> Self {
-        Self::new(Fate::Stays, what, advice)
+    pub fn warning(what: impl Into<String>, advice: impl Into<String>) -> Self {
+        Self::new(Verdict::Warning, what, advice)
     }
 
-    pub fn hinders(what: impl Into<String>, advice: impl Into<String>) -> Self {
-        Self::new(Fate::Hinders, what, advice)
+    pub fn blocker(what: impl Into<String>, advice: impl Into<String>) -> Self {
+        Self::new(Verdict::Blocker, what, advice)
     }
 
-    fn new(fate: Fate, what: impl Into<String>, advice: impl Into<String>) -> Self {
+    fn new(verdict: Verdict, what: impl Into<String>, advice: impl Into<String>) -> Self {
         Self {
-            fate,
+            verdict,
             what: what.into(),
             advice: advice.into(),
             copied_bytes: 0,

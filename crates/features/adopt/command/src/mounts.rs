@@ -1,5 +1,5 @@
-//! The host's mounts. Files are renamed within one only, and removing a folder would empty what is mounted in it. dockerd
-//! mounts its data root on itself where mounts are not shared, and may leave it so.
+//! Reads the host's mount table. A rename cannot cross mounts, and removing a folder would empty what is mounted in it.
+//! dockerd bind-mounts its data root onto itself where mounts are not shared, and may leave it so.
 
 use std::ffi::OsString;
 use std::fs;
@@ -36,7 +36,7 @@ impl Mount {
         })
     }
 
-    /// The mount below it, if it shows the same files there.
+    /// The parent mount, if this is a bind mount of a folder onto itself.
     fn itself<'m>(&self, all: &'m [Self]) -> Option<&'m Self> {
         let parent = all.iter().find(|it| it.id == self.parent)?;
         let place = parent
@@ -79,7 +79,7 @@ fn mounts(table: &[u8]) -> Vec<Mount> {
 
 /// What is mounted in a folder, or on it, if anything is.
 pub(crate) fn within(folder: &Path) -> Result<Option<PathBuf>> {
-    let folder = fs::canonicalize(folder).map_err(FileError::on("look at", folder))?;
+    let folder = fs::canonicalize(folder).map_err(FileError::on("stat", folder))?;
     Ok(first_within(table()?, &folder))
 }
 
@@ -95,10 +95,10 @@ pub(crate) fn named(name: &str) -> Result<Vec<PathBuf>> {
     Ok(points.filter(has_name).collect())
 }
 
-/// The mount that a folder is on, without those of folders on themselves.
-fn holder(all: &[Mount], folder: &Path) -> Option<u32> {
+/// The mount that contains a folder, ignoring bind mounts of folders onto themselves.
+fn mount_of(all: &[Mount], folder: &Path) -> Option<u32> {
     let holding = all.iter().filter(|mount| folder.starts_with(&mount.point));
-    // Of several on one place the last is seen.
+    // Of several mounts on one point, the last is visible.
     let mut mount = holding.max_by_key(|mount| mount.point.components().count())?;
     while let Some(below) = mount.itself(all) {
         mount = below;
@@ -109,14 +109,14 @@ fn holder(all: &[Mount], folder: &Path) -> Option<u32> {
 /// Whether files can be renamed from one folder to the other, once dockerd has stopped.
 pub(crate) fn are_together(one: &Path, other: &Path) -> Result<bool> {
     let all = table()?;
-    let real = |path: &Path| fs::canonicalize(path).map_err(FileError::on("look at", path));
-    Ok(holder(&all, &real(one)?) == holder(&all, &real(other)?))
+    let real = |path: &Path| fs::canonicalize(path).map_err(FileError::on("stat", path));
+    Ok(mount_of(&all, &real(one)?) == mount_of(&all, &real(other)?))
 }
 
-/// Takes away mounts of a folder on itself, and of those in it.
+/// Unmounts bind mounts of a folder, and of folders in it, onto themselves.
 pub(crate) fn release(folder: &Path) -> Result<()> {
     let all = table()?;
-    let folder = fs::canonicalize(folder).map_err(FileError::on("look at", folder))?;
+    let folder = fs::canonicalize(folder).map_err(FileError::on("stat", folder))?;
     let inside = all.iter().filter(|mount| mount.point.starts_with(&folder));
     for mount in inside.filter(|mount| mount.itself(&all).is_some()) {
         unmount(&mount.point, UnmountFlags::DETACH)
@@ -143,7 +143,7 @@ mod tests {
             ("/mnt/docker/volumes", 31),
             ("/srv/docker", 32),
         ] {
-            assert_eq!(holder(&all, Path::new(folder)), Some(expect), "{folder}");
+            assert_eq!(mount_of(&all, Path::new(folder)), Some(expect), "{folder}");
         }
     }
 

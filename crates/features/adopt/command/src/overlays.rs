@@ -1,5 +1,5 @@
-//! Overlay networks that a dockerd has left in the kernel, as it does when it stops while tasks end. A VXLAN number exists
-//! once on a host: skep's containers on the same network would reach no other node.
+//! Removes overlay networks that dockerd leaves in the kernel when it stops while tasks are exiting. A VXLAN id can
+//! exist only once on a host, so skep's containers on the same network would reach no other node.
 
 use std::fs;
 use std::io::ErrorKind;
@@ -11,7 +11,7 @@ use skep_netlink::{NetlinkError, Netns};
 
 use crate::error::{AdoptError, Result};
 
-/// Removes their namespaces. dockerd has stopped, and makes them anew when it needs them.
+/// Removes their namespaces. dockerd has stopped, and re-creates them when it needs them.
 pub(crate) fn remove(exec_root: &Path) -> Result<()> {
     let folder = exec_root.join("netns");
     let entries = match fs::read_dir(&folder) {
@@ -22,7 +22,7 @@ pub(crate) fn remove(exec_root: &Path) -> Result<()> {
         let entry = entry.map_err(FileError::on("read", &folder))?;
         if is_of_overlay(&entry.file_name().to_string_lossy()) {
             remove_namespace(&entry.path()).map_err(|why| AdoptError::Api {
-                asked: "remove Docker's overlay networks".to_owned(),
+                request: "remove Docker's overlay networks".to_owned(),
                 why: why.to_string(),
             })?;
         }
@@ -30,7 +30,7 @@ pub(crate) fn remove(exec_root: &Path) -> Result<()> {
     Ok(())
 }
 
-/// A network's own is called as in `1-9l2kst63wz`; the others are load balancers. Those of containers have an id alone.
+/// A network's namespace has a name like `1-9l2kst63wz`; the others are load balancers. A container's has only an id.
 fn is_of_overlay(name: &str) -> bool {
     let number = name.split_once('-').map(|(number, _)| number);
     number.is_some_and(|number| number.parse::<u32>().is_ok())
@@ -39,7 +39,7 @@ fn is_of_overlay(name: &str) -> bool {
 }
 
 fn remove_namespace(pin: &Path) -> Result<(), Box<dyn std::error::Error>> {
-    // The kernel takes its time with the devices of a namespace that has ended.
+    // The kernel deletes the devices of a dead namespace only after a delay.
     let delete_vxlans = || -> Result<(), NetlinkError> {
         let mut route = RouteSocket::open()?;
         let links = route.links()?;

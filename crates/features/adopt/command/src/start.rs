@@ -1,4 +1,4 @@
-//! Starts containers that ran before, all at once, and those that need others after them; and stops them.
+//! Starts and stops containers in parallel; those that depend on others start after them.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -11,25 +11,25 @@ use crate::error::{AdoptError, Result};
 use crate::finding::Finding;
 use crate::host::Api;
 
-/// How long a daemon may take until it answers: it takes up its containers first.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(120);
-const POLL: Duration = Duration::from_millis(20);
+/// How long a daemon may take to respond: it restores its containers first.
+const READY_TIMEOUT: Duration = Duration::from_secs(120);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// The signal that no process can ignore.
 const KILL: i32 = 9;
 
 /// Waits until a daemon that was started answers.
-pub(crate) fn await_answer(engine: &Api) -> Result<()> {
+pub(crate) fn wait_until_ready(engine: &Api) -> Result<()> {
     let begun = Instant::now();
     loop {
         match engine.get("/version") {
-            Err(error) if begun.elapsed() > ANSWER_TIMEOUT => return Err(error),
-            Err(_) => engine.wait(tokio::time::sleep(POLL)),
+            Err(error) if begun.elapsed() > READY_TIMEOUT => return Err(error),
+            Err(_) => engine.wait(tokio::time::sleep(POLL_INTERVAL)),
             Ok(_) => return Ok(()),
         }
     }
 }
 
-/// Starts those that the engine has; says which do not start, and why. The others go on.
+/// Starts those that the engine has, and returns a finding for each that fails.
 pub(crate) fn start_all(engine: &Api, containers: &BTreeSet<String>) -> Vec<Finding> {
     let mut left: Vec<String> = containers.iter().cloned().collect();
     // Those with --rm went when they were stopped, and some stay with the other engine.
@@ -53,9 +53,9 @@ pub(crate) fn start_all(engine: &Api, containers: &BTreeSet<String>) -> Vec<Find
             return failed
                 .into_iter()
                 .map(|(id, why)| {
-                    Finding::stays(
-                        format!("Container {} does not start: {why}.", name(engine, &id)),
-                        "Start it by hand, once that is settled",
+                    Finding::warning(
+                        format!("Container {} failed to start: {why}.", name(engine, &id)),
+                        "Fix the cause and start it manually",
                     )
                 })
                 .collect();
@@ -64,13 +64,13 @@ pub(crate) fn start_all(engine: &Api, containers: &BTreeSet<String>) -> Vec<Find
     }
 }
 
-/// Stops them, each in its own time.
+/// Stops them in parallel, each with its own timeout.
 pub(crate) fn stop_all(engine: &Api, containers: &BTreeSet<String>) -> Result<()> {
     let stops = containers.iter().map(|id| async move {
         let path = format!("/containers/{id}/stop");
         let stopped = engine.client().post_empty(&path).await;
         stopped.map_err(|error| AdoptError::Api {
-            asked: path,
+            request: path,
             why: error.message,
         })
     });
@@ -78,9 +78,9 @@ pub(crate) fn stop_all(engine: &Api, containers: &BTreeSet<String>) -> Result<()
     stopped.try_for_each(|stopped| stopped.map(drop))
 }
 
-/// Those that end by their timeout only, because their program ignores its stop signal.
-pub(crate) fn deaf(engine: &Api, containers: &BTreeSet<String>) -> BTreeSet<String> {
-    let is_deaf = |id: &&String| {
+/// The containers that stop only by their timeout, because their program ignores the stop signal.
+pub(crate) fn ignoring_signal(engine: &Api, containers: &BTreeSet<String>) -> BTreeSet<String> {
+    let ignores_signal = |id: &&String| {
         let Ok(container) = engine.get(&format!("/containers/{id}/json")) else {
             return false;
         };
@@ -92,11 +92,11 @@ pub(crate) fn deaf(engine: &Api, containers: &BTreeSet<String>) -> BTreeSet<Stri
             _ => false,
         }
     };
-    containers.iter().filter(is_deaf).cloned().collect()
+    containers.iter().filter(ignores_signal).cloned().collect()
 }
 
-/// Whether a signal does nothing, by what the kernel says of a process. The first one of a namespace gets only those for which
-/// it has a handler, or waits.
+/// Whether a process ignores a signal, by its `/proc` status. PID 1 of a namespace gets only signals that it handles or
+/// blocks.
 fn ignores(status: &str, signal: i32) -> bool {
     let field = |name: &str| {
         let found = status.lines().find_map(|line| line.strip_prefix(name));
@@ -111,11 +111,11 @@ fn ignores(status: &str, signal: i32) -> bool {
     is_first && signal != KILL && !has(field("SigCgt:")) && !has(field("SigBlk:"))
 }
 
-/// One of these containers that still has a process, though its engine has ended: whoever killed the engine left it behind,
-/// and it writes to its files.
+/// One of these containers that still has a process although its engine has exited. A killed engine leaves it behind,
+/// and it keeps writing to its files.
 pub(crate) fn survivor(containers: &BTreeSet<String>) -> Option<&String> {
     let processes = fs::read_dir("/proc").into_iter().flatten().flatten();
-    // One that has ended, and that nobody has asked about yet, has no program.
+    // A zombie has no `exe` link.
     let mut alive = processes.filter(|process| fs::read_link(process.path().join("exe")).is_ok());
     alive.find_map(|process| {
         let groups = fs::read_to_string(process.path().join("cgroup")).ok()?;
@@ -138,11 +138,11 @@ fn name(engine: &Api, id: &str) -> String {
 
 /// Ids of the containers that run, but for those that the swarm made.
 pub(crate) fn running(engine: &Api) -> Result<BTreeSet<String>> {
-    let asked = "/containers/json";
-    let answer = engine.get(asked)?;
+    let request = "/containers/json";
+    let answer = engine.get(request)?;
     let all = answer.as_array().ok_or_else(|| AdoptError::Api {
-        asked: asked.to_owned(),
-        why: "the answer is no list".to_owned(),
+        request: request.to_owned(),
+        why: "the response is not a list".to_owned(),
     })?;
     let is_task = |it: &&Value| it["Labels"]["com.docker.swarm.task.id"].is_string();
     let own = all.iter().filter(|it| !is_task(it));
@@ -156,7 +156,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_first_process_of_a_container_hears_what_it_waits_for() {
+    fn pid_1_gets_only_signals_that_it_handles_or_blocks() {
         let check = |numbers: &str, blocked: &str, caught: &str, signal: i32| {
             let status =
                 format!("Name:\tx\nNSpid:\t{numbers}\nSigBlk:\t{blocked}\nSigCgt:\t{caught}\n");

@@ -1,4 +1,4 @@
-//! What systemd knows of a daemon: the units that run it, and those that need it.
+//! Queries systemd for the units that run a daemon and those that depend on it.
 
 use std::fs;
 use std::path::Path;
@@ -9,11 +9,11 @@ use skep_files::FileError;
 use crate::error::{AdoptError, Result};
 use crate::finding::Finding;
 
-/// The relations by which a unit needs another, seen from that one. Whoever has any of them runs containers, as a rule.
+/// The reverse dependencies of a unit. A unit that has one of them on Docker usually runs containers.
 const NEEDED_BY: &str = "RequiredBy,BoundBy,ConsistsOf,UpheldBy,WantedBy";
 
-/// Whether it is the host's first process.
-pub(crate) fn lives() -> bool {
+/// Whether systemd is the host's init.
+pub(crate) fn is_init() -> bool {
     Path::new("/run/systemd/system").exists()
 }
 
@@ -24,7 +24,7 @@ pub(crate) fn ctl(arguments: &[&str]) -> Result<String> {
     match output.status.success() {
         true => Ok(String::from_utf8_lossy(&output.stdout).trim().to_owned()),
         false => Err(AdoptError::Api {
-            asked: format!("systemctl {}", arguments.join(" ")),
+            request: format!("systemctl {}", arguments.join(" ")),
             why: String::from_utf8_lossy(&output.stderr).trim().to_owned(),
         }),
     }
@@ -37,14 +37,14 @@ fn show(properties: &str, unit: &str) -> Result<String> {
 /// The units that run the process behind a socket, those of sockets first; none for a plain process. `name` is what the
 /// service is called whose socket systemd itself listens on.
 pub(crate) fn units_of(pid: i32, name: &str) -> Result<Vec<String>> {
-    if !lives() {
+    if !is_init() {
         return Ok(Vec::new());
     }
     let service = if pid == 1 {
         format!("{name}.service")
     } else {
         let groups = fs::read_to_string(format!("/proc/{pid}/cgroup")).unwrap_or_default();
-        // Somebody's shell has a service too, which is not to be stopped.
+        // A user's shell is in a service too, which must not be stopped.
         match service_in(&groups) {
             Some(service) if main_process(service)? == pid => service.to_owned(),
             _ => return Ok(Vec::new()),
@@ -99,8 +99,8 @@ pub(crate) fn restart(services: &[String]) -> Vec<Finding> {
         let _ = ctl(&["reset-failed", service]);
         if let Err(error) = ctl(&["start", service]) {
             let advice = format!("It needs Docker. See `journalctl -u {service}`");
-            failed.push(Finding::stays(
-                format!("{service} does not start: {error}."),
+            failed.push(Finding::warning(
+                format!("{service} failed to start: {error}."),
                 advice,
             ));
         }

@@ -1,10 +1,10 @@
-//! Puts what labels say into one table.
+//! Builds one routing table from the labels of all services.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use skep_proxy::table::{Entry, Route, Rule, Service, Step, Stream, Table, Target, ToHttps};
+use skep_proxy::table::{Entry, Middleware, Route, Rule, Service, Stream, Table, Target, ToHttps};
 
-use crate::names::check_name;
+use crate::domains::check_domain;
 use crate::{Account, Authority, Backend, Labelled, Problem, Sites, Wanted};
 
 pub(crate) const HTTP: u16 = 80;
@@ -16,24 +16,24 @@ pub(crate) struct Builder {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Door {
+pub(crate) struct Listener {
     pub port: u16,
     pub has_tls: bool,
 }
 
-/// Where names are served if nothing says it.
-pub(crate) fn usual_doors() -> Vec<Door> {
-    let door = |port: u16| Door {
+/// The default listeners: HTTP on port 80 and HTTPS on port 443.
+pub(crate) fn default_listeners() -> Vec<Listener> {
+    let listener = |port: u16| Listener {
         port,
         has_tls: port == HTTPS,
     };
-    vec![door(HTTP), door(HTTPS)]
+    vec![listener(HTTP), listener(HTTPS)]
 }
 
 /// The words of a label that look like domain names.
 pub(crate) fn hosts_in(text: &str) -> impl Iterator<Item = &str> {
     let words = text.split(|char: char| !char.is_ascii_alphanumeric() && !"._-*".contains(char));
-    words.filter(|it| it.contains('.') && check_name(it).is_ok())
+    words.filter(|it| it.contains('.') && check_domain(it).is_ok())
 }
 
 impl Builder {
@@ -62,41 +62,41 @@ impl Builder {
         self.sites.table.entries.entry(port).or_default()
     }
 
-    /// Adds a route at each of these doors. `target` None keeps it closed.
+    /// Adds a route at each of these listeners. It is disabled if `target` is `None`.
     pub fn route(
         &mut self,
         name: &str,
-        doors: &[Door],
+        listeners: &[Listener],
         rule: &Rule,
         priority: u64,
-        steps: &[Step],
+        middlewares: &[Middleware],
         target: Option<&str>,
     ) {
-        for door in doors {
-            self.entry(door.port);
+        for listener in listeners {
+            self.entry(listener.port);
             self.sites.table.routes.push(Route {
                 name: name.to_owned(),
-                port: door.port,
-                has_tls: door.has_tls,
+                port: listener.port,
+                has_tls: listener.has_tls,
                 rule: rule.clone(),
                 priority,
-                steps: steps.to_vec(),
-                target: target.map_or(Target::Closed, |it| Target::Service(it.to_owned())),
+                middlewares: middlewares.to_vec(),
+                target: target.map_or(Target::Disabled, |it| Target::Service(it.to_owned())),
             });
         }
     }
 
-    /// Adds what is told apart by its name in TLS alone.
+    /// Adds a TCP route, selected by SNI.
     pub fn stream(&mut self, stream: Stream) {
         self.entry(stream.port);
         self.sites.table.streams.push(stream);
     }
 
-    /// Keeps names closed that a label has which cannot be read: what it was to guard may be served by another one.
-    pub fn close(&mut self, name: &str, doors: &[Door], text: &str) {
+    /// Disables the domains in a label that cannot be parsed: another route might serve what it was meant to protect.
+    pub fn disable_domains(&mut self, name: &str, listeners: &[Listener], text: &str) {
         for host in hosts_in(text) {
             let rule = Rule::Host(host.to_ascii_lowercase());
-            self.route(name, doors, &rule, u64::MAX, &[], None);
+            self.route(name, listeners, &rule, u64::MAX, &[], None);
         }
     }
 
@@ -104,7 +104,7 @@ impl Builder {
         &mut self.sites.account
     }
 
-    /// Asks for a certificate. Names that one of them has already are not asked for again.
+    /// Requests a certificate, unless others already cover all its domains.
     pub fn certificate(&mut self, names: &[&str], from: Authority) {
         let mut names: Vec<String> = names.iter().map(|name| (*name).to_owned()).collect();
         names.dedup();
@@ -114,11 +114,11 @@ impl Builder {
     }
 
     pub fn finish(mut self) -> Sites {
-        // Where nothing has a name, no port is taken.
+        // Without routes, no port is opened.
         if self.sites.table.routes.is_empty() && self.sites.table.streams.is_empty() {
             self.sites.table.entries.clear();
         }
-        // Authorities ask there whether a name is ours.
+        // The CA validates HTTP-01 challenges on this port.
         if self
             .sites
             .certificates
@@ -137,7 +137,7 @@ impl Builder {
     }
 }
 
-/// Where the entry points of other tools are, by name.
+/// Traefik's entry points, by name.
 #[derive(Debug, Clone)]
 pub(crate) struct EntryPoints(pub BTreeMap<String, EntryPoint>);
 

@@ -1,11 +1,11 @@
-//! Labels of caddy-docker-proxy: `caddy`, or `caddy_0`, `caddy_1` for several sites.
+//! Parses caddy-docker-proxy labels: `caddy`, or `caddy_0`, `caddy_1` for several sites.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use skep_proxy::table::{HeaderChange, Redirect, Rule, Service, Step};
+use skep_proxy::table::{HeaderChange, Middleware, Redirect, Rule, Service};
 
-use crate::builder::{Builder, Door, HTTP, HTTPS};
-use crate::names::{authority, check_name};
+use crate::builder::{Builder, HTTP, HTTPS, Listener};
+use crate::domains::{check_domain, issuer};
 use crate::{Authority, Backend, Labelled};
 
 /// `caddy`, `caddy_0`, `caddy.reverse_proxy`
@@ -41,29 +41,29 @@ pub(crate) fn read(service: &Labelled, builder: &mut Builder) {
     }
 }
 
-type Wrong = (String, String);
+type LabelError = (String, String);
 
 fn site(
     service: &Labelled,
     label: &str,
     directives: &BTreeMap<&str, &str>,
     builder: &mut Builder,
-) -> Result<(), Wrong> {
+) -> Result<(), LabelError> {
     let wrong = |directive: &str, text: &str| (directive.to_owned(), text.to_owned());
     let names = directives.get("").copied().unwrap_or_default();
     if names.starts_with('(') {
-        return Err(wrong("", "snippets are not read"));
+        return Err(wrong("", "snippets are not supported"));
     }
     let mut parts = Parts::default();
     let read = directives
         .iter()
         .filter(|(directive, _)| !directive.is_empty());
-    let mut closed = None;
+    let mut disabled = None;
     for (directive, value) in read {
         if let Err(error) = parts.take(directive, value) {
-            closed = Some((
+            disabled = Some((
                 (*directive).to_owned(),
-                format!("{error}: the site stays closed"),
+                format!("{error}: the site is disabled"),
             ));
         }
     }
@@ -73,16 +73,16 @@ fn site(
         let plain = address.strip_prefix("http://");
         let host = plain.unwrap_or_else(|| address.trim_start_matches("https://"));
         let host = host.trim_end_matches('/').to_ascii_lowercase();
-        check_name(&host).map_err(|error| (String::new(), error))?;
+        check_domain(&host).map_err(|error| (String::new(), error))?;
         let rule = Rule::Host(host.clone());
         let priority = host.len() as u64;
-        let door = |port: u16| Door {
+        let listener = |port: u16| Listener {
             port,
             has_tls: port == HTTPS,
         };
         let served = if plain.is_some() { HTTP } else { HTTPS };
         for (route, extra) in parts.routes(&rule) {
-            let target = closed.is_none().then(|| format!("{name}:{}", extra.port));
+            let target = disabled.is_none().then(|| format!("{name}:{}", extra.port));
             let backend = Backend {
                 service_ids: BTreeSet::from([service.id.clone()]),
                 port: Some(extra.port),
@@ -93,24 +93,24 @@ fn site(
                 Service::default(),
             );
             let priority = priority + extra.priority;
-            let steps: Vec<Step> = parts.steps.iter().chain(&extra.steps).cloned().collect();
+            let middlewares = [&parts.middlewares[..], &extra.middlewares[..]].concat();
             builder.route(
                 &name,
-                &[door(served)],
+                &[listener(served)],
                 &route,
                 priority,
-                &steps,
+                &middlewares,
                 target.as_deref(),
             );
             if served == HTTPS {
-                let to_https = Step::ToScheme {
+                let to_https = Middleware::RedirectScheme {
                     scheme: "https".to_owned(),
                     port: None,
                     redirect: Redirect::Permanent,
                 };
                 builder.route(
                     &name,
-                    &[door(HTTP)],
+                    &[listener(HTTP)],
                     &route,
                     priority,
                     &[to_https],
@@ -122,28 +122,28 @@ fn site(
             let from = if parts.is_internal {
                 Authority::SelfSigned
             } else {
-                authority(&host)
+                issuer(&host)
             };
             builder.certificate(&[&host], from);
         }
     }
-    closed.map_or(Ok(()), Err)
+    disabled.map_or(Ok(()), Err)
 }
 
 /// What the directives of a site say.
 #[derive(Default)]
 struct Parts {
     port: Option<u16>,
-    /// Paths that are cut off, with their ports.
+    /// Path prefixes that are stripped, with their ports.
     paths: BTreeMap<String, Option<u16>>,
-    steps: Vec<Step>,
+    middlewares: Vec<Middleware>,
     is_internal: bool,
 }
 
 struct Extra {
     port: u16,
     priority: u64,
-    steps: Vec<Step>,
+    middlewares: Vec<Middleware>,
 }
 
 impl Parts {
@@ -165,15 +165,15 @@ impl Parts {
                 self.port = self.port.or(port);
             }
             "tls" => self.is_internal = words == ["internal"],
-            "encode" => self.steps.push(Step::Compress {
+            "encode" => self.middlewares.push(Middleware::Compress {
                 min_bytes: 512,
                 excluded: Vec::new(),
             }),
-            "redir" => self.steps.push(Step::ToAddress {
+            "redir" => self.middlewares.push(Middleware::RedirectRegex {
                 pattern: "^.*$".to_owned(),
                 replacement: words
                     .first()
-                    .ok_or("it names no address")?
+                    .ok_or("the redirect target is missing")?
                     .replace("{uri}", ""),
                 redirect: match words.get(1) {
                     Some(&("permanent" | "301" | "308")) => Redirect::Moved,
@@ -190,9 +190,9 @@ impl Parts {
                 } else {
                     value.trim().trim_matches('"')
                 };
-                self.steps.push(Step::Headers {
+                self.middlewares.push(Middleware::Headers {
                     request: Vec::new(),
-                    answer: vec![HeaderChange {
+                    response: vec![HeaderChange {
                         name: name.trim_start_matches(['-', '+']).to_owned(),
                         value: value.to_owned(),
                     }],
@@ -200,12 +200,12 @@ impl Parts {
                 });
             }
             name if name.starts_with("tls.dns") => {}
-            _ => return Err("it is not understood".to_owned()),
+            _ => return Err("unsupported directive".to_owned()),
         }
         Ok(())
     }
 
-    /// The site's own route, and one for each path that is cut off.
+    /// The site's own route, and one for each stripped prefix.
     fn routes(&self, host: &Rule) -> Vec<(Rule, Extra)> {
         let usual = self.port.unwrap_or(HTTP);
         let path = |(path, port): (&String, &Option<u16>)| {
@@ -213,7 +213,7 @@ impl Parts {
             let extra = Extra {
                 port: port.unwrap_or(usual),
                 priority: path.len() as u64,
-                steps: vec![Step::StripPrefix(vec![path.clone()])],
+                middlewares: vec![Middleware::StripPrefix(vec![path.clone()])],
             };
             (rule, extra)
         };
@@ -222,7 +222,7 @@ impl Parts {
             let extra = Extra {
                 port: usual,
                 priority: 0,
-                steps: Vec::new(),
+                middlewares: Vec::new(),
             };
             routes.push((host.clone(), extra));
         }
@@ -243,6 +243,6 @@ fn upstream(value: &str) -> Result<u16, String> {
     }
     match words.last() {
         None | Some("http") => Ok(HTTP),
-        Some(port) => port.parse().map_err(|_| format!("{port:?} is no port")),
+        Some(port) => port.parse().map_err(|_| format!("invalid port {port:?}")),
     }
 }

@@ -1,4 +1,4 @@
-//! Which certificate a client sees: the one for the name that it asks for.
+//! Selects the certificate for a TLS connection by SNI.
 
 use std::collections::HashMap;
 use std::io;
@@ -14,14 +14,14 @@ use rustls_pki_types::{CertificateDer, PrivateKeyDer};
 
 use crate::table::Certificate;
 
-/// The protocol by which an authority looks whether a name is ours (RFC 8737).
+/// The ALPN protocol of the ACME TLS-ALPN-01 challenge (RFC 8737).
 pub(crate) const CHALLENGE_PROTOCOL: &[u8] = b"acme-tls/1";
 
 #[derive(Debug)]
 pub(crate) struct Certificates {
     known: ArcSwap<ByName>,
-    /// For names without one, so that they get an answer at all: browsers warn of it.
-    stand_in: Option<Arc<CertifiedKey>>,
+    /// A self-signed fallback for domains without a certificate, so that they get a response. Browsers warn about it.
+    fallback: Option<Arc<CertifiedKey>>,
 }
 
 #[derive(Debug, Default)]
@@ -32,25 +32,25 @@ struct ByName {
 
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum CertificateError {
-    #[error("read its text")]
+    #[error("invalid PEM")]
     Pem(#[from] rustls_pki_types::pem::Error),
-    #[error("it does not belong to its key")]
+    #[error("the private key is invalid or does not match the certificate")]
     Key(#[from] rustls::Error),
 }
 
 impl Certificates {
     pub fn new(provider: &CryptoProvider) -> Self {
-        let stand_in = stand_in(provider);
-        if stand_in.is_none() {
-            tracing::warn!("no certificate could be made for names that have none");
+        let fallback = fallback(provider);
+        if fallback.is_none() {
+            tracing::warn!("failed to generate the fallback certificate");
         }
         Self {
             known: ArcSwap::default(),
-            stand_in,
+            fallback,
         }
     }
 
-    /// Takes these in the place of all that were there. One that is damaged is left out.
+    /// Replaces all certificates. An invalid one is skipped.
     pub fn set(&self, certificates: &[Certificate], provider: &CryptoProvider) {
         let mut known = ByName::default();
         for certificate in certificates {
@@ -58,16 +58,16 @@ impl Certificates {
                 Ok(key) => Arc::new(key),
                 Err(error) => {
                     let error = &error as &dyn std::error::Error;
-                    tracing::warn!(names = ?certificate.names, error, "a certificate cannot be used");
+                    tracing::warn!(names = ?certificate.names, error, "failed to load a certificate");
                     continue;
                 }
             };
-            let place = match certificate.is_challenge {
+            let map = match certificate.is_challenge {
                 true => &mut known.challenges,
                 false => &mut known.names,
             };
             for name in &certificate.names {
-                place.insert(name.to_ascii_lowercase(), Arc::clone(&key));
+                map.insert(name.to_ascii_lowercase(), Arc::clone(&key));
             }
         }
         self.known.store(Arc::new(known));
@@ -80,7 +80,7 @@ impl Certificates {
             let (_, parent) = name.split_once('.')?;
             known.names.get(&format!("*.{parent}"))
         };
-        own.or_else(wildcard).or(self.stand_in.as_ref()).cloned()
+        own.or_else(wildcard).or(self.fallback.as_ref()).cloned()
     }
 }
 
@@ -95,10 +95,10 @@ impl ResolvesServerCert for Certificates {
     }
 }
 
-/// What is spoken in TLS, the best first.
+/// ALPN protocols, in order of preference.
 pub(crate) const HTTP: [&[u8]; 3] = [b"h2", b"http/1.1", CHALLENGE_PROTOCOL];
 
-/// How clients are greeted that speak one of these protocols; whichever they speak if none is named.
+/// The TLS configuration for these ALPN protocols, or for any if the list is empty.
 pub(crate) fn server(
     certificates: &Arc<Certificates>,
     provider: &Arc<CryptoProvider>,
@@ -110,7 +110,7 @@ pub(crate) fn server(
     let resolver = Arc::clone(certificates);
     let mut config = builder.with_no_client_auth().with_cert_resolver(resolver);
     config.alpn_protocols = protocols.iter().map(|protocol| protocol.to_vec()).collect();
-    // A client that comes back needs no new handshake.
+    // Session resumption saves a returning client the full handshake.
     config.ticketer = rustls::crypto::ring::Ticketer::new().map_err(io::Error::other)?;
     config.send_tls13_tickets = 1;
     Ok(Arc::new(config))
@@ -124,14 +124,14 @@ fn read(
     let chain = chain.collect::<Result<Vec<_>, _>>()?;
     let key = PrivateKeyDer::from_pem_slice(certificate.key.as_bytes())?;
     if certificate.is_challenge {
-        // What it says to the authority is nothing that others have to understand, and cannot be checked here.
+        // Its critical ACME extension is only for the CA, and would fail the check here.
         let key = provider.key_provider.load_private_key(key)?;
         return Ok(CertifiedKey::new(chain, key));
     }
     Ok(CertifiedKey::from_der(chain, key, provider)?)
 }
 
-fn stand_in(provider: &CryptoProvider) -> Option<Arc<CertifiedKey>> {
+fn fallback(provider: &CryptoProvider) -> Option<Arc<CertifiedKey>> {
     let made = rcgen::generate_simple_self_signed(vec!["skep.invalid".to_owned()]).ok()?;
     let key = PrivateKeyDer::try_from(made.signing_key.serialize_der()).ok()?;
     let chain = vec![made.cert.der().clone()];
@@ -156,19 +156,19 @@ mod tests {
     }
 
     #[test]
-    fn an_authority_is_shown_its_question() {
+    fn a_challenge_certificate_is_kept_apart_from_the_others() {
         let provider = rustls::crypto::ring::default_provider();
         let certificates = Certificates::new(&provider);
         let mut params = rcgen::CertificateParams::new(vec!["a.example".to_owned()]).unwrap();
         params.custom_extensions = vec![rcgen::CustomExtension::new_acme_identifier(&[7; 32])];
         let key = rcgen::KeyPair::generate().unwrap();
-        let question = Certificate {
+        let challenge = Certificate {
             names: vec!["a.example".to_owned()],
             chain: params.self_signed(&key).unwrap().pem(),
             key: key.serialize_pem(),
             is_challenge: true,
         };
-        certificates.set(&[question], &provider);
+        certificates.set(&[challenge], &provider);
         assert!(
             certificates
                 .known
@@ -180,7 +180,7 @@ mod tests {
     }
 
     #[test]
-    fn a_name_gets_its_own_certificate_before_that_of_all() {
+    fn an_exact_certificate_wins_over_a_wildcard() {
         let provider = rustls::crypto::ring::default_provider();
         let certificates = Certificates::new(&provider);
         let (own, all) = (made(&["a.example"]), made(&["*.example"]));
@@ -192,7 +192,7 @@ mod tests {
             |made: &Certificate| CertificateDer::from_pem_slice(made.chain.as_bytes()).unwrap();
         assert_eq!(shown("a.example"), der(&own));
         assert_eq!(shown("b.example"), der(&all));
-        let stand_in = shown("c.b.example");
-        assert!(stand_in != der(&own) && stand_in != der(&all));
+        let fallback = shown("c.b.example");
+        assert!(fallback != der(&own) && fallback != der(&all));
     }
 }

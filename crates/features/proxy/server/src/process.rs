@@ -1,4 +1,4 @@
-//! The process: a worker for each processor, and a thread that hears what the daemon says.
+//! The proxy process: one worker per CPU, and a thread for the daemon's commands.
 
 use std::io;
 use std::net::TcpListener;
@@ -11,44 +11,44 @@ use tokio::sync::watch;
 use crate::certificates::HTTP;
 use crate::control::{Command, Reply, receive, send};
 use crate::shared::Shared;
-use crate::worker::{self, Orders, Ports};
+use crate::worker::{self, Ports, WorkerConfig};
 
-/// Serves until it is told to leave. The socket on which it hears of that is its standard input, so that it needs no
-/// right to make one.
+/// Serves until it receives [`Command::Leave`]. The control socket is its standard input, so that it needs no privilege
+/// to create one.
 ///
 /// # Errors
 /// It was started in another way, or no thread can be started.
 pub fn run(version: &str) -> io::Result<()> {
     let socket = UnixListener::from(io::stdin().as_fd().try_clone_to_owned()?);
     let shared = Arc::new(Shared::new()?);
-    let (ports, hears_ports) = watch::channel(Ports::new());
-    let (leaving, is_leaving) = watch::channel(false);
-    let orders = Orders {
-        ports: hears_ports,
-        is_leaving,
+    let (ports, ports_receiver) = watch::channel(Ports::new());
+    let (shutdown, is_shutting_down) = watch::channel(false);
+    let config = WorkerConfig {
+        ports: ports_receiver,
+        is_shutting_down,
         clients: Arc::default(),
         tls: crate::certificates::server(&shared.certificates, shared.provider(), &HTTP)?,
         stream_tls: crate::certificates::server(&shared.certificates, shared.provider(), &[])?,
     };
-    let door = Door {
+    let controller = Controller {
         shared: Arc::clone(&shared),
         ports,
-        leaving,
+        shutdown,
         version: version.to_owned(),
     };
     let count = std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
     let mut workers = Vec::new();
     for number in 0..count {
-        let (shared, orders) = (Arc::clone(&shared), orders.clone());
+        let (shared, config) = (Arc::clone(&shared), config.clone());
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_all()
             .build()?;
         let work = move || {
             runtime.block_on(async {
                 if number == 0 {
-                    tokio::spawn(crate::checks::run(Arc::clone(&shared)));
+                    tokio::spawn(crate::health_checks::run(Arc::clone(&shared)));
                 }
-                worker::run(shared, orders).await;
+                worker::run(shared, config).await;
             });
         };
         let thread = std::thread::Builder::new().name(format!("front {number}"));
@@ -57,50 +57,50 @@ pub fn run(version: &str) -> io::Result<()> {
     // It ends with the process: nothing waits for it.
     std::thread::Builder::new()
         .name("front control".to_owned())
-        .spawn(move || Arc::new(door).listen(&socket))?;
+        .spawn(move || Arc::new(controller).listen(&socket))?;
     for worker in workers {
         if worker.join().is_err() {
-            return Err(io::Error::other("a worker of the front door has failed"));
+            return Err(io::Error::other("a reverse proxy worker failed"));
         }
     }
     Ok(())
 }
 
-struct Door {
+struct Controller {
     shared: Arc<Shared>,
     ports: watch::Sender<Ports>,
-    leaving: watch::Sender<bool>,
+    shutdown: watch::Sender<bool>,
     version: String,
 }
 
-impl Door {
-    /// A thread for each connection of the daemon: one that tells changes, and those that ask for figures.
+impl Controller {
+    /// Starts a thread for each control connection: one sends changes, others fetch metrics.
     fn listen(self: Arc<Self>, socket: &UnixListener) {
         loop {
             match socket.accept() {
                 Ok((mut stream, _)) => {
-                    let door = Arc::clone(&self);
-                    let hear = move || {
-                        if let Err(error) = door.hear(&mut stream) {
-                            tracing::warn!(%error, "the connection to the daemon broke");
+                    let controller = Arc::clone(&self);
+                    let serve = move || {
+                        if let Err(error) = controller.serve(&mut stream) {
+                            tracing::warn!(%error, "the control connection to the daemon failed");
                         }
                     };
                     let thread = std::thread::Builder::new().name("front daemon".to_owned());
-                    if let Err(error) = thread.spawn(hear) {
-                        tracing::error!(%error, "a daemon is not heard");
+                    if let Err(error) = thread.spawn(serve) {
+                        tracing::error!(%error, "failed to start a thread for a control connection");
                     }
                 }
                 Err(error) => {
-                    tracing::error!(%error, "the front door no longer hears of changes");
+                    tracing::error!(%error, "failed to accept a control connection, the reverse proxy receives no more updates");
                     return;
                 }
             }
         }
     }
 
-    fn hear(&self, stream: &mut UnixStream) -> io::Result<()> {
+    fn serve(&self, stream: &mut UnixStream) -> io::Result<()> {
         while let Some((command, descriptor)) = receive::<Command>(stream)? {
-            let reply = match self.obey(command, descriptor) {
+            let reply = match self.execute(command, descriptor) {
                 Ok(reply) => reply,
                 Err(error) => Reply::Refused(error.to_string()),
             };
@@ -109,18 +109,19 @@ impl Door {
         Ok(())
     }
 
-    fn obey(&self, command: Command, descriptor: Option<OwnedFd>) -> io::Result<Reply> {
+    fn execute(&self, command: Command, descriptor: Option<OwnedFd>) -> io::Result<Reply> {
         match command {
             Command::Table(table) => self.shared.set_table(*table),
             Command::Tasks { service, tasks } => self.shared.set_tasks(&service, &tasks),
             Command::Certificates(certificates) => self.shared.set_certificates(&certificates),
             Command::Log => {
-                let missing = || io::Error::other("no file came along");
+                let missing = || io::Error::other("the command has no file descriptor for the log");
                 let file = std::fs::File::from(descriptor.ok_or_else(missing)?);
                 self.shared.log.write_to(file);
             }
             Command::Open(port) => {
-                let missing = || io::Error::other("no listener came along");
+                let missing =
+                    || io::Error::other("the command has no file descriptor for the listener");
                 let listener = TcpListener::from(descriptor.ok_or_else(missing)?);
                 listener.set_nonblocking(true)?;
                 self.ports.send_modify(|ports| {
@@ -135,9 +136,9 @@ impl Door {
                 let version = self.version.clone();
                 return Ok(Reply::Description { ports, version });
             }
-            Command::Figures => return Ok(Reply::Figures(self.shared.figures())),
+            Command::Figures => return Ok(Reply::Figures(self.shared.metrics())),
             Command::Leave => {
-                self.leaving.send_replace(true);
+                self.shutdown.send_replace(true);
             }
         }
         Ok(Reply::Done)

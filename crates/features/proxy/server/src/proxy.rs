@@ -1,4 +1,4 @@
-//! Brings requests to tasks: to another one where the first does not answer.
+//! Forwards requests to tasks, and retries with another task if one does not respond.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -8,9 +8,9 @@ use http::uri::Authority;
 use http::{HeaderValue, Request, Response, StatusCode, Uri, Version, header};
 use hyper::body::{Body as _, Incoming};
 
-use crate::pool::{self, Lease, Pool, SendError, Upstream};
-use crate::request_body::Question;
-use crate::response_body::Answer;
+use crate::pool::{self, Pool, PooledConnection, SendError, Upstream};
+use crate::request_body::RequestBody;
+use crate::response_body::ResponseBody;
 use crate::services::{Service, Task, Wait};
 use crate::shared::Shared;
 use crate::table::Scheme;
@@ -18,7 +18,7 @@ use crate::table::Scheme;
 /// Tasks that are tried at most while none accepts a connection.
 const MAX_CONNECTS: usize = 5;
 
-/// One worker's way to the tasks.
+/// One worker's client for the tasks.
 #[derive(Debug)]
 pub(crate) struct Proxy {
     pub shared: Arc<Shared>,
@@ -27,16 +27,16 @@ pub(crate) struct Proxy {
 
 /// How a request may be sent.
 #[derive(Debug, Default)]
-pub(crate) struct Wishes<'a> {
+pub(crate) struct SendOptions<'a> {
     pub cookie: Option<&'a str>,
-    /// Tasks that may have seen the request, if it changes nothing.
+    /// How many tasks may receive an idempotent request.
     pub attempts: u32,
 }
 
 #[derive(Debug)]
 pub(crate) struct Sent {
     pub response: Response<Incoming>,
-    pub lease: Option<Lease>,
+    pub connection: Option<PooledConnection>,
     pub task: Task,
 }
 
@@ -60,7 +60,7 @@ impl Proxy {
         }
     }
 
-    /// Closes connections to tasks that are gone, and those that nobody has used for long.
+    /// Closes connections to tasks that are gone, and idle ones.
     pub fn sweep(&self) {
         let serving = self.shared.serving();
         let tasks = serving.services.values().map(|service| service.tasks());
@@ -75,12 +75,12 @@ impl Proxy {
         self.pool.sweep(|address| known.contains(address));
     }
 
-    /// The answer of one of the service's tasks, or the status that says why there is none.
+    /// The response of one of the service's tasks, or an error status.
     pub async fn send(
         &self,
         service: &Arc<Service>,
-        mut request: Request<Question>,
-        wishes: &Wishes<'_>,
+        mut request: Request<RequestBody>,
+        options: &SendOptions<'_>,
     ) -> Result<Sent, StatusCode> {
         let is_grpc = is_grpc(&request);
         let copy = Copy::of(&request);
@@ -89,7 +89,7 @@ impl Proxy {
         let service = &self.ready(service).await?;
         loop {
             let failing = &self.shared.failing;
-            let Some(mut task) = service.pick(failing, wishes.cookie, &tried) else {
+            let Some(mut task) = service.pick(failing, options.cookie, &tried) else {
                 return Err(StatusCode::BAD_GATEWAY);
             };
             if is_grpc && task.upstream.scheme == Scheme::Http {
@@ -98,29 +98,29 @@ impl Proxy {
             let address = task.upstream.address;
             address_to(&mut request, &task.upstream, service.spec.hides_host);
             let error = match self.pool.send(task.upstream, request).await {
-                Ok((response, lease)) => {
+                Ok((response, connection)) => {
                     failing.remove(&address);
                     return Ok(Sent {
                         response,
-                        lease,
+                        connection,
                         task,
                     });
                 }
                 Err(error) => error,
             };
             tried.push(address);
-            // An exchange may have broken by the client's fault.
+            // A broken exchange may be the client's fault.
             if matches!(error, SendError::Connect { .. }) {
                 failing.add(address);
             }
             tracing::debug!(
                 service.name = %service.name,
                 error = &error as &dyn std::error::Error,
-                "a task did not answer"
+                "request to a task failed"
             );
             request = match (error, &copy) {
                 (SendError::Connect { request, .. }, _) if tried.len() < MAX_CONNECTS => *request,
-                (SendError::Broken { .. }, Some(copy)) if seen + 1 < wishes.attempts.max(2) => {
+                (SendError::Broken { .. }, Some(copy)) if seen + 1 < options.attempts.max(2) => {
                     seen += 1;
                     copy.request()
                 }
@@ -147,7 +147,7 @@ impl Proxy {
         }
     }
 
-    /// A connection to one of the service's tasks, for what is not HTTP.
+    /// A TCP connection to one of the service's tasks.
     pub async fn connect(&self, service: &Arc<Service>) -> std::io::Result<tokio::net::TcpStream> {
         let none = |status: StatusCode| std::io::Error::other(format!("no task: {status}"));
         let service = self.ready(service).await.map_err(none)?;
@@ -165,36 +165,45 @@ impl Proxy {
         }
     }
 
-    /// The same for requests of the front door's own.
-    pub async fn ask(
+    /// The same for the proxy's own subrequests.
+    pub async fn subrequest(
         &self,
         service: &Arc<Service>,
-        request: Request<Question>,
-    ) -> Option<Response<Answer>> {
-        let sent = self.send(service, request, &Wishes::default()).await.ok()?;
-        Some(sent.response.map(|body| Answer::passed(body, sent.lease)))
+        request: Request<RequestBody>,
+    ) -> Option<Response<ResponseBody>> {
+        let sent = self
+            .send(service, request, &SendOptions::default())
+            .await
+            .ok()?;
+        Some(
+            sent.response
+                .map(|body| ResponseBody::passed(body, sent.connection)),
+        )
     }
 
-    /// The status with which one task answers, whatever its turn is.
-    pub async fn ask_task(
+    /// The response status of one task, bypassing load balancing.
+    pub async fn probe(
         &self,
         task: &Task,
-        mut request: Request<Question>,
+        mut request: Request<RequestBody>,
     ) -> Option<StatusCode> {
         address_to(&mut request, &task.upstream, true);
         let sent = self.pool.send(task.upstream, request).await;
         sent.ok().map(|(response, _)| response.status())
     }
 
-    /// Asks whoever is at the request's address: a service of the table, or another host.
-    pub async fn ask_address(&self, mut request: Request<Question>) -> Option<Response<Answer>> {
+    /// Sends a request to the host in its URI: a service of the table, or an external host.
+    pub async fn subrequest_to_uri(
+        &self,
+        mut request: Request<RequestBody>,
+    ) -> Option<Response<ResponseBody>> {
         let uri = request.uri().clone();
         let host = uri.host()?;
         let authority = uri.authority()?.as_str();
         let value = HeaderValue::from_str(authority).ok()?;
         request.headers_mut().insert(header::HOST, value);
         if let Some(service) = self.service(authority).or_else(|| self.service(host)) {
-            return self.ask(&service, request).await;
+            return self.subrequest(&service, request).await;
         }
         let scheme = match uri.scheme_str() {
             Some("https") => Scheme::Https,
@@ -210,20 +219,20 @@ impl Proxy {
             verifies_certificate: true,
         };
         address_to(&mut request, &to, false);
-        let (response, lease) = self.pool.send(to, request).await.ok()?;
-        Some(response.map(|body| Answer::passed(body, lease)))
+        let (response, connection) = self.pool.send(to, request).await.ok()?;
+        Some(response.map(|body| ResponseBody::passed(body, connection)))
     }
 }
 
-/// Servers of gRPC speak HTTP/2 alone. gRPC-Web is made for those that do not.
-fn is_grpc(request: &Request<Question>) -> bool {
+/// gRPC servers need HTTP/2. gRPC-Web is made for those that lack it.
+fn is_grpc(request: &Request<RequestBody>) -> bool {
     let kind = request.headers().get(header::CONTENT_TYPE);
     let rest = kind.and_then(|kind| kind.as_bytes().strip_prefix(b"application/grpc"));
     rest.is_some_and(|rest| !rest.starts_with(b"-web"))
 }
 
-/// Writes the address as the task's protocol has it.
-fn address_to(request: &mut Request<Question>, to: &Upstream, hides_host: bool) {
+/// Rewrites the URI and version for the task's protocol.
+fn address_to(request: &mut Request<RequestBody>, to: &Upstream, hides_host: bool) {
     if hides_host && let Ok(host) = HeaderValue::from_str(&to.address.to_string()) {
         request.headers_mut().insert(header::HOST, host);
     }
@@ -234,7 +243,7 @@ fn address_to(request: &mut Request<Question>, to: &Upstream, hides_host: bool) 
     if to.scheme == Scheme::H2c {
         let host = request.headers_mut().remove(header::HOST);
         let host = host.and_then(|host| Authority::try_from(host.as_bytes()).ok());
-        // One that another task did not get has it there already.
+        // A retried request already has it in its URI.
         let host = host.or_else(|| request.uri().authority().cloned());
         parts.authority = host.or_else(|| to.address.to_string().parse().ok());
         parts.scheme = Some(http::uri::Scheme::HTTP);
@@ -245,11 +254,11 @@ fn address_to(request: &mut Request<Question>, to: &Upstream, hides_host: bool) 
     }
 }
 
-/// A request that changes nothing and has no content, kept for another task.
+/// An idempotent request without a body, kept for a retry.
 struct Copy(Parts);
 
 impl Copy {
-    fn of(request: &Request<Question>) -> Option<Self> {
+    fn of(request: &Request<RequestBody>) -> Option<Self> {
         let is_repeatable = request.method().is_idempotent() && request.body().is_end_stream();
         let is_upgrade = request.headers().contains_key(header::UPGRADE);
         if !is_repeatable || is_upgrade {
@@ -262,7 +271,7 @@ impl Copy {
         Some(Self(copy.into_parts().0))
     }
 
-    fn request(&self) -> Request<Question> {
-        Request::from_parts(self.0.clone(), Question::Whole(bytes::Bytes::new()))
+    fn request(&self) -> Request<RequestBody> {
+        Request::from_parts(self.0.clone(), RequestBody::Whole(bytes::Bytes::new()))
     }
 }

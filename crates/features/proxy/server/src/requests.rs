@@ -1,4 +1,4 @@
-//! The requests of one connection: one after the other, or side by side.
+//! Serves HTTP/1 or HTTP/2 on one connection.
 
 use std::convert::Infallible;
 use std::io;
@@ -14,36 +14,36 @@ use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite};
 use tokio::sync::watch;
 
-use crate::exchange::{From, Tunnel, answer};
+use crate::exchange::{From, Tunnel, handle};
 use crate::proxy::Proxy;
 use crate::rewound::Rewound;
 
-/// Until the head of a request is there, and how long a connection is kept without one.
-const HEAD: Duration = Duration::from_secs(60);
+/// For reading a request's head, and for an idle connection.
+const HEADER_TIMEOUT: Duration = Duration::from_secs(60);
 const MAX_HEAD_BYTES: u16 = u16::MAX;
 /// Requests on one connection at a time.
 const MAX_STREAMS: u32 = 200;
-/// What a client of HTTP/2 says first.
+/// The HTTP/2 connection preface.
 const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 
 pub(crate) trait Stream: AsyncRead + AsyncWrite + Unpin + Send + 'static {}
 
 impl<S: AsyncRead + AsyncWrite + Unpin + Send + 'static> Stream for S {}
 
-/// What serves a connection to its end. It is on the heap, so that a connection takes the memory of its own protocol, and
-/// none for its greeting.
+/// The future that serves a connection. It is boxed, so that a connection takes only the memory of its own protocol,
+/// and none for its handshake.
 pub(crate) type Serving = Pin<Box<dyn Future<Output = io::Result<()>> + Send>>;
 
 /// Answers the requests of one client.
 pub(crate) struct Requests {
     pub proxy: Arc<Proxy>,
     pub from: From,
-    /// Turns true when the process goes.
-    pub is_leaving: watch::Receiver<bool>,
+    /// Turns true when the process shuts down.
+    pub is_shutting_down: watch::Receiver<bool>,
 }
 
 impl Requests {
-    /// In the version of HTTP that the client begins with.
+    /// Detects the HTTP version from the client's first bytes.
     pub async fn of_any_version(self, mut stream: Rewound<impl Stream>) -> io::Result<Serving> {
         let mut first = Vec::new();
         let begun = async {
@@ -55,7 +55,7 @@ impl Requests {
             }
             Ok(())
         };
-        tokio::time::timeout(HEAD, begun).await??;
+        tokio::time::timeout(HEADER_TIMEOUT, begun).await??;
         stream.put_back(&first);
         Ok(match first.starts_with(PREFACE) {
             true => self.of_version_2(stream),
@@ -72,12 +72,12 @@ impl Requests {
                 request.extensions_mut().insert(Tunnel { _open });
             }
             let proxy = Arc::clone(&proxy);
-            // Or the connection would keep room for it while it is idle.
-            Box::pin(async move { Ok::<_, Infallible>(answer(&proxy, from, request).await) })
+            // Boxed, or an idle connection would reserve memory for it.
+            Box::pin(async move { Ok::<_, Infallible>(handle(&proxy, from, request).await) })
         });
         let mut connection = http1::Builder::new()
             .timer(TokioTimer::new())
-            .header_read_timeout(HEAD)
+            .header_read_timeout(HEADER_TIMEOUT)
             .max_buf_size(MAX_HEAD_BYTES.into())
             .serve_connection(TokioIo::new(stream), service)
             .with_upgrades();
@@ -85,7 +85,7 @@ impl Requests {
             let served = tokio::select! {
                 biased;
                 served = &mut connection => served,
-                () = left(&mut self.is_leaving) => {
+                () = shutdown_requested(&mut self.is_shutting_down) => {
                     Pin::new(&mut connection).graceful_shutdown();
                     (&mut connection).await
                 }
@@ -100,12 +100,12 @@ impl Requests {
         let (proxy, from) = (self.proxy, self.from);
         let service = service_fn(move |request| {
             let proxy = Arc::clone(&proxy);
-            async move { Ok::<_, Infallible>(answer(&proxy, from, request).await) }
+            async move { Ok::<_, Infallible>(handle(&proxy, from, request).await) }
         });
         Box::pin(async move {
             let connection = http2::Builder::new(TokioExecutor::new())
                 .timer(TokioTimer::new())
-                .keep_alive_interval(HEAD)
+                .keep_alive_interval(HEADER_TIMEOUT)
                 .max_concurrent_streams(MAX_STREAMS)
                 .max_header_list_size(MAX_HEAD_BYTES.into())
                 .serve_connection(TokioIo::new(stream), service);
@@ -113,7 +113,7 @@ impl Requests {
             let served = tokio::select! {
                 biased;
                 served = connection.as_mut() => served,
-                () = left(&mut self.is_leaving) => {
+                () = shutdown_requested(&mut self.is_shutting_down) => {
                     connection.as_mut().graceful_shutdown();
                     connection.await
                 }
@@ -123,8 +123,10 @@ impl Requests {
     }
 }
 
-/// Waits until the process goes.
-pub(crate) async fn left(is_leaving: &mut watch::Receiver<bool>) {
-    // An error means that nobody can say so any more, which is the same.
-    let _ = is_leaving.wait_for(|is_leaving| *is_leaving).await;
+/// Waits until the process shuts down.
+pub(crate) async fn shutdown_requested(is_shutting_down: &mut watch::Receiver<bool>) {
+    // An error means that the sender is gone, which is a shutdown too.
+    let _ = is_shutting_down
+        .wait_for(|is_shutting_down| *is_shutting_down)
+        .await;
 }

@@ -1,4 +1,4 @@
-//! What all workers look at: the table, ready to be used, and what was learned while serving.
+//! State that all workers share: the compiled table, certificates, metrics and failing tasks.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::net::{IpAddr, SocketAddr};
@@ -10,7 +10,7 @@ use rustls::crypto::CryptoProvider;
 use tokio::sync::broadcast;
 
 use crate::certificates::Certificates;
-use crate::figures::{self, Figures};
+use crate::metrics::{self, Metrics};
 use crate::record::Log;
 use crate::routes::Routes;
 use crate::services::{Failing, Service};
@@ -23,7 +23,7 @@ pub(crate) struct Shared {
     pub failing: Failing,
     provider: Arc<CryptoProvider>,
     /// They outlive a change of the table.
-    figures: Mutex<BTreeMap<String, Arc<Figures>>>,
+    metrics: Mutex<BTreeMap<String, Arc<Metrics>>>,
     pub log: Log,
     /// Tasks that left: connections to them are closed at once.
     gone: broadcast::Sender<Arc<Vec<SocketAddr>>>,
@@ -35,7 +35,7 @@ pub(crate) struct Serving {
     pub table: Table,
     pub services: HashMap<String, Arc<Service>>,
     routes: Arc<HashMap<(u16, bool), Routes>>,
-    /// By port, and by the name that clients say: `a.example`, `*.example`; anybody's has none.
+    /// By port and SNI name: `a.example`, `*.example`, or empty for any client.
     streams: HashMap<u16, HashMap<String, Stream>>,
 }
 
@@ -48,12 +48,12 @@ impl Serving {
         self.table.entries.get(&port)
     }
 
-    /// Whether clients of this port are told apart by the name that they say in TLS.
+    /// Whether this port has TCP routes.
     pub fn has_streams(&self, port: u16) -> bool {
         self.streams.contains_key(&port)
     }
 
-    /// What belongs to a client that said this name in TLS, or none.
+    /// The TCP route for an SNI name, or for a client without one.
     pub fn stream(&self, port: u16, name: Option<&str>) -> Option<&Stream> {
         let streams = self.streams.get(&port)?;
         let Some(name) = name else {
@@ -69,7 +69,7 @@ impl Serving {
     pub fn service_of(&self, target: &Target) -> Option<&Arc<Service>> {
         match target {
             Target::Service(name) => self.services.get(name),
-            Target::Closed => None,
+            Target::Disabled => None,
         }
     }
 
@@ -89,7 +89,7 @@ impl Shared {
             certificates: Arc::new(Certificates::new(&provider)),
             failing: Failing::default(),
             provider,
-            figures: Mutex::default(),
+            metrics: Mutex::default(),
             log: Log::start()?,
             gone: broadcast::channel(256).0,
         })
@@ -107,23 +107,23 @@ impl Shared {
         self.serving.load_full()
     }
 
-    /// Routes that did not change keep what they know of clients: rates, and passwords that were right.
+    /// Unchanged routes keep their state: rate limits and the password cache.
     pub fn set_table(&self, table: Table) {
         let before = self.serving.load();
         let routes = match before.table.routes == table.routes {
             true => Arc::clone(&before.routes),
             false => Arc::new(Routes::of_table(&table)),
         };
-        let mut figures = self.figures.lock();
-        figures.retain(|name, _| table.services.contains_key(name));
+        let mut metrics = self.metrics.lock();
+        metrics.retain(|name, _| table.services.contains_key(name));
         let service = |(name, spec): (&String, &crate::table::Service)| {
-            let figures = figures.entry(name.clone()).or_default();
+            let metrics = metrics.entry(name.clone()).or_default();
             let service = match before.services.get(name) {
                 Some(service) if service.is_like(spec) => {
                     service.set_tasks(spec.tasks.iter().copied());
                     Arc::clone(service)
                 }
-                _ => Arc::new(Service::new(name, spec, Arc::clone(figures))),
+                _ => Arc::new(Service::new(name, spec, Arc::clone(metrics))),
             };
             (name.clone(), service)
         };
@@ -147,18 +147,18 @@ impl Shared {
         }));
         // Requests that wait for a task look for it in the new table.
         replaced.iter().for_each(|service| service.retire());
-        // Whoever hears of no task looks at all of them.
+        // An empty list makes the workers check all their connections.
         let _ = self.gone.send(Arc::default());
     }
 
-    /// The change that comes most often costs nothing of the rest.
+    /// Updates one service's tasks, the most frequent change, without touching the rest.
     pub fn set_tasks(&self, service: &str, tasks: &BTreeSet<SocketAddr>) {
         if let Some(service) = self.serving.load().services.get(service) {
             let before = service.tasks();
             let before = before.iter().map(|task| task.upstream.address);
             let gone: Vec<SocketAddr> = before.filter(|task| !tasks.contains(task)).collect();
             service.set_tasks(tasks.iter().copied());
-            // Nobody hears it where no worker runs yet.
+            // There is no receiver until a worker runs.
             let _ = self.gone.send(Arc::new(gone));
         }
     }
@@ -167,9 +167,9 @@ impl Shared {
         self.certificates.set(certificates, &self.provider);
     }
 
-    pub fn figures(&self) -> String {
-        let figures = self.figures.lock();
-        let figures = figures.iter();
-        figures::write(figures.map(|(name, figures)| (name.as_str(), &**figures)))
+    pub fn metrics(&self) -> String {
+        let metrics = self.metrics.lock();
+        let metrics = metrics.iter();
+        metrics::write(metrics.map(|(name, metrics)| (name.as_str(), &**metrics)))
     }
 }

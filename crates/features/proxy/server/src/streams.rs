@@ -1,4 +1,4 @@
-//! What is not HTTP: connections that are passed on, told apart by the name that clients say in TLS.
+//! TCP streams: connections that are not HTTP, routed by SNI.
 
 use std::io;
 use std::sync::Arc;
@@ -12,59 +12,59 @@ use crate::proxy::Proxy;
 use crate::rewound::Rewound;
 use crate::services::Service;
 
-/// A greeting with many keys and a long session ticket has some thousands.
-const MAX_GREETING_BYTES: usize = 64 << 10;
+/// A ClientHello with many keys and a long session ticket has a few thousand bytes.
+const MAX_HELLO_BYTES: usize = 64 << 10;
 
-/// What a client says when it begins TLS.
+/// The fields of a TLS ClientHello that routing needs.
 #[derive(Debug)]
-pub(crate) struct Greeting {
+pub(crate) struct ClientHello {
     pub name: Option<String>,
-    /// It is an authority that looks whether the name is ours.
+    /// The client is a CA that validates a TLS-ALPN-01 challenge.
     pub is_challenge: bool,
 }
 
-/// Reads how a client begins TLS. What was read is read again.
-pub(crate) async fn greeting(stream: &mut Rewound) -> io::Result<Greeting> {
+/// Reads the ClientHello, and puts its bytes back into the stream.
+pub(crate) async fn read_client_hello(stream: &mut Rewound) -> io::Result<ClientHello> {
     let mut acceptor = Acceptor::default();
     let mut seen = Vec::new();
-    while seen.len() < MAX_GREETING_BYTES {
+    while seen.len() < MAX_HELLO_BYTES {
         let before = seen.len();
         if stream.read_buf(&mut seen).await? == 0 {
             return Err(io::ErrorKind::UnexpectedEof.into());
         }
-        let mut news = &seen[before..];
-        while !news.is_empty() {
-            acceptor.read_tls(&mut news)?;
-            let greeted = acceptor
+        let mut unread = &seen[before..];
+        while !unread.is_empty() {
+            acceptor.read_tls(&mut unread)?;
+            let accepted = acceptor
                 .accept()
                 .map_err(|(error, _)| io::Error::other(error))?;
-            if let Some(greeted) = greeted {
-                let hello = greeted.client_hello();
+            if let Some(accepted) = accepted {
+                let hello = accepted.client_hello();
                 let mut protocols = hello.alpn().into_iter().flatten();
-                let greeting = Greeting {
+                let parsed = ClientHello {
                     name: hello.server_name().map(str::to_ascii_lowercase),
                     is_challenge: protocols.any(|protocol| protocol == CHALLENGE_PROTOCOL),
                 };
                 stream.put_back(&seen);
-                return Ok(greeting);
+                return Ok(parsed);
             }
         }
     }
-    let long = "a client's greeting has no end";
+    let long = "the TLS ClientHello is too large";
     Err(io::Error::new(io::ErrorKind::InvalidData, long))
 }
 
 /// Passes bytes on both ways until one side has ended.
-pub(crate) async fn pass_on(
+pub(crate) async fn forward_stream(
     proxy: &Proxy,
     service: &Arc<Service>,
     mut client: impl AsyncRead + AsyncWrite + Unpin,
 ) -> io::Result<()> {
     let started = Instant::now();
     let mut task = proxy.connect(service).await?;
-    service.figures.begin();
+    service.metrics.begin();
     let passed = tokio::io::copy_bidirectional(&mut client, &mut task).await;
     let sent = passed.as_ref().map_or(0, |(_, sent)| *sent);
-    service.figures.end(200, started.elapsed(), sent);
+    service.metrics.end(200, started.elapsed(), sent);
     passed.map(drop)
 }

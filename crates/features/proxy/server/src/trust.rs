@@ -1,4 +1,4 @@
-//! Whether the certificate of a task that speaks TLS has to be trusted.
+//! TLS client configuration for upstreams, with or without certificate verification.
 
 use std::io;
 use std::sync::{Arc, OnceLock};
@@ -12,12 +12,12 @@ use rustls_pki_types::{CertificateDer, ServerName, UnixTime};
 /// What connections to tasks begin with.
 pub(crate) fn client(verifies_certificate: bool) -> io::Result<Arc<ClientConfig>> {
     static CONFIGS: [OnceLock<Arc<ClientConfig>>; 2] = [OnceLock::new(), OnceLock::new()];
-    let place = &CONFIGS[usize::from(verifies_certificate)];
-    if let Some(config) = place.get() {
+    let cell = &CONFIGS[usize::from(verifies_certificate)];
+    if let Some(config) = cell.get() {
         return Ok(Arc::clone(config));
     }
     let config = make(verifies_certificate).map_err(io::Error::other)?;
-    Ok(Arc::clone(place.get_or_init(|| config)))
+    Ok(Arc::clone(cell.get_or_init(|| config)))
 }
 
 fn make(verifies_certificate: bool) -> Result<Arc<ClientConfig>, Error> {
@@ -39,7 +39,7 @@ fn make(verifies_certificate: bool) -> Result<Arc<ClientConfig>, Error> {
     Ok(Arc::new(builder.with_no_client_auth()))
 }
 
-/// Takes every certificate: tasks have some of their own making, and the swarm's network leads to nobody else.
+/// Accepts every certificate: tasks use self-signed ones, and the swarm's network reaches nothing else.
 #[derive(Debug)]
 struct AnyCertificate(Arc<CryptoProvider>);
 

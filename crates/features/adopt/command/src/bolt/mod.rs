@@ -1,4 +1,4 @@
-//! Reads databases of the kind that dockerd and containerd keep: boltdb.
+//! A reader for boltdb, the database format of dockerd and containerd.
 //!
 //! ```text
 //! page          number (8) | kind (2) | count of elements (2) | further pages that it takes (4) | elements
@@ -8,8 +8,8 @@
 //! bucket        a value: root page (8), sequence (8); a small one has 0 there, and its only page after that
 //! ```
 //!
-//! Numbers are little endian; positions count from their element. Of the first two pages, that with the higher
-//! transaction counts, if its sum is right.
+//! Numbers are little endian; positions count from their element. Of the first two pages, the one with the higher
+//! transaction is used, if its checksum is valid.
 //!
 //! **Invariants.** Whatever the bytes are, reading ends, and what is damaged is an error. No lock is taken: a file
 //! that is written to meanwhile is read again.
@@ -23,14 +23,14 @@ use std::io::{self, Read, Seek};
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
-pub(crate) use page::mend;
+pub(crate) use page::fix_checksums;
 use page::{Leaf, Meta, Page};
 
-/// Databases of this size are none that dockerd or containerd keep.
+/// dockerd and containerd keep no database of this size.
 const MAX_BYTES: u64 = 2 << 30;
-/// How often a file is read that is written to meanwhile.
+/// Attempts to read a file that is being written.
 const TRIES: u32 = 50;
-/// Buckets in buckets: containerd has six.
+/// Nesting limit for buckets. containerd uses six levels.
 const MAX_DEPTH: u32 = 32;
 
 #[derive(Debug, thiserror::Error)]
@@ -41,10 +41,10 @@ pub enum BoltError {
         path: PathBuf,
         source: io::Error,
     },
-    #[error("{} is too large for a database of Docker", .0.display())]
+    #[error("{} is too large for a Docker database", .0.display())]
     TooLarge(PathBuf),
-    #[error("{} is written to all the time", .0.display())]
-    Restless(PathBuf),
+    #[error("{} kept changing while it was read", .0.display())]
+    KeepsChanging(PathBuf),
     #[error("not a boltdb file, or both of its headers are damaged")]
     NoHeader,
     #[error("the boltdb file is damaged: {0}")]
@@ -58,7 +58,7 @@ impl BoltError {
     }
 }
 
-/// A database as it was at one moment, in memory.
+/// An in-memory snapshot of a database.
 #[derive(Debug)]
 pub struct Bolt {
     content: Vec<u8>,
@@ -85,15 +85,15 @@ impl Bolt {
                 return Err(BoltError::TooLarge(path.to_owned()));
             }
             let read = Self::from_bytes(content)?;
-            // A transaction never writes to pages of the one before it. So what was read is whole if its header
-            // is the newest still; else a second transaction may have begun.
+            // A transaction never overwrites pages of the previous one. So the snapshot is consistent if its meta page
+            // is still the newest; otherwise a second transaction may have begun.
             let mut headers = vec![0; 2 * read.meta.page_bytes];
             let headers = file.read_exact_at(&mut headers, 0).map(|()| headers);
             if Meta::newest(&headers.map_err(failed("read"))?) == Some(read.meta) {
                 return Ok(read);
             }
         }
-        Err(BoltError::Restless(path.to_owned()))
+        Err(BoltError::KeepsChanging(path.to_owned()))
     }
 
     /// A database in memory.
@@ -111,7 +111,7 @@ impl Bolt {
         }
     }
 
-    /// A bucket by the names of those that it is in, and its own; none if there is none.
+    /// The nested bucket at this path of names, if it exists.
     pub fn bucket<'a, K: AsRef<[u8]>>(
         &'a self,
         path: impl IntoIterator<Item = K>,
@@ -175,7 +175,7 @@ impl<'a> Bucket<'a> {
         }
     }
 
-    /// Each key with what it leads to. After an error comes nothing.
+    /// Iterates over keys and entries. Iteration ends after an error.
     pub fn iter(&self) -> Entries<'a> {
         let (page, below) = match self.root {
             Root::Page(number) => (None, vec![number]),
@@ -211,7 +211,7 @@ impl<'a> Bucket<'a> {
             return Ok(Entry::Value(leaf.value));
         }
         if self.depth == MAX_DEPTH {
-            return Err(BoltError::Damaged("buckets in buckets without end"));
+            return Err(BoltError::Damaged("buckets are nested too deeply"));
         }
         Ok(Entry::Bucket(Bucket {
             db: self.db,
@@ -221,19 +221,19 @@ impl<'a> Bucket<'a> {
     }
 }
 
-/// No tree has more pages than the file, or it is a circle.
+/// A tree with more pages than the file has a cycle.
 fn left(pages: usize) -> Result<usize, BoltError> {
     let left = pages.checked_sub(1);
-    left.ok_or(BoltError::Damaged("pages lead in a circle"))
+    left.ok_or(BoltError::Damaged("pages form a cycle"))
 }
 
 /// The entries of a bucket.
 #[derive(Debug)]
 pub struct Entries<'a> {
     bucket: Bucket<'a>,
-    /// The leaf page that is gone through, and the next element.
+    /// The current leaf page, and the index of its next element.
     page: Option<(Page<'a>, usize)>,
-    /// Pages to go through after that, the next one last.
+    /// A stack of pages to visit after that.
     below: Vec<u64>,
     pages_left: usize,
 }
@@ -262,7 +262,7 @@ impl<'a> Entries<'a> {
                 self.below.push(page.branch(at)?.1);
             }
             if self.below.len() > self.pages_left {
-                return Err(BoltError::Damaged("a page is below two others"));
+                return Err(BoltError::Damaged("a page has two parents"));
             }
         }
     }

@@ -1,5 +1,5 @@
-//! [`Cleanup`]: what `--finish` removes from Docker's data root, and what it keeps. A path is removed only if dockerd created
-//! it, nothing mounts it, and it is not the content of a volume that did not move.
+//! [`Cleanup`]: what `--finish` removes from Docker's data root, and what it keeps. A path is removed only if dockerd
+//! created it, nothing mounts it, and it is not the content of a volume that was not migrated.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -14,7 +14,7 @@ use crate::journal::Step;
 use crate::layout::{self, Origin};
 use crate::{mounts, step, tree};
 
-/// Of more entries in one directory only the number is printed.
+/// For a directory with more entries than this, only their number is printed.
 const MAX_LISTED: usize = 16;
 
 #[derive(Debug, Default)]
@@ -23,11 +23,11 @@ pub(crate) struct Cleanup {
     pub remove: Vec<PathBuf>,
     /// With the reason.
     pub keep: Vec<(PathBuf, String)>,
-    /// Old paths of volumes, and where they lead.
+    /// Old paths of volumes, and their link targets.
     links: BTreeMap<PathBuf, PathBuf>,
 }
 
-/// What decides on a path. All paths are resolved.
+/// The inputs that decide whether a path is removed. All paths are resolved.
 struct Rules {
     root: PathBuf,
     skep: PathBuf,
@@ -37,7 +37,7 @@ struct Rules {
 }
 
 impl Cleanup {
-    /// `steps` are those of the move. Nothing is changed.
+    /// `steps` are those of the migration. Nothing is changed.
     pub fn plan(docker: &Path, skep: &Path, steps: &[Step], binds: &[Bind]) -> Result<Self> {
         let mut rules = Rules {
             root: binds::resolve(docker)?,
@@ -77,7 +77,7 @@ impl Cleanup {
 
     fn visit(&mut self, rules: &Rules, path: &Path) -> Result<()> {
         let meta = path.symlink_metadata();
-        let is_dir = meta.map_err(FileError::on("look at", path))?.is_dir();
+        let is_dir = meta.map_err(FileError::on("stat", path))?.is_dir();
         if self.is_link(path) {
             return Ok(());
         }
@@ -119,7 +119,7 @@ impl Cleanup {
         target.is_some_and(|target| step::leads_to(path, target))
     }
 
-    /// Removes the paths, and creates the links that the move of an earlier release did not.
+    /// Removes the paths, and creates the links that the migration of an earlier release did not.
     pub fn perform(&self) -> Result<()> {
         self.remove.iter().try_for_each(|path| tree::remove(path))?;
         for (old, new) in &self.links {
@@ -152,7 +152,7 @@ impl Cleanup {
 }
 
 impl Rules {
-    /// Notes dockerd's directory of a volume that has moved. Its content is a duplicate only if it was copied: after a
+    /// Records dockerd's directory of a migrated volume. Its content is a duplicate only if it was copied: after a
     /// rename, whatever is there was written later.
     fn add_volume(&mut self, folder: &Path, is_copied: bool) {
         let content = match is_copied {
@@ -189,7 +189,7 @@ impl Rules {
         match origin {
             Origin::Dockerd | Origin::Mixed => None,
             Origin::Other if is_volume && path.join("_data").exists() => {
-                Some("a volume that did not move".to_owned())
+                Some("a volume that was not migrated".to_owned())
             }
             Origin::Other => Some("not known to be dockerd's".to_owned()),
         }

@@ -1,24 +1,24 @@
-//! The way back of what `docker network connect` and `disconnect` changed since the move.
+//! Rollback of what `docker network connect` and `disconnect` changed since the migration.
 
 use std::collections::BTreeSet;
 
 use serde_json::{Map, Value, json};
 
-use super::new_containers::{asked_for, text};
+use super::new_containers::{requested_settings, text};
 use crate::error::Result;
 use crate::host::Host;
 
-/// How many digits of its id dockerd gives a container as another name.
+/// Length of the id prefix that dockerd gives a container as an alias.
 const SHORT_ID: usize = 12;
 
 #[derive(Debug, PartialEq)]
 enum Change {
     Leave(String),
-    /// With what was asked for there.
+    /// With the requested endpoint settings.
     Join(String, Value),
 }
 
-/// Connects a container of dockerd's as it was with skep.
+/// Gives a dockerd container the network connections that it had under skep.
 pub(super) fn restore(host: &Host, now: &Value) -> Result<()> {
     let id = text(now, "Id");
     let there = host.dockerd.get(&format!("/containers/{id}/json"))?;
@@ -38,17 +38,18 @@ pub(super) fn restore(host: &Host, now: &Value) -> Result<()> {
     Ok(())
 }
 
-/// What makes the container of `there` one of `now`: it leaves networks before it joins others.
+/// The changes that turn `there` into `now`. Disconnects come before connects.
 fn changes(there: &Value, now: &Value) -> Vec<Change> {
     let id = text(now, "Id");
     let (before, after) = (networks(there), networks(now));
     let is_kept = |name: &str| {
         let both = (before.get(name), after.get(name));
-        matches!(both, (Some(one), Some(other)) if wishes(one, id) == wishes(other, id))
+        matches!(both, (Some(one), Some(other)) if requested(one, id) == requested(other, id))
     };
     let left = before.keys().filter(|name| !is_kept(name));
     let joined = after.iter().filter(|(name, _)| !is_kept(name));
-    let joined = joined.map(|(name, endpoint)| Change::Join(name.clone(), asked_for(endpoint)));
+    let joined =
+        joined.map(|(name, endpoint)| Change::Join(name.clone(), requested_settings(endpoint)));
     left.cloned().map(Change::Leave).chain(joined).collect()
 }
 
@@ -60,8 +61,8 @@ fn networks(container: &Value) -> Map<String, Value> {
     networks
 }
 
-/// The addresses and names that somebody chose.
-fn wishes<'v>(endpoint: &'v Value, id: &str) -> (Vec<&'v Value>, BTreeSet<&'v str>) {
+/// The addresses and aliases that the user requested.
+fn requested<'v>(endpoint: &'v Value, id: &str) -> (Vec<&'v Value>, BTreeSet<&'v str>) {
     let addresses = endpoint["IPAMConfig"].as_object().into_iter().flatten();
     let addresses = addresses.map(|(_, address)| address);
     let names = endpoint["Aliases"].as_array().into_iter().flatten();

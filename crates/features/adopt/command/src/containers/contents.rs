@@ -1,5 +1,5 @@
-//! [`Contents`]: what containers wrote, and volumes. It is renamed where that can be, and else copied: most of it while
-//! containers run, the rest once they have stopped.
+//! [`Contents`]: writable layers and volume data. They are renamed where possible and otherwise copied: mostly while
+//! containers run, the rest after they stop.
 
 use std::path::PathBuf;
 
@@ -13,10 +13,10 @@ use crate::error::Result;
 use crate::finding::Finding;
 use crate::host::Host;
 use crate::journal::Step;
-use crate::meter::{COPIED_BYTES_A_SECOND, Meter, size, time};
+use crate::meter::{COPIED_BYTES_PER_SECOND, Meter, size, time};
 use crate::mounts;
 
-/// How often all is looked through again while containers run.
+/// Maximum number of copy passes while containers run.
 const MAX_ROUNDS: usize = 5;
 
 /// Finds the content of a host.
@@ -25,32 +25,32 @@ pub(super) struct Contents<'a> {
     pub host: &'a Host,
     layers: WritableLayers<'a>,
     /// Whether files can be renamed from Docker's data.
-    pub is_near: bool,
-    /// The same of what containers wrote, which containerd may have elsewhere.
-    are_layers_near: bool,
+    pub is_same_mount: bool,
+    /// The same for writable layers, which containerd may keep elsewhere.
+    are_layers_on_same_mount: bool,
 }
 
-/// A volume's files, or what one container wrote.
+/// A volume's files, or a container's writable layer.
 #[derive(Debug)]
 pub(super) struct Content {
     /// Folder below `copies`, whether there is a copy or not.
     copy: PathBuf,
     source: Source,
-    is_near: bool,
-    /// Whether it is in sight while containers run.
+    is_same_mount: bool,
+    /// Whether it is accessible while containers run.
     is_seen: bool,
 }
 
 impl<'a> Contents<'a> {
     pub fn of(host: &'a Host) -> Result<Self> {
-        let is_near = mounts::are_together(&host.docker, &host.skep)?;
+        let is_same_mount = mounts::are_together(&host.docker, &host.skep)?;
         Ok(Self {
             host,
             layers: WritableLayers::of(host)?,
-            is_near,
-            are_layers_near: match &host.containerd {
+            is_same_mount,
+            are_layers_on_same_mount: match &host.containerd {
                 Some(root) => mounts::are_together(root, &host.skep)?,
-                None => is_near,
+                None => is_same_mount,
             },
         })
     }
@@ -63,7 +63,7 @@ impl<'a> Contents<'a> {
                 form: Form::Plain,
                 owners: self.host.owners.clone(),
             },
-            is_near: self.is_near,
+            is_same_mount: self.is_same_mount,
             is_seen: !volume.has_device(),
         }
     }
@@ -78,12 +78,12 @@ impl<'a> Contents<'a> {
                 owners: owners_of(self.host, &container.host.userns_mode),
                 ..layer
             },
-            is_near: self.are_layers_near,
+            is_same_mount: self.are_layers_on_same_mount,
             is_seen: true,
         }))
     }
 
-    /// What has to be copied of these, and can be while they run.
+    /// The content that has to be copied, and can be while containers run.
     pub fn copied<'c>(
         &self,
         containers: impl IntoIterator<Item = &'c DockerContainer>,
@@ -98,35 +98,35 @@ impl<'a> Contents<'a> {
         Ok(all)
     }
 
-    /// What a dry run says of that.
+    /// The dry run's finding about that.
     pub fn finding(&self, copied: &[Content]) -> Result<Option<Finding>> {
         let why = match layers::driver(self.host) {
-            _ if !self.is_near || !self.are_layers_near => format!(
-                "{} is on another file system than Docker's data",
+            _ if !self.is_same_mount || !self.are_layers_on_same_mount => format!(
+                "{} and Docker's data are on different file systems",
                 self.host.skep.display()
             ),
             _ if self.host.owners.is_some() => "Docker uses userns-remap".to_owned(),
             driver => format!("Docker uses {driver}"),
         };
         let bytes = bytes(copied)?;
-        let (size, time) = (size(bytes), time(bytes / COPIED_BYTES_A_SECOND));
+        let (size, time) = (size(bytes), time(bytes / COPIED_BYTES_PER_SECOND));
         let what = format!(
-            "{why}: {size} that containers wrote are copied, in about {time}, before anything stops. What changes \
-             meanwhile is copied while containers stand still."
+            "{why}: {size} of container data will be copied before anything stops, in about {time}. Later changes are \
+             copied while the containers are stopped."
         );
         Ok((!copied.is_empty()).then(|| Finding {
             copied_bytes: bytes,
-            ..Finding::comes(what)
+            ..Finding::migrated(what)
         }))
     }
 }
 
 impl Content {
     fn is_copied(&self) -> bool {
-        !self.is_near || self.source.form != Form::Plain || self.source.owners.is_some()
+        !self.is_same_mount || self.source.form != Form::Plain || self.source.owners.is_some()
     }
 
-    /// Gives it its place, once nobody writes to it any more.
+    /// The step that puts it in place, once nothing writes to it.
     pub fn step(&self, to: PathBuf) -> Result<Step> {
         if !self.is_copied() {
             return Ok(Step::Rename {
@@ -142,24 +142,24 @@ impl Content {
     }
 }
 
-/// Copies while containers run, until little is left of what changes meanwhile.
-pub(super) fn copy(all: &[Content], tell: Option<&mut dyn FnMut(&str)>) -> Result<()> {
-    let mut meter = Meter::new("containers and volumes", bytes(all)?, tell);
+/// Copies while containers run, until a pass finds few changes.
+pub(super) fn copy(all: &[Content], report: Option<&mut dyn FnMut(&str)>) -> Result<()> {
+    let mut meter = Meter::new("containers and volumes", bytes(all)?, report);
     let mut before = u64::MAX;
     for _ in 0..MAX_ROUNDS {
         let mut copied = 0;
-        let mut hear = |bytes| {
+        let mut on_copied = |bytes| {
             copied += bytes;
             meter.add(bytes);
         };
         for content in all {
-            match copies::refresh(&content.copy, &content.source, true, &mut hear) {
+            match copies::refresh(&content.copy, &content.source, true, &mut on_copied) {
                 // Its container was removed meanwhile.
                 Err(error) if error.is_missing() => {}
                 done => done?,
             }
         }
-        if copied < COPIED_BYTES_A_SECOND || copied > before / 2 {
+        if copied < COPIED_BYTES_PER_SECOND || copied > before / 2 {
             break;
         }
         before = copied;
@@ -178,12 +178,12 @@ fn bytes(all: &[Content]) -> Result<u64> {
     Ok(bytes)
 }
 
-/// Where a volume's copy is, or was before it got its place.
+/// The path of a volume's copy before it is put in place.
 fn copy_of_volume(host: &Host, name: &str) -> PathBuf {
     host.copies().join("volumes").join(name)
 }
 
-/// The ids of a container, where they are not those that it knows.
+/// The id mapping of a container that uses `userns-remap`.
 pub(super) fn owners_of(host: &Host, userns_mode: &str) -> Option<OwnerMap> {
     host.owners.clone().filter(|_| userns_mode != "host")
 }

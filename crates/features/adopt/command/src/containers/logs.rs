@@ -1,4 +1,4 @@
-//! Logs of containers: those of `json-file` are renamed, or copied where that cannot be; others are translated.
+//! Migrates container logs: `json-file` logs are renamed, or else copied; others are converted.
 
 use std::fs::{self, File, FileTimes};
 use std::io::{self, Read as _, Seek as _, SeekFrom};
@@ -26,17 +26,17 @@ type Work = fn(&Path, &Path) -> Result<()>;
 
 /// Logs of a container that cannot be renamed.
 struct Logs {
-    /// Their names below dockerd's folder and here, and what translates them: there and back.
+    /// Their names in dockerd's folder and in skep's, and the converters for both directions.
     all: Vec<(String, String, [Work; 2])>,
 }
 
 impl Logs {
-    fn of(id: &str, is_near: bool) -> Self {
+    fn of(id: &str, is_same_mount: bool) -> Self {
         let translated = BINARY.map(|(docker, here)| {
             let work: [Work; 2] = [local_log::to_skep, local_log::to_docker];
             (docker.to_owned(), here.to_owned(), work)
         });
-        let copied = (!is_near).then(|| {
+        let copied = (!is_same_mount).then(|| {
             let work: [Work; 2] = [copy_more, copy_more];
             (plain(id), plain(id), work)
         });
@@ -89,7 +89,7 @@ struct Translation {
 }
 
 impl Translation {
-    /// Translates a file, unless that was done since it was written last.
+    /// Converts a file, unless that was done since its last change.
     fn stage(&self, from: &Path) -> Result<()> {
         let written = |path: &Path| fs::metadata(path).and_then(|meta| meta.modified()).ok();
         if written(&self.staged).is_some_and(|at| Some(at) == written(from)) {
@@ -109,21 +109,21 @@ impl Translation {
     }
 }
 
-/// Translates what is complete already while containers run: most of it, where there is much.
+/// Converts logs while containers run. For large logs this is most of the work.
 pub(super) fn prepare(contents: &Contents<'_>, container: &DockerContainer) -> Result<()> {
     let id = &container.record.id;
-    let logs = Logs::of(id, contents.is_near);
+    let logs = Logs::of(id, contents.is_same_mount);
     for log in logs.files(contents.host, &container.folder, id, false)? {
         log.stage(&log.docker)?;
     }
     Ok(())
 }
 
-/// What brings a stopped container's log here.
+/// The steps that migrate a stopped container's log.
 pub(super) fn steps(contents: &Contents<'_>, container: &DockerContainer) -> Result<Vec<Step>> {
     let (host, id) = (contents.host, &container.record.id);
     let mut steps = Vec::new();
-    if contents.is_near {
+    if contents.is_same_mount {
         let folder = host.skep.join(AdoptedContainer::folder(id));
         for suffix in suffixes(&container.folder.join(plain(id)))? {
             let name = plain(id) + &suffix;
@@ -133,7 +133,7 @@ pub(super) fn steps(contents: &Contents<'_>, container: &DockerContainer) -> Res
             });
         }
     }
-    let logs = Logs::of(id, contents.is_near);
+    let logs = Logs::of(id, contents.is_same_mount);
     for log in logs.files(host, &container.folder, id, false)? {
         log.stage(&log.docker)?;
         steps.push(Step::Rename {
@@ -144,8 +144,8 @@ pub(super) fn steps(contents: &Contents<'_>, container: &DockerContainer) -> Res
     Ok(steps)
 }
 
-/// What gives dockerd the lines that were written since, where it does not get the files themselves. Its own are replaced,
-/// or go aside.
+/// Steps that give dockerd the lines written since, where it does not get the files themselves. Its own files are
+/// replaced or moved aside.
 pub(super) fn steps_back(
     contents: &Contents<'_>,
     docker_folder: &Path,
@@ -154,7 +154,7 @@ pub(super) fn steps_back(
     let mut steps = Vec::new();
     let host = contents.host;
     let aside = host.docker_staging().join("logs").join(id);
-    let logs = Logs::of(id, contents.is_near);
+    let logs = Logs::of(id, contents.is_same_mount);
     let given = logs.files(host, docker_folder, id, true)?;
     let is_replaced = |log: &Translation| given.iter().any(|it| it.docker == log.docker);
     let old = logs.files(host, docker_folder, id, false)?;
@@ -167,7 +167,7 @@ pub(super) fn steps_back(
     }
     for log in given {
         log.stage(&log.here)?;
-        // Done again after a crash, a rename would find both places taken.
+        // A rename that is repeated after a crash would find both paths taken.
         steps.push(Step::Link {
             from: log.staged,
             to: log.docker,
@@ -181,7 +181,8 @@ fn plain(id: &str) -> String {
     format!("{id}-json.log")
 }
 
-/// Copies a log. What was copied before stays, since logs only grow; another file that got the name begins with another time.
+/// Copies a log incrementally, since logs only grow. A rotated-in file of the same name is recognised by its first
+/// timestamp.
 fn copy_more(from: &Path, to: &Path) -> Result<()> {
     let mut source = File::open(from).map_err(FileError::on("open", from))?;
     let mut options = File::options();
@@ -205,7 +206,7 @@ fn copy_more(from: &Path, to: &Path) -> Result<()> {
     Ok(copy().map_err(FileError::on("copy", from))?)
 }
 
-/// What stands behind the name of a log in those of its files: nothing, `.1`, `.2.gz`.
+/// The suffixes of a log's files: none, `.1`, `.2.gz`.
 fn suffixes(log: &Path) -> Result<Vec<String>> {
     let (Some(folder), Some(name)) = (log.parent(), log.file_name()) else {
         return Ok(Vec::new());
@@ -229,7 +230,7 @@ fn is_suffix(text: &str) -> bool {
     text.is_empty() || (!digits.is_empty() && digits.bytes().all(|byte| byte.is_ascii_digit()))
 }
 
-/// The path with more at the end of its name.
+/// The path with a suffix appended.
 pub(super) fn with(path: &Path, suffix: &str) -> PathBuf {
     let mut path = path.as_os_str().to_owned();
     path.push(suffix);

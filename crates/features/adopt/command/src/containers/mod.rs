@@ -1,6 +1,6 @@
-//! Containers with what they wrote and their logs, volumes, and networks of this host.
+//! Migrates this host's containers (with writable layers and logs), volumes and networks.
 //!
-//! What containers wrote is renamed, or copied where that cannot be; never linked. Records are the engine's own
+//! Writable layers are renamed, or else copied, but never linked. Records are written in the engine's own format
 //! ([`skep_engine::adopted`]).
 
 mod connections;
@@ -13,7 +13,7 @@ mod logs;
 mod networks;
 mod new_containers;
 mod old_paths;
-mod returning;
+mod rollback;
 mod survey;
 mod translate;
 mod volumes;
@@ -34,27 +34,27 @@ use crate::part::Part;
 use contents::Contents;
 use docker::DockerContainer;
 pub(crate) use networks::bridges;
-pub use returning::{Returning, SkepObjects};
+pub use rollback::{Rollback, SkepObjects};
 
-/// Everything of containers, but for their images.
+/// The migration of containers, volumes and networks. Images are a separate part.
 #[derive(Debug, Default)]
 pub struct Containers {
-    /// What dockerd told before it stopped.
+    /// What dockerd reported before it stopped.
     networks: Vec<Network>,
     volumes_made: BTreeMap<String, String>,
-    /// Ids of those that ran until the move stopped them.
+    /// Ids of those that ran until the migration stopped them.
     pub(crate) ran: BTreeSet<String>,
-    /// Whether files have to be copied or unmounted once nobody uses them.
+    /// Whether files have to be copied or unmounted after all containers have stopped.
     pub(crate) needs_standstill: bool,
-    /// Hears how far copying is.
-    tell: Option<fn(&str)>,
+    /// Receives the copy progress.
+    report: Option<fn(&str)>,
 }
 
 impl Containers {
-    /// Says what it does where content has to be copied.
-    pub(crate) fn telling(tell: fn(&str)) -> Self {
+    /// Reports progress if data has to be copied.
+    pub(crate) fn reporting(report: fn(&str)) -> Self {
         Self {
-            tell: Some(tell),
+            report: Some(report),
             ..Self::default()
         }
     }
@@ -101,17 +101,17 @@ impl Part for Containers {
     fn before_stop(&mut self, host: &Host) -> Result<Vec<Step>> {
         let contents = Contents::of(host)?;
         let mut containers = DockerContainer::all(&host.docker)?;
-        containers.retain(|container| survey::obstacle(container).is_none());
+        containers.retain(|container| survey::reason_to_stay(container).is_none());
         let volumes = volumes::all(host)?;
         let copied = contents.copied(&containers, &volumes)?;
         self.needs_standstill = !copied.is_empty() || volumes.iter().any(|it| it.has_device());
         if !copied.is_empty() {
-            let mut tell = self.tell;
-            if let Some(tell) = tell {
-                tell("Copying what containers wrote, while everything runs");
+            let mut report = self.report;
+            if let Some(report) = report {
+                report("Copying container data while containers keep running");
             }
-            let tell = tell.as_mut().map(|tell| tell as &mut dyn FnMut(&str));
-            contents::copy(&copied, tell)?;
+            let report = report.as_mut().map(|report| report as &mut dyn FnMut(&str));
+            contents::copy(&copied, report)?;
         }
         for container in &containers {
             logs::prepare(&contents, container)?;
@@ -123,7 +123,7 @@ impl Part for Containers {
 
     fn after_stop(&mut self, host: &Host) -> Result<Vec<Step>> {
         let mut containers = DockerContainer::all(&host.docker)?;
-        containers.retain(|container| survey::obstacle(container).is_none());
+        containers.retain(|container| survey::reason_to_stay(container).is_none());
         let own = fs::read_dir(host.skep.join("containers"));
         let is_new_here = own.map_or(true, |mut all| all.next().is_none());
         let mut steps = networks::steps(host, &self.networks, is_new_here)?;
@@ -148,13 +148,14 @@ impl Part for Containers {
     }
 }
 
-/// Names of the containers that have not come along, which go with Docker's data, and what they mount, which does not.
+/// Names of the containers that were not migrated and are removed with Docker's data, and their bind mounts, which are
+/// kept.
 pub(crate) fn left_behind(host: &Host) -> Result<(Vec<String>, Vec<Bind>)> {
     let mut stayed = match DockerContainer::all(&host.docker) {
         Err(error) if error.is_missing() => Vec::new(),
         all => all?,
     };
-    stayed.retain(|it| survey::obstacle(it).is_some());
+    stayed.retain(|it| survey::reason_to_stay(it).is_some());
     let mut binds = Vec::new();
     for container in &stayed {
         let mounts = container.mounts().filter(|it| it.kind == "bind");
@@ -167,7 +168,7 @@ pub(crate) fn left_behind(host: &Host) -> Result<(Vec<String>, Vec<Bind>)> {
     Ok((names.collect(), binds))
 }
 
-/// Names of volumes that nobody named.
+/// Names of anonymous volumes.
 fn anonymous_volumes(containers: &[DockerContainer]) -> BTreeSet<String> {
     let mounts = containers.iter().flat_map(DockerContainer::mounts);
     let anonymous = mounts.filter(|it| it.kind == "volume" && it.spec.source.is_empty());

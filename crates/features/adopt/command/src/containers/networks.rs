@@ -1,4 +1,4 @@
-//! Networks of this host: new records with the ids and subnets that they have. The kernel's side is made anew.
+//! Migrates local networks as new records with the same ids and subnets. Their kernel interfaces are re-created.
 
 use std::fs;
 use std::path::PathBuf;
@@ -22,8 +22,8 @@ const GATEWAY: &str = "docker_gwbridge";
 
 /// dockerd's networks on this host, without those of the swarm.
 pub(super) fn all(host: &Host) -> Result<Vec<Network>> {
-    let asked = "/networks";
-    let answer = host.dockerd.get(asked)?;
+    let request = "/networks";
+    let answer = host.dockerd.get(request)?;
     let mut all = Vec::new();
     for mut network in answer.as_array().into_iter().flatten().cloned() {
         // Older daemons know no networks without IPv4.
@@ -32,7 +32,7 @@ pub(super) fn all(host: &Host) -> Result<Vec<Network>> {
         }
         let network = serde_json::from_value(network);
         let network: Network = network.map_err(|error| AdoptError::Api {
-            asked: asked.to_owned(),
+            request: request.to_owned(),
             why: error.to_string(),
         })?;
         if network.scope == "local" && network.name != GATEWAY {
@@ -66,7 +66,8 @@ pub(crate) fn bridges(networks: &[Network]) -> Vec<String> {
     bridges.map(of).chain([GATEWAY.to_owned()]).collect()
 }
 
-/// Records of all networks. Those that every host has take the place of skep's, unless skep has containers already.
+/// The steps that write all network records. The predefined networks replace skep's, unless skep already has
+/// containers.
 pub(super) fn steps(host: &Host, networks: &[Network], is_new_here: bool) -> Result<Vec<Step>> {
     let mut steps = Vec::new();
     if is_new_here {

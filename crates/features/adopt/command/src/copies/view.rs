@@ -1,5 +1,5 @@
-//! [`View`]: a folder as the other engine is to have it. Drivers that keep the whole tree of a container, and not only what
-//! it wrote, are translated here: what is below is left out on the way in, and added on the way back.
+//! [`View`]: a folder in the form that the other engine needs. Some drivers store a container's whole tree instead of
+//! its writable layer. For those, the lower layers are left out in a migration and added in a rollback.
 
 use std::collections::BTreeSet;
 use std::ffi::{OsStr, OsString};
@@ -20,12 +20,12 @@ use crate::error::Result;
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum Form {
-    /// Volumes, and what a container wrote, as overlayfs has it.
+    /// Volumes, and writable layers in overlayfs's format.
     #[default]
     Plain,
     /// The same, with the marks of fuse-overlayfs beside the kernel's.
     Marked,
-    /// The whole tree of a container. What it was made from is in the folder `below`.
+    /// The whole tree of a container. Its lower layers are in the folder `below`.
     Whole { below: PathBuf },
 }
 
@@ -38,7 +38,7 @@ enum Kind {
     Marked,
     /// A whole tree without what is below.
     Without,
-    /// What a container wrote, over what is below.
+    /// A writable layer on top of the lower layers.
     Over,
     /// Only what is below.
     Below,
@@ -46,7 +46,7 @@ enum Kind {
 
 /// Where the content of an item is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Place {
+pub(crate) enum Location {
     Top,
     Below,
     /// A folder in both.
@@ -59,9 +59,9 @@ pub(crate) enum Place {
 #[derive(Debug)]
 pub(crate) struct Item {
     pub meta: Metadata,
-    /// To open it: nobody can put another folder on the way.
+    /// A path through the open parent, so that no folder in it can be swapped.
     pub path: PathBuf,
-    pub place: Place,
+    pub location: Location,
 }
 
 #[derive(Debug)]
@@ -100,7 +100,7 @@ impl View {
 
     pub fn meta(&self) -> Result<Metadata> {
         let path = self.path();
-        Ok(std::fs::metadata(path).map_err(FileError::on("look at", &self.top.name))?)
+        Ok(std::fs::metadata(path).map_err(FileError::on("stat", &self.top.name))?)
     }
 
     /// To read its attributes.
@@ -125,34 +125,40 @@ impl View {
 
     /// None where the other engine is to have nothing.
     pub fn item(&self, name: &OsStr) -> Result<Option<Item>> {
-        let top = self.top.look(name)?;
+        let top = self.top.stat(name)?;
         let below = match &self.below {
-            Some(below) => below.look(name)?,
+            Some(below) => below.stat(name)?,
             None => None,
         };
-        let at = |place| move |(path, meta)| Item { meta, path, place };
+        let at = |location| {
+            move |(path, meta)| Item {
+                meta,
+                path,
+                location,
+            }
+        };
         let are_folders = |one: &Metadata, other: &Metadata| one.is_dir() && other.is_dir();
         Ok(match (self.kind, top, below) {
             (Kind::Marked, _, _) if MARKS.iter().any(|mark| name == *mark) => None,
-            (Kind::Without, None, Some(below)) => Some(at(Place::Nowhere)(below)),
+            (Kind::Without, None, Some(below)) => Some(at(Location::Nowhere)(below)),
             (Kind::Without, Some((path, meta)), Some((_, below))) => {
                 if are_folders(&meta, &below) {
-                    Some(at(Place::Both)((path, meta)))
+                    Some(at(Location::Both)((path, meta)))
                 } else if is_same(&meta, &below) {
                     None
                 } else {
-                    Some(at(Place::Top)((path, meta)))
+                    Some(at(Location::Top)((path, meta)))
                 }
             }
             (Kind::Over, Some((_, meta)), _) if is_whiteout(&meta) => None,
             (Kind::Over, Some((path, meta)), Some((_, below)))
                 if are_folders(&meta, &below) && !is_opaque(&path) =>
             {
-                Some(at(Place::Both)((path, meta)))
+                Some(at(Location::Both)((path, meta)))
             }
-            (Kind::Over, None, below) => below.map(at(Place::Below)),
-            (Kind::Below, top, _) => top.map(at(Place::Below)),
-            (_, top, _) => top.map(at(Place::Top)),
+            (Kind::Over, None, below) => below.map(at(Location::Below)),
+            (Kind::Below, top, _) => top.map(at(Location::Below)),
+            (_, top, _) => top.map(at(Location::Top)),
         })
     }
 
@@ -160,16 +166,19 @@ impl View {
     pub fn enter(&self, name: &OsStr, item: &Item) -> Result<Self> {
         let open =
             |folder: &Folder| Folder::open(&folder.inside(name), &folder.name.join(name), true);
-        let below = self.below.as_ref().filter(|_| item.place == Place::Both);
-        let from = match (item.place, &self.below) {
-            (Place::Below, Some(below)) => below,
+        let below = self
+            .below
+            .as_ref()
+            .filter(|_| item.location == Location::Both);
+        let from = match (item.location, &self.below) {
+            (Location::Below, Some(below)) => below,
             _ => &self.top,
         };
-        let kind = match item.place {
-            Place::Both => self.kind,
-            Place::Below => Kind::Below,
-            Place::Top | Place::Nowhere if self.kind == Kind::Marked => Kind::Marked,
-            Place::Top | Place::Nowhere => Kind::Plain,
+        let kind = match item.location {
+            Location::Both => self.kind,
+            Location::Below => Kind::Below,
+            Location::Top | Location::Nowhere if self.kind == Kind::Marked => Kind::Marked,
+            Location::Top | Location::Nowhere => Kind::Plain,
         };
         Ok(Self {
             kind,
@@ -178,13 +187,13 @@ impl View {
         })
     }
 
-    /// Whether nothing is to be said of a folder, if there is nothing in it: the one below is like it.
+    /// Whether an empty folder can be left out, because the lower one has the same mode and owner.
     pub fn is_like_below(&self) -> Result<bool> {
         let Some(below) = self.below.as_ref().filter(|_| self.kind == Kind::Without) else {
             return Ok(false);
         };
         let below =
-            std::fs::metadata(below.inside("")).map_err(FileError::on("look at", &below.name))?;
+            std::fs::metadata(below.inside("")).map_err(FileError::on("stat", &below.name))?;
         let meta = self.meta()?;
         let rights = |meta: &Metadata| (meta.mode(), meta.uid(), meta.gid());
         Ok(rights(&meta) == rights(&below))
@@ -197,7 +206,7 @@ impl View {
             let Some(item) = self.item(&name)? else {
                 continue;
             };
-            if item.place == Place::Nowhere {
+            if item.location == Location::Nowhere {
                 continue;
             }
             if !item.meta.is_dir() {
@@ -222,9 +231,8 @@ fn is_same(one: &Metadata, other: &Metadata) -> bool {
     marks(one) == marks(other)
 }
 
-/// What overlayfs puts where something below was removed.
-/// A folder that is open. What lies in it is found by the handle, since a container that runs could put a link in its place
-/// that leads to the host's files.
+/// An open folder. Its entries are found through the handle, because a running container could replace it with a link
+/// to the host's files.
 #[derive(Debug)]
 struct Folder {
     handle: OwnedFd,
@@ -257,12 +265,12 @@ impl Folder {
         names.collect()
     }
 
-    fn look(&self, name: &OsStr) -> Result<Option<(PathBuf, Metadata)>> {
+    fn stat(&self, name: &OsStr) -> Result<Option<(PathBuf, Metadata)>> {
         let path = self.inside(name);
         match path.symlink_metadata() {
             Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
             meta => {
-                let meta = meta.map_err(FileError::on("look at", self.name.join(name)))?;
+                let meta = meta.map_err(FileError::on("stat", self.name.join(name)))?;
                 Ok(Some((path, meta)))
             }
         }

@@ -1,4 +1,4 @@
-//! What other hosts are asked to do, over SSH.
+//! Runs `skep adopt` on other hosts over SSH.
 
 use std::process::{Command, ExitStatus};
 
@@ -6,14 +6,14 @@ use crate::error::{AdoptError, Result};
 
 /// A command on another host.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Order {
-    /// Says what comes along; fails if something hinders the move.
+pub(super) enum RemoteCommand {
+    /// A dry run. Fails if the host has a blocker.
     Survey,
     Move,
 }
 
-impl Order {
-    /// Its words. They reach the other host's shell as one text.
+impl RemoteCommand {
+    /// Its arguments. They reach the other host's shell as one string.
     fn words(self) -> &'static [&'static str] {
         match self {
             Self::Survey => &["skep", "adopt", "--dry-run"],
@@ -27,20 +27,20 @@ impl Order {
     }
 }
 
-/// A word as a shell reads it back.
+/// Quotes a word for a shell.
 fn quoted(word: &str) -> String {
     format!("'{}'", word.replace('\'', r"'\''"))
 }
 
 /// Runs a command on a host, with this terminal for its output.
-pub(super) fn run(addr: &str, order: Order) -> Result<()> {
+pub(super) fn run(addr: &str, command: RemoteCommand) -> Result<()> {
     let failed = |why: String| AdoptError::Api {
-        asked: format!("ssh {addr} {}", order.words().join(" ")),
+        request: format!("ssh {addr} {}", command.words().join(" ")),
         why,
     };
     let mut ssh = Command::new("ssh");
     ssh.args(["-o", "ConnectTimeout=30", "-T", "--", addr]);
-    let status = ssh.arg(order.text()).status();
+    let status = ssh.arg(command.text()).status();
     let status = status.map_err(|error| failed(error.to_string()))?;
     if status.success() {
         return Ok(());
@@ -50,9 +50,7 @@ pub(super) fn run(addr: &str, order: Order) -> Result<()> {
 
 fn reason(status: ExitStatus) -> String {
     match status.code() {
-        Some(255) => {
-            "this host cannot sign in there; `ssh` has to work without a password".to_owned()
-        }
+        Some(255) => "SSH login failed; `ssh` must work without a password".to_owned(),
         Some(127) => "skep is not installed there".to_owned(),
         _ => format!("it failed with {status}"),
     }
@@ -70,6 +68,6 @@ mod tests {
         let said = Command::new("sh").args(["-c", &script]).output().unwrap();
         let said = String::from_utf8(said.stdout).unwrap();
         assert_eq!(said.split_terminator('\n').collect::<Vec<_>>(), words);
-        assert_eq!(Order::Move.text(), "'skep' 'adopt'");
+        assert_eq!(RemoteCommand::Move.text(), "'skep' 'adopt'");
     }
 }

@@ -1,11 +1,11 @@
-//! Containers that outlive dockerd (`live-restore`) move one after the other: while one stops and starts, the others run,
-//! with Docker's processes or with skep's, on the same bridges.
+//! Migrates `live-restore` containers one at a time. While one restarts, the others keep running on the same bridges,
+//! under Docker or skep.
 //!
 //! ```text
 //! <skep>/adopt/handover   what still runs with Docker, and the steps that bring each here
 //! ```
 
-mod living;
+mod live;
 mod neighbours;
 mod order;
 
@@ -22,20 +22,20 @@ use skep_files::{Durability, FileError};
 use crate::error::{AdoptError, Result};
 use crate::host::{Api, adoption};
 use crate::journal::{Journal, Step};
-use crate::site::Site;
-use crate::{start, traces, tree};
-use living::Living;
+use crate::migration::Migration;
+use crate::{leftovers, start, tree};
+use live::LiveContainer;
 
 /// Containers that stop together.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 struct Wave {
-    containers: Vec<Living>,
+    containers: Vec<LiveContainer>,
     steps: Vec<Step>,
 }
 
-/// What runs with Docker still. dockerd answers for the last time.
+/// The containers that still run under Docker, inspected just before dockerd stops.
 #[derive(Debug)]
-pub(crate) struct Handover(Vec<Living>);
+pub(crate) struct Handover(Vec<LiveContainer>);
 
 impl Handover {
     pub fn of(dockerd: &Api, running: &BTreeSet<String>) -> Result<Self> {
@@ -43,7 +43,7 @@ impl Handover {
         for id in running {
             let container = dockerd.get(&format!("/containers/{id}/json"))?;
             if container["State"]["Paused"] == true {
-                // It could not hear its stop signal.
+                // A paused container cannot handle its stop signal.
                 dockerd.post(
                     &format!("/containers/{id}/unpause"),
                     &serde_json::Value::Null,
@@ -56,11 +56,12 @@ impl Handover {
             Some((name.to_owned(), container["Id"].as_str()?.to_owned()))
         };
         let ids: BTreeMap<String, String> = containers.iter().filter_map(name).collect();
-        let containers = containers.iter().map(|it| Living::of(it, &ids));
+        let containers = containers.iter().map(|it| LiveContainer::of(it, &ids));
         Ok(Self(containers.collect()))
     }
 
-    /// Keeps what is done when each container stops. The other steps are for all, and can be done while everything runs.
+    /// Saves the steps that run when each container stops, and returns the shared ones, which can be done while
+    /// everything runs.
     pub fn plan(mut self, skep: &Path, steps: Vec<Step>) -> Result<Vec<Step>> {
         let waves = order::waves(&mut self.0);
         let folders = self
@@ -107,18 +108,18 @@ fn save(skep: &Path, waves: &[Wave]) -> Result<()> {
     Ok(written.map_err(FileError::on("write", path))?)
 }
 
-/// Moves what is left, and says how long the one that was away longest stood still.
-pub(crate) fn go_on(site: &mut Site, skep: &Api) -> Result<Option<Duration>> {
+/// Migrates the remaining containers, and returns the longest downtime.
+pub(crate) fn resume(migration: &mut Migration, skep: &Api) -> Result<Option<Duration>> {
     let mut longest = None;
     let mut is_open = false;
     loop {
         // skep's daemon does the rest itself where nothing of it runs any more.
-        let mut waves = load(&site.skep)?;
+        let mut waves = load(&migration.skep)?;
         if waves.is_empty() {
             return Ok(longest);
         }
         if !is_open {
-            traces::open(&site.bridges)?;
+            leftovers::open(&migration.bridges)?;
             is_open = true;
         }
         let wave = waves.remove(0);
@@ -126,53 +127,54 @@ pub(crate) fn go_on(site: &mut Site, skep: &Api) -> Result<Option<Duration>> {
         end(&wave.containers)?;
         let addresses = wave.containers.iter().flat_map(|it| &it.addresses);
         let addresses: Vec<_> = addresses.map(|(_, address)| *address).collect();
-        traces::forget(&addresses)?;
+        leftovers::forget(&addresses)?;
         let with_docker = waves.iter().flat_map(|wave| &wave.containers);
         let with_docker = with_docker
             .filter(|it| it.is_alive())
             .map(|it| it.pid.into());
-        let with_skep = site.ran.iter().filter_map(|id| {
+        let with_skep = migration.ran.iter().filter_map(|id| {
             let container = skep.get(&format!("/containers/{id}/json")).ok()?;
             container["State"]["Pid"].as_i64()
         });
-        neighbours::forget(&addresses, &site.bridges, with_docker.chain(with_skep));
-        site.skepd.stop()?;
-        site.journal()?.perform(wave.steps, &mut |_| {})?;
-        save(&site.skep, &waves)?;
+        neighbours::forget(&addresses, &migration.bridges, with_docker.chain(with_skep));
+        migration.skepd.stop()?;
+        migration.journal()?.perform(wave.steps, &mut |_| {})?;
+        save(&migration.skep, &waves)?;
         if waves.is_empty() {
-            traces::remove(&site.bridges)?;
+            leftovers::remove(&migration.bridges)?;
         }
-        site.skepd.start(&site.log("skepd"))?;
-        start::await_answer(skep)?;
+        migration.skepd.start(&migration.log("skepd"))?;
+        start::wait_until_ready(skep)?;
         let ids = wave.containers.into_iter().map(|it| it.id).collect();
-        // Whoever fails is tried again, and named, when all are here.
+        // A container that fails to start is retried and reported after all are migrated.
         start::start_all(skep, &ids);
         longest = longest.max(Some(begun.elapsed()));
     }
 }
 
-/// Ends these, each in its own time.
-fn end(containers: &[Living]) -> Result<()> {
+/// Stops these in parallel, each with its own timeout.
+fn end(containers: &[LiveContainer]) -> Result<()> {
     std::thread::scope(|scope| {
         let ends: Vec<_> = containers
             .iter()
             .map(|container| scope.spawn(|| container.end()))
             .collect();
         ends.into_iter().try_for_each(|end| {
-            let failed = || AdoptError::Refused("a container's end cannot be awaited".to_owned());
+            let failed =
+                || AdoptError::Refused("failed to wait for a container to stop".to_owned());
             end.join().map_err(|_| failed())?
         })
     })
 }
 
-/// Called when skep's daemon starts: brings what is left where none of it runs any more, as after a reboot. Says whether
-/// everything is here.
+/// Called when skep's daemon starts: migrates the remaining containers if none of them runs, as after a reboot. Returns
+/// whether all are migrated.
 pub(crate) fn settle(skep: &Path, journal: &mut Journal) -> Result<bool> {
     let waves = load(skep)?;
     if waves
         .iter()
         .flat_map(|wave| &wave.containers)
-        .any(Living::is_alive)
+        .any(LiveContainer::is_alive)
     {
         return Ok(false);
     }

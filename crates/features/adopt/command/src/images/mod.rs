@@ -1,14 +1,14 @@
-//! Images of both stores of Docker, linked into skep's.
+//! Migrates images from both of Docker's stores by hard-linking them into skep's.
 //!
-//! They are no steps of the journal: they are added to skep's store, which takes nothing from anybody, and what is there is
-//! not done again. So this can be broken off and repeated at any moment. The way back removes them.
+//! This does not use the journal: it only adds to skep's store and skips what is already there, so it can be
+//! interrupted and repeated at any time. A rollback removes the images.
 
-mod asked;
 mod classic;
 mod containerd;
+mod export;
 mod found;
-mod giving_back;
 mod one_mount;
+mod rollback;
 mod source;
 mod survey;
 
@@ -30,17 +30,17 @@ pub(crate) use containerd::ContainerdStore;
 use one_mount::OneMount;
 use source::Source;
 
-/// How often what was taken in comes to the disk: at most so much is done again after a crash.
-const SETTLE_EVERY: Duration = Duration::from_secs(5);
+/// How often imported images are synced. At most this much work is repeated after a crash.
+const SYNC_INTERVAL: Duration = Duration::from_secs(5);
 
-/// Hears how far copying is.
-type Tell = dyn FnMut(&str);
+/// Receives the copy progress.
+type Report = dyn FnMut(&str);
 
-/// The images of a host as a part of its move.
+/// The images of a host as a part of its migration.
 #[derive(Default)]
 pub struct Images {
-    tell: Option<Box<Tell>>,
-    /// Names that this move gave; those that Docker took back meanwhile go again.
+    report: Option<Box<Report>>,
+    /// Tags that this migration added. Those that Docker has removed since are removed again.
     names: BTreeSet<Reference>,
 }
 
@@ -51,62 +51,62 @@ impl fmt::Debug for Images {
 }
 
 impl Images {
-    /// Says now and then how far it is, where content has to be copied.
-    pub fn telling(tell: impl FnMut(&str) + 'static) -> Self {
+    /// Reports progress if data has to be copied.
+    pub fn reporting(report: impl FnMut(&str) + 'static) -> Self {
         Self {
-            tell: Some(Box::new(tell)),
+            report: Some(Box::new(report)),
             ..Self::default()
         }
     }
 
-    /// Takes in what is not here yet.
+    /// Imports the images that skep does not have yet.
     fn take(&mut self, host: &Host) -> Result<()> {
         let shown = OneMount::of(source::root(host), &host.skep);
         let shown = shown.as_ref().map(|both| (&*both.from, &*both.to));
         let (from, to) = shown.unwrap_or((source::root(host), &host.skep));
         let store = open(to)?;
-        giving_back::note_own(host, &store)?;
+        rollback::note_own(host, &store)?;
         let mut adoption = Adoption::new(&store);
         let found = source::read(host, from)?;
         let total = survey::copied_bytes(from, to, &found.source)?;
-        let tell = self.tell.as_deref_mut();
+        let report = self.report.as_deref_mut();
         let mut meter = Meter::new(
             "images",
             total,
-            tell.map(|tell| tell as &mut dyn FnMut(&str)),
+            report.map(|report| report as &mut dyn FnMut(&str)),
         );
         let mut names = BTreeSet::new();
         let mut settled = Instant::now();
-        let mut hear = |bytes| meter.add(bytes);
+        let mut on_copied = |bytes| meter.add(bytes);
         match &found.source {
             Source::Folders(images) => {
                 for image in images {
-                    match image.take(&mut adoption, &mut hear) {
-                        // Somebody removed it meanwhile.
+                    match image.take(&mut adoption, &mut on_copied) {
+                        // It was removed meanwhile.
                         Err(error) if error.is_missing() => continue,
                         done => done?,
                     }
                     names.extend(image.names.iter().cloned());
-                    if settled.elapsed() > SETTLE_EVERY {
+                    if settled.elapsed() > SYNC_INTERVAL {
                         adoption.settle()?;
                         settled = Instant::now();
                     }
                 }
             }
-            Source::Asked { images, .. } => {
+            Source::Exported { images, .. } => {
                 for image in images {
-                    image.take(host, &store, &mut adoption, &mut hear)?;
+                    image.take(host, &store, &mut adoption, &mut on_copied)?;
                     names.extend(image.names.iter().cloned());
                     adoption.settle()?;
                 }
             }
         }
         adoption.settle()?;
-        // Only the names go of an image that is still wanted: a container may be made of it.
+        // An image that is still wanted only loses its tags: a container may use it.
         let wanted = found.source.ids().filter_map(|id| store.hold(id).ok());
         let _wanted: Vec<ImageHold> = wanted.collect();
         for gone in self.names.difference(&names) {
-            // Another name may have taken it along.
+            // It may have been removed with another tag.
             let _ = store.remove(&gone.familiar(), true);
         }
         self.names = names;
@@ -138,8 +138,8 @@ impl Part for Images {
         Ok(Vec::new())
     }
 
-    /// Images that came to skep since the move go to dockerd; those that it has go from here.
+    /// Images that came to skep since the migration go to dockerd; those that it has go from here.
     fn after_return(&mut self, host: &Host) -> Result<Vec<Finding>> {
-        giving_back::give_back(host, &open(&host.skep)?)
+        rollback::give_back(host, &open(&host.skep)?)
     }
 }

@@ -1,5 +1,5 @@
-//! [`OneMount`]: folders of both engines in one mount. Links do not lead from one mount to another, though it be the same
-//! file system, and dockerd mounts its data root onto itself where the host's mounts are private.
+//! [`OneMount`]: shows the folders of both engines in one mount. Hard links cannot cross mounts, even on the same file
+//! system, and dockerd bind-mounts its data root onto itself where the host's mounts are private.
 
 use std::fs;
 use std::os::fd::{AsRawFd, OwnedFd};
@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use rustix::fs::{AtFlags, CWD, StatxFlags, statx};
 use rustix::mount::{OpenTreeFlags, open_tree};
 
-/// Two folders as a mount shows them that nobody else sees, and nothing is mounted in.
+/// Two folders in a private, detached mount that has no submounts.
 #[derive(Debug)]
 pub(super) struct OneMount {
     _tree: OwnedFd,
@@ -19,7 +19,7 @@ pub(super) struct OneMount {
 impl OneMount {
     /// None where they are in one mount anyway, or in no common one: on different file systems above all.
     pub fn of(from: &Path, to: &Path) -> Option<Self> {
-        let (from, to) = (Place::of(from)?, Place::of(to)?);
+        let (from, to) = (Location::of(from)?, Location::of(to)?);
         if from.mount == to.mount || from.device != to.device {
             return None;
         }
@@ -36,7 +36,7 @@ impl OneMount {
 }
 
 /// Where a folder is, whatever mount shows it.
-struct Place {
+struct Location {
     device: String,
     /// Within the file system.
     path: PathBuf,
@@ -46,13 +46,13 @@ struct Place {
     root: PathBuf,
 }
 
-impl Place {
+impl Location {
     fn of(folder: &Path) -> Option<Self> {
         let folder = fs::canonicalize(folder).ok()?;
         let found = statx(CWD, &folder, AtFlags::empty(), StatxFlags::MNT_ID).ok()?;
         let mounts = fs::read_to_string("/proc/self/mountinfo").ok()?;
         let number = found.stx_mnt_id.to_string();
-        // Its number, that of the mount below, the device, its root, its place.
+        // Mount id, parent id, device, root, mount point.
         let mut mounts = mounts
             .lines()
             .map(|line| line.split(' ').collect::<Vec<_>>());

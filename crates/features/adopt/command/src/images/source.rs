@@ -1,16 +1,16 @@
-//! Which images dockerd has, and in what form skep can have them.
+//! Lists dockerd's images, and decides whether skep links or exports them.
 
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use super::asked::{self, ListedImage};
 use super::classic::ClassicStore;
 use super::containerd::ContainerdStore;
+use super::export::{self, ListedImage};
 use super::found::{FoundImage, json};
 use crate::error::{AdoptError, Result};
 use crate::host::Host;
 
-/// The images of a host, and those that cannot come: how they are called, and why.
+/// The images of a host, and the names of those that cannot be migrated, with the reason.
 #[derive(Debug)]
 pub(crate) struct FoundImages {
     pub source: Source,
@@ -21,8 +21,8 @@ pub(crate) struct FoundImages {
 pub(crate) enum Source {
     /// Folders that skep can link.
     Folders(Vec<FoundImage>),
-    /// dockerd has to save them, because of the way in which it keeps them.
-    Asked {
+    /// dockerd has to export them, because of its storage format.
+    Exported {
         /// The beginning of a sentence.
         why: String,
         images: Vec<ListedImage>,
@@ -34,7 +34,7 @@ impl Source {
     pub fn ids(&self) -> Box<dyn Iterator<Item = &str> + '_> {
         match self {
             Self::Folders(images) => Box::new(images.iter().map(|image| image.id.as_str())),
-            Self::Asked { images, .. } => Box::new(images.iter().map(|image| image.id.as_str())),
+            Self::Exported { images, .. } => Box::new(images.iter().map(|image| image.id.as_str())),
         }
     }
 }
@@ -48,9 +48,9 @@ pub(super) fn root(host: &Host) -> &Path {
 pub(super) fn read(host: &Host, root: &Path) -> Result<FoundImages> {
     let used = used_images(&host.docker)?;
     if let Some(why) = foreign_form(host) {
-        let images = asked::list(host, &used)?;
+        let images = export::list(host, &used)?;
         return Ok(FoundImages {
-            source: Source::Asked { why, images },
+            source: Source::Exported { why, images },
             left: Vec::new(),
         });
     }

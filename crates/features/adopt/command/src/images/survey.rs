@@ -1,4 +1,4 @@
-//! What a dry run says of images: what comes along, what it costs, what stays.
+//! Dry-run findings for images: what is migrated, how much is copied, and what is left behind.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -13,7 +13,7 @@ use super::source::{self, Source};
 use crate::error::Result;
 use crate::finding::Finding;
 use crate::host::Host;
-use crate::meter::{COPIED_BYTES_A_SECOND, SAVED_BYTES_A_SECOND, size, time};
+use crate::meter::{COPIED_BYTES_PER_SECOND, SAVED_BYTES_PER_SECOND, size, time};
 
 pub(super) fn findings(host: &Host) -> Result<Vec<Finding>> {
     let root = source::root(host);
@@ -24,37 +24,37 @@ pub(super) fn findings(host: &Host) -> Result<Vec<Finding>> {
     };
     let mut findings = Vec::new();
     let (count, speed, why) = match &found.source {
-        Source::Folders(images) => (images.len(), COPIED_BYTES_A_SECOND, ""),
-        Source::Asked { why, images } => (images.len(), SAVED_BYTES_A_SECOND, why.as_str()),
+        Source::Folders(images) => (images.len(), COPIED_BYTES_PER_SECOND, ""),
+        Source::Exported { why, images } => (images.len(), SAVED_BYTES_PER_SECOND, why.as_str()),
     };
     let what = match bytes {
-        0 => "Nothing is copied: files are linked".to_owned(),
+        0 => "Nothing is copied: files are hard-linked".to_owned(),
         _ => {
             let (size, time) = (size(bytes), time(bytes / speed));
-            format!("{why}{size} are copied, in about {time}, before anything stops")
+            format!("{why}{size} will be copied before anything stops, in about {time}")
         }
     };
     if count > 0 {
         let all = match count {
-            1 => "1 image comes along".to_owned(),
-            _ => format!("{count} images come along"),
+            1 => "1 image will be migrated".to_owned(),
+            _ => format!("{count} images will be migrated"),
         };
         findings.push(Finding {
             copied_bytes: bytes,
-            ..Finding::comes(format!("{all}. {what}."))
+            ..Finding::migrated(format!("{all}. {what}."))
         });
     }
     for (name, why) in found.left {
         let advice = format!("Pull or build it again, or remove it: docker rmi {name}");
         let what = format!("Image {name} is damaged and stays with Docker: {why}.");
-        findings.push(Finding::stays(what, advice));
+        findings.push(Finding::warning(what, advice));
     }
-    findings.extend(nameless(host)?);
+    findings.extend(untagged(host)?);
     Ok(findings)
 }
 
-/// Images that lost their name to a newer build, and stay behind.
-fn nameless(host: &Host) -> Result<Option<Finding>> {
+/// Dangling images, which are not migrated.
+fn untagged(host: &Host) -> Result<Option<Finding>> {
     let filters = r#"{"dangling":["true"]}"#;
     let all = host
         .dockerd
@@ -63,13 +63,13 @@ fn nameless(host: &Host) -> Result<Option<Finding>> {
     let ids = all.as_array().into_iter().flatten();
     let ids = ids.filter_map(|image| image["Id"].as_str());
     let count = ids.filter(|id| !used.contains(*id)).count();
-    let advice = "Name those that you need: docker tag ID NAME";
+    let advice = "Tag those that you need: docker tag ID NAME";
     let what = match count {
         0 => return Ok(None),
-        1 => "1 image without a name stays with Docker.".to_owned(),
-        _ => format!("{count} images without a name stay with Docker."),
+        1 => "1 untagged image stays with Docker.".to_owned(),
+        _ => format!("{count} untagged images stay with Docker."),
     };
-    Ok(Some(Finding::stays(what, advice)))
+    Ok(Some(Finding::warning(what, advice)))
 }
 
 /// Bytes that have to be copied, because they cannot be linked.
@@ -77,13 +77,13 @@ pub(super) fn copied_bytes(from: &Path, to: &Path, source: &Source) -> Result<u6
     let images = match source {
         Source::Folders(images) => images,
         // skep keeps a layer's archive beside its files.
-        Source::Asked { images, .. } => {
+        Source::Exported { images, .. } => {
             return Ok(2 * images.iter().map(|one| one.bytes).sum::<u64>());
         }
     };
-    let is_near = is_linkable(from, to)?;
+    let is_same_mount = is_linkable(from, to)?;
     let layers = images.iter().flat_map(|image: &FoundImage| &image.layers);
-    let copied = layers.filter(|layer| !is_near || layer.dir.is_none());
+    let copied = layers.filter(|layer| !is_same_mount || layer.dir.is_none());
     let each: BTreeMap<&str, u64> = copied
         .map(|layer| (layer.diff_id.as_str(), layer.bytes))
         .collect();
@@ -96,10 +96,10 @@ fn is_linkable(from: &Path, to: &Path) -> Result<bool> {
     Ok(place(from)? == place(to.unwrap_or(Path::new("/")))?)
 }
 
-/// The file system, and the mount by which it is seen: links do not lead from one to the other.
+/// The file system and the mount of a folder. Hard links cannot cross either.
 fn place(folder: &Path) -> Result<(u32, u32, u64)> {
     let wanted = StatxFlags::MNT_ID;
     let found = rustix::fs::statx(CWD, folder, AtFlags::empty(), wanted);
-    let found = found.map_err(FileError::on("look at", folder))?;
+    let found = found.map_err(FileError::on("stat", folder))?;
     Ok((found.stx_dev_major, found.stx_dev_minor, found.stx_mnt_id))
 }

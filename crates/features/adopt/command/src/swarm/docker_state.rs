@@ -1,4 +1,4 @@
-//! `docker-state.json`: what dockerd notes of its host's place in a swarm, beside SwarmKit's own files.
+//! `docker-state.json`: dockerd's record of its node's addresses, beside SwarmKit's own files.
 
 use std::fs;
 use std::io::ErrorKind;
@@ -21,11 +21,11 @@ pub(super) struct DockerState {
     /// This host's address, as dockerd found it.
     pub local_addr: String,
     pub listen_addr: String,
-    /// What the user told the others to know this node by. Often empty on nodes that have joined.
+    /// The advertise address that the user gave. Often empty on nodes that have joined.
     pub advertise_addr: String,
     pub data_path_addr: String,
     pub join_in_progress: bool,
-    /// What is of no use to skep, and goes back with the node.
+    /// Fields that skep does not use, kept for a rollback.
     #[serde(flatten)]
     pub others: Map<String, Value>,
 }
@@ -51,18 +51,18 @@ impl DockerState {
         Ok(written.map_err(FileError::on("write", &path))?)
     }
 
-    /// The same as skep notes it. `known_as` is the address by which the others know this node, where they do.
+    /// The same as skep's settings. `known_as` is the address by which the other nodes know this one, if they do.
     pub fn settings(&self, known_as: &str) -> Result<Settings> {
         let refused = |error: &dyn std::fmt::Display| {
-            AdoptError::Refused(format!("this node's addresses in the swarm: {error}"))
+            AdoptError::Refused(format!("resolve this node's swarm addresses: {error}"))
         };
         let all = host_addresses(|_| false).map_err(|error| refused(&error))?;
         let host = Addresses::new(all);
         let listen = host.listen(&self.listen_addr);
         let listen = listen.map_err(|error| refused(&error))?;
-        let told = [self.advertise_addr.as_str(), known_as, &self.local_addr];
-        let told = told.into_iter().find(|told| !told.is_empty());
-        let advertise = host.advertise(told.unwrap_or_default(), None, listen);
+        let given = [self.advertise_addr.as_str(), known_as, &self.local_addr];
+        let given = given.into_iter().find(|given| !given.is_empty());
+        let advertise = host.advertise(given.unwrap_or_default(), None, listen);
         let advertise = advertise.map_err(|error| refused(&error))?;
         let data_path = host.data_path(&self.data_path_addr);
         let mut settings = Settings::new(listen, advertise);
@@ -74,7 +74,7 @@ impl DockerState {
         Ok(settings)
     }
 
-    /// Takes over what skep knows by now.
+    /// Updates it from skep's current settings.
     pub fn update(&mut self, settings: &Settings) {
         let text = |addr: SocketAddr| addr.to_string();
         self.listen_addr = text(settings.listen_addr);
@@ -91,7 +91,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_nodes_addresses_come_along_and_go_back() {
+    fn a_nodes_addresses_are_migrated_and_rolled_back() {
         let text = r#"{"LocalAddr":"192.0.2.7","RemoteAddr":"192.0.2.1:2377","ListenAddr":"0.0.0.0:2377","AdvertiseAddr":"",
             "DataPathAddr":"","DefaultAddressPool":null,"SubnetSize":0,"DataPathPort":4789,"JoinInProgress":false}"#;
         let mut state: DockerState = serde_json::from_str(text).unwrap();

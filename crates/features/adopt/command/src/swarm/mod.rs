@@ -1,11 +1,11 @@
-//! The host's place in a swarm: the node's identity and, on managers, the raft log. The containers of its tasks stay with
-//! dockerd, which removes them when it stops, and skep's agent makes new ones for the same tasks.
+//! Migrates the host's swarm membership: the node's identity and, on managers, the raft log. Task containers stay with
+//! dockerd, which removes them when it stops, and skep's agent creates new ones for the same tasks.
 //!
 //! ```text
 //! <docker>/swarm           dockerd's files, which stay as they are
 //! <skep>/swarm             made of them, and a member of the swarm from then on
-//! <skep>/adopt/node-moved  skep may have changed the swarm: the way back begins with skep's files
-//! <docker>/swarm.returned  on the way back, made of skep's files; then its files are linked to <docker>/swarm
+//! <skep>/adopt/node-moved  skep may have changed the swarm: the rollback begins with skep's files
+//! <docker>/swarm.returned  during a rollback, made of skep's files; then its files are linked to <docker>/swarm
 //! ```
 
 mod docker_state;
@@ -31,48 +31,55 @@ use crate::host::{Api, Host};
 use crate::journal::Step;
 use crate::part::Part;
 
-/// How long a node may take to reach its swarm before the user is told. With dockerd's managers an election takes 20 s.
+/// How long a node may take to reach its swarm before that is reported. With dockerd's managers an election takes 20 s.
 const CONTACT_TIMEOUT: Duration = Duration::from_secs(60);
-const CONTACT_POLL: Duration = Duration::from_millis(100);
+const CONTACT_POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-/// The part of a move that takes the node of a swarm along.
+/// The part of a migration that covers the swarm node.
 #[derive(Debug)]
 pub struct Swarm {
-    /// Says what is being done.
-    tell: fn(&str),
+    /// Prints a progress message.
+    report: fn(&str),
     /// What unlocks the managers' keys, with autolock.
     unlock_key: Option<Kek>,
 }
 
 impl Swarm {
-    pub fn telling(tell: fn(&str)) -> Self {
+    pub fn reporting(report: fn(&str)) -> Self {
         Self {
-            tell,
+            report,
             unlock_key: None,
         }
     }
 
-    /// Lets this node's tasks go to other nodes, if it is a manager, which alone can have them do that.
+    /// Moves this node's tasks to other nodes if it is a manager. A worker cannot do that.
     fn clear(&self, host: &Host) -> Result<()> {
         match managed_node(&host.dockerd)? {
-            Some(id) => Drain::open(&host.dockerd, self.tell)?.clear(&id, "This host"),
+            Some(id) => Drain::open(&host.dockerd, self.report)?.clear(&id, "This host"),
             None => Ok(()),
         }
     }
 
-    /// Lets this node have tasks again, if it had to let them go for the move.
-    pub fn welcome_tasks(&self, engine: &Api, command: &str) -> Vec<Finding> {
+    /// Activates this node again if it was drained or paused for the migration.
+    pub fn reactivate(&self, engine: &Api, command: &str) -> Vec<Finding> {
         let Ok(Some(id)) = managed_node(engine) else {
             return Vec::new();
         };
-        let told = |error| {
+        let describe = |error| {
             let advice = format!("Run `{command} node update --availability active {id}`.");
-            Finding::stays(format!("This node still takes no tasks: {error}."), advice)
+            Finding::warning(
+                format!("Failed to activate this node, so it gets no tasks: {error}."),
+                advice,
+            )
         };
-        activate(engine, &id).err().map(told).into_iter().collect()
+        activate(engine, &id)
+            .err()
+            .map(describe)
+            .into_iter()
+            .collect()
     }
 
-    /// Asks an engine for the unlock key. It is on no disk, so after a crash the user is asked.
+    /// Fetches the unlock key from an engine. It is never stored, so after a crash the user is prompted.
     fn ask_unlock_key(&mut self, engine: &Api) -> Result<()> {
         let info = engine.get("/info")?;
         if info["Swarm"]["ControlAvailable"] == true {
@@ -115,10 +122,10 @@ impl Swarm {
                 }
                 (Some("locked"), None) => {
                     let advice = format!("Run `{command} swarm unlock`.");
-                    return Ok(vec![Finding::stays("This manager is locked.", advice)]);
+                    return Ok(vec![Finding::warning("This manager is locked.", advice)]);
                 }
                 _ if begun.elapsed() > CONTACT_TIMEOUT => return Ok(vec![out_of_reach(swarm)]),
-                _ => std::thread::sleep(CONTACT_POLL),
+                _ => std::thread::sleep(CONTACT_POLL_INTERVAL),
             }
         }
     }
@@ -129,8 +136,8 @@ impl Part for Swarm {
         let mut findings = survey::survey(host)?;
         let is_member = DockerState::read(&docker_dir(host))?.is_some();
         if is_member && skep_dir(host).join("node.json").exists() {
-            let what = "skep on this host is a node of a swarm already.";
-            findings.push(Finding::hinders(what, "Run `skep swarm leave` first."));
+            let what = "skep on this host is already part of a swarm.";
+            findings.push(Finding::blocker(what, "Run `skep swarm leave` first."));
         }
         Ok(findings)
     }
@@ -152,7 +159,7 @@ impl Part for Swarm {
         let known_as = host.info["Swarm"]["NodeAddr"].as_str().unwrap_or_default();
         node_files::to_skep(&docker, &staged, known_as, kek.as_ref())?;
         if !skep_dir(host).join("node.json").exists() {
-            // What a swarm left that skep was in before.
+            // Leftovers of a swarm that skep was in before.
             remove(&skep_dir(host))?;
         }
         Ok(vec![
@@ -167,7 +174,7 @@ impl Part for Swarm {
     fn after_start(&mut self, skep: &Api) -> Result<Vec<Finding>> {
         let mut findings = self.reach_swarm(skep, "skep")?;
         if findings.is_empty() {
-            findings = self.welcome_tasks(skep, "skep");
+            findings = self.reactivate(skep, "skep");
         }
         Ok(findings)
     }
@@ -195,7 +202,7 @@ impl Part for Swarm {
             // The node has left the swarm since.
             fs::create_dir(&returned).map_err(FileError::on("create", &returned))?;
         }
-        // It takes the place of dockerd's old files, which have forgotten what changed.
+        // It replaces dockerd's old files, which lack the changes made since.
         Ok(vec![Step::Link {
             from: returned,
             to: docker,
@@ -206,7 +213,7 @@ impl Part for Swarm {
         remove(&returned_dir(host))?;
         let mut findings = self.reach_swarm(&host.dockerd, "docker")?;
         if findings.is_empty() {
-            findings = self.welcome_tasks(&host.dockerd, "docker");
+            findings = self.reactivate(&host.dockerd, "docker");
         }
         Ok(findings)
     }
@@ -239,8 +246,8 @@ fn managed_node(engine: &Api) -> Result<Option<String>> {
 
 fn out_of_reach(swarm: &Value) -> Finding {
     let why = swarm["Error"].as_str().filter(|why| !why.is_empty());
-    let why = why.unwrap_or("no manager answers");
-    Finding::stays(
+    let why = why.unwrap_or("no manager responds");
+    Finding::warning(
         format!("This node has not reached its swarm yet: {why}."),
         "See `docker info`.",
     )

@@ -1,6 +1,6 @@
 mod restrictions;
 
-use skep_proxy::table::{Redirect, Rule, Step, Target};
+use skep_proxy::table::{Middleware, Redirect, Rule, Target};
 
 use super::*;
 
@@ -30,14 +30,21 @@ fn sites(services: &[Labelled]) -> Sites {
     read(services, &settings)
 }
 
-/// Port, with TLS or without, steps and the backend's port of each route.
+/// Port, with TLS or without, middlewares and the backend's port of each route.
 fn routes(sites: &Sites) -> Vec<(u16, bool, usize, Option<Option<u16>>)> {
     let backend = |target: &Target| match target {
         Target::Service(name) => Some(sites.backends[name].port),
-        Target::Closed => None,
+        Target::Disabled => None,
     };
     let routes = sites.table.routes.iter();
-    let routes = routes.map(|it| (it.port, it.has_tls, it.steps.len(), backend(&it.target)));
+    let routes = routes.map(|it| {
+        (
+            it.port,
+            it.has_tls,
+            it.middlewares.len(),
+            backend(&it.target),
+        )
+    });
     routes.collect()
 }
 
@@ -49,7 +56,7 @@ fn problems(sites: &Sites) -> Vec<String> {
 }
 
 #[test]
-fn a_name_is_served_with_tls_and_without_it_leads_there() {
+fn a_domain_is_served_over_https_and_http_redirects_to_it() {
     let sites = sites(&[service("shop", &[("skep.http", "shop.example.com")])]);
     assert_eq!(
         routes(&sites),
@@ -67,7 +74,7 @@ fn a_name_is_served_with_tls_and_without_it_leads_there() {
 }
 
 #[test]
-fn people_are_told_the_addresses_of_a_service() {
+fn the_addresses_of_a_service_are_listed() {
     let labels = [
         ("skep.http", "a.example.com/shop,*.example.org"),
         ("skep.tls", "db.example.com:993:5432"),
@@ -83,21 +90,21 @@ fn people_are_told_the_addresses_of_a_service() {
 }
 
 #[test]
-fn a_rule_that_cannot_be_read_closes_the_names_in_it() {
+fn an_invalid_rule_disables_its_domains() {
     let open = ("traefik.http.routers.a.rule", "Host(`a.example`)");
     let guard = (
         "traefik.http.routers.b.rule",
         "Host(`a.example`) && PathPrefx(`/admin`)",
     );
     let sites = sites(&[service("a", &[open, guard])]);
-    let closed = sites
+    let disabled = sites
         .table
         .routes
         .iter()
-        .filter(|route| route.target == Target::Closed);
-    let closed: Vec<_> = closed.map(|route| (route.port, route.priority)).collect();
-    assert_eq!(closed, [(80, u64::MAX), (443, u64::MAX)]);
-    let text = "there is no matcher \"PathPrefx\": it stays closed";
+        .filter(|route| route.target == Target::Disabled);
+    let disabled: Vec<_> = disabled.map(|route| (route.port, route.priority)).collect();
+    assert_eq!(disabled, [(80, u64::MAX), (443, u64::MAX)]);
+    let text = "unknown matcher \"PathPrefx\": the route is disabled";
     assert!(
         problems(&sites)[0].ends_with(text),
         "{:?}",
@@ -106,7 +113,7 @@ fn a_rule_that_cannot_be_read_closes_the_names_in_it() {
 }
 
 #[test]
-fn what_is_not_http_is_told_apart_by_its_name_in_tls() {
+fn tcp_routers_are_selected_by_sni() {
     let sites = sites(&[service(
         "db",
         &[
@@ -138,11 +145,11 @@ fn labels_of_traefik_mean_what_they_meant() {
             ("traefik.http.routers.safe.middlewares", "chain, team@file"),
             (
                 "traefik.http.middlewares.chain.chain.middlewares",
-                "cut@docker,door",
+                "cut@docker,auth",
             ),
             ("traefik.http.middlewares.cut.stripPrefix.prefixes", "/a,/b"),
             (
-                "traefik.http.middlewares.door.basicauth.users",
+                "traefik.http.middlewares.auth.basicauth.users",
                 "eve:$$apr1$$a$$b",
             ),
             (
@@ -153,37 +160,39 @@ fn labels_of_traefik_mean_what_they_meant() {
     )]);
     assert_eq!(problems(&sites), [""; 0]);
     assert_eq!(routes(&sites), [(443, true, 3, Some(Some(8080)))]);
-    let steps = &sites.table.routes[0].steps;
+    let middlewares = &sites.table.routes[0].middlewares;
     assert_eq!(
-        steps[0],
-        Step::StripPrefix(vec!["/a".to_owned(), "/b".to_owned()])
+        middlewares[0],
+        Middleware::StripPrefix(vec!["/a".to_owned(), "/b".to_owned()])
     );
-    let Step::Password { users, .. } = &steps[1] else {
-        panic!("{steps:?}");
+    let Middleware::BasicAuth { users, .. } = &middlewares[1] else {
+        panic!("{middlewares:?}");
     };
     assert_eq!(users, &["eve:$apr1$a$b"]);
-    assert!(matches!(&steps[2], Step::Headers { request, .. } if request[0].value == "a"));
+    assert!(
+        matches!(&middlewares[2], Middleware::Headers { request, .. } if request[0].value == "a")
+    );
 }
 
 #[test]
-fn a_label_that_is_not_understood_never_opens_a_door() {
+fn an_unsupported_label_disables_its_route() {
     let rule = ("traefik.http.routers.a.rule", "Host(`a.example`)");
     let web = ("traefik.http.routers.a.entrypoints", "web");
     for (label, value, problem) in [
         (
             "traefik.http.routers.a.midlewares",
             "login",
-            "\"midlewares\" is not understood: it stays closed",
+            "\"midlewares\" is not supported: the route is disabled",
         ),
         (
             "traefik.http.routers.a.middlewares",
             "login@file",
-            "there is no middleware \"login@file\": it stays closed",
+            "middleware \"login@file\" not found: the route is disabled",
         ),
         (
             "traefik.http.routers.a.middlewares",
             "odd",
-            "middleware \"odd\": basicauth.userz is not understood: it stays closed",
+            "middleware \"odd\": basicauth.userz is not supported: the route is disabled",
         ),
     ] {
         let odd = ("traefik.http.middlewares.odd.basicauth.userz", "x");
@@ -193,7 +202,7 @@ fn a_label_that_is_not_understood_never_opens_a_door() {
         let problems = problems(&sites);
         assert!(problems[0].ends_with(problem), "{problems:?}");
     }
-    // Nobody asked for a database to be served.
+    // A service without a router label is not exposed.
     let database = service("db", &[("traefik.docker.network", "front")]);
     assert_eq!(routes(&sites(&[database])), []);
     let enabled = service("a", &[rule, ("traefik.enable", "yes")]);
@@ -201,7 +210,7 @@ fn a_label_that_is_not_understood_never_opens_a_door() {
 }
 
 #[test]
-fn names_that_two_services_define_differently_belong_to_nobody() {
+fn conflicting_definitions_disable_a_middleware() {
     let router = |name: &str, prefix: &str| {
         let rule = format!("Host(`{name}`)");
         service(
@@ -284,12 +293,12 @@ fn older_labels_and_caddy_s_are_read_too() {
     assert!(routes(&sites).iter().all(|route| route.3.is_none()));
     assert_eq!(
         problems(&sites),
-        ["caddy.basic_auth: it is not understood: the site stays closed"]
+        ["caddy.basic_auth: unsupported directive: the site is disabled"]
     );
 }
 
 #[test]
-fn no_label_is_too_odd_to_be_read() {
+fn no_label_causes_a_panic() {
     for seed in fuzz::seeds() {
         for length in 0..=seed.len() {
             fuzz::sites(&seed[..length]);

@@ -1,5 +1,5 @@
-//! What Traefik's own service in the swarm knows: its entry points, its authority, and who takes part. It goes on
-//! counting when that service is scaled to 0.
+//! Reads the configuration of Traefik's own service in the swarm: entry points, ACME account, and which services it
+//! exposes. It still applies when that service is scaled to 0.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -29,7 +29,7 @@ pub(super) struct Arguments {
     pub files: Vec<(String, String)>,
     /// Ids of services by name.
     services: BTreeMap<String, String>,
-    /// Whose `X-Forwarded-…` headers count, by entry point.
+    /// Trusted proxies, by entry point.
     trusted: BTreeMap<String, Vec<String>>,
     /// Entry points at which connections begin with the PROXY protocol.
     proxied: Vec<String>,
@@ -51,7 +51,7 @@ impl Arguments {
             proxied: Vec::new(),
         };
         let proxies: Vec<&Labelled> = services.iter().filter(|it| is_proxy(it)).collect();
-        // Clients do not reach one that publishes nothing, beside one that has port 80 or 443.
+        // A Traefik that publishes nothing is internal if another one has port 80 or 443.
         let has_outer = proxies.iter().any(|it| has_web_port(it));
         let (inner, outer): (Vec<&Labelled>, Vec<&Labelled>) = proxies
             .into_iter()
@@ -71,7 +71,7 @@ impl Arguments {
         }
         let all_ports: BTreeSet<u16> = outer.iter().flat_map(|it| ports(it)).collect();
         for service in outer {
-            // Its settings count wherever another Traefik is not in charge.
+            // Its settings apply on all ports that no other Traefik has.
             let ports = Ports::Except(&all_ports - &ports(service));
             let taken =
                 given(service).and_then(|given| arguments.take(service, &given, &ports, builder));
@@ -137,7 +137,7 @@ impl Arguments {
                     .disable(covered, Scope::Everything, reason);
             }
         }
-        self.lead_on(given);
+        self.resolve_redirects(given);
         let files = dynamic_files(service, given)?.into_iter();
         self.files
             .extend(files.map(|file| (service.id.clone(), file)));
@@ -210,8 +210,8 @@ impl Arguments {
         Ok(())
     }
 
-    /// Resolves which port each redirection of an entry point leads to; those without one have none.
-    fn lead_on(&mut self, given: &BTreeMap<String, String>) {
+    /// Resolves the target port of each entry point's redirect, and drops redirects without a target.
+    fn resolve_redirects(&mut self, given: &BTreeMap<String, String>) {
         let ports: BTreeMap<String, u16> = self
             .entry_points
             .0
@@ -234,7 +234,7 @@ impl Arguments {
         }
     }
 
-    /// Has the ports served as Traefik's entry points are.
+    /// Configures the proxy's ports like Traefik's entry points.
     pub fn open_entries(&self, builder: &mut Builder) {
         for (name, point) in &self.entry_points.0 {
             let trusted = self.trusted.get(name).into_iter().flatten();
@@ -250,7 +250,7 @@ impl Arguments {
         }
     }
 
-    /// The service that another one of its stack, or anybody, knows by this name.
+    /// Looks a service up by name, first in the stack of `near`, then in the whole swarm.
     pub fn service_named(&self, near: &Labelled, name: &str) -> Option<&str> {
         let in_stack = near
             .labels
@@ -271,8 +271,8 @@ fn ports(service: &Labelled) -> BTreeSet<u16> {
     }
 }
 
-/// Where clients reach a port of Traefik's container: where it is published. One that is not stays inside. If none is,
-/// somebody has taken them off to make room, or it has the host's network.
+/// The published port of a port in Traefik's container, or 0. If no port is published, the user has removed them to
+/// free them for the proxy, or Traefik uses the host's network.
 fn outside(service: &Labelled, port: u16) -> u16 {
     let published = service.published.get(&port).copied();
     let is_usual = service.published.is_empty() && [HTTP, HTTPS].contains(&port);

@@ -69,7 +69,7 @@ fn restrict(file: &Value, entry_points: &EntryPoints, restrictions: &mut Restric
     }
 }
 
-/// None: it may take anything. TCP routers go before all HTTP routers.
+/// `None`: it may match anything. TCP routers take precedence over all HTTP routers.
 fn scope_of_router(protocol: &str, keys: &Keys) -> Option<Scope> {
     let text = keys.get("rule")?;
     if protocol == "tcp" {
@@ -101,7 +101,7 @@ fn define_middlewares(
     builder: &mut Builder,
 ) {
     for (name, mut keys) in members(file, "http", "middlewares") {
-        // Names without a place are those of the same file.
+        // A name without a provider refers to the same file.
         if let Some(chain) = keys.get_mut("chain.middlewares") {
             let names = list(chain).into_iter();
             let names = names.map(|name| match name.contains('@') {
@@ -115,7 +115,7 @@ fn define_middlewares(
             builder.problem_of(
                 service_id,
                 &name,
-                "two files define it differently: nobody gets it",
+                "two files define it differently, so it is disabled",
             );
         }
     }

@@ -1,20 +1,20 @@
-//! Where requests go: ports of services, and how their tasks are spoken to.
+//! Parses Traefik's services: backend ports and load balancer options.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use skep_proxy::table::{Check, Scheme, Service, Sticky};
+use skep_proxy::table::{HealthCheck, Scheme, Service, Sticky};
 
 use super::tree::{Keys, Tree};
 use super::{boolean, duration_ms, reference};
 use crate::builder::Builder;
 use crate::{Backend, Labelled};
 
-/// Traefik's name of the cookie is a hash; ours only has to stay the same.
+/// Traefik's cookie name is a hash; skep's only has to be stable.
 const COOKIE: &str = "skep_task";
 const CHECK_INTERVAL_MS: u64 = 30_000;
 const CHECK_TIMEOUT_MS: u64 = 5_000;
 
-/// By name. None: nobody can use it, because it is not understood or two services differ on it.
+/// By name. `None`: disabled, because it is not supported or two services define it differently.
 #[derive(Debug, Default)]
 pub(super) struct Services(BTreeMap<String, Option<(Backend, Service)>>);
 
@@ -65,13 +65,13 @@ impl Services {
             _ => {
                 *known = None;
                 let label = format!("traefik.http.services.{name}");
-                let text = "another service defines it differently: nobody gets it";
+                let text = "another service defines it differently, so it is disabled";
                 builder.problem(service, &label, text);
             }
         }
     }
 
-    /// Puts a service into the table; its name there.
+    /// Adds a service to the table, and returns its name there.
     pub fn serve(&self, name: &str, builder: &mut Builder) -> Option<String> {
         let (backend, spec) = self.0.get(&reference(name))?.as_ref()?;
         let name = format!("{}@traefik", reference(name));
@@ -80,7 +80,7 @@ impl Services {
     }
 }
 
-pub(super) fn usual_cookie() -> Sticky {
+pub(super) fn default_cookie() -> Sticky {
     Sticky {
         cookie: COOKIE.to_owned(),
         is_secure: false,
@@ -88,11 +88,11 @@ pub(super) fn usual_cookie() -> Sticky {
     }
 }
 
-/// What a service's keys say; else the key that is wrong, and why.
+/// Parses a service's keys. The error has the invalid key and the reason.
 fn read(keys: &Keys) -> Result<(Option<u16>, Service), (String, String)> {
     let mut port = None;
     let mut service = Service::default();
-    let mut check = Check {
+    let mut check = HealthCheck {
         path: String::new(),
         interval_ms: CHECK_INTERVAL_MS,
         timeout_ms: CHECK_TIMEOUT_MS,
@@ -101,44 +101,44 @@ fn read(keys: &Keys) -> Result<(Option<u16>, Service), (String, String)> {
     for (key, value) in keys {
         let wrong = |text: &str| (key.clone(), format!("{value:?} {text}"));
         let is_true = || boolean(value).ok_or_else(|| wrong("is neither true nor false"));
-        let millis = || duration_ms(value).ok_or_else(|| wrong("is no duration"));
+        let millis = || duration_ms(value).ok_or_else(|| wrong("is not a duration"));
         let Some(key) = key.strip_prefix("loadbalancer.") else {
-            return Err(wrong("belongs to a kind of service that is not served"));
+            return Err(wrong("belongs to an unsupported type of service"));
         };
         match key {
             "server.port" => {
                 let number = value.trim().parse().ok().filter(|port| *port != 0);
-                port = Some(number.ok_or_else(|| wrong("is no port"))?);
+                port = Some(number.ok_or_else(|| wrong("is not a valid port"))?);
             }
             "server.scheme" => {
                 service.scheme = match value.to_ascii_lowercase().as_str() {
                     "http" => Scheme::Http,
                     "https" => Scheme::Https,
                     "h2c" => Scheme::H2c,
-                    _ => return Err(wrong("is no scheme: http, https or h2c")),
+                    _ => return Err(wrong("is not a valid scheme: use http, https or h2c")),
                 };
             }
             "passhostheader" => service.hides_host = !is_true()?,
-            // Traefik takes the first one for nothing; whoever writes it means the cookie.
+            // Traefik ignores the first one, but a user who writes it means the cookie.
             "sticky" | "sticky.cookie" => {
                 if is_true()? {
-                    sticky.get_or_insert_with(usual_cookie);
+                    sticky.get_or_insert_with(default_cookie);
                 }
             }
             "sticky.cookie.name" => sticky
-                .get_or_insert_with(usual_cookie)
+                .get_or_insert_with(default_cookie)
                 .cookie
                 .clone_from(value),
             "sticky.cookie.secure" => {
-                sticky.get_or_insert_with(usual_cookie).is_secure = is_true()?
+                sticky.get_or_insert_with(default_cookie).is_secure = is_true()?
             }
             "sticky.cookie.httponly" => {
-                sticky.get_or_insert_with(usual_cookie).is_http_only = is_true()?
+                sticky.get_or_insert_with(default_cookie).is_http_only = is_true()?
             }
             "healthcheck.path" => check.path.clone_from(value),
             "healthcheck.interval" => check.interval_ms = millis()?,
             "healthcheck.timeout" => check.timeout_ms = millis()?,
-            // They change nothing of what is served, or only how fast.
+            // These do not change what is served, or only how fast.
             "sticky.cookie.samesite"
             | "sticky.cookie.path"
             | "sticky.cookie.maxage"
@@ -149,7 +149,7 @@ fn read(keys: &Keys) -> Result<(Option<u16>, Service), (String, String)> {
             | "strategy"
             | "server.weight"
             | "serverstransport" => {}
-            _ => return Err(wrong("is not understood")),
+            _ => return Err(wrong("is not supported")),
         }
     }
     service.sticky = sticky;

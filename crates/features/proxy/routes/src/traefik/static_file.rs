@@ -1,5 +1,5 @@
-//! What a Traefik in the swarm is set up with: arguments, variables, and the file that says the same. A file that it
-//! may have and that cannot be read is an error.
+//! Reads the static configuration of a Traefik in the swarm: arguments, environment variables and file. A file that may
+//! exist but cannot be read is an error.
 
 use super::file::{flatten, get, parse};
 use super::tree::Keys;
@@ -9,7 +9,7 @@ use crate::builder::{HTTP, HTTPS};
 /// Where Traefik looks for its file if no argument says it, in its order.
 const FOLDERS: [&str; 3] = ["/etc/traefik", "/root/.config", ""];
 const EXTENSIONS: [&str; 3] = ["toml", "yaml", "yml"];
-/// Files beside the dynamic configuration that are none.
+/// Files beside the dynamic configuration that are not part of it.
 const OTHER_EXTENSIONS: [&str; 7] = ["cer", "crt", "htpasswd", "json", "key", "log", "pem"];
 /// Variables of other sections are harmless or the user's own, as `TRAEFIK_DOMAIN` is.
 const VARIABLES: [&str; 4] = [
@@ -27,7 +27,7 @@ pub(super) fn is_proxy(service: &Labelled) -> bool {
     let is_set_up_as_one = has_web_port(service)
         || variables(service).next().is_some()
         || service.arguments.iter().any(names_file)
-        || usual_paths().any(has_file);
+        || default_paths().any(has_file);
     name.split([':', '@']).next() == Some("traefik")
         || crate::is_traefik("", &service.arguments)
         || crate::is_traefik(&service.image, &[]) && is_set_up_as_one
@@ -47,7 +47,7 @@ pub(super) fn given(service: &Labelled) -> Result<Keys, String> {
     given.extend(arguments(&service.arguments)?);
     let is_there = |path: &String| paths(service).any(|has| is_within(path, &has));
     let named = given.get("configfile").map(|path| absolute(path));
-    if let Some(path) = named.or_else(|| usual_paths().find(is_there)) {
+    if let Some(path) = named.or_else(|| default_paths().find(is_there)) {
         let file = parse(read(service, &path)?).map_err(|error| format!("file {path}: {error}"))?;
         // `redis: {}` turns a provider on, and has no key below it.
         let providers = get(&file, "providers").and_then(|it| it.as_object());
@@ -97,7 +97,7 @@ pub(super) fn dynamic_files(service: &Labelled, given: &Keys) -> Result<Vec<Stri
 
 fn read<'a>(service: &'a Labelled, path: &str) -> Result<&'a str, String> {
     if path.ends_with(".toml") && paths(service).any(|has| has == path) {
-        return Err(format!("file {path} is TOML, and only YAML is read"));
+        return Err(format!("file {path} is TOML, and only YAML is supported"));
     }
     if let Some((_, text)) = service.files.iter().find(|(at, _)| absolute(at) == path) {
         return Ok(text);
@@ -167,7 +167,7 @@ fn variables(service: &Labelled) -> impl Iterator<Item = (String, String)> {
     variables.filter(|(key, _)| VARIABLES.iter().any(|start| key.starts_with(start)))
 }
 
-fn usual_paths() -> impl Iterator<Item = String> {
+fn default_paths() -> impl Iterator<Item = String> {
     let files = |folder: &str| EXTENSIONS.map(|extension| format!("{folder}/traefik.{extension}"));
     FOLDERS.into_iter().flat_map(files)
 }

@@ -1,4 +1,4 @@
-//! TCP routers: what is told apart by its name in TLS, or has a port of its own.
+//! Parses Traefik's TCP routers, which are selected by SNI or have a port of their own.
 
 use std::collections::BTreeSet;
 
@@ -8,19 +8,19 @@ use super::arguments::Arguments;
 use super::tree::{Keys, Tree};
 use super::{boolean, list, rule};
 use crate::builder::Builder;
-use crate::names::authority;
+use crate::domains::issuer;
 use crate::{Backend, Labelled};
 
 pub(super) fn read(service: &Labelled, tree: &Tree, arguments: &Arguments, builder: &mut Builder) {
     for (name, keys) in &tree.streams.routers {
         if let Err((key, error)) = router(service, tree, name, keys, arguments, builder) {
             let label = format!("traefik.tcp.routers.{name}.{key}");
-            builder.problem(service, &label, format!("{error}: it stays closed"));
+            builder.problem(service, &label, format!("{error}: the route is disabled"));
         }
     }
 }
 
-type Wrong = (&'static str, String);
+type LabelError = (&'static str, String);
 
 fn router(
     service: &Labelled,
@@ -29,7 +29,7 @@ fn router(
     keys: &Keys,
     arguments: &Arguments,
     builder: &mut Builder,
-) -> Result<(), Wrong> {
+) -> Result<(), LabelError> {
     const KNOWN: [&str; 7] = [
         "rule",
         "entrypoints",
@@ -40,17 +40,17 @@ fn router(
         "priority",
     ];
     if let Some(unknown) = keys.keys().find(|key| !KNOWN.contains(&key.as_str())) {
-        return Err(("rule", format!("{unknown:?} is not understood")));
+        return Err(("rule", format!("{unknown:?} is not supported")));
     }
     let is_true = |key: &str| keys.get(key).and_then(|value| boolean(value)) == Some(true);
     let has_tls = keys.keys().any(|key| key.starts_with("tls"));
-    let is_passed_on = is_true("tls.passthrough");
+    let is_passthrough = is_true("tls.passthrough");
     let text = keys
         .get("rule")
         .ok_or(("rule", "it is missing".to_owned()))?;
     let hosts = hosts(text).map_err(|error| ("rule", error))?;
     if !has_tls && hosts.iter().any(Option::is_some) {
-        let error = "without TLS a client names nobody: HostSNI(`*`) is needed";
+        let error = "there is no SNI without TLS: use HostSNI(`*`)";
         return Err(("rule", error.to_owned()));
     }
     let port = port(tree, keys)?;
@@ -68,7 +68,7 @@ fn router(
         let missing = || {
             (
                 "entrypoints",
-                format!("clients reach no entry point {point:?}"),
+                format!("entry point {point:?} is unknown or not published"),
             )
         };
         let outer = known.ok_or_else(missing)?.port;
@@ -77,19 +77,19 @@ fn router(
                 name: format!("{name}@traefik"),
                 port: outer,
                 host: host.clone(),
-                ends_tls: has_tls && !is_passed_on,
+                ends_tls: has_tls && !is_passthrough,
                 target: Target::Service(target.clone()),
             });
         }
     }
-    for host in hosts.iter().flatten().filter(|_| !is_passed_on) {
-        builder.certificate(&[host], authority(host));
+    for host in hosts.iter().flatten().filter(|_| !is_passthrough) {
+        builder.certificate(&[host], issuer(host));
     }
     Ok(())
 }
 
 /// The port of the router's service, if a label names one.
-fn port(tree: &Tree, keys: &Keys) -> Result<Option<u16>, Wrong> {
+fn port(tree: &Tree, keys: &Keys) -> Result<Option<u16>, LabelError> {
     let services = &tree.streams.services;
     let keys = match keys.get("service") {
         Some(name) => services.get(&super::reference(name)),
@@ -98,10 +98,10 @@ fn port(tree: &Tree, keys: &Keys) -> Result<Option<u16>, Wrong> {
     let port = keys.and_then(|keys| keys.get("loadbalancer.server.port"));
     let port = port.map(|port| port.trim().parse::<u16>());
     port.transpose()
-        .map_err(|_| ("service", "its port is no number".to_owned()))
+        .map_err(|_| ("service", "its port is not a number".to_owned()))
 }
 
-/// ``HostSNI(`a`) || HostSNI(`b`)``. None: anybody.
+/// ``HostSNI(`a`) || HostSNI(`b`)``. `None` matches any client.
 pub(super) fn hosts(text: &str) -> Result<Vec<Option<String>>, String> {
     if text
         .replace([' ', '"', '`'], "")
@@ -113,7 +113,7 @@ pub(super) fn hosts(text: &str) -> Result<Vec<Option<String>>, String> {
     let rule = rule::parse(&as_http)?;
     let host = |rule: &Rule| match rule {
         Rule::Host(name) => Ok(Some(name.clone())),
-        _ => Err("only HostSNI is served".to_owned()),
+        _ => Err("only HostSNI is supported".to_owned()),
     };
     match &rule {
         Rule::Any(rules) => rules.iter().map(host).collect(),

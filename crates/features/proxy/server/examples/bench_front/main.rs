@@ -1,10 +1,11 @@
-//! What the front door costs, beside nginx and haproxy in the same run, and Traefik if it is installed: small answers over
-//! TLS, new connections, the time that a request takes longer, and memory. All ask the same server behind them.
+//! Benchmarks the reverse proxy against nginx, haproxy and, if installed, Traefik in the same run: small responses over
+//! TLS, new connections, added latency, and memory. All use the same backend.
 //!
-//! The door is that of the program as packages ship it, or the one in this program where that is not built. A swarm of the
-//! shipped program, or of `SKEP_PROGRAM`, shows how soon a new name answers. `SKEP_BENCH_QUICK=1` only shows that it runs.
+//! The proxy is the one in the packaged binary, or the one in this program if that is not built. A swarm of the
+//! packaged binary, or of `SKEP_PROGRAM`, measures how soon a new domain is served. `SKEP_BENCH_QUICK=1` only checks
+//! that it runs.
 
-#![allow(clippy::print_stdout, clippy::print_stderr)] // figures are for a terminal
+#![allow(clippy::print_stdout, clippy::print_stderr)] // results are for a terminal
 
 mod names;
 mod proxies;
@@ -17,7 +18,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result};
 
-use proxies::{Place, Proxy};
+use proxies::{Fixture, Proxy};
 
 const ROWS: [&str; 7] = [
     "answers a second, 64 kept connections",
@@ -40,7 +41,7 @@ struct Size {
 fn main() -> Result<()> {
     if std::env::args()
         .nth(1)
-        .is_some_and(|first| first == proxies::DOOR)
+        .is_some_and(|first| first == proxies::PROXY_ARGUMENT)
     {
         return Ok(skep_proxy::run("bench")?);
     }
@@ -57,16 +58,16 @@ fn main() -> Result<()> {
     let shipped = std::env::current_exe()?.with_file_name("../../dist/skep");
     let shipped = shipped.canonicalize().ok();
     if shipped.is_none() {
-        eprintln!("the profile dist is not built: the door is the one in this program");
+        eprintln!("the profile dist is not built: using the proxy in this program");
     }
-    let place = Place::new()?;
+    let fixture = Fixture::new()?;
     let mut proxies = vec![
-        Proxy::skep(&place, shipped.as_deref())?,
-        Proxy::nginx(&place)?,
-        Proxy::haproxy(&place)?,
+        Proxy::skep(&fixture, shipped.as_deref())?,
+        Proxy::nginx(&fixture)?,
+        Proxy::haproxy(&fixture)?,
     ];
-    proxies.extend(Proxy::traefik(&place)?);
-    let columns = measure(&place, &proxies, &size)?;
+    proxies.extend(Proxy::traefik(&fixture)?);
+    let columns = measure(&fixture, &proxies, &size)?;
     let names = proxies.iter().map(|proxy| format!("{:>10}", proxy.name));
     println!("{:<42}{}", "what", names.collect::<String>());
     for (row, what) in ROWS.iter().enumerate() {
@@ -88,11 +89,11 @@ fn main() -> Result<()> {
 }
 
 /// For each proxy its values, in the order of [`ROWS`].
-fn measure(place: &Place, proxies: &[Proxy], size: &Size) -> Result<Vec<Vec<f64>>> {
+fn measure(fixture: &Fixture, proxies: &[Proxy], size: &Size) -> Result<Vec<Vec<f64>>> {
     let idle: Vec<f64> = proxies.iter().map(|it| pss_mb(&it.processes())).collect();
     let mut rounds = vec![Vec::new(); proxies.len()];
     for _ in 0..size.rounds {
-        let direct = wrk(&format!("http://{}/", place.server), 1, size.seconds)?;
+        let direct = wrk(&format!("http://{}/", fixture.server), 1, size.seconds)?;
         for (proxy, rounds) in proxies.iter().zip(&mut rounds) {
             let url = format!("https://{}/", proxy.address);
             let before = processor_us(&proxy.processes());
@@ -176,7 +177,7 @@ fn micros(text: &str) -> Result<f64> {
     Ok(text[..end].parse::<f64>()? * factor)
 }
 
-/// Waits until somebody listens there.
+/// Waits until the address accepts connections.
 fn await_listener(address: SocketAddr) -> Result<()> {
     let late = Instant::now() + Duration::from_secs(10);
     while let Err(error) = TcpStream::connect(address) {

@@ -1,4 +1,4 @@
-//! A client of HTTPS that takes any certificate, and can hold many connections.
+//! An HTTPS client that accepts any certificate and can hold many connections.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -16,7 +16,7 @@ use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
 /// Connections that are made at a time.
-const AT_ONCE: usize = 32;
+const CONCURRENCY: usize = 32;
 
 /// This process and those that it starts may have as many open files as the machine allows.
 pub fn allow_many_files() {
@@ -32,13 +32,13 @@ pub struct Open {
     _runtime: Runtime,
 }
 
-/// Opens that many, each of which has had an answer.
+/// Opens that many, each of which has had a response.
 pub fn open(address: SocketAddr, count: usize) -> Result<Open> {
     let runtime = runtime()?;
     let connections = runtime.block_on(async {
         let mut connections = Vec::new();
         while connections.len() < count {
-            let batch = (0..AT_ONCE.min(count - connections.len()))
+            let batch = (0..CONCURRENCY.min(count - connections.len()))
                 .map(|_| tokio::spawn(ask(address, crate::proxies::NAME.to_owned())));
             for asked in batch.collect::<Vec<_>>() {
                 connections.push(asked.await??);
@@ -57,21 +57,21 @@ fn runtime() -> Result<Runtime> {
     Ok(builder.enable_all().build()?)
 }
 
-/// How many clients a second get an answer that were never there before.
+/// Requests per second from new clients, each with a full handshake.
 pub fn handshakes(address: SocketAddr, time: Duration) -> Result<f64> {
     let started = Instant::now();
     let client = move || async move {
         let mut count = 0_u32;
         while started.elapsed() < time {
             let stream = ask(address, crate::proxies::NAME.to_owned()).await?;
-            // Or this machine would run out of ports.
+            // Otherwise this machine would run out of ports.
             socket2::SockRef::from(stream.get_ref().0).set_linger(Some(Duration::ZERO))?;
             count += 1;
         }
         anyhow::Ok(count)
     };
     runtime()?.block_on(async {
-        let clients: Vec<_> = (0..AT_ONCE).map(|_| tokio::spawn(client())).collect();
+        let clients: Vec<_> = (0..CONCURRENCY).map(|_| tokio::spawn(client())).collect();
         let mut count = 0;
         for client in clients {
             count += client.await??;
@@ -115,10 +115,10 @@ async fn ask(address: SocketAddr, name: String) -> Result<TlsStream<TcpStream>> 
     ensure!(has_name, "the certificate is not that of {name}");
     let request = format!("GET / HTTP/1.1\r\nHost: {name}\r\n\r\n");
     stream.write_all(request.as_bytes()).await?;
-    let mut answer = vec![0; 1_024];
-    let length = stream.read(&mut answer).await?;
-    let answer = String::from_utf8_lossy(&answer[..length]).into_owned();
-    ensure!(answer.starts_with("HTTP/1.1 200"), "{answer}");
+    let mut response = vec![0; 1_024];
+    let length = stream.read(&mut response).await?;
+    let response = String::from_utf8_lossy(&response[..length]).into_owned();
+    ensure!(response.starts_with("HTTP/1.1 200"), "{response}");
     Ok(stream)
 }
 

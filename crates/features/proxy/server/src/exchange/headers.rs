@@ -3,7 +3,7 @@
 use http::request::Parts;
 use http::{HeaderMap, HeaderName, HeaderValue, Version, header};
 
-use crate::visit::forwarded;
+use crate::context::forwarded;
 
 /// Runs before rules and middlewares, so that `Connection` cannot name a header that one of them sets. A request for an
 /// upgrade stays one: rules look for WebSockets by these headers.
@@ -18,10 +18,10 @@ pub(super) fn normalize(parts: &mut Parts) {
     join_cookies(&mut parts.headers);
 }
 
-/// The protocol that the client wants to go on with, if it may.
+/// The protocol that the client wants to upgrade to, if that is allowed.
 pub(super) fn upgrade(parts: &Parts) -> Option<HeaderValue> {
     let upgrade = parts.headers.get(header::UPGRADE).cloned();
-    // A task that took up HTTP/2 here would be asked past all routes.
+    // A task that upgraded to HTTP/2 here would get requests that bypass all routes.
     let is_http2 = |protocol: &HeaderValue| {
         let protocol = protocol.as_bytes().to_ascii_lowercase();
         protocol.windows(2).any(|letters| letters == b"h2")
@@ -29,14 +29,14 @@ pub(super) fn upgrade(parts: &Parts) -> Option<HeaderValue> {
     upgrade.filter(|it| parts.version == Version::HTTP_11 && !is_http2(it))
 }
 
-/// Headers that belong to one connection (RFC 9110, 7.6.1).
+/// Removes hop-by-hop headers (RFC 9110, 7.6.1).
 pub(super) fn drop_hop_headers(headers: &mut HeaderMap) {
     let named = headers.get_all(header::CONNECTION).iter();
     let named: Vec<HeaderName> = named
         .filter_map(|value| value.to_str().ok())
         .flat_map(|value| value.split(','))
         .filter_map(|name| name.trim().parse().ok())
-        // A client cannot remove what a load balancer in front says about it.
+        // A client cannot remove a load balancer's forwarding headers.
         .filter(|name| !forwarded(name))
         .collect();
     for name in named {
@@ -51,7 +51,7 @@ pub(super) fn drop_hop_headers(headers: &mut HeaderMap) {
     ] {
         headers.remove(name);
     }
-    // gRPC says by it that it reads trailers.
+    // gRPC uses it to announce that it reads trailers.
     if headers
         .get(header::TE)
         .is_some_and(|value| value != "trailers")

@@ -1,0 +1,385 @@
+//! Rollback of containers, volumes and networks. Changes since the migration are written to dockerd's files while it is
+//! stopped, and new objects are created through its API.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::io::ErrorKind;
+use std::path::{Path, PathBuf};
+
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use skep_engine::adopted::{AdoptedContainer, AdoptedVolume};
+use skep_files::FileError;
+
+use super::contents::{self, Contents};
+use super::docker::{DockerContainer, TASK};
+use super::layers::WritableLayers;
+use super::new_containers::{creation, text};
+use super::{connections, logs, networks, survey, volumes};
+use crate::copies::{self, Form, Source};
+use crate::error::{AdoptError, Result};
+use crate::finding::Finding;
+use crate::host::{Api, Host};
+use crate::journal::Step;
+use crate::{step, tree};
+
+/// A snapshot of skep's objects, from its API.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub struct SkepObjects {
+    pub containers: Vec<Value>,
+    pub volumes: Vec<Value>,
+    pub networks: Vec<Value>,
+}
+
+impl SkepObjects {
+    /// Asks skep.
+    pub fn of(skep: &Api) -> Result<Self> {
+        let list = |value: &Value| value.as_array().cloned().unwrap_or_default();
+        let mut containers = Vec::new();
+        for container in list(&skep.get("/containers/json?all=1")?) {
+            // The swarm makes new ones.
+            if container["Labels"][TASK].is_string() {
+                continue;
+            }
+            let id = container["Id"].as_str().unwrap_or_default();
+            containers.push(skep.get(&format!("/containers/{id}/json"))?);
+        }
+        let networks = list(&skep.get("/networks")?);
+        let is_own = |it: &Value| it["Scope"] == "local" && it["Name"] != "docker_gwbridge";
+        Ok(Self {
+            containers,
+            volumes: list(&skep.get("/volumes")?["Volumes"]),
+            networks: networks.into_iter().filter(is_own).collect(),
+        })
+    }
+
+    /// Names of volumes, ids of everything else.
+    pub fn keys(&self) -> BTreeSet<String> {
+        let ids = self.containers.iter().chain(&self.networks);
+        let ids = ids.map(|it| text(it, "Id"));
+        let names = self.volumes.iter().map(|it| text(it, "Name"));
+        ids.chain(names).map(str::to_owned).collect()
+    }
+
+    /// The same, with the containers that ran in `before` marked as running.
+    pub(crate) fn running_as_in(mut self, before: &Self) -> Self {
+        let ran = before.running();
+        for container in &mut self.containers {
+            if ran.contains(text(container, "Id")) {
+                container["State"]["Running"] = json!(true);
+            }
+        }
+        self
+    }
+
+    /// Ids of the containers that run.
+    pub fn running(&self) -> BTreeSet<String> {
+        let running = self.containers.iter().filter(|it| runs(it));
+        running.map(|it| text(it, "Id").to_owned()).collect()
+    }
+}
+
+/// The state of a rollback.
+#[derive(Debug)]
+pub struct Rollback {
+    /// What skep had when it was stopped.
+    pub now: SkepObjects,
+    /// What it had before the migration: that stays.
+    pub own: BTreeSet<String>,
+    /// Containers that are to be started by dockerd, by their ids there.
+    pub to_start: Vec<String>,
+}
+
+fn runs(container: &Value) -> bool {
+    container["State"]["Running"] == true
+}
+
+impl Rollback {
+    /// Fails if a record of dockerd's that [`Rollback::steps`] needs cannot be read.
+    pub(crate) fn check_records(host: &Host) -> Result<()> {
+        WritableLayers::of(host)?;
+        DockerContainer::all(&host.docker)?;
+        volumes::all(host).map(drop)
+    }
+
+    /// The steps that update the objects dockerd already knows. Both engines are stopped.
+    pub fn steps(&self, host: &Host) -> Result<Vec<Step>> {
+        let mut steps = Vec::new();
+        let (layers, contents) = (WritableLayers::of(host)?, Contents::of(host)?);
+        for container in DockerContainer::all(&host.docker)? {
+            if survey::reason_to_stay(&container).is_some() {
+                continue;
+            }
+            let id = &container.record.id;
+            let mut all = self.now.containers.iter();
+            let Some(now) = all.find(|it| text(it, "Id") == id) else {
+                steps.extend(removal(host, &container, &layers)?);
+                continue;
+            };
+            steps.extend(changes(&container, now)?);
+            steps.extend(logs::steps_back(&contents, &container.folder, id)?);
+        }
+        for volume in volumes::all(host)? {
+            let is_here = |it: &Value| text(it, "Name") == volume.name;
+            let folder = match step::aside(&volume.folder(host)) {
+                kept if kept.exists() => kept,
+                _ => volume.folder(host),
+            };
+            if volume.is_local() && folder.exists() && !self.now.volumes.iter().any(is_here) {
+                steps.push(aside(host, &folder));
+            }
+        }
+        Ok(steps)
+    }
+
+    /// Creates the new objects in the running dockerd. Returns findings for those that stay with skep.
+    pub fn hand_over(&mut self, host: &Host) -> Result<Vec<Finding>> {
+        let mut findings = Vec::new();
+        let known = host.dockerd.get("/networks")?;
+        let known: BTreeSet<&str> = known
+            .as_array()
+            .into_iter()
+            .flatten()
+            .map(|it| text(it, "Name"))
+            .collect();
+        let now = self.now.clone();
+        let is_new = |key: &str| !self.own.contains(key);
+        for network in now.networks.iter().filter(|it| is_new(text(it, "Id"))) {
+            let name = text(network, "Name");
+            if !known.contains(name) {
+                let made = host.dockerd.post("/networks/create", network);
+                findings.extend(refusal("Network", name, made.err()));
+            }
+        }
+        for volume in now.volumes.iter().filter(|it| is_new(text(it, "Name"))) {
+            let name = text(volume, "Name");
+            findings.extend(refusal("Volume", name, give_volume(host, volume).err()));
+        }
+        let there = DockerContainer::all(&host.docker)?;
+        let there: BTreeSet<&str> = there.iter().map(|it| it.record.id.as_str()).collect();
+        for container in &now.containers {
+            let id = text(container, "Id");
+            let name = text(container, "Name").trim_start_matches('/');
+            if there.contains(id) {
+                let connected = connections::restore(host, container);
+                findings.extend(connected.err().map(|why| {
+                    let what =
+                        format!("Failed to update the networks of container {name}, which are as before the migration: {why}.");
+                    Finding::warning(what, "Use docker network connect and disconnect")
+                }));
+                self.to_start.extend(runs(container).then(|| id.to_owned()));
+                continue;
+            }
+            // A container with --rm was removed when it stopped.
+            if self.own.contains(id) || container["HostConfig"]["AutoRemove"] == true {
+                continue;
+            }
+            match give_container(host, container) {
+                Ok(id) if runs(container) => self.to_start.push(id),
+                given => findings.extend(refusal("Container", name, given.err())),
+            }
+        }
+        findings.extend(self.remove_networks(host)?);
+        Ok(findings)
+    }
+
+    /// Networks that were removed since.
+    fn remove_networks(&self, host: &Host) -> Result<Vec<Finding>> {
+        let mut findings = Vec::new();
+        for network in networks::all(host)? {
+            let is_here = |it: &Value| text(it, "Name") == network.name;
+            let came = networks::is_known(&network) && !networks::is_predefined(&network);
+            if came && !self.now.networks.iter().any(is_here) {
+                let path = format!("/networks/{}", network.id);
+                let removed = host.dockerd.wait(host.dockerd.client().delete(&path));
+                findings.extend(removed.err().map(|why| {
+                    let what = format!(
+                        "Failed to remove network {}: {}.",
+                        network.name, why.message
+                    );
+                    Finding::warning(what, "Remove it: docker network rm")
+                }));
+            }
+        }
+        Ok(findings)
+    }
+}
+
+fn refusal(kind: &str, name: &str, error: Option<AdoptError>) -> Option<Finding> {
+    let what = format!(
+        "Failed to move {kind} {name} to Docker, so it stays with skep: {}.",
+        error?
+    );
+    Some(Finding::warning(what, "Re-create it with Docker"))
+}
+
+/// Moves aside dockerd's folder of a removed object.
+fn aside(host: &Host, folder: &Path) -> Step {
+    let below = folder.strip_prefix(&host.docker).unwrap_or(folder);
+    let below = below.strip_prefix("/").unwrap_or(below);
+    Step::Rename {
+        from: folder.to_owned(),
+        to: host.docker_staging().join("removed").join(below),
+    }
+}
+
+/// A container that was removed since: dockerd would start it again.
+fn removal(
+    host: &Host,
+    container: &DockerContainer,
+    layers: &WritableLayers<'_>,
+) -> Result<Vec<Step>> {
+    let mut folders = layers.folders(&container.record.id)?;
+    folders.insert(0, container.folder.clone());
+    Ok(folders.iter().map(|folder| aside(host, folder)).collect())
+}
+
+/// What `docker update` changes.
+const UPDATED: [&str; 14] = [
+    "BlkioWeight",
+    "CpuPeriod",
+    "CpuQuota",
+    "CpuRealtimePeriod",
+    "CpuRealtimeRuntime",
+    "CpuShares",
+    "CpusetCpus",
+    "CpusetMems",
+    "Memory",
+    "MemoryReservation",
+    "MemorySwap",
+    "NanoCpus",
+    "PidsLimit",
+    "RestartPolicy",
+];
+
+/// Name, limits, restart policy, and whether the user stopped it.
+fn changes(container: &DockerContainer, now: &Value) -> Result<Vec<Step>> {
+    let folder = &container.folder;
+    let mut steps = Vec::new();
+    let path = folder.join("hostconfig.json");
+    let came = serde_json::to_value(&container.host);
+    let came = came.map_err(|error| AdoptError::content(&path, error))?;
+    steps.extend(edited(&path, |host| {
+        // Unchanged fields stay exactly as dockerd wrote them.
+        for name in UPDATED
+            .iter()
+            .filter(|name| now["HostConfig"][**name] != came[**name])
+        {
+            host[*name] = now["HostConfig"][*name].clone();
+        }
+    })?);
+    steps.extend(edited(&folder.join("config.v2.json"), |config| {
+        config["Name"] = now["Name"].clone();
+        config["HasBeenManuallyStopped"] = json!(!runs(now));
+    })?);
+    Ok(steps)
+}
+
+fn edited(path: &Path, edit: impl FnOnce(&mut Value)) -> Result<Option<Step>> {
+    let text = fs::read(path).map_err(FileError::on("read", path))?;
+    let before: Value =
+        serde_json::from_slice(&text).map_err(|error| AdoptError::content(path, error))?;
+    let mut after = before.clone();
+    edit(&mut after);
+    match after == before {
+        true => Ok(None),
+        false => Step::write(path, after.to_string(), 0o600).map(Some),
+    }
+}
+
+/// Makes a volume and gives it its content, unless Docker has all of it from an earlier call.
+fn give_volume(host: &Host, volume: &Value) -> Result<()> {
+    let name = text(volume, "Name");
+    let content = host.skep.join(AdoptedVolume::data(name));
+    // It has this name until Docker has all of it, so that a killed run can resume.
+    let leaving = logs::with(&content, ".leaving");
+    let known = host.docker.join("volumes").join(name).join("_data");
+    if !leaving.exists() {
+        if known.exists() {
+            return Ok(());
+        }
+        fs::rename(&content, &leaving).map_err(FileError::on("move", &content))?;
+    }
+    let given = make_volume(host, volume, &leaving);
+    if given.is_err() && leaving.exists() {
+        fs::rename(&leaving, &content).map_err(FileError::on("move", &leaving))?;
+    }
+    given?;
+    tree::remove(&host.skep.join("volumes").join(name))
+}
+
+fn make_volume(host: &Host, volume: &Value, content: &Path) -> Result<()> {
+    let request = json!({
+        "Name": volume["Name"], "Driver": "local", "DriverOpts": volume["Options"], "Labels": volume["Labels"],
+    });
+    let made = host.dockerd.post("/volumes/create", &request)?;
+    let place = Source {
+        folder: PathBuf::from(text(&made, "Mountpoint")),
+        form: Form::Plain,
+        owners: host.owners.clone(),
+    };
+    give(content, &place)
+}
+
+/// Re-creates a container with its writable layer and log. Returns its new id.
+fn give_container(host: &Host, container: &Value) -> Result<String> {
+    let (request, others) = creation(container);
+    let name = text(container, "Name").trim_start_matches('/');
+    let path = skep_client::url("/containers/create", &[("name", name)]);
+    let made = host.dockerd.post(&path, &request)?;
+    let id = text(&made, "Id").to_owned();
+    for (network, settings) in others {
+        let path = format!("/networks/{network}/connect");
+        let request = json!({"Container": id, "EndpointConfig": settings});
+        host.dockerd.post(&path, &request)?;
+    }
+    let old = text(container, "Id");
+    let folder = host.skep.join(AdoptedContainer::folder(old));
+    if let Some(layer) = WritableLayers::of(host)?.of_container(&id)? {
+        let mode = text(&container["HostConfig"], "UsernsMode");
+        let place = Source {
+            owners: contents::owners_of(host, mode),
+            ..layer
+        };
+        give(&folder.join(AdoptedContainer::FOLDERS[0]), &place)?;
+    }
+    let log = folder.join(format!("{old}-json.log"));
+    if log.exists() {
+        let to = host.docker.join("containers").join(&id);
+        let to = to.join(format!("{id}-json.log"));
+        take_place(&log, &to)?;
+    }
+    tree::remove(&folder)?;
+    Ok(id)
+}
+
+/// Gives a new volume or container its content.
+fn give(here: &Path, place: &Source) -> Result<()> {
+    if place.form == Form::Plain && place.owners.is_none() {
+        return take_place(here, &place.folder);
+    }
+    place.fill(here)?;
+    discard(here, &place.folder)
+}
+
+/// Removes the original once its copy is on disk. It is renamed first, so that a run after a crash finds all of it or
+/// nothing.
+fn discard(copied: &Path, copy: &Path) -> Result<()> {
+    copies::sync(copy)?;
+    let gone = logs::with(copied, ".given");
+    tree::remove(&gone)?;
+    fs::rename(copied, &gone).map_err(FileError::on("move", copied))?;
+    tree::remove(&gone)
+}
+
+/// Replaces a new file or folder with this one. dockerd is running, and its data root may be a separate mount.
+fn take_place(from: &Path, to: &Path) -> Result<()> {
+    tree::remove(to)?;
+    match fs::rename(from, to) {
+        Err(error) if error.kind() == ErrorKind::CrossesDevices => {
+            tree::link(from, to)?;
+            discard(from, to)
+        }
+        moved => Ok(moved.map_err(FileError::on("move", from))?),
+    }
+}
