@@ -4,11 +4,11 @@
  * @module
  */
 
-import { invalidate } from "./answers.js";
 import { filtersQuery, post, remove } from "./api.js";
+import { invalidate } from "./cache.js";
 import { attempt, openDialog } from "./dialog.js";
 import { h } from "./dom.js";
-import { byteSize } from "./words.js";
+import { byteSize } from "./format.js";
 
 /**
  * What will happen, as a list.

@@ -13,24 +13,24 @@ export class Refusal extends Error {
 }
 
 /** @type {() => void} */
-let handleSignedOut = () => {};
+let handleLoggedOut = () => {};
 
 /** @param {() => void} then */
-export function onSignedOut(then) {
-  handleSignedOut = then;
+export function onLoggedOut(then) {
+  handleLoggedOut = then;
 }
 
-let silence = "skep dashboard does not answer. Has it ended?";
+let unreachable = "skep dashboard does not answer. Has it ended?";
 
 /** What is said when this page's server does not answer. */
-export const silenceText = () => silence;
+export const unreachableText = () => unreachable;
 
 /**
  * Sets what is said when this page's server does not answer.
  * @param {string} text
  */
-export function setSilence(text) {
-  silence = text;
+export function setUnreachableText(text) {
+  unreachable = text;
 }
 
 /**
@@ -50,7 +50,7 @@ export async function request(method, path, body, headers = {}) {
   try {
     answer = await fetch(path, options);
   } catch {
-    throw new Refusal(silence, 0);
+    throw new Refusal(unreachable, 0);
   }
   if (answer.ok) return answer;
   const text = await answer.text();
@@ -61,7 +61,7 @@ export async function request(method, path, body, headers = {}) {
     // It was no JSON: then the text is the message.
   }
   // Registries refuse people too, and the engine passes that on.
-  if (answer.status === 401 && message === "sign in first") handleSignedOut();
+  if (answer.status === 401 && message === "sign in first") handleLoggedOut();
   throw new Refusal(message, answer.status);
 }
 
@@ -124,7 +124,7 @@ export function openSocket(path, onBytes, onEnd, onText) {
     if (!isOpen) return;
     isOpen = false;
     const status = close.code >= 4000 ? close.code - 4000 : close.code === 1006 ? 0 : 200;
-    if (status === 401) handleSignedOut();
+    if (status === 401) handleLoggedOut();
     onEnd?.(close.reason, status);
   };
   return {

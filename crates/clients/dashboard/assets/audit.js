@@ -5,9 +5,9 @@
 
 import { requestJson } from "./api.js";
 import { h } from "./dom.js";
+import { listText } from "./format.js";
 import { redraw } from "./redraw.js";
 import { button, card, setUi, timeElement, ui } from "./ui.js";
-import { listText } from "./words.js";
 
 /** @typedef {{ time: number, who: string, from: string, what: string, result: string, manager: string }} AuditEntry */
 

@@ -3,16 +3,16 @@
  * @module
  */
 
-import { invalidate } from "./answers.js";
 import { post, registryHeaders, request, splitJsonLines } from "./api.js";
+import { invalidate } from "./cache.js";
 import { openDialog } from "./dialog.js";
 import { h } from "./dom.js";
 import { entriesOf, entryList } from "./entry-rows.js";
 import { nonEmptyLines, parsePorts, splitShellWords } from "./form-values.js";
+import { shellQuote } from "./format.js";
 import { redraw } from "./redraw.js";
 import { FLAGS, VARIABLES } from "./service-lists.js";
 import { formField, setUi, ui } from "./ui.js";
-import { shellQuote } from "./words.js";
 
 /**
  * Runs a container on a host, and gets its image where it is not there.

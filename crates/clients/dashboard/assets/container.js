@@ -4,16 +4,17 @@
  */
 
 import { changeContainer, removeObject } from "./actions.js";
-import { cachedGet } from "./answers.js";
 import { openStream, splitJsonLines } from "./api.js";
+import { cachedGet } from "./cache.js";
 import { containerName, stateBadge } from "./containers.js";
 import { envVariable } from "./diff.js";
 import { h } from "./dom.js";
 import { fileBrowser } from "./files.js";
+import { byteSize, imageName, parseTime, shortId } from "./format.js";
 import { graph } from "./graph.js";
 import { canReach, enginePath, swarm } from "./live.js";
-import { containerLines } from "./load.js";
 import { logView } from "./logs.js";
+import { containerCharts } from "./metrics.js";
 import { redraw } from "./redraw.js";
 import { hostNameById } from "./swarm.js";
 import { openTerminal } from "./terminal.js";
@@ -31,7 +32,6 @@ import {
   timeElement,
   ui,
 } from "./ui.js";
-import { byteSize, imageName, parseTime, shortId } from "./words.js";
 
 /** @param {string} place @param {string} id @param {string} part */
 export function containerView(place, id, part) {
@@ -66,7 +66,7 @@ export function containerView(place, id, part) {
       !isAllowed("operates")
         ? refusal("terminals", "operates")
         : !ui.hasTerminal && emptyMessage("A container that does not run has no terminal."),
-    figures: () => (runs ? figuresTab(engine, id) : emptyMessage("A container that does not run has no figures.")),
+    figures: () => (runs ? metricsTab(engine, id) : emptyMessage("A container that does not run has no figures.")),
     files: () => (isAllowed("operates") ? fileBrowser(engine, node, id, runs) : refusal("files", "operates")),
     settings: () => settingsTab(data),
   });
@@ -171,20 +171,20 @@ function terminalTab(node, id, isShown) {
 
 /**
  * Figures that the engine tells each second.
- * @type {Figures & { id: string, limit: number }}
+ * @type {Metrics & { id: string, limit: number }}
  */
-let liveFigures = { id: "", at: [], cpu: [], memory: [], received: [], sent: [], read: [], written: [], limit: 0 };
+let liveMetrics = { id: "", at: [], cpu: [], memory: [], received: [], sent: [], read: [], written: [], limit: 0 };
 
 /** @param {string} engine @param {string} id */
-function figuresTab(engine, id) {
+function metricsTab(engine, id) {
   const listen = () => {
-    liveFigures = { id, at: [], cpu: [], memory: [], received: [], sent: [], read: [], written: [], limit: 0 };
+    liveMetrics = { id, at: [], cpu: [], memory: [], received: [], sent: [], read: [], written: [], limit: 0 };
     /** @type {any} */
     let last = null;
     const end = openStream(
       `${engine}/containers/${id}/stats`,
       splitJsonLines((now) => {
-        if (last) addFigures(last, now);
+        if (last) addMetrics(last, now);
         last = now;
         redraw();
       }),
@@ -201,20 +201,20 @@ function figuresTab(engine, id) {
       h(
         "div",
         { class: "graphs" },
-        graph("CPU", liveFigures.cpu, (value) => `${value.toFixed(value < 10 ? 1 : 0)} %`, 10, liveFigures.at),
-        graph("Memory", liveFigures.memory, byteSize, liveFigures.limit, liveFigures.at),
-        graph("Received", liveFigures.received, rate, 1000, liveFigures.at),
-        graph("Sent", liveFigures.sent, rate, 1000, liveFigures.at),
-        graph("Read from disk", liveFigures.read, rate, 1000, liveFigures.at),
-        graph("Written to disk", liveFigures.written, rate, 1000, liveFigures.at),
+        graph("CPU", liveMetrics.cpu, (value) => `${value.toFixed(value < 10 ? 1 : 0)} %`, 10, liveMetrics.at),
+        graph("Memory", liveMetrics.memory, byteSize, liveMetrics.limit, liveMetrics.at),
+        graph("Received", liveMetrics.received, rate, 1000, liveMetrics.at),
+        graph("Sent", liveMetrics.sent, rate, 1000, liveMetrics.at),
+        graph("Read from disk", liveMetrics.read, rate, 1000, liveMetrics.at),
+        graph("Written to disk", liveMetrics.written, rate, 1000, liveMetrics.at),
       ),
     ),
-    containerLines(engine, id),
+    containerCharts(engine, id),
   );
 }
 
 /** @param {any} last @param {any} now */
-function addFigures(last, now) {
+function addMetrics(last, now) {
   const seconds = (parseTime(now.read) - parseTime(last.read)) / 1000 || 1;
   const cpu = (now.cpu_stats.cpu_usage.total_usage - last.cpu_stats.cpu_usage.total_usage) / 1e7 / seconds;
   const cache = now.memory_stats.stats?.inactive_file ?? now.memory_stats.stats?.total_inactive_file ?? 0;
@@ -227,7 +227,7 @@ function addFigures(last, now) {
   const per = (/** @type {(from: any, what: string) => number} */ of, /** @type {string} */ what) =>
     Math.max(0, (of(now, what) - of(last, what)) / seconds);
   const most = now.memory_stats.limit ?? 0;
-  liveFigures.limit = most < (swarm.info?.MemTotal ?? 0) ? most : 0;
+  liveMetrics.limit = most < (swarm.info?.MemTotal ?? 0) ? most : 0;
   const row = {
     at: parseTime(now.read),
     cpu: Math.max(0, cpu),
@@ -238,7 +238,7 @@ function addFigures(last, now) {
     written: per(disk, "write"),
   };
   for (const [name, value] of Object.entries(row)) {
-    const series = /** @type {any} */ (liveFigures)[name];
+    const series = /** @type {any} */ (liveMetrics)[name];
     series.push(value);
     if (series.length > 600) series.shift();
   }

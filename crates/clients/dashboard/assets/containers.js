@@ -4,15 +4,15 @@
  */
 
 import { prune, removeObject } from "./actions.js";
-import { cachedGet } from "./answers.js";
+import { cachedGet } from "./cache.js";
 import { runContainer } from "./container-form.js";
 import { h } from "./dom.js";
+import { byteSize, imageName, plural, shortId } from "./format.js";
 import { canReach, enginePath, swarm } from "./live.js";
-import { containerLoad, loadColumns } from "./load.js";
+import { containerLoad, loadColumns } from "./metrics.js";
 import { hostNameById, taskName } from "./swarm.js";
 import { table } from "./table.js";
 import { badge, emptyMessage, link, matchesSearch, operatorButton, searchField, setUi, timeElement, ui } from "./ui.js";
-import { byteSize, imageName, plural, shortId } from "./words.js";
 
 /**
  * A container's name for people: tasks are called as in the swarm.

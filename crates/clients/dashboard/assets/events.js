@@ -4,11 +4,11 @@
  */
 
 import { h } from "./dom.js";
+import { shortId } from "./format.js";
 import { swarm } from "./live.js";
 import { pageTitle } from "./objects.js";
 import { table } from "./table.js";
 import { emptyMessage, matchesSearch, timeElement } from "./ui.js";
-import { shortId } from "./words.js";
 
 /**
  * Attributes that say something beside the name.

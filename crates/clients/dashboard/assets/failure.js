@@ -5,12 +5,12 @@
 
 import { request, splitFrames } from "./api.js";
 import { h } from "./dom.js";
+import { plural } from "./format.js";
 import { isWanted, tasksOf } from "./live.js";
 import { hasProblem, withCode } from "./problems.js";
 import { redraw } from "./redraw.js";
 import { hostNameById, taskName } from "./swarm.js";
 import { link, timeElement } from "./ui.js";
-import { plural } from "./words.js";
 
 const MAX_LINES = 12;
 const ESCAPES = /\x1b\[[\d;?]*[ -/]*[@-~]/g;

@@ -5,8 +5,8 @@
  */
 
 import { get, request } from "./api.js";
+import { shellQuote } from "./format.js";
 import { runCommand } from "./terminal.js";
-import { shellQuote } from "./words.js";
 
 /** @typedef {{ engine: string, node: string, id: string, runs: boolean }} Container */
 /** `kind` is a letter as `ls` has it, `to` is where a link leads. */

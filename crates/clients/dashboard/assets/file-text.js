@@ -8,9 +8,9 @@ import { attempt, openDialog } from "./dialog.js";
 import { h } from "./dom.js";
 import { likeBefore } from "./entry-rows.js";
 import { archiveUrl, openArchive } from "./file-listing.js";
+import { byteSize } from "./format.js";
 import { readFirstEntry, tarOfFile } from "./tar.js";
 import { isAllowed, setUi, ui } from "./ui.js";
-import { byteSize } from "./words.js";
 
 /** @typedef {import("./file-listing.js").Container} Container */
 /** @typedef {import("./tar.js").TarEntry} TarEntry */

@@ -8,12 +8,12 @@ import { attempt, notify } from "./dialog.js";
 import { h } from "./dom.js";
 import { archiveUrl, listFolder, openArchive } from "./file-listing.js";
 import { openFile } from "./file-text.js";
+import { byteSize } from "./format.js";
 import { saveFile } from "./logs.js";
 import { redraw } from "./redraw.js";
 import { table } from "./table.js";
 import { readFirstEntry, tarOfFile } from "./tar.js";
 import { button, emptyMessage, setUi, ui } from "./ui.js";
-import { byteSize } from "./words.js";
 
 /** @typedef {import("./file-listing.js").FileEntry} FileEntry */
 /** @typedef {import("./file-listing.js").Container} Container */

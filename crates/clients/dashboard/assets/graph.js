@@ -4,7 +4,7 @@
  */
 
 import { h } from "./dom.js";
-import { timeAgo } from "./words.js";
+import { timeAgo } from "./format.js";
 
 /**
  * Numbers over time as a line.

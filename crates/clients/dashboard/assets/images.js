@@ -4,17 +4,17 @@
  */
 
 import { effects } from "./actions.js";
-import { invalidate, recentGet } from "./answers.js";
 import { remove } from "./api.js";
+import { invalidate, recentGet } from "./cache.js";
 import { imagesTable } from "./containers.js";
 import { openDialog } from "./dialog.js";
 import { h } from "./dom.js";
+import { byteSize, shortId } from "./format.js";
 import { canReach, enginePath, ownNodeId, swarm } from "./live.js";
 import { pageTitle } from "./objects.js";
 import { hostNameById } from "./swarm.js";
 import { table } from "./table.js";
 import { emptyMessage, matchesSearch, operatorButton, setUi, timeElement, ui } from "./ui.js";
-import { byteSize, shortId } from "./words.js";
 
 /**
  * An image by one of its names. Without a tag its name would mean another image: then it has an `id`.

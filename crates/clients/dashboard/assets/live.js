@@ -3,7 +3,7 @@
  * @module
  */
 
-import { hashCode } from "./words.js";
+import { hashCode } from "./format.js";
 
 /** States of tasks that have not come to an end. */
 const ACTIVE_STATES = new Set(["new", "pending", "assigned", "accepted", "preparing", "ready", "starting", "running"]);
@@ -39,7 +39,7 @@ export const swarm = {
   /** Whether other nodes' engines can be asked through this one. */
   canReachOthers: false,
   /** Whether the managers tell changes of tasks, and send messages: they run skep. */
-  isTold: false,
+  hasTaskStream: false,
   isReady: false,
   /** Why nothing is heard, if nothing is. */
   connectionError: "",

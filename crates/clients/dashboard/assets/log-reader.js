@@ -4,9 +4,9 @@
  * @module
  */
 
+import { parseTime } from "./format.js";
 import { indexAfter, insertLines, keepKnown, withoutKnown } from "./log-lines.js";
 import { apiTime, followLog, linesAfter, linesBefore, logTime, wholeSince } from "./log-source.js";
-import { parseTime } from "./words.js";
 
 /** @typedef {import("./log-lines.js").LogLine} LogLine */
 /** @typedef {import("./log-source.js").Wanted} Wanted */
@@ -14,7 +14,7 @@ import { parseTime } from "./words.js";
 /** Lines that are kept. Beyond, those go that are furthest from the reader, and can be had again. */
 const MAX_LINES = 100000;
 /** New lines are handed on so often, in milliseconds: nobody reads faster, and each time costs. */
-const HAND_ON_INTERVAL = 150;
+const FLUSH_INTERVAL = 150;
 /** After a break lines are asked for from so long before the last one, in milliseconds: some come late. */
 const OVERLAP = 5000;
 const RETRY_DELAY = 2000;
@@ -46,11 +46,11 @@ export class LogReader {
    * What is asked for at the moment, beside the lines that are followed.
    * @type {{} | undefined}
    */
-  question;
+  pending;
   problem = "";
   /** Counts how often lines were followed: what ends one stream says nothing of the next. */
-  turn = 0;
-  handedOn = 0;
+  generation = 0;
+  flushedAt = 0;
   /** @type {ReturnType<typeof setTimeout> | undefined} */
   timer;
   endStream = () => {};
@@ -72,11 +72,11 @@ export class LogReader {
     this.fresh = [];
     this.since = undefined;
     this.until = this.repeatedUntil = this.problem = "";
-    this.question = undefined;
+    this.pending = undefined;
   }
 
   end() {
-    this.turn++;
+    this.generation++;
     this.isLive = false;
     this.endStream();
     clearTimeout(this.timer);
@@ -101,7 +101,7 @@ export class LogReader {
 
   /** @param {Wanted} wanted */
   follow(wanted) {
-    const turn = this.turn;
+    const generation = this.generation;
     this.isLive = true;
     this.problem = "";
     const add = (/** @type {LogLine} */ line) => {
@@ -111,18 +111,18 @@ export class LogReader {
       this.timer ??= setTimeout(
         () => {
           this.timer = undefined;
-          this.handedOn = Date.now();
+          this.flushedAt = Date.now();
           this.takeFresh();
           this.view.onChange();
         },
-        Math.max(0, this.handedOn + HAND_ON_INTERVAL - Date.now()),
+        Math.max(0, this.flushedAt + FLUSH_INTERVAL - Date.now()),
       );
     };
     this.endStream = followLog(this.source, wanted, add, (why, status) => {
-      if (turn !== this.turn) return;
+      if (generation !== this.generation) return;
       const isLost = status === 0 || status === 401;
       this.problem = isLost || status >= 400 ? why || "The connection was lost." : "These logs have ended.";
-      if (isLost) setTimeout(() => turn === this.turn && this.resume(), RETRY_DELAY);
+      if (isLost) setTimeout(() => generation === this.generation && this.resume(), RETRY_DELAY);
       this.view.onChange();
     });
   }
@@ -222,9 +222,9 @@ export class LogReader {
    * @param {(isOver: () => boolean) => Promise<() => void>} ask
    */
   async load(ask) {
-    if (this.question) return;
-    const question = (this.question = {});
-    const isOver = () => this.question !== question;
+    if (this.pending) return;
+    const pending = (this.pending = {});
+    const isOver = () => this.pending !== pending;
     this.view.onChange();
     try {
       const take = await ask(isOver);
@@ -233,7 +233,7 @@ export class LogReader {
       if (!isOver()) this.problem = error instanceof Error ? error.message : String(error);
     }
     if (isOver()) return;
-    this.question = undefined;
+    this.pending = undefined;
     this.view.onChange();
   }
 }

@@ -4,14 +4,14 @@
  */
 
 import { get, openStream, request, splitFrames } from "./api.js";
+import { parseTime } from "./format.js";
 import { parseLogLine } from "./log-lines.js";
-import { parseTime } from "./words.js";
 
 /** @typedef {import("./log-lines.js").LogLine} LogLine */
 /** @typedef {{ path: string, isPlain: boolean, isOfTasks: boolean }} Source */
 /**
  * `isOver` says that nobody waits for the answer any more.
- * @typedef {{ at: string, span: number, isOver: () => boolean }} Place
+ * @typedef {{ at: string, span: number, isOver: () => boolean }} Position
  */
 /** @typedef {{ since?: string, until?: string, tail?: number, follow?: boolean }} Wanted */
 
@@ -21,7 +21,7 @@ const MINUTE = 60000;
 /** No log is looked for that is older. */
 const OLDEST = 800 * 24 * 60 * MINUTE;
 /** A log that is followed has told all that there is when nothing older than the question has come for so long. */
-const SILENCE = 2500;
+const IDLE_TIMEOUT = 2500;
 
 /**
  * A time for the API.
@@ -96,7 +96,7 @@ let skepAnswers;
 const isSkep = () => (skepAnswers ??= get("/version").then((version) => /skep/i.test(version.Platform?.Name ?? "")));
 
 /** @returns {Promise<{ done: true, value?: undefined }>} */
-const silence = () => new Promise((resolve) => setTimeout(() => resolve({ done: true }), SILENCE));
+const idle = () => new Promise((resolve) => setTimeout(() => resolve({ done: true }), IDLE_TIMEOUT));
 
 /**
  * Reads what is there. `onLine` says whether it wants more.
@@ -113,11 +113,11 @@ export async function readLog(source, wanted, onLine) {
     if (!follow || line.at <= end) {
       wantsMore = wantsMore && onLine(line);
       heard = Date.now();
-    } else if (Date.now() - heard > SILENCE) wantsMore = false;
+    } else if (Date.now() - heard > IDLE_TIMEOUT) wantsMore = false;
   });
   while (reader && wantsMore) {
     const next = reader.read();
-    const { done, value } = await (follow ? Promise.race([next, silence()]) : next);
+    const { done, value } = await (follow ? Promise.race([next, idle()]) : next);
     if (done) break;
     read(value);
   }
@@ -162,7 +162,7 @@ export function wholeSince(lines, tail) {
 /**
  * Lines before a time: the last ones of each task, and from when on these are all. Engines that cannot count back
  * are asked for a span of time, in milliseconds, and for a longer one if it has no lines.
- * @param {Source} source @param {Place} place @param {number} tail
+ * @param {Source} source @param {Position} place @param {number} tail
  */
 export async function linesBefore(source, { at, span, isOver }, tail) {
   // Lines that were written at once have the same time. Some of them may be there already, and others not.
@@ -184,7 +184,7 @@ export async function linesBefore(source, { at, span, isOver }, tail) {
 
 /**
  * Lines from a time on, some thousand where there are so many, and until when these are all: "" is now.
- * @param {Source} source @param {Place} place
+ * @param {Source} source @param {Position} place
  */
 export async function linesAfter(source, { at, span, isOver }) {
   const begin = parseTime(at);

@@ -4,12 +4,12 @@
  */
 
 import { h } from "./dom.js";
+import { plural } from "./format.js";
 import { hue, swarm } from "./live.js";
 import { DEBUG, ERROR, INFO, insertLines, levelOf, searchFilter, WARNING } from "./log-lines.js";
 import { createLogList } from "./log-list.js";
 import { LogReader } from "./log-reader.js";
 import { apiTime, logTime, readLog } from "./log-source.js";
-import { plural } from "./words.js";
 
 /** @typedef {import("./log-lines.js").LogLine} LogLine */
 /** @typedef {import("./log-source.js").Source} Source */
@@ -83,10 +83,10 @@ function mountLogs(element, source) {
   const isWanted = (/** @type {LogLine} */ line) =>
     matches(`${line.from} ${line.text}`) && (level.value === "0" || hasLevel(line));
   const tell = () => {
-    older.hidden = !list.isNearTop() || Boolean(reader.question) || !reader.hasOlder();
+    older.hidden = !list.isNearTop() || Boolean(reader.pending) || !reader.hasOlder();
     newest.hidden = reader.isLive && list.isFollowing();
     state.textContent =
-      reader.problem || (reader.question ? "Reading …" : shown.length ? plural(shown.length, "line") : "No lines yet");
+      reader.problem || (reader.pending ? "Reading …" : shown.length ? plural(shown.length, "line") : "No lines yet");
   };
   /** @type {LogLine[]} */
   let shown = [];

@@ -3,20 +3,19 @@
  * @module
  */
 
-import { dropUnusedAnswers } from "./answers.js";
-import { onSignedOut, requestJson, setSilence, silenceText } from "./api.js";
+import { onLoggedOut, requestJson, setUnreachableText, unreachableText } from "./api.js";
+import { dropUnusedResponses } from "./cache.js";
 import { containerView } from "./container.js";
 import { containersView } from "./containers.js";
 import { closeDialog, notificationList } from "./dialog.js";
 import { announce, h, render } from "./dom.js";
-import { lostMessage, noManagerView } from "./elsewhere.js";
 import { eventsView } from "./events.js";
 import { imagesView } from "./images.js";
 import { isManager, swarm } from "./live.js";
 import { networksView, networkView } from "./networks.js";
+import { lostMessage, noManagerView } from "./no-manager.js";
 import { hostView, nodesView, nodeView } from "./nodes.js";
 import { overview } from "./overview.js";
-import { peopleView, signInPage } from "./people.js";
 import { onRedraw, redraw } from "./redraw.js";
 import { hasRegistries, registriesView } from "./registries.js";
 import { route, VIEWS } from "./route.js";
@@ -27,6 +26,7 @@ import { serviceView } from "./service.js";
 import { servicesView } from "./services.js";
 import { stacksView, stackView } from "./stacks.js";
 import { button, emptyMessage, isAllowed, resetUi, setRole, ui } from "./ui.js";
+import { usersView, loginPage } from "./users.js";
 import { volumesView } from "./volumes.js";
 import { start } from "./watch.js";
 
@@ -63,7 +63,7 @@ function view() {
     case "registries":
       return registriesView();
     case "people":
-      return session ? peopleView(session) : null;
+      return session ? usersView(session) : null;
     case "":
       return isManager() ? overview() : hostView();
     default:
@@ -82,7 +82,7 @@ function shownView() {
 }
 
 function draw() {
-  if (!session?.role) return render(page, signInPage(session, loadSession));
+  if (!session?.role) return render(page, loginPage(session, loadSession));
   const [place] = route();
   const shown = VIEWS.filter(([, , isSwarms]) => isManager() || !isSwarms);
   if (!isManager()) shown.unshift(["", "Host", false]);
@@ -118,7 +118,7 @@ function draw() {
         },
         "◐",
       ),
-      session.team && button(`${session.name} · leave`, signOut, { kind: "plain small" }),
+      session.team && button(`${session.name} · leave`, logOut, { kind: "plain small" }),
     ),
     h(
       "nav",
@@ -147,7 +147,7 @@ function draw() {
     announce(titleOf());
   }
   if (isNewView) focusView();
-  dropUnusedAnswers();
+  dropUnusedResponses();
 }
 
 /** Whether the keys are still where they were in the view before. */
@@ -185,7 +185,7 @@ function toggleTheme() {
   localStorage.setItem("theme", root.dataset.theme);
 }
 
-async function signOut() {
+async function logOut() {
   await requestJson("DELETE", "/session");
   location.reload();
 }
@@ -195,20 +195,20 @@ let sessionLoads = 0;
 
 /** Rights may change again while this waits: the last one to ask counts. */
 async function loadSession() {
-  const turn = ++sessionLoads;
+  const generation = ++sessionLoads;
   // Who has no session is refused, and told how to get one.
   const answer = await fetch("/session", { cache: "no-store" })
     .then((answer) => answer.json())
     .catch(() => null);
-  if (turn !== sessionLoads) return;
+  if (generation !== sessionLoads) return;
   if (session?.role && answer?.role !== session.role) closeDialog();
   session = answer;
-  if (!session) ui.refused = silenceText();
+  if (!session) ui.refused = unreachableText();
   setRole(session?.role ?? "looks");
   redraw();
   if (!session?.role) return;
   await start();
-  if (session?.team && swarm.info) setSilence(`The manager ${swarm.info.Name} does not answer.`);
+  if (session?.team && swarm.info) setUnreachableText(`The manager ${swarm.info.Name} does not answer.`);
   openLinkedForm();
 }
 
@@ -250,7 +250,7 @@ addEventListener("keydown", (event) => {
   event.preventDefault();
   openSearch();
 });
-onSignedOut(() => session?.role && loadSession());
+onLoggedOut(() => session?.role && loadSession());
 onRedraw(draw);
 const theme = localStorage.getItem("theme");
 if (theme) document.documentElement.dataset.theme = theme;

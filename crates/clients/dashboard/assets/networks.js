@@ -4,17 +4,17 @@
  */
 
 import { removeObject } from "./actions.js";
-import { cachedGet, invalidate } from "./answers.js";
 import { filtersQuery, post } from "./api.js";
+import { cachedGet, invalidate } from "./cache.js";
 import { containerName } from "./containers.js";
 import { openDialog } from "./dialog.js";
 import { h } from "./dom.js";
+import { shortId } from "./format.js";
 import { isManager, ownNodeId, swarm } from "./live.js";
 import { pageTitle, serviceLinks, servicesUsing } from "./objects.js";
 import { hostNameById, taskName } from "./swarm.js";
 import { table } from "./table.js";
 import { badge, card, emptyMessage, facts, formField, link, matchesSearch, operatorButton, setUi, ui } from "./ui.js";
-import { shortId } from "./words.js";
 
 export function networksView() {
   const { data, error } = cachedGet("/networks", ["network"]);

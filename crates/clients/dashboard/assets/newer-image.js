@@ -15,7 +15,7 @@ import { operatorButton } from "./ui.js";
  */
 const digests = new Map();
 /** Names are asked for one after the other: a slow registry must not hold up the page. */
-let lastQuestion = Promise.resolve();
+let lastRequest = Promise.resolve();
 
 /** @param {any} service */
 export function hasNewerImage(service) {
@@ -23,7 +23,7 @@ export function hasNewerImage(service) {
   if (!digest || !name) return false;
   if (!digests.has(name)) {
     digests.set(name, null);
-    lastQuestion = lastQuestion.then(async () => {
+    lastRequest = lastRequest.then(async () => {
       const answer = await requestJson("GET", `/newest/${name}`).catch(() => null);
       digests.set(name, answer?.digest ?? null);
       if (answer?.digest) redraw();

@@ -6,10 +6,10 @@
 import { effects } from "./actions.js";
 import { get, post, remove } from "./api.js";
 import { openDialog } from "./dialog.js";
+import { listText, plural, shellQuote } from "./format.js";
 import { isActive, swarm } from "./live.js";
 import { hostName, serviceName } from "./swarm.js";
 import { formField, setUi, ui } from "./ui.js";
-import { listText, plural, shellQuote } from "./words.js";
 
 /**
  * Changes a node.

@@ -8,8 +8,9 @@ import { runContainer } from "./container-form.js";
 import { containersTable, imagesTable } from "./containers.js";
 import { attempt, copyable, openDialog } from "./dialog.js";
 import { h } from "./dom.js";
+import { byteSize, parseTime, plural } from "./format.js";
 import { canReach, enginePath, isActive, isManager, ownNodeId, swarm } from "./live.js";
-import { hostLines } from "./load.js";
+import { hostCharts } from "./metrics.js";
 import { changeRole, editLabels, removeNode, setAvailability } from "./node-actions.js";
 import { nodeLoad } from "./overview.js";
 import { initSwarm } from "./swarm-forms.js";
@@ -29,7 +30,6 @@ import {
   tabs,
   timeElement,
 } from "./ui.js";
-import { byteSize, parseTime, plural } from "./words.js";
 
 /** @param {any} node */
 function nodeStateBadge(node) {
@@ -185,7 +185,7 @@ function hostDetails(node) {
   return h(
     "div",
     { class: "cards" },
-    canReach(node.ID) && hostLines(enginePath(node.ID)),
+    canReach(node.ID) && hostCharts(enginePath(node.ID)),
     card(
       "Host",
       facts([
@@ -232,7 +232,7 @@ export function hostView() {
     !isManager() &&
       info.Swarm?.LocalNodeState === "active" &&
       h("p", { class: "note" }, "This node is a worker. The swarm is shown by its managers."),
-    hostLines(""),
+    hostCharts(""),
     containersTable(""),
   ];
 }

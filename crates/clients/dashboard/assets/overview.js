@@ -4,9 +4,10 @@
  */
 
 import { h } from "./dom.js";
+import { byteSize, listText, plural } from "./format.js";
 import { isActive, swarm } from "./live.js";
-import { setNames } from "./names-form.js";
 import { problemList } from "./problems.js";
+import { editProxySettings } from "./proxy-form.js";
 import { redraw } from "./redraw.js";
 import { unreservedResources } from "./service-actions.js";
 import { runDoctor, setWebhook } from "./swarm-forms.js";
@@ -22,7 +23,6 @@ import {
   taskTone,
 } from "./swarm.js";
 import { adminButton, button, emptyMessage, isAllowed, meter, serviceColour, serviceDot } from "./ui.js";
-import { byteSize, listText, plural } from "./words.js";
 
 /** The service that the pointer is on. */
 let highlighted = "";
@@ -75,8 +75,8 @@ export function overview() {
           plural(running, "running task"),
         ]),
       ),
-      swarm.isTold && adminButton("Names", setNames),
-      swarm.isTold && adminButton("Messages", setWebhook),
+      swarm.hasTaskStream && adminButton("Names", editProxySettings),
+      swarm.hasTaskStream && adminButton("Messages", setWebhook),
       button("Examine", runDoctor),
     ),
     h(

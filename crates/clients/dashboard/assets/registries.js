@@ -4,14 +4,14 @@
  */
 
 import { effects } from "./actions.js";
-import { cachedGet, invalidate } from "./answers.js";
 import { post, remove } from "./api.js";
+import { cachedGet, invalidate } from "./cache.js";
 import { openDialog } from "./dialog.js";
 import { h } from "./dom.js";
+import { parseTime } from "./format.js";
 import { isManager } from "./live.js";
 import { table } from "./table.js";
 import { button, emptyMessage, formField, isAllowed, refusal, setUi, timeElement, ui } from "./ui.js";
-import { parseTime } from "./words.js";
 
 export const REGISTRY_LABEL = "skep.registry";
 const USER_LABEL = "skep.registry.user";

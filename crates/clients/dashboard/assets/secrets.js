@@ -4,14 +4,14 @@
  */
 
 import { removeObject } from "./actions.js";
-import { cachedGet, invalidate } from "./answers.js";
 import { get, post } from "./api.js";
+import { cachedGet, invalidate } from "./cache.js";
 import { openDialog } from "./dialog.js";
 import { h } from "./dom.js";
+import { byteSize, parseTime } from "./format.js";
 import { pageTitle, serviceLinks, servicesUsing } from "./objects.js";
 import { table } from "./table.js";
 import { button, emptyMessage, formField, matchesSearch, operatorButton, setUi, timeElement, ui } from "./ui.js";
-import { byteSize, parseTime } from "./words.js";
 
 /**
  * Secrets and configs are alike, but that contents of secrets are shown to nobody.

@@ -8,10 +8,10 @@ import { registryHeaders, remove, request } from "./api.js";
 import { notify, openDialog } from "./dialog.js";
 import { h } from "./dom.js";
 import { exactText, parseExactly } from "./exact-json.js";
+import { durationText, imageName, plural, shellQuote } from "./format.js";
 import { isActive, swarm } from "./live.js";
 import { modeOf, serviceName, taskCounts } from "./swarm.js";
 import { formField, setUi, ui } from "./ui.js";
-import { durationText, imageName, plural, shellQuote } from "./words.js";
 
 /**
  * A service as it is, with all digits of its numbers.

@@ -114,14 +114,14 @@ export function changesIn(spec, values) {
     const entries = entriesOf(kind, values[name]);
     changes.push({ path, value: kind === LABELS ? Object.fromEntries(entries) : entries });
   }
-  return withNames(spec, values, changes);
+  return withDomains(spec, values, changes);
 }
 
 /**
  * Names are a label with a field of its own.
  * @param {any} spec @param {Values} values @param {Change[]} changes
  */
-function withNames(spec, { names }, changes) {
+function withDomains(spec, { names }, changes) {
   if (names === undefined || names.trim() === (spec.Labels?.[NAMES] ?? "")) return changes;
   const others = changes.filter(({ path }) => path !== "Labels");
   const { [NAMES]: _, ...labels } = changes.find(({ path }) => path === "Labels")?.value ?? spec.Labels ?? {};

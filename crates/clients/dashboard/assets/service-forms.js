@@ -8,15 +8,15 @@ import { differences } from "./diff.js";
 import { h } from "./dom.js";
 import { entriesOf, entryList } from "./entry-rows.js";
 import { splitShellWords } from "./form-values.js";
+import { shellQuote } from "./format.js";
 import { pinImage, readService, registryNote, rolloutEffects, sendService, updateService } from "./service-actions.js";
 import { applyChanges, areOfTasks, changesIn, formValues, LISTS, withChanges } from "./service-changes.js";
 import { CONFIGS, FLAGS, LABELS, MOUNTS, NETWORKS, PORTS, SECRETS, VARIABLES } from "./service-lists.js";
 import { serviceName } from "./swarm.js";
 import { formField, setUi, ui } from "./ui.js";
-import { shellQuote } from "./words.js";
 
 /** What containers get from elsewhere. */
-const surroundings = () => [
+const attachmentFields = () => [
   entryList("Ports", "ports", PORTS),
   entryList("Networks", "networks", NETWORKS),
   entryList("Secrets", "secrets", SECRETS),
@@ -25,7 +25,7 @@ const surroundings = () => [
 ];
 
 /** Every node answers for the service by them, over HTTPS. */
-const namesField = () => formField("Answers at", "names", { placeholder: "shop.example.com" });
+const domainsField = () => formField("Answers at", "names", { placeholder: "shop.example.com" });
 
 /** The spec that the form describes, but for the digest of its image. */
 function newSpec() {
@@ -70,9 +70,9 @@ export function createService() {
         formField("One on every node", "isGlobal", { type: "checkbox" }),
       ),
       formField("Command", "command", { placeholder: "the image's own" }),
-      namesField(),
+      domainsField(),
       entryList("Environment", "env", VARIABLES, "Passwords belong into secrets."),
-      surroundings(),
+      attachmentFields(),
       registryNote(),
     ],
     command: () =>
@@ -128,9 +128,9 @@ function openSettings(service) {
     wide: true,
     content: () => [
       entryList("Environment", "env", VARIABLES),
-      namesField(),
+      domainsField(),
       limitsAndUpdates(),
-      surroundings(),
+      attachmentFields(),
       formField("Placement", "constraints", { tag: "textarea", rows: 2, placeholder: "node.labels.disk==ssd" }),
       entryList("Labels", "labels", LABELS),
       h("section", { class: "happens" }, h("h3", null, "What changes"), happens()),

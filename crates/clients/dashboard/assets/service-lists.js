@@ -4,9 +4,9 @@
  * @module
  */
 
-import { cachedGet } from "./answers.js";
+import { cachedGet } from "./cache.js";
 import { parseVariables } from "./form-values.js";
-import { shellQuote } from "./words.js";
+import { shellQuote } from "./format.js";
 
 /** @typedef {import("./entry-rows.js").EntryKind} EntryKind */
 /** @typedef {import("./entry-rows.js").EntryField} EntryField */

@@ -3,13 +3,13 @@
  * @module
  */
 
-import { cachedGet } from "./answers.js";
+import { cachedGet } from "./cache.js";
 import { envVariable } from "./diff.js";
 import { h } from "./dom.js";
+import { byteSize, durationText } from "./format.js";
 import { editService } from "./service-forms.js";
 import { modeOf } from "./swarm.js";
 import { button, card, facts, link, operatorButton, setUi, ui } from "./ui.js";
-import { byteSize, durationText } from "./words.js";
 
 /** @param {any} mount */
 const mountText = (mount) => [

@@ -6,12 +6,13 @@
 import { differences } from "./diff.js";
 import { h } from "./dom.js";
 import { lastFailure } from "./failure.js";
+import { imageName, plural } from "./format.js";
 import { isActive, swarm, tasksOf } from "./live.js";
-import { serviceLines } from "./load.js";
 import { logView } from "./logs.js";
+import { serviceCharts } from "./metrics.js";
 import { newerImage } from "./newer-image.js";
 import { removeService, restartService, rollBackService, scaleService, updateImage } from "./service-actions.js";
-import { servedNames } from "./service-names.js";
+import { serviceDomains } from "./service-domains.js";
 import { settingsTab } from "./service-settings.js";
 import { publishedPorts, taskCountBadge } from "./services.js";
 import {
@@ -28,7 +29,6 @@ import {
 } from "./swarm.js";
 import { tasksTable } from "./tasks.js";
 import { card, emptyMessage, link, operatorButton, serviceColour, serviceDot, tabs, timeElement } from "./ui.js";
-import { imageName, plural } from "./words.js";
 
 /** @param {string} id @param {string} part */
 export function serviceView(id, part) {
@@ -51,7 +51,7 @@ export function serviceView(id, part) {
         isPlain: Boolean(service.Spec.TaskTemplate.ContainerSpec?.TTY),
         isOfTasks: true,
       }),
-    load: () => serviceLines(service) ?? emptyMessage("The engines of these nodes keep no figures."),
+    load: () => serviceCharts(service) ?? emptyMessage("The engines of these nodes keep no figures."),
     settings: () => settingsTab(service),
     versions: () => versionsTab(service),
   });
@@ -89,7 +89,7 @@ export function serviceView(id, part) {
     updateProgress(service),
     lastFailure(service),
     newerImage(service),
-    servedNames(service),
+    serviceDomains(service),
     tabs(base, part, [
       ["", "Tasks"],
       ["logs", "Logs"],

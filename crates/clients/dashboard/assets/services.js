@@ -4,8 +4,9 @@
  */
 
 import { h } from "./dom.js";
+import { imageName } from "./format.js";
 import { swarm } from "./live.js";
-import { loadColumns, serviceLoad } from "./load.js";
+import { loadColumns, serviceLoad } from "./metrics.js";
 import { hasNewerImage } from "./newer-image.js";
 import { createService } from "./service-forms.js";
 import { changedAt, isUpdating, serviceName, taskCounts } from "./swarm.js";
@@ -20,7 +21,6 @@ import {
   serviceDot,
   timeElement,
 } from "./ui.js";
-import { imageName } from "./words.js";
 
 /** @param {any} service */
 export function taskCountBadge(service) {

@@ -4,12 +4,12 @@
  * @module
  */
 
-import { invalidate } from "./answers.js";
 import { filtersQuery, get, request, requestJson, splitJsonLines } from "./api.js";
+import { invalidate } from "./cache.js";
 import { notify } from "./dialog.js";
 import { h } from "./dom.js";
 import { redraw } from "./redraw.js";
-import { mistakeLine, mistakeText, nameMistake } from "./stack-mistakes.js";
+import { errorLine, errorText, nameError } from "./stack-errors.js";
 import { changesOf, planPicture } from "./stack-plan.js";
 import { servicesByStack } from "./swarm.js";
 import { button, operatorButton } from "./ui.js";
@@ -62,11 +62,11 @@ function checkLater(editor) {
     const { file: text, stack, variables, prune } = editor;
     const isOld = () => editor.file !== text || editor.stack !== stack || editor.variables !== variables;
     try {
-      const name = nameMistake(stack, []) ? "new" : stack || "new";
+      const name = nameError(stack, []) ? "new" : stack || "new";
       const plan = text.trim() ? await requestJson("POST", "/stack/plan", { name, text, variables, prune }) : null;
       if (isOld()) return;
       if (!plan?.Error) editor.plan = plan;
-      editor.mistake = mistakeText(plan?.Error ?? "");
+      editor.mistake = errorText(plan?.Error ?? "");
     } catch (error) {
       editor.mistake = error instanceof Error ? error.message : String(error);
     }
@@ -146,7 +146,7 @@ export function stackEditor(name) {
 
 /** @param {Editor} editor */
 function nameField(editor) {
-  const mistake = nameMistake(editor.stack, editor.plan?.Services ?? []);
+  const mistake = nameError(editor.stack, editor.plan?.Services ?? []);
   const isTaken = !editor.isDeploying && servicesByStack().has(editor.stack);
   return h(
     "div",
@@ -177,7 +177,7 @@ function nameField(editor) {
  */
 function fileField(editor) {
   const count = editor.file.split("\n").length;
-  const wrong = editor.mistake ? mistakeLine(editor.file, editor.mistake) : 0;
+  const wrong = editor.mistake ? errorLine(editor.file, editor.mistake) : 0;
   const scrollNumbers = (/** @type {any} */ event) => {
     const numbers = event.target.previousElementSibling;
     if (numbers) numbers.scrollTop = event.target.scrollTop;
@@ -239,7 +239,7 @@ function planPanel(editor) {
   const changes = changesOf(plan);
   const isChanging = changes.some((change) => change.verb !== "keep");
   const deployText = isDeploying ? "Deploying …" : isChanging || !changes.length ? "Deploy" : "Deploy again";
-  const isDisabled = Boolean(mistake || !stack || nameMistake(stack, plan?.Services ?? []) || !plan || isDeploying);
+  const isDisabled = Boolean(mistake || !stack || nameError(stack, plan?.Services ?? []) || !plan || isDeploying);
   const throwAway = () => {
     editors.delete(editor.name);
     redraw();

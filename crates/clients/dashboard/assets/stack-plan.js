@@ -4,8 +4,8 @@
  */
 
 import { h } from "./dom.js";
+import { imageName, plural } from "./format.js";
 import { serviceColour, serviceDot } from "./ui.js";
-import { imageName, plural } from "./words.js";
 
 /**
  * What would change, but for the file that is kept with the stack.

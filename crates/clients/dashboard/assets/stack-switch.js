@@ -6,9 +6,9 @@
 
 import { effects } from "./actions.js";
 import { openDialog } from "./dialog.js";
+import { plural, shellQuote } from "./format.js";
 import { updateService } from "./service-actions.js";
 import { modeOf, serviceName, servicesByStack } from "./swarm.js";
-import { plural, shellQuote } from "./words.js";
 
 const STOPPED_LABEL = "skep.dashboard.stopped";
 /** No node has this id, so services that run on every node run on none. */

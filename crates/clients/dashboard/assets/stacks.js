@@ -3,10 +3,11 @@
  * @module
  */
 
-import { cachedGet, invalidate } from "./answers.js";
 import { requestJson } from "./api.js";
+import { cachedGet, invalidate } from "./cache.js";
 import { openDialog } from "./dialog.js";
 import { h } from "./dom.js";
+import { plural, shellQuote } from "./format.js";
 import { servicesTable } from "./services.js";
 import { stackEditor } from "./stack-editor.js";
 import { isStopped, stackSwitch } from "./stack-switch.js";
@@ -23,7 +24,6 @@ import {
   serviceDot,
   tabs,
 } from "./ui.js";
-import { plural, shellQuote } from "./words.js";
 
 /**
  * Stacks by name, also those that have no service: a deployment may have failed on its way.

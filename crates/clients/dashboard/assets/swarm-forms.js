@@ -7,8 +7,8 @@ import { effects } from "./actions.js";
 import { get, post } from "./api.js";
 import { attempt, openDialog } from "./dialog.js";
 import { h } from "./dom.js";
+import { shellQuote } from "./format.js";
 import { formField, setUi, ui } from "./ui.js";
-import { shellQuote } from "./words.js";
 
 /** Makes this host the first of a swarm. */
 export function initSwarm() {

@@ -3,8 +3,8 @@
  * @module
  */
 
+import { parseTime } from "./format.js";
 import { findOnce, isActive, isWanted, swarm, tasksOf } from "./live.js";
-import { parseTime } from "./words.js";
 
 /** @param {any} service @returns {string} */
 export const serviceName = (service) => service?.Spec?.Name ?? "";

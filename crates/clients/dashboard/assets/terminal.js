@@ -8,7 +8,7 @@ import { Emulator } from "./emulator.js";
 
 /** @typedef {import("./screen.js").Line} Line */
 /** @typedef {import("./terminal-style.js").Style} Style */
-/** @typedef {{ container: string, node?: string, command?: string, user?: string }} Place */
+/** @typedef {{ container: string, node?: string, command?: string, user?: string }} Target */
 
 /**
  * Keys that are no text. The second is for applications that ask for it.
@@ -69,9 +69,9 @@ export function keySequence(event, isApplication) {
 
 /**
  * Opens a terminal in an element.
- * @param {HTMLElement} element @param {Place} place @param {(text: string) => void} onEnd
+ * @param {HTMLElement} element @param {Target} target @param {(text: string) => void} onEnd
  */
-export function openTerminal(element, place, onEnd) {
+export function openTerminal(element, target, onEnd) {
   const [rows, keys, ruler] = [
     document.createElement("div"),
     document.createElement("textarea"),
@@ -104,10 +104,10 @@ export function openTerminal(element, place, onEnd) {
   const send = (/** @type {string} */ text) => connection.send(encoder.encode(text));
   const screen = new Emulator(w, h, send);
   const draw = createRenderer(element, rows, screen);
-  const query = new URLSearchParams({ container: place.container, w: String(w), h: String(h) });
-  if (place.node) query.set("node", place.node);
-  if (place.command) query.set("command", place.command);
-  if (place.user) query.set("user", place.user);
+  const query = new URLSearchParams({ container: target.container, w: String(w), h: String(h) });
+  if (target.node) query.set("node", target.node);
+  if (target.command) query.set("command", target.command);
+  if (target.user) query.set("user", target.user);
   let code = /** @type {number | null} */ (null);
   const connection = openSocket(
     `/terminal?${query}`,
@@ -313,12 +313,12 @@ function textSpan(text, style, isCursor, isWide) {
 
 /**
  * Runs a command in a container and answers with what it printed.
- * @param {Place & { command: string }} place @returns {Promise<{ text: string, code: number }>}
+ * @param {Target & { command: string }} target @returns {Promise<{ text: string, code: number }>}
  */
-export function runCommand(place) {
+export function runCommand(target) {
   return new Promise((done, failed) => {
-    const query = new URLSearchParams({ container: place.container, command: place.command, w: "500", h: "50" });
-    if (place.node) query.set("node", place.node);
+    const query = new URLSearchParams({ container: target.container, command: target.command, w: "500", h: "50" });
+    if (target.node) query.set("node", target.node);
     const decoder = new TextDecoder();
     let text = "";
     let code = 0;

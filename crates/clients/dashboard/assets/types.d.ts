@@ -23,7 +23,7 @@ interface Task {
 }
 
 /** The last hour of a container or a host: a row every so many seconds, the newest last. */
-interface Figures {
+interface Metrics {
   at: number[];
   cpu: number[];
   memory: number[];

@@ -4,9 +4,9 @@
  */
 
 import { h } from "./dom.js";
+import { dateText, timeAgo } from "./format.js";
 import { hue } from "./live.js";
 import { redraw } from "./redraw.js";
-import { dateText, timeAgo } from "./words.js";
 
 /** @typedef {import("./dom.js").VNode} VNode */
 

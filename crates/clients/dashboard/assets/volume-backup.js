@@ -3,12 +3,12 @@
  * @module
  */
 
-import { invalidate } from "./answers.js";
 import { get, request, splitJsonLines } from "./api.js";
+import { invalidate } from "./cache.js";
 import { openDialog } from "./dialog.js";
 import { h } from "./dom.js";
+import { dateText, parseTime, shellQuote } from "./format.js";
 import { formField, operatorButton, setUi, timeElement, ui } from "./ui.js";
-import { dateText, parseTime, shellQuote } from "./words.js";
 
 /** @param {any} volume */
 const statusOf = (volume) => volume.Status?.Backup;
@@ -63,13 +63,13 @@ function openBackup(volume, engine) {
 
 /** @param {any} volume @param {string} engine */
 async function openRestore(volume, engine) {
-  const place = encodeURIComponent(statusOf(volume).To);
+  const repository = encodeURIComponent(statusOf(volume).To);
   /** @type {any[]} */
-  const all = await get(`${engine}/backups?from=${place}`);
+  const all = await get(`${engine}/backups?from=${repository}`);
   const own = all.filter((backup) => backup.Volume === volume.Name).reverse();
   const options = own.map((backup) => [backup.ID, `${dateText(parseTime(backup.Time))} on ${backup.Host}`]);
   setUi({ progress: "", path: "", moment: own[0]?.ID ?? "" });
-  const query = () => `from=${place}&moment=${ui.moment}&path=${encodeURIComponent(ui.path)}`;
+  const query = () => `from=${repository}&moment=${ui.moment}&path=${encodeURIComponent(ui.path)}`;
   openDialog({
     title: `Restore ${volume.Name}`,
     verb: "Restore",

@@ -4,18 +4,18 @@
  */
 
 import { removeObject } from "./actions.js";
-import { cachedGet, invalidate, recentGet } from "./answers.js";
 import { post } from "./api.js";
+import { cachedGet, invalidate, recentGet } from "./cache.js";
 import { openDialog } from "./dialog.js";
 import { h } from "./dom.js";
+import { parseTime, shortId } from "./format.js";
 import { canReach, enginePath, ownNodeId, swarm } from "./live.js";
 import { pageTitle, serviceLinks, servicesUsing } from "./objects.js";
 import { hostNameById } from "./swarm.js";
 import { table } from "./table.js";
 import { emptyMessage, formField, matchesSearch, operatorButton, setUi, timeElement, ui } from "./ui.js";
 import { backupButtons, backupState, lastBackup } from "./volume-backup.js";
-import { copiesState, hasCopies } from "./volume-copies.js";
-import { parseTime, shortId } from "./words.js";
+import { replicasState, isReplicated } from "./volume-replicas.js";
 
 /**
  * Chooses the node whose own objects are shown, where there are several that can be asked.
@@ -41,9 +41,9 @@ export function volumesView() {
   const engine = enginePath(chosen);
   const { data, error } = cachedGet("/volumes", ["volume"], engine);
   if (!data) return [pageTitle("Volumes", "volumes"), emptyMessage(error || "…")];
-  const anyCopies = (data.Volumes ?? []).some(hasCopies);
+  const anyReplicated = (data.Volumes ?? []).some(isReplicated);
   // No event tells of each copy.
-  if (anyCopies) recentGet("/volumes", engine, 2);
+  if (anyReplicated) recentGet("/volumes", engine, 2);
   const rows = (data.Volumes ?? []).filter((/** @type {any} */ volume) => matchesSearch(volume.Name));
   const name = (/** @type {any} */ item) => (item.Name.length === 64 ? shortId(item.Name) : item.Name);
   const create = () => {
@@ -66,7 +66,7 @@ export function volumesView() {
       h(
         "p",
         { class: "quiet" },
-        `Volumes of ${hostNameById(chosen)}: each node has its own${anyCopies ? ", but for those with copies" : ""}.`,
+        `Volumes of ${hostNameById(chosen)}: each node has its own${anyReplicated ? ", but for those with copies" : ""}.`,
       ),
     table({
       name: "volumes",
@@ -99,7 +99,7 @@ export function volumesView() {
           by: (row) => row.CreatedAt ?? "",
           cell: (row) => timeElement(parseTime(row.CreatedAt)),
         },
-        ...(anyCopies ? [{ name: "Copies", width: "minmax(23rem, 3fr)", cell: copiesState }] : []),
+        ...(anyReplicated ? [{ name: "Copies", width: "minmax(23rem, 3fr)", cell: replicasState }] : []),
         { name: "Backup", width: "8rem", by: lastBackup, cell: backupState },
         {
           name: "",

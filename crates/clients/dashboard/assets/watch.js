@@ -3,11 +3,11 @@
  * @module
  */
 
-import { invalidate, markStale } from "./answers.js";
 import { get, openStream, Refusal, request, requestJson, splitJsonLines } from "./api.js";
+import { invalidate, markStale } from "./cache.js";
+import { parseTime } from "./format.js";
 import { dropTask, forgetFound, isActive, isManager, ownNodeId, setTask, swarm } from "./live.js";
 import { redraw } from "./redraw.js";
-import { parseTime } from "./words.js";
 
 /** @type {(() => void)[]} */
 let subscriptions = [];
@@ -22,19 +22,19 @@ let reading = Promise.resolve();
 
 /** Begins anew with all that is known. A later start takes the place of one that still waits. */
 export async function start() {
-  const turn = ++starts;
+  const generation = ++starts;
   subscriptions.forEach((end) => end());
   subscriptions = [];
   isConnectionLost = false;
   try {
     const info = await get("/info");
-    if (turn !== starts) return;
+    if (generation !== starts) return;
     swarm.info = info;
     swarm.connectionError = "";
     const events = watchEvents();
     subscriptions.push(events);
     if (isManager()) await (reading = loadSwarm());
-    if (turn !== starts) return;
+    if (generation !== starts) return;
     if (isManager()) await watchTasks();
     swarm.isReady = true;
     invalidate();
@@ -94,7 +94,7 @@ function watchTasks() {
       for (const load of part.load ?? []) swarm.loads.set(load.node, load);
       if (part.problems) {
         swarm.problems = part.problems;
-        swarm.isTold = true;
+        swarm.hasTaskStream = true;
       }
       if (part.whole) {
         stale?.forEach(dropTask);
@@ -110,7 +110,7 @@ function watchTasks() {
     });
     // Older managers do not tell what is wrong.
     const late = setTimeout(() => {
-      if (swarm.isTold || isFirst) return;
+      if (swarm.hasTaskStream || isFirst) return;
       end();
       pollTasks().catch(connectionLost);
     }, 5000);

@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use http::HeaderMap;
 
+use crate::identity::Visitor;
 use crate::keys::LinkKeys;
 use crate::roles::Role;
 use crate::team::Team;
-use crate::visitor::Visitor;
 
 #[derive(Debug, Clone)]
 pub enum Access {
@@ -19,13 +19,13 @@ pub enum Access {
 
 impl Access {
     /// The one whose session the request carries.
-    pub(crate) async fn visitor(&self, headers: &HeaderMap) -> Option<Visitor> {
+    pub(crate) async fn identity(&self, headers: &HeaderMap) -> Option<Visitor> {
         match self {
             Self::Link(keys) => keys.is_known(headers).then(|| Visitor {
                 name: String::new(),
                 role: Role::Administers,
             }),
-            Self::Team(team) => team.visitor(headers).await,
+            Self::Team(team) => team.identity(headers).await,
         }
     }
 }

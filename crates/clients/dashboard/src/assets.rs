@@ -5,7 +5,7 @@ use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use http::{HeaderValue, StatusCode, header};
 
-use crate::answers;
+use crate::responses;
 
 macro_rules! files {
     ($($name:literal),* $(,)?) => {
@@ -16,16 +16,15 @@ macro_rules! files {
 
 files!(
     "actions.js",
-    "answers.js",
     "api.js",
     "audit.js",
+    "cache.js",
     "container-form.js",
     "container.js",
     "containers.js",
     "dialog.js",
     "diff.js",
     "dom.js",
-    "elsewhere.js",
     "emulator.js",
     "entry-rows.js",
     "events.js",
@@ -35,27 +34,28 @@ files!(
     "file-text.js",
     "files.js",
     "form-values.js",
+    "format.js",
     "graph.js",
     "icon.svg",
     "images.js",
     "index.html",
     "live.js",
-    "load.js",
     "log-lines.js",
     "log-list.js",
     "log-reader.js",
     "log-source.js",
     "logs.js",
     "main.js",
-    "names-form.js",
+    "metrics.js",
     "networks.js",
     "newer-image.js",
+    "no-manager.js",
     "node-actions.js",
     "nodes.js",
     "objects.js",
     "overview.js",
-    "people.js",
     "problems.js",
+    "proxy-form.js",
     "redraw.js",
     "registries.js",
     "route.js",
@@ -64,14 +64,14 @@ files!(
     "secrets.js",
     "service-actions.js",
     "service-changes.js",
+    "service-domains.js",
     "service-forms.js",
     "service-lists.js",
-    "service-names.js",
     "service-settings.js",
     "service.js",
     "services.js",
     "stack-editor.js",
-    "stack-mistakes.js",
+    "stack-errors.js",
     "stack-plan.js",
     "stack-switch.js",
     "stacks.js",
@@ -84,11 +84,11 @@ files!(
     "terminal-style.js",
     "terminal.js",
     "ui.js",
+    "users.js",
     "volume-backup.js",
-    "volume-copies.js",
+    "volume-replicas.js",
     "volumes.js",
     "watch.js",
-    "words.js",
 );
 
 /// The file of a path, with the headers that keep the page to itself.
@@ -103,7 +103,7 @@ pub(crate) fn file(name: &str) -> Response {
         _ => known.map(|(_, content)| Bytes::from_static(content)),
     };
     let Some(content) = content else {
-        return answers::refusal(StatusCode::NOT_FOUND, "page not found");
+        return responses::refusal(StatusCode::NOT_FOUND, "page not found");
     };
     let kind = match name.rsplit('.').next() {
         Some("html") => "text/html; charset=utf-8",
@@ -116,7 +116,7 @@ pub(crate) fn file(name: &str) -> Response {
     headers.insert(header::CONTENT_TYPE, HeaderValue::from_static(kind));
     // Small and near: another version of the program must not meet files of this one.
     headers.insert(header::CACHE_CONTROL, HeaderValue::from_static("no-store"));
-    answers::guard_page(headers);
+    responses::guard_page(headers);
     response
 }
 

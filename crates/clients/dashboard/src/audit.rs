@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 
-use crate::people::unix_seconds;
+use crate::users::unix_seconds;
 
 /// A file larger than this is put aside; one older is kept.
 const MAX_FILE_BYTES: u64 = 8 << 20;
@@ -34,7 +34,7 @@ impl Audit {
     }
 
     /// Notes what somebody did and what became of it. Contents are left out: they may be secret.
-    pub(crate) fn note(&self, who: &str, from: &str, what: &str, result: &str) {
+    pub(crate) fn record(&self, who: &str, from: &str, what: &str, result: &str) {
         tracing::info!(person = who, peer = from, what, result, "dashboard request");
         let line = json!({"time": unix_seconds(), "who": who, "from": from, "what": what, "result": result});
         let mut file = self.file.lock();
@@ -86,8 +86,8 @@ mod tests {
     fn changes_are_kept_in_order() {
         let path = std::env::temp_dir().join(format!("skep-audit-{}", std::process::id()));
         let audit = Audit::open(&path).unwrap();
-        audit.note("ann", "192.0.2.1", "scaled web from 1 to 2", "done");
-        audit.note("bob\nx", "192.0.2.2", "DELETE nodes/n", "refused");
+        audit.record("ann", "192.0.2.1", "scaled web from 1 to 2", "done");
+        audit.record("bob\nx", "192.0.2.2", "DELETE nodes/n", "refused");
         let last = Audit::last(&path);
         std::fs::remove_file(&path).unwrap();
         assert_eq!(last.len(), 2);

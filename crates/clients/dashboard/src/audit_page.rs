@@ -6,7 +6,7 @@ use axum::response::{IntoResponse as _, Response};
 use serde_json::{Value, json};
 use skep_client::{Client, filters, url};
 
-use crate::answers::{self, data};
+use crate::responses::{self, data};
 
 /// A manager that takes longer is left out, and named.
 const MANAGER_TIMEOUT: Duration = Duration::from_secs(4);
@@ -21,7 +21,7 @@ pub(crate) async fn of_all_managers(client: &Client) -> Response {
     };
     let managers = match managers.await {
         Ok(managers) => managers,
-        Err(error) => return answers::failure(&error),
+        Err(error) => return responses::failure(&error),
     };
     let managers = managers.as_array().into_iter().flatten();
     let asked = managers.map(async |manager| {

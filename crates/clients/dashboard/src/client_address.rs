@@ -22,12 +22,12 @@ impl TrustedProxies {
     /// anybody's invention.
     pub(crate) fn client(&self, peer: IpAddr, headers: &HeaderMap) -> IpAddr {
         let lines = headers.get_all("x-forwarded-for").into_iter();
-        let told: Vec<&str> = lines
+        let forwarded: Vec<&str> = lines
             .filter_map(|line| line.to_str().ok())
             .flat_map(|line| line.split(','))
             .collect();
         let mut client = peer.to_canonical();
-        for address in told.iter().rev() {
+        for address in forwarded.iter().rev() {
             if !self.has(client) {
                 break;
             }
@@ -52,16 +52,16 @@ fn parsed(text: &str) -> Option<IpAddr> {
 mod tests {
     use super::*;
 
-    fn client(proxies: &TrustedProxies, peer: &str, told: &[&str]) -> String {
+    fn client(proxies: &TrustedProxies, peer: &str, forwarded: &[&str]) -> String {
         let mut headers = HeaderMap::new();
-        for line in told {
+        for line in forwarded {
             headers.append("x-forwarded-for", line.parse().unwrap());
         }
         proxies.client(peer.parse().unwrap(), &headers).to_string()
     }
 
     #[test]
-    fn only_trusted_proxies_are_believed() {
+    fn forwarded_addresses_are_accepted_only_from_trusted_proxies() {
         let own = TrustedProxies::default();
         let cases: [(&str, &[&str], &str); 7] = [
             ("127.0.0.1", &["192.0.2.7"], "192.0.2.7"),
@@ -72,8 +72,12 @@ mod tests {
             ("127.0.0.1", &["1.2.3.4", "192.0.2.7"], "192.0.2.7"),
             ("127.0.0.1", &["nonsense"], "127.0.0.1"),
         ];
-        for (peer, told, expect) in cases {
-            assert_eq!(client(&own, peer, told), expect, "{peer} {told:?}");
+        for (peer, forwarded, expect) in cases {
+            assert_eq!(
+                client(&own, peer, forwarded),
+                expect,
+                "{peer} {forwarded:?}"
+            );
         }
         let others = TrustedProxies::new(vec!["192.0.2.1".parse().unwrap()]);
         assert_eq!(

@@ -2,7 +2,7 @@
 
 use skep_cli::{Arity, Command};
 
-use crate::{own_page, people_commands};
+use crate::{own_page, user_commands};
 
 /// What the command line has for the dashboard.
 pub const COMMANDS: &[Command] = &[
@@ -24,7 +24,7 @@ pub const COMMANDS: &[Command] = &[
         arity: Arity::Exactly(1),
         stops_at_argument: false,
         flags: "--no-password\n--password-stdin\n--role string=looks",
-        run: |context, matches| Box::pin(people_commands::add(context, matches)),
+        run: |context, matches| Box::pin(user_commands::add(context, matches)),
     },
     Command {
         path: "dashboard user ls",
@@ -34,7 +34,7 @@ pub const COMMANDS: &[Command] = &[
         arity: Arity::None,
         stops_at_argument: false,
         flags: "",
-        run: |context, matches| Box::pin(people_commands::ls(context, matches)),
+        run: |context, matches| Box::pin(user_commands::ls(context, matches)),
     },
     Command {
         path: "dashboard user passwd",
@@ -44,7 +44,7 @@ pub const COMMANDS: &[Command] = &[
         arity: Arity::Exactly(1),
         stops_at_argument: false,
         flags: "--password-stdin",
-        run: |context, matches| Box::pin(people_commands::passwd(context, matches)),
+        run: |context, matches| Box::pin(user_commands::passwd(context, matches)),
     },
     Command {
         path: "dashboard user rm",
@@ -54,6 +54,6 @@ pub const COMMANDS: &[Command] = &[
         arity: Arity::AtLeast(1),
         stops_at_argument: false,
         flags: "",
-        run: |context, matches| Box::pin(people_commands::rm(context, matches)),
+        run: |context, matches| Box::pin(user_commands::rm(context, matches)),
     },
 ];

@@ -10,13 +10,13 @@ use skep_client::Client;
 use crate::access::Access;
 use crate::audit::Audit;
 use crate::client_address::TrustedProxies;
+use crate::identity::Visitor;
 use crate::keys::LinkKeys;
+use crate::login::SignIn;
 use crate::newest_images::NewestImages;
 use crate::roles::Role;
-use crate::sign_in::SignIn;
-use crate::stack::CallersConfig;
+use crate::stack::CallerConfig;
 use crate::team::Team;
-use crate::visitor::Visitor;
 
 /// So often it is looked at whether a session has come to its end.
 const SESSION_CHECK_INTERVAL: Duration = Duration::from_secs(30);
@@ -29,8 +29,8 @@ pub struct Dashboard(pub(crate) Arc<State>);
 pub(crate) struct State {
     pub(crate) client: Client,
     pub(crate) access: Access,
-    pub(crate) sign_in: SignIn,
-    pub(crate) config: CallersConfig,
+    pub(crate) login: SignIn,
+    pub(crate) config: CallerConfig,
     pub(crate) audit: Option<Audit>,
     pub(crate) proxies: TrustedProxies,
     pub(crate) newest: NewestImages,
@@ -41,7 +41,7 @@ pub(crate) struct State {
 pub(crate) struct Session {
     pub(crate) dashboard: Dashboard,
     pub(crate) headers: HeaderMap,
-    pub(crate) visitor: Visitor,
+    pub(crate) identity: Visitor,
     /// The role that it takes to go on; without, it ends with any change, so that the page learns of it.
     pub(crate) needed: Option<Role>,
 }
@@ -53,10 +53,10 @@ impl Session {
             return std::future::pending().await;
         };
         let mut changes = team.changes();
-        while let Some(visitor) = team.visitor(&self.headers).await
+        while let Some(identity) = team.identity(&self.headers).await
             && match self.needed {
-                Some(role) => visitor.role >= role,
-                None => visitor == self.visitor,
+                Some(role) => identity.role >= role,
+                None => identity == self.identity,
             }
         {
             // A sign-in ends by its time too.
@@ -72,7 +72,7 @@ impl Dashboard {
         Self(Arc::new(State {
             client,
             access: Access::Link(keys),
-            sign_in: SignIn::default(),
+            login: SignIn::default(),
             config: Some(config),
             audit: None,
             proxies: TrustedProxies::default(),
@@ -83,14 +83,14 @@ impl Dashboard {
     /// The page of a team on a manager.
     pub fn of_team(
         team: Arc<Team>,
-        sign_in: SignIn,
+        login: SignIn,
         audit: Option<Audit>,
         proxies: TrustedProxies,
     ) -> Self {
         Self(Arc::new(State {
             client: team.client.another(),
             access: Access::Team(team),
-            sign_in,
+            login,
             config: None,
             audit,
             proxies,
@@ -99,9 +99,9 @@ impl Dashboard {
     }
 
     /// Notes in the audit log what somebody did, in the past, and how it went.
-    pub(crate) fn note(&self, who: &str, from: IpAddr, what: &str, result: &str) {
+    pub(crate) fn audit(&self, who: &str, from: IpAddr, what: &str, result: &str) {
         if let Some(audit) = &self.0.audit {
-            audit.note(who, &from.to_string(), what, result);
+            audit.record(who, &from.to_string(), what, result);
         }
     }
 }

@@ -147,7 +147,7 @@ const ADMINISTRATOR: &[&str] = &[
 ];
 
 /// These have password hashes and the signing key. Administrators manage users at `/people`.
-const NOBODY: &[&str] = &[
+const FORBIDDEN: &[&str] = &[
     "GET dashboard/configs",
     "POST dashboard/configs/create",
     "POST dashboard/configs/*/update",
@@ -160,7 +160,7 @@ pub(crate) const OTHER_NODE: &str = "* nodes/*/engine/**";
 /// All routes with their roles, the strictest first: of two that match a path, that one counts.
 pub(crate) fn all() -> impl Iterator<Item = (&'static str, Option<Role>)> {
     let lists = [
-        (NOBODY, None),
+        (FORBIDDEN, None),
         (ADMINISTRATOR, Some(Role::Administers)),
         (OPERATOR, Some(Role::Operates)),
         (VIEWER, Some(Role::Looks)),

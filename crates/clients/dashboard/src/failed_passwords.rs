@@ -7,9 +7,9 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 
 /// Wrong passwords of one address for one person before it has to wait.
-const MAX_FOR_PERSON: u32 = 5;
+const MAX_PER_USER: u32 = 5;
 /// Wrong passwords of one address for anybody.
-const MAX_FOR_ADDRESS: u32 = 20;
+const MAX_PER_ADDRESS: u32 = 20;
 /// How long a wrong password counts.
 const LOCKOUT: Duration = Duration::from_secs(15 * 60);
 /// Entries that are kept; more are an attack by many addresses, and the oldest go first.
@@ -26,19 +26,19 @@ struct Count {
 
 impl FailedPasswords {
     /// How long this address has to wait before it may try for this person.
-    pub(crate) fn wait(&self, from: IpAddr, person: &str, now: Instant) -> Option<Duration> {
+    pub(crate) fn wait(&self, from: IpAddr, user: &str, now: Instant) -> Option<Duration> {
         let known = self.0.lock();
         let late = |name: &str, most: u32| {
             let count = known.get(&(from, name.to_owned()))?;
             let left = LOCKOUT.checked_sub(now.saturating_duration_since(count.last))?;
             (count.wrong >= most).then_some(left)
         };
-        late(person, MAX_FOR_PERSON).max(late("", MAX_FOR_ADDRESS))
+        late(user, MAX_PER_USER).max(late("", MAX_PER_ADDRESS))
     }
 
-    pub(crate) fn note_wrong(&self, from: IpAddr, person: &str, now: Instant) {
+    pub(crate) fn record_failure(&self, from: IpAddr, user: &str, now: Instant) {
         let mut known = self.0.lock();
-        for name in [person, ""] {
+        for name in [user, ""] {
             let count = known.entry((from, name.to_owned())).or_insert(Count {
                 wrong: 0,
                 last: now,
@@ -58,9 +58,9 @@ impl FailedPasswords {
     }
 
     /// A right password makes the wrong ones before it forgotten.
-    pub(crate) fn forget(&self, from: IpAddr, person: &str) {
+    pub(crate) fn forget(&self, from: IpAddr, user: &str) {
         let mut known = self.0.lock();
-        known.remove(&(from, person.to_owned()));
+        known.remove(&(from, user.to_owned()));
         if let Some(count) = known.get_mut(&(from, String::new())) {
             count.wrong = count.wrong.saturating_sub(1);
         }
@@ -72,13 +72,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn who_is_wrong_too_often_waits() {
+    fn repeated_failures_lock_an_address_out() {
         let (failures, now) = (FailedPasswords::default(), Instant::now());
         let one = IpAddr::from([192, 0, 2, 1]);
         let other = IpAddr::from([192, 0, 2, 2]);
-        for _ in 0..MAX_FOR_PERSON {
+        for _ in 0..MAX_PER_USER {
             assert_eq!(failures.wait(one, "ann", now), None);
-            failures.note_wrong(one, "ann", now);
+            failures.record_failure(one, "ann", now);
         }
         assert_eq!(failures.wait(one, "ann", now), Some(LOCKOUT));
         assert_eq!(failures.wait(one, "bob", now), None);
@@ -89,18 +89,18 @@ mod tests {
         );
         failures.forget(one, "ann");
         assert_eq!(failures.wait(one, "ann", now), None);
-        for name in 0..MAX_FOR_ADDRESS {
-            failures.note_wrong(one, &name.to_string(), now);
+        for name in 0..MAX_PER_ADDRESS {
+            failures.record_failure(one, &name.to_string(), now);
         }
         assert!(failures.wait(one, "somebody", now).is_some());
     }
 
     #[test]
-    fn an_attack_by_many_addresses_fills_no_memory() {
+    fn memory_is_bounded_with_many_addresses() {
         let (failures, now) = (FailedPasswords::default(), Instant::now());
         for number in 0..12_000_u32 {
             let from = IpAddr::from(number.to_be_bytes());
-            failures.note_wrong(from, "ann", now + Duration::from_millis(number.into()));
+            failures.record_failure(from, "ann", now + Duration::from_millis(number.into()));
         }
         assert!(failures.0.lock().len() <= MAX_ENTRIES);
     }

@@ -7,7 +7,7 @@ use http::{HeaderMap, HeaderValue, Request, StatusCode, header};
 use skep_client::{Client, empty, streamed};
 use skep_objects::explain;
 
-use crate::answers;
+use crate::responses;
 
 /// What the engine has a use for. Cookies and origins are the dashboard's.
 const FORWARDED_HEADERS: [&str; 4] = [
@@ -46,7 +46,7 @@ pub(crate) async fn forward(client: &Client, path: &str, request: Request<Body>)
     };
     let answer = match client.forward(method, path, &headers, body).await {
         Ok(answer) => answer,
-        Err(error) => return answers::failure(&error),
+        Err(error) => return responses::failure(&error),
     };
     let (mut head, body) = answer.into_parts();
     if head.status.is_client_error() || head.status.is_server_error() {
@@ -71,7 +71,7 @@ pub(crate) async fn forward(client: &Client, path: &str, request: Request<Body>)
     let kind = kind.filter(|_| is_data);
     let kind = kind.unwrap_or(HeaderValue::from_static("text/plain; charset=utf-8"));
     head.headers.insert(header::CONTENT_TYPE, kind);
-    answers::guard_data(&mut head.headers);
+    responses::guard_data(&mut head.headers);
     Response::from_parts(head, Body::new(body))
 }
 
@@ -79,15 +79,15 @@ pub(crate) async fn forward(client: &Client, path: &str, request: Request<Body>)
 async fn refused(status: StatusCode, body: Body) -> Response {
     let text = axum::body::to_bytes(body, MAX_REFUSAL_BYTES).await;
     let text = text.unwrap_or_default();
-    let told: Option<serde_json::Value> = serde_json::from_slice(&text).ok();
-    let told = told.as_ref().and_then(|told| told["message"].as_str());
-    let message = told.map_or_else(|| String::from_utf8_lossy(&text), Into::into);
+    let json: Option<serde_json::Value> = serde_json::from_slice(&text).ok();
+    let json = json.as_ref().and_then(|json| json["message"].as_str());
+    let message = json.map_or_else(|| String::from_utf8_lossy(&text), Into::into);
     // It is a registry that does not know the person. The page takes this status for the end of its sign-in.
     let status = match status {
         StatusCode::UNAUTHORIZED => StatusCode::FORBIDDEN,
         status => status,
     };
-    answers::data(answers::refusal(status, &explain::refusal(&message)))
+    responses::data(responses::refusal(status, &explain::refusal(&message)))
 }
 
 fn has_body(headers: &HeaderMap) -> bool {

@@ -3,11 +3,11 @@
 use http::{HeaderMap, HeaderValue, Method, Uri, header};
 
 use crate::engine_routes::EngineRoute;
+use crate::identity::cookie;
 use crate::request_path::RequestPath;
 use crate::same_site;
 use crate::team::SESSION_COOKIE;
 use crate::terminal::ShellPid;
-use crate::visitor::cookie;
 
 /// A request's path and headers, and the first words of a terminal.
 pub fn dashboard_request(bytes: &[u8]) {

@@ -3,7 +3,7 @@
 use http::HeaderMap;
 use parking_lot::Mutex;
 
-use crate::visitor::cookie;
+use crate::identity::cookie;
 
 /// The keys of a page for one person.
 #[derive(Debug)]
@@ -68,7 +68,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_link_counts_once() {
+    fn a_link_is_valid_once() {
         let keys = LinkKeys::new(7);
         assert_eq!(keys.exchange(""), None);
         let old = keys.renew_link();

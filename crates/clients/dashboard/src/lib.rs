@@ -9,22 +9,23 @@
 //! - [`roles`]: what a user may do. `routes` and `engine_routes` have the role of every route.
 
 pub mod access;
-mod answers;
+mod api_keys;
 mod assets;
 mod audit;
+mod audit_events;
 mod audit_page;
 mod client_address;
 pub mod command;
 mod dashboard;
-mod deeds;
 mod engine_routes;
 mod failed_passwords;
 mod forward;
 #[doc(hidden)]
 pub mod fuzz;
+mod identity;
 mod info;
 mod keys;
-mod machine_keys;
+mod login;
 mod messages;
 mod newest_images;
 pub mod oidc;
@@ -32,35 +33,34 @@ mod overview;
 mod own_page;
 mod page_request;
 mod passwords;
-pub mod people;
-mod people_commands;
-mod people_page;
 mod programs;
 mod registries;
 mod registry_auth;
 mod request_path;
+mod responses;
 pub mod roles;
 mod routes;
 mod same_site;
 mod server;
 mod session;
-mod sign_in;
 mod stack;
 mod stream;
 mod team;
 mod terminal;
 #[cfg(test)]
 mod tests;
-mod visitor;
+mod user_commands;
+pub mod users;
+mod users_page;
 mod web;
 
 pub use audit::{AUDIT_FILE, Audit};
 pub use client_address::TrustedProxies;
 pub use command::COMMANDS;
 pub use dashboard::Dashboard;
+pub use identity::Visitor;
+pub use login::{SignIn, SignInError};
 pub use messages::{MessageError, Messenger, News, Told};
 pub use own_page::OwnPage;
 pub use programs::Programs;
-pub use sign_in::{SignIn, SignInError};
 pub use team::Team;
-pub use visitor::Visitor;

@@ -9,21 +9,21 @@ use parking_lot::Mutex;
 use skep_client::Client;
 
 use crate::registry_auth::{self, AUTH};
-use crate::stack::CallersConfig;
+use crate::stack::CallerConfig;
 
 /// So long an answer is good.
-const FRESH: Duration = Duration::from_secs(6 * 3600);
+const DIGEST_LIFETIME: Duration = Duration::from_secs(6 * 3600);
 /// So long after a failure the registry is left alone.
-const RETRY_PAUSE: Duration = Duration::from_secs(3600);
+const RETRY_DELAY: Duration = Duration::from_secs(3600);
 /// How long a registry may take.
-const TIMEOUT: Duration = Duration::from_secs(10);
+const REGISTRY_TIMEOUT: Duration = Duration::from_secs(10);
 const MAX_IMAGES: usize = 2000;
 
 /// Answers of registries, by the name of the image.
 #[derive(Debug, Default)]
 pub(crate) struct NewestImages {
     known: Mutex<HashMap<String, Known>>,
-    turn: tokio::sync::Mutex<()>,
+    lookup_lock: tokio::sync::Mutex<()>,
 }
 
 #[derive(Debug, Clone)]
@@ -47,14 +47,14 @@ impl NewestImages {
     /// The digest that an image's name has at its registry.
     pub(crate) async fn digest(
         &self,
-        config: &CallersConfig,
+        config: &CallerConfig,
         client: &Client,
         image: &str,
     ) -> Option<String> {
         if let Some(known) = self.known(image) {
             return known.digest;
         }
-        let _turn = self.turn.lock().await;
+        let _guard = self.lookup_lock.lock().await;
         // Somebody else may have asked meanwhile.
         if let Some(known) = self.known(image) {
             return known.digest;
@@ -64,11 +64,15 @@ impl NewestImages {
         let auth = auth.as_ref().and_then(|auth| auth.to_str().ok());
         let headers: Vec<(&str, &str)> = auth.map(|auth| (AUTH, auth)).into_iter().collect();
         let asked = client.json_with(Method::GET, &path, None, &headers);
-        let answer = tokio::time::timeout(TIMEOUT, asked).await;
+        let answer = tokio::time::timeout(REGISTRY_TIMEOUT, asked).await;
         let answer = answer.ok().and_then(Result::ok);
         let digest =
             answer.and_then(|answer| Some(answer["Descriptor"]["digest"].as_str()?.to_owned()));
-        let pause = if digest.is_some() { FRESH } else { RETRY_PAUSE };
+        let pause = if digest.is_some() {
+            DIGEST_LIFETIME
+        } else {
+            RETRY_DELAY
+        };
         self.keep(image, digest.clone(), Instant::now() + pause);
         digest
     }
@@ -92,12 +96,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_a_registry_said_is_good_for_a_while_and_memory_has_an_end() {
+    fn cached_digests_expire_and_the_cache_is_bounded() {
         let newest = NewestImages::default();
         newest.keep("old:1", Some("sha256:1".to_owned()), Instant::now());
         assert!(newest.known("old:1").is_none());
         for number in 0..2 * MAX_IMAGES {
-            newest.keep(&format!("x:{number}"), None, Instant::now() + FRESH);
+            newest.keep(
+                &format!("x:{number}"),
+                None,
+                Instant::now() + DIGEST_LIFETIME,
+            );
         }
         assert!(newest.known.lock().len() <= MAX_IMAGES);
         let last = format!("x:{}", 2 * MAX_IMAGES - 1);

@@ -4,33 +4,33 @@ use std::net::IpAddr;
 
 use http::StatusCode;
 
-use crate::answers::Refusal;
 use crate::dashboard::Dashboard;
+use crate::identity::Visitor;
+use crate::responses::Refusal;
 use crate::roles::Role;
-use crate::visitor::Visitor;
 
 pub(crate) struct PageRequest {
     pub(crate) dashboard: Dashboard,
     pub(crate) from: IpAddr,
-    pub(crate) visitor: Visitor,
+    pub(crate) identity: Visitor,
 }
 
 impl PageRequest {
     /// Refuses who has not the role that something needs.
     pub(crate) fn require(&self, role: Role, what: &str) -> Result<(), Refusal> {
-        if self.visitor.role >= role {
+        if self.identity.role >= role {
             return Ok(());
         }
-        self.note(what, "refused");
+        self.audit(what, "refused");
         let message = format!(
             "{} {}, and this needs somebody who {role}",
-            self.visitor.name, self.visitor.role
+            self.identity.name, self.identity.role
         );
         Err(Refusal::new(StatusCode::FORBIDDEN, message))
     }
 
-    pub(crate) fn note(&self, what: &str, result: &str) {
-        let name = &self.visitor.name;
-        self.dashboard.note(name, self.from, what, result);
+    pub(crate) fn audit(&self, what: &str, result: &str) {
+        let name = &self.identity.name;
+        self.dashboard.audit(name, self.from, what, result);
     }
 }

@@ -12,22 +12,22 @@ use http::{HeaderMap, HeaderValue, header};
 use parking_lot::Mutex;
 use ring::hmac;
 
+use crate::api_keys;
+use crate::identity::Visitor;
 use crate::keys::random_key;
-use crate::machine_keys;
-use crate::people::Person;
-use crate::sign_in::{SignIn, SignInError};
+use crate::login::{SignIn, SignInError};
 use crate::team::Team;
-use crate::visitor::Visitor;
+use crate::users::User;
 
 /// A push has hundreds of requests, and a password takes 50 ms to check: one that was right is for so long.
-const RIGHT_FOR: Duration = Duration::from_secs(10 * 60);
+const PASSWORD_CACHE_LIFETIME: Duration = Duration::from_secs(10 * 60);
 const MAX_KNOWN: usize = 1000;
 
 /// Tells whom requests are from.
 #[derive(Debug)]
 pub struct Programs {
     team: Arc<Team>,
-    sign_in: SignIn,
+    login: SignIn,
     /// For what is remembered of passwords, while this process runs.
     key: hmac::Key,
     known: Mutex<HashMap<Vec<u8>, Instant>>,
@@ -37,7 +37,7 @@ impl Programs {
     pub fn new(team: Arc<Team>) -> Self {
         Self {
             team,
-            sign_in: SignIn::default(),
+            login: SignIn::default(),
             key: hmac::Key::new(hmac::HMAC_SHA256, random_key().as_bytes()),
             known: Mutex::default(),
         }
@@ -56,47 +56,40 @@ impl Programs {
             if !headers.contains_key(header::AUTHORIZATION) {
                 return Ok(None);
             }
-            let visitor = self.team.visitor(headers).await;
-            return visitor.map(Some).ok_or(SignInError::WrongPassword);
+            let identity = self.team.identity(headers).await;
+            return identity.map(Some).ok_or(SignInError::WrongPassword);
         };
-        if machine_keys::is_key(&password) {
+        if api_keys::is_key(&password) {
             let bearer = HeaderValue::from_str(&format!("Bearer {password}"));
             let bearer = bearer.map_err(|_| SignInError::WrongPassword)?;
             let headers = HeaderMap::from_iter([(header::AUTHORIZATION, bearer)]);
-            let visitor = self.team.visitor(&headers).await;
-            return visitor.map(Some).ok_or(SignInError::WrongPassword);
+            let identity = self.team.identity(&headers).await;
+            return identity.map(Some).ok_or(SignInError::WrongPassword);
         }
         let name = name.trim().to_lowercase();
-        let person = self.person(from, &name, password).await?;
+        let user = self.user(from, &name, password).await?;
         Ok(Some(Visitor {
-            name: person.name,
-            role: person.role,
+            name: user.name,
+            role: user.role,
         }))
     }
 
-    async fn person(
-        &self,
-        from: IpAddr,
-        name: &str,
-        password: String,
-    ) -> Result<Person, SignInError> {
-        if let Some(person) = self.team.person(name).await
-            && self.is_known(&self.mark(&person, &password))
+    async fn user(&self, from: IpAddr, name: &str, password: String) -> Result<User, SignInError> {
+        if let Some(user) = self.team.user(name).await
+            && self.is_known(&self.mark(&user, &password))
         {
-            return Ok(person);
+            return Ok(user);
         }
-        let person = self
-            .sign_in
-            .person(&self.team, from, name, password.clone());
-        let person = person.await?;
-        self.remember(self.mark(&person, &password));
-        Ok(person)
+        let user = self.login.user(&self.team, from, name, password.clone());
+        let user = user.await?;
+        self.remember(self.mark(&user, &password));
+        Ok(user)
     }
 
     /// What is remembered of a right password. With the hash that is kept of it, so that a new one ends the old.
-    fn mark(&self, person: &Person, password: &str) -> Vec<u8> {
-        let hash = person.password.as_deref().unwrap_or_default();
-        let text = format!("{}\n{hash}\n{password}", person.name);
+    fn mark(&self, user: &User, password: &str) -> Vec<u8> {
+        let hash = user.password.as_deref().unwrap_or_default();
+        let text = format!("{}\n{hash}\n{password}", user.name);
         hmac::sign(&self.key, text.as_bytes()).as_ref().to_vec()
     }
 
@@ -104,7 +97,7 @@ impl Programs {
         let known = self.known.lock();
         known
             .get(mark)
-            .is_some_and(|since| since.elapsed() < RIGHT_FOR)
+            .is_some_and(|since| since.elapsed() < PASSWORD_CACHE_LIFETIME)
     }
 
     fn remember(&self, mark: Vec<u8>) {

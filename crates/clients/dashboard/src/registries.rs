@@ -52,7 +52,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn credentials_are_told_by_their_label() {
+    fn credentials_are_recognised_by_their_label() {
         let spec = json!({"Name": "x", "labels": {"skep.registry": "registry.example"}});
         assert!(is_credentials_spec(&spec) && is_credentials(&json!({ "Spec": spec })));
         assert!(!is_credentials_spec(

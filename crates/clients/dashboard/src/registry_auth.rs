@@ -3,14 +3,14 @@
 use http::{HeaderMap, HeaderValue};
 use skep_client::Client;
 
-use crate::stack::CallersConfig;
+use crate::stack::CallerConfig;
 
 /// The header in which the page names the image.
 const IMAGE: &str = "x-skep-image";
 pub(crate) const AUTH: &str = "x-registry-auth";
 
 /// Adds the credentials for the registry of the image that the page names.
-pub(crate) async fn add(config: &CallersConfig, client: &Client, headers: &mut HeaderMap) {
+pub(crate) async fn add(config: &CallerConfig, client: &Client, headers: &mut HeaderMap) {
     let image = headers.remove(IMAGE);
     let Some(image) = image.as_ref().and_then(|image| image.to_str().ok()) else {
         return;
@@ -23,7 +23,7 @@ pub(crate) async fn add(config: &CallersConfig, client: &Client, headers: &mut H
 /// The credentials that the person who started the page has for an image's registry. A team's are known to the
 /// managers themselves.
 pub(crate) async fn header(
-    config: &CallersConfig,
+    config: &CallerConfig,
     client: &Client,
     image: &str,
 ) -> Option<HeaderValue> {

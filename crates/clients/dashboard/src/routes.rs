@@ -9,23 +9,23 @@ use http::{Method, Request, StatusCode, header};
 use serde_json::{Value, json};
 use skep_client::CliError;
 
-use crate::answers::{Refusal, body, data};
 use crate::dashboard::{Session, State};
 use crate::engine_routes::EngineRoute;
 use crate::newest_images::is_used;
 use crate::overview::overview;
 use crate::page_request::PageRequest;
-use crate::people::{is_own, is_own_spec};
 use crate::registries::{self, is_credentials, is_credentials_spec};
 use crate::request_path::RequestPath;
+use crate::responses::{Refusal, body, data};
 use crate::roles::{Role, engine_path};
 use crate::stack::{self, StackRequest};
+use crate::users::{is_own, is_own_spec};
 use crate::{
-    answers, audit_page, deeds, forward, info, people_page, registry_auth, stream, terminal,
+    audit_events, audit_page, forward, info, registry_auth, responses, stream, terminal, users_page,
 };
 
 /// What a refusal to change them names, whichever way was tried.
-const PEOPLE: &str = "people";
+const USERS: &str = "people";
 const CREDENTIALS: &str = "credentials for registries";
 /// The result of what has been begun and cannot be refused any more.
 const DONE: &str = "done";
@@ -55,7 +55,7 @@ enum Handler {
     PlanStack,
     DeployStack,
     RemoveStack,
-    People,
+    Users,
     Audit,
 }
 
@@ -74,9 +74,9 @@ pub(crate) const PAGE_ROUTES: &[PageRoute] = &[
     PageRoute("POST stack/deploy", Role::Operates, Handler::DeployStack),
     PageRoute("POST stack/remove", Role::Operates, Handler::RemoveStack),
     PageRoute("GET terminal", Role::Operates, Handler::Terminal),
-    PageRoute("GET people", Role::Administers, Handler::People),
-    PageRoute("POST people", Role::Administers, Handler::People),
-    PageRoute("DELETE people", Role::Administers, Handler::People),
+    PageRoute("GET people", Role::Administers, Handler::Users),
+    PageRoute("POST people", Role::Administers, Handler::Users),
+    PageRoute("DELETE people", Role::Administers, Handler::Users),
     PageRoute("GET audit", Role::Administers, Handler::Audit),
 ];
 
@@ -109,7 +109,7 @@ impl PageRequest {
             Handler::PlanStack => Ok(stack::plan(client, body(request).await?, config).await),
             Handler::DeployStack => self.deploy_stack(body(request).await?).await,
             Handler::RemoveStack => self.remove_stack(body(request).await?).await,
-            Handler::People => Ok(people_page::route(&self, request).await),
+            Handler::Users => Ok(users_page::route(&self, request).await),
             Handler::Audit => Ok(audit_page::of_all_managers(&client).await),
         }
     }
@@ -122,7 +122,7 @@ impl PageRequest {
             config,
             ..
         } = &*self.dashboard.0;
-        if self.visitor.role < Role::Operates && !is_used(client, image).await {
+        if self.identity.role < Role::Operates && !is_used(client, image).await {
             self.require(Role::Operates, &format!("the registry of {image}"))?;
         }
         let digest = newest.digest(config, client, image).await;
@@ -157,7 +157,7 @@ impl PageRequest {
     fn filter(&self, route: &EngineRoute) -> Option<fn(&mut Value)> {
         match route.name {
             "GET configs" => Some(remove_own_configs),
-            "GET info" if self.visitor.role < Role::Administers => Some(info::remove_credentials),
+            "GET info" if self.identity.role < Role::Administers => Some(info::remove_credentials),
             _ => None,
         }
     }
@@ -175,13 +175,13 @@ impl PageRequest {
             return Ok(json_answer(answer));
         }
         let is_config = route.kind() == "configs";
-        let object = deeds::object_path(path);
+        let object = audit_events::object_path(path);
         let object = object.filter(|_| route.has_object() && (is_change(&method) || is_config));
         let before = match object {
             Some(object) => match client.get(&object).await {
                 Ok(before) => before,
                 Err(error) if error.status == Some(404) => Value::Null,
-                Err(error) => return Ok(answers::failure(&error)),
+                Err(error) => return Ok(responses::failure(&error)),
             },
             None => Value::Null,
         };
@@ -197,20 +197,20 @@ impl PageRequest {
         if is_credentials(&before) {
             self.require(Role::Administers, CREDENTIALS)?;
         }
-        let (request, sent) = self.looked_at(&route, parts, content).await?;
+        let (request, sent) = self.inspect_spec(&route, parts, content).await?;
         let query = target.split_once('?').map_or("", |(_, query)| query);
-        let deed = deeds::describe(&method, path, query, &before, &sent);
+        let audit_event = audit_events::describe(&method, path, query, &before, &sent);
         let response = forward::forward(client, &target, request).await;
         // Making the command was noted, which says what it is.
         if route.kind() != "exec" {
-            self.note(&deed, &result_of(response.status()));
+            self.audit(&audit_event, &result_of(response.status()));
         }
         Ok(response)
     }
 
     /// A request with what it sends, if that is the description of an object that the visitor may have.
     /// What goes on to the engine is what was looked at.
-    async fn looked_at(
+    async fn inspect_spec(
         &self,
         route: &EngineRoute,
         mut parts: Parts,
@@ -221,7 +221,7 @@ impl PageRequest {
         }
         let spec: Value = body(Request::new(content)).await?;
         if route.kind() == "configs" && is_own_spec(&spec) {
-            self.require(Role::Administers, PEOPLE)?;
+            self.require(Role::Administers, USERS)?;
         }
         if route.kind() == "secrets" && is_credentials_spec(&spec) {
             self.require(Role::Administers, CREDENTIALS)?;
@@ -254,7 +254,7 @@ impl PageRequest {
             .map_err(|error| Refusal::new(StatusCode::BAD_REQUEST, error.to_string()))?
             .0;
         let upgrade = upgrade(&mut parts).await?;
-        self.note(&asked.deed(&self.dashboard.0.client).await, DONE);
+        self.audit(&asked.audit_event(&self.dashboard.0.client).await, DONE);
         let session = self.session(&parts, Some(Role::Operates));
         let client = self.dashboard.0.client.another();
         Ok(upgrade.on_upgrade(move |socket| terminal::run(client, asked, socket, session)))
@@ -262,16 +262,16 @@ impl PageRequest {
 
     async fn deploy_stack(self, stack: StackRequest) -> RouteResult {
         let State { client, config, .. } = &*self.dashboard.0;
-        if self.visitor.role < Role::Administers {
+        if self.identity.role < Role::Administers {
             match stack::deploy_needs_administrator(client, &stack, config).await {
                 Ok(true) => {
-                    self.require(Role::Administers, &format!("{PEOPLE} or {CREDENTIALS}"))?
+                    self.require(Role::Administers, &format!("{USERS} or {CREDENTIALS}"))?
                 }
                 Ok(false) => {}
                 Err(error) => return Ok(stack::failed_deployment(&error)),
             }
         }
-        self.note(&format!("deployed the stack {}", stack.name), DONE);
+        self.audit(&format!("deployed the stack {}", stack.name), DONE);
         Ok(stack::deploy(client.another(), stack, config.clone()))
     }
 
@@ -280,9 +280,9 @@ impl PageRequest {
         match registries::belong_to_stack(client, &stack.name, &[]).await {
             Ok(true) => self.require(Role::Administers, CREDENTIALS)?,
             Ok(false) => {}
-            Err(error) => return Ok(answers::failure(&error)),
+            Err(error) => return Ok(responses::failure(&error)),
         }
-        self.note(&format!("removed the stack {}", stack.name), DONE);
+        self.audit(&format!("removed the stack {}", stack.name), DONE);
         Ok(stack::remove(client.another(), stack, config.clone()).await)
     }
 
@@ -290,7 +290,7 @@ impl PageRequest {
         Session {
             dashboard: self.dashboard.clone(),
             headers: parts.headers.clone(),
-            visitor: self.visitor.clone(),
+            identity: self.identity.clone(),
             needed,
         }
     }
@@ -306,7 +306,7 @@ fn remove_own_configs(configs: &mut Value) {
 fn json_answer(answer: Result<Value, CliError>) -> Response {
     match answer {
         Ok(value) => data(axum::Json(value).into_response()),
-        Err(error) => answers::failure(&error),
+        Err(error) => responses::failure(&error),
     }
 }
 

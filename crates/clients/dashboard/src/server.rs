@@ -15,11 +15,11 @@ use tokio::io::{AsyncRead, AsyncWrite};
 
 use crate::access::Access;
 use crate::dashboard::Dashboard;
+use crate::identity::bearer;
 use crate::page_request::PageRequest;
 use crate::request_path::RequestPath;
 use crate::routes::PageRoute;
-use crate::visitor::bearer;
-use crate::{answers, assets, same_site, session};
+use crate::{assets, responses, same_site, session};
 
 /// How long a client may take to send the head of a request.
 const REQUEST_HEAD_TIMEOUT: Duration = Duration::from_secs(20);
@@ -60,23 +60,23 @@ impl Dashboard {
         if let Err(foreign) = checked
             && !is_machine
         {
-            return answers::refusal(StatusCode::FORBIDDEN, &foreign.to_string());
+            return responses::refusal(StatusCode::FORBIDDEN, &foreign.to_string());
         }
         let Some(mut path) = RequestPath::parse(request.uri().path()) else {
-            return answers::refusal(StatusCode::BAD_REQUEST, "page not found");
+            return responses::refusal(StatusCode::BAD_REQUEST, "page not found");
         };
         if is_machine {
             // Docker's command line knows no other place for the API.
             path = path.below_api();
         }
         if let Some(route) = PageRoute::find(request.method(), &path) {
-            let Some(visitor) = self.0.access.visitor(request.headers()).await else {
-                return answers::refusal(StatusCode::UNAUTHORIZED, "sign in first");
+            let Some(identity) = self.0.access.identity(request.headers()).await else {
+                return responses::refusal(StatusCode::UNAUTHORIZED, "sign in first");
             };
             let page_request = PageRequest {
                 dashboard: self,
                 from,
-                visitor,
+                identity,
             };
             return page_request
                 .route(route, &path, request)
@@ -90,7 +90,7 @@ impl Dashboard {
             },
             "session" | "oidc" => session::route(self, from, request).await,
             _ if *request.method() == Method::GET => assets::file(&path.to_string()),
-            _ => answers::refusal(StatusCode::NOT_FOUND, "page not found"),
+            _ => responses::refusal(StatusCode::NOT_FOUND, "page not found"),
         }
     }
 
@@ -107,7 +107,7 @@ impl Dashboard {
         if let Some(cookie) = cookie.and_then(|cookie| HeaderValue::from_str(&cookie).ok()) {
             headers.insert(header::SET_COOKIE, cookie);
         }
-        answers::guard_data(headers);
+        responses::guard_data(headers);
         response
     }
 }

@@ -11,12 +11,12 @@ use serde_json::json;
 use skep_client::CliError;
 
 use crate::access::Access;
-use crate::answers::{self, body, data};
 use crate::dashboard::Dashboard;
-use crate::people::Person;
-use crate::sign_in::{SignIn, SignInError};
+use crate::identity::cookie;
+use crate::login::{SignIn, SignInError};
+use crate::responses::{self, body, data};
 use crate::team::{SESSION_COOKIE, SESSION_LIFETIME, Team};
-use crate::visitor::cookie;
+use crate::users::User;
 
 #[derive(Deserialize)]
 struct Credentials {
@@ -35,116 +35,112 @@ pub(crate) async fn route(dashboard: Dashboard, from: IpAddr, request: Request<B
         (&Method::GET, "/session", _) => session_info(&dashboard, &parts).await,
         (&Method::POST, "/session", Access::Team(team)) => {
             match body(Request::new(content)).await {
-                Ok(credentials) => sign_in_by_password(&dashboard, team, from, credentials).await,
+                Ok(credentials) => log_in_with_password(&dashboard, team, from, credentials).await,
                 Err(refusal) => refusal.into_response(),
             }
         }
-        (&Method::DELETE, "/session", _) => sign_out(&dashboard),
+        (&Method::DELETE, "/session", _) => log_out(&dashboard),
         (&Method::GET, "/oidc/begin", Access::Team(_)) => {
             begin_at_provider(&dashboard, &parts).await
         }
         (&Method::GET, "/oidc/end", Access::Team(team)) => {
             end_at_provider(&dashboard, team, from, &parts).await
         }
-        _ => answers::refusal(StatusCode::NOT_FOUND, "page not found"),
+        _ => responses::refusal(StatusCode::NOT_FOUND, "page not found"),
     };
     data(response)
 }
 
 async fn session_info(dashboard: &Dashboard, request: &Parts) -> Response {
     let is_team = matches!(dashboard.0.access, Access::Team(_));
-    let visitor = dashboard.0.access.visitor(&request.headers).await;
-    let status = match visitor {
+    let identity = dashboard.0.access.identity(&request.headers).await;
+    let status = match identity {
         Some(_) => StatusCode::OK,
         None => StatusCode::UNAUTHORIZED,
     };
-    let has_people = match &dashboard.0.access {
-        Access::Team(team) => team
-            .people()
-            .await
-            .map_or(true, |people| !people.is_empty()),
+    let has_users = match &dashboard.0.access {
+        Access::Team(team) => team.people().await.map_or(true, |users| !users.is_empty()),
         Access::Link(_) => true,
     };
     let said = json!({
-        "name": visitor.as_ref().map(|visitor| &visitor.name),
-        "role": visitor.as_ref().map(|visitor| visitor.role),
+        "name": identity.as_ref().map(|identity| &identity.name),
+        "role": identity.as_ref().map(|identity| identity.role),
         "team": is_team,
-        "people": has_people,
-        "provider": dashboard.0.sign_in.provider.is_some(),
-        "engine": visitor.is_some().then(|| dashboard.0.client.endpoint().map_or_else(|error| error.message, ToString::to_string)),
+        "people": has_users,
+        "provider": dashboard.0.login.provider.is_some(),
+        "engine": identity.is_some().then(|| dashboard.0.client.endpoint().map_or_else(|error| error.message, ToString::to_string)),
     });
     (status, axum::Json(said)).into_response()
 }
 
-async fn sign_in_by_password(
+async fn log_in_with_password(
     dashboard: &Dashboard,
     team: &Team,
     from: IpAddr,
     credentials: Credentials,
 ) -> Response {
-    let sign_in = &dashboard.0.sign_in;
+    let login = &dashboard.0.login;
     let name = credentials.name.trim().to_lowercase();
-    let known = sign_in.person(team, from, &name, credentials.password);
-    let person = match known.await {
-        Ok(person) => person,
+    let known = login.user(team, from, &name, credentials.password);
+    let user = match known.await {
+        Ok(user) => user,
         Err(error) => {
-            dashboard.note(&name, from, "tried to sign in", &error.to_string());
+            dashboard.audit(&name, from, "tried to sign in", &error.to_string());
             return match error {
                 SignInError::TooManyTries(_) => {
-                    answers::refusal(StatusCode::TOO_MANY_REQUESTS, &error.to_string())
+                    responses::refusal(StatusCode::TOO_MANY_REQUESTS, &error.to_string())
                 }
                 SignInError::WrongPassword => {
-                    answers::refusal(StatusCode::UNAUTHORIZED, &error.to_string())
+                    responses::refusal(StatusCode::UNAUTHORIZED, &error.to_string())
                 }
-                SignInError::Managers(error) => answers::failure(&error),
+                SignInError::Managers(error) => responses::failure(&error),
             };
         }
     };
-    dashboard.note(&person.name, from, "signed in", "done");
-    match session(dashboard, team, &person).await {
+    dashboard.audit(&user.name, from, "signed in", "done");
+    match session(dashboard, team, &user).await {
         Ok(cookie) => ([(header::SET_COOKIE, cookie)], axum::Json(json!({}))).into_response(),
-        Err(error) => answers::failure(&error),
+        Err(error) => responses::failure(&error),
     }
 }
 
-async fn session(
-    dashboard: &Dashboard,
-    team: &Team,
-    person: &Person,
-) -> Result<HeaderValue, CliError> {
-    let value = team.sign(person).await?;
-    let sign_in = &dashboard.0.sign_in;
-    Ok(sign_in.cookie(SESSION_COOKIE, &value, SESSION_LIFETIME.as_secs(), "Strict"))
+async fn session(dashboard: &Dashboard, team: &Team, user: &User) -> Result<HeaderValue, CliError> {
+    let value = team.sign(user).await?;
+    let login = &dashboard.0.login;
+    Ok(login.cookie(SESSION_COOKIE, &value, SESSION_LIFETIME.as_secs(), "Strict"))
 }
 
-fn sign_out(dashboard: &Dashboard) -> Response {
-    let cookie = dashboard.0.sign_in.cookie(SESSION_COOKIE, "", 0, "Strict");
+fn log_out(dashboard: &Dashboard) -> Response {
+    let cookie = dashboard.0.login.cookie(SESSION_COOKIE, "", 0, "Strict");
     ([(header::SET_COOKIE, cookie)], StatusCode::NO_CONTENT).into_response()
 }
 
 /// Sends the browser to the provider.
 async fn begin_at_provider(dashboard: &Dashboard, request: &Parts) -> Response {
-    let sign_in = &dashboard.0.sign_in;
-    let Some(provider) = &sign_in.provider else {
-        return answers::refusal(StatusCode::NOT_FOUND, "no OpenID provider is set up");
+    let login = &dashboard.0.login;
+    let Some(provider) = &login.provider else {
+        return responses::refusal(StatusCode::NOT_FOUND, "no OpenID provider is set up");
     };
-    match provider.begin(&return_address(sign_in, request)).await {
+    match provider.begin(&return_address(login, request)).await {
         Ok((address, kept)) => {
             let Ok(address) = HeaderValue::from_str(&address) else {
-                return answers::refusal(StatusCode::BAD_GATEWAY, "the provider's address is none");
+                return responses::refusal(
+                    StatusCode::BAD_GATEWAY,
+                    "the provider's address is none",
+                );
             };
             // The way back begins at the provider's site, where strict cookies stay behind.
-            let cookie = sign_in.cookie(PROVIDER_COOKIE, &kept, PROVIDER_COOKIE_SECONDS, "Lax");
+            let cookie = login.cookie(PROVIDER_COOKIE, &kept, PROVIDER_COOKIE_SECONDS, "Lax");
             let headers = [(header::LOCATION, address), (header::SET_COOKIE, cookie)];
             (StatusCode::SEE_OTHER, headers).into_response()
         }
-        Err(error) => answers::refusal(StatusCode::BAD_GATEWAY, &error.to_string()),
+        Err(error) => responses::refusal(StatusCode::BAD_GATEWAY, &error.to_string()),
     }
 }
 
 /// Where the provider sends the browser back to.
-fn return_address(sign_in: &SignIn, request: &Parts) -> String {
-    let scheme = if sign_in.is_secure { "https" } else { "http" };
+fn return_address(login: &SignIn, request: &Parts) -> String {
+    let scheme = if login.is_secure { "https" } else { "http" };
     let host = request.headers.get(header::HOST);
     let host = host.and_then(|host| host.to_str().ok()).unwrap_or_default();
     format!("{scheme}://{host}/oidc/end")
@@ -157,33 +153,33 @@ async fn end_at_provider(
     from: IpAddr,
     request: &Parts,
 ) -> Response {
-    let sign_in = &dashboard.0.sign_in;
-    let Some(provider) = &sign_in.provider else {
-        return answers::refusal(StatusCode::NOT_FOUND, "no OpenID provider is set up");
+    let login = &dashboard.0.login;
+    let Some(provider) = &login.provider else {
+        return responses::refusal(StatusCode::NOT_FOUND, "no OpenID provider is set up");
     };
     let kept = cookie(&request.headers, PROVIDER_COOKIE).unwrap_or_default();
     let query = request.uri.query().unwrap_or_default();
     let names = match provider
-        .end(query, kept, &return_address(sign_in, request))
+        .end(query, kept, &return_address(login, request))
         .await
     {
         Ok(names) => names,
         Err(error) => {
-            dashboard.note(
+            dashboard.audit(
                 "",
                 from,
                 "tried to sign in at the provider",
                 &error.to_string(),
             );
-            return answers::refusal(StatusCode::UNAUTHORIZED, &error.to_string());
+            return responses::refusal(StatusCode::UNAUTHORIZED, &error.to_string());
         }
     };
     for name in &names {
         // A machine has its key, and nothing else.
-        let person = team.person(name).await;
-        if let Some(person) = person.filter(|person| person.key.is_none()) {
-            dashboard.note(&person.name, from, "signed in at the provider", "done");
-            return match session(dashboard, team, &person).await {
+        let user = team.user(name).await;
+        if let Some(user) = user.filter(|user| user.key.is_none()) {
+            dashboard.audit(&user.name, from, "signed in at the provider", "done");
+            return match session(dashboard, team, &user).await {
                 // A page of our own leads on: the cookie does not go along with a redirect that began elsewhere.
                 Ok(cookie) => {
                     let headers = [
@@ -192,17 +188,17 @@ async fn end_at_provider(
                     ];
                     (headers, "Signed in.").into_response()
                 }
-                Err(error) => answers::failure(&error),
+                Err(error) => responses::failure(&error),
             };
         }
     }
     let name = names.first().map_or("", String::as_str);
-    dashboard.note(
+    dashboard.audit(
         name,
         from,
         "tried to sign in at the provider",
         "not known here",
     );
     let message = format!("{name} is not known here: an administrator adds people");
-    answers::refusal(StatusCode::FORBIDDEN, &message)
+    responses::refusal(StatusCode::FORBIDDEN, &message)
 }

@@ -15,9 +15,9 @@ use skep_client::{CliError, Client, filters, url};
 use skep_objects::explain;
 use tokio::sync::mpsc::unbounded_channel;
 
-use crate::answers;
-use crate::people::is_own_spec;
 use crate::registries::{self, is_credentials_spec};
+use crate::responses;
+use crate::users::is_own_spec;
 
 /// The labels of configs that hold a stack's file, and the variables beside it.
 const STACK_FILE_LABEL: &str = "skep.dashboard.stack";
@@ -36,10 +36,10 @@ pub(crate) struct StackRequest {
 
 /// Whose files and credentials a stack file may use: those of the person who started the page, or
 /// nobody's where it is served to a team.
-pub(crate) type CallersConfig = Option<PathBuf>;
+pub(crate) type CallerConfig = Option<PathBuf>;
 
 impl StackRequest {
-    fn text(&self, config: &CallersConfig) -> StackText {
+    fn text(&self, config: &CallerConfig) -> StackText {
         StackText {
             name: self.name.clone(),
             text: self.text.clone(),
@@ -51,7 +51,7 @@ impl StackRequest {
 }
 
 /// What is wrong with the file, or what it describes.
-pub(crate) async fn check(request: &StackRequest, config: &CallersConfig) -> Response {
+pub(crate) async fn check(request: &StackRequest, config: &CallerConfig) -> Response {
     answer(request.text(config).check().await)
 }
 
@@ -59,7 +59,7 @@ pub(crate) async fn check(request: &StackRequest, config: &CallersConfig) -> Res
 pub(crate) async fn deploy_needs_administrator(
     client: &Client,
     request: &StackRequest,
-    config: &CallersConfig,
+    config: &CallerConfig,
 ) -> Result<bool, CliError> {
     let (configs, secrets) = request.text(config).files().await?;
     Ok(configs.iter().any(is_own_spec)
@@ -67,18 +67,18 @@ pub(crate) async fn deploy_needs_administrator(
         || registries::belong_to_stack(client, &request.name, &secrets).await?)
 }
 
-pub(crate) async fn plan(client: Client, request: StackRequest, config: CallersConfig) -> Response {
+pub(crate) async fn plan(client: Client, request: StackRequest, config: CallerConfig) -> Response {
     answer(request.text(&config).plan(client).await)
 }
 
 pub(crate) async fn remove(
     client: Client,
     request: StackRequest,
-    config: CallersConfig,
+    config: CallerConfig,
 ) -> Response {
     match request.text(&config).remove(client).await {
         Ok(()) => answer(Ok(json!({}))),
-        Err(error) => answers::failure(&error),
+        Err(error) => responses::failure(&error),
     }
 }
 
@@ -129,12 +129,12 @@ fn answer(result: Result<serde_json::Value, CliError>) -> Response {
             axum::Json(json!({ "Error": explain::refusal(&error.message) })).into_response()
         }
     };
-    answers::guard_data(response.headers_mut());
+    responses::guard_data(response.headers_mut());
     response
 }
 
 /// Deploys it; each line of the answer is a JSON object: `say`, at the end `done` or `error`.
-pub(crate) fn deploy(client: Client, request: StackRequest, config: CallersConfig) -> Response {
+pub(crate) fn deploy(client: Client, request: StackRequest, config: CallerConfig) -> Response {
     let (sender, receiver) = unbounded_channel();
     let text = request.text(&config);
     // It is done to its end, also when the page is closed meanwhile.
@@ -170,6 +170,6 @@ fn json_lines(lines: impl Stream<Item = serde_json::Value> + Send + 'static) -> 
     let headers = response.headers_mut();
     let kind = HeaderValue::from_static("application/x-ndjson");
     headers.insert(header::CONTENT_TYPE, kind);
-    answers::guard_data(headers);
+    responses::guard_data(headers);
     response
 }

@@ -16,34 +16,34 @@ use serde_json::Value;
 use skep_client::{CliError, Client, filters};
 use tokio::sync::watch;
 
+use crate::api_keys;
+use crate::identity::{Visitor, bearer, cookie};
 use crate::keys::random_key;
-use crate::machine_keys;
-use crate::people::{self, NAME_PREFIX, Person, RECORD_LABEL, unix_seconds};
-use crate::visitor::{Visitor, bearer, cookie};
+use crate::users::{self, NAME_PREFIX, RECORD_LABEL, User, unix_seconds};
 
 pub(crate) const SESSION_COOKIE: &str = "skep-session";
 pub(crate) const SESSION_LIFETIME: Duration = Duration::from_secs(12 * 60 * 60);
 /// How long people are remembered without asking the managers again.
-const PEOPLE_CACHE_LIFETIME: Duration = Duration::from_secs(2);
+const USER_CACHE_LIFETIME: Duration = Duration::from_secs(2);
 
 /// Everybody of a swarm, as a dashboard on a manager knows them.
 #[derive(Debug)]
 pub struct Team {
     pub(crate) client: Client,
-    known: Mutex<Option<KnownPeople>>,
+    known: Mutex<Option<CachedUsers>>,
     key: Mutex<Option<hmac::Key>>,
     changed: watch::Sender<()>,
 }
 
 #[derive(Debug)]
-struct KnownPeople {
-    people: Vec<Person>,
+struct CachedUsers {
+    users: Vec<User>,
     /// None where they may have changed since.
     asked: Option<Instant>,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
-struct SignInClaim {
+struct SessionClaim {
     name: String,
     /// Seconds since 1970.
     until: u64,
@@ -83,30 +83,30 @@ impl Team {
             if let Err(error) = follow().await {
                 tracing::debug!(%error, "changes of people cannot be followed, it is tried again");
             }
-            tokio::time::sleep(PEOPLE_CACHE_LIFETIME).await;
+            tokio::time::sleep(USER_CACHE_LIFETIME).await;
         }
     }
 
     /// Everybody, no older than two seconds. While the managers cannot agree on anything, nobody can have
     /// changed either.
-    pub async fn people(&self) -> Result<Vec<Person>, CliError> {
+    pub async fn people(&self) -> Result<Vec<User>, CliError> {
         if let Some(known) = &*self.known.lock()
             && known
                 .asked
-                .is_some_and(|at| at.elapsed() < PEOPLE_CACHE_LIFETIME)
+                .is_some_and(|at| at.elapsed() < USER_CACHE_LIFETIME)
         {
-            return Ok(known.people.clone());
+            return Ok(known.users.clone());
         }
-        match people::list(&self.client).await {
-            Ok(people) => {
-                *self.known.lock() = Some(KnownPeople {
-                    people: people.clone(),
+        match users::list(&self.client).await {
+            Ok(users) => {
+                *self.known.lock() = Some(CachedUsers {
+                    users: users.clone(),
                     asked: Some(Instant::now()),
                 });
-                Ok(people)
+                Ok(users)
             }
             Err(error) => match &*self.known.lock() {
-                Some(known) => Ok(known.people.clone()),
+                Some(known) => Ok(known.users.clone()),
                 None => Err(error),
             },
         }
@@ -120,11 +120,11 @@ impl Team {
         self.changed.send_replace(());
     }
 
-    pub(crate) async fn person(&self, name: &str) -> Option<Person> {
-        let people = self.people().await.ok()?;
-        people
+    pub(crate) async fn user(&self, name: &str) -> Option<User> {
+        let users = self.people().await.ok()?;
+        users
             .into_iter()
-            .find(|person| person.name.eq_ignore_ascii_case(name))
+            .find(|user| user.name.eq_ignore_ascii_case(name))
     }
 
     /// The swarm's key for sign-ins, made by whoever needs it first.
@@ -136,13 +136,13 @@ impl Team {
             let record = objects.first()?["Spec"]["Labels"][RECORD_LABEL].as_str()?;
             hex::decode(record).ok().filter(|key| key.len() == 32)
         };
-        let (route, objects) = people::objects(&self.client, "key").await?;
+        let (route, objects) = users::objects(&self.client, "key").await?;
         let mut key = record(&objects);
         if key.is_none() {
-            let body = people::spec(&format!("{NAME_PREFIX}key"), "key", &random_key());
+            let body = users::spec(&format!("{NAME_PREFIX}key"), "key", &random_key());
             // Another manager may have been faster: then its key counts.
             let made = self.client.post(&format!("{route}/create"), &body).await;
-            key = record(&people::objects(&self.client, "key").await?.1);
+            key = record(&users::objects(&self.client, "key").await?.1);
             if key.is_none() {
                 made?;
             }
@@ -154,48 +154,48 @@ impl Team {
     }
 
     /// The cookie's value for somebody who has shown who they are.
-    pub(crate) async fn sign(&self, person: &Person) -> Result<String, CliError> {
+    pub(crate) async fn sign(&self, user: &User) -> Result<String, CliError> {
         let key = self.key().await?;
-        let claim = SignInClaim {
-            name: person.name.clone(),
+        let claim = SessionClaim {
+            name: user.name.clone(),
             until: unix_seconds() + SESSION_LIFETIME.as_secs(),
         };
         let claim = serde_json::to_vec(&claim).map_err(|error| CliError::new(error.to_string()))?;
         let claim = URL_SAFE_NO_PAD.encode(claim);
-        let tag = hmac::sign(&key, &signed(&claim, person));
+        let tag = hmac::sign(&key, &signed(&claim, user));
         Ok(format!("{claim}.{}", URL_SAFE_NO_PAD.encode(tag.as_ref())))
     }
 
     /// The one whose cookie a request carries, or the machine whose key it has.
-    pub(crate) async fn visitor(&self, headers: &HeaderMap) -> Option<Visitor> {
+    pub(crate) async fn identity(&self, headers: &HeaderMap) -> Option<Visitor> {
         if let Some(key) = bearer(headers) {
-            let hash = machine_keys::hash(key);
-            let people = self.people().await.ok()?;
-            let machine = people
+            let hash = api_keys::hash(key);
+            let users = self.people().await.ok()?;
+            let machine = users
                 .into_iter()
-                .find(|person| person.key.as_ref() == Some(&hash))?;
+                .find(|user| user.key.as_ref() == Some(&hash))?;
             return Some(Visitor {
                 name: machine.name,
                 role: machine.role,
             });
         }
         let (claim, tag) = cookie(headers, SESSION_COOKIE)?.split_once('.')?;
-        let said: SignInClaim =
+        let said: SessionClaim =
             serde_json::from_slice(&URL_SAFE_NO_PAD.decode(claim).ok()?).ok()?;
-        let person = self.person(&said.name).await?;
+        let user = self.user(&said.name).await?;
         let key = self.key().await.ok()?;
         let tag = URL_SAFE_NO_PAD.decode(tag).ok()?;
-        hmac::verify(&key, &signed(claim, &person), &tag).ok()?;
+        hmac::verify(&key, &signed(claim, &user), &tag).ok()?;
         (said.until > unix_seconds()).then_some(Visitor {
-            name: person.name,
-            role: person.role,
+            name: user.name,
+            role: user.role,
         })
     }
 }
 
 /// With the password's hash, so that a new password ends the sign-ins of the old one.
-fn signed(claim: &str, person: &Person) -> Vec<u8> {
-    let password = person.password.as_deref().unwrap_or_default();
+fn signed(claim: &str, user: &User) -> Vec<u8> {
+    let password = user.password.as_deref().unwrap_or_default();
     format!("{claim}\n{password}").into_bytes()
 }
 
@@ -205,36 +205,36 @@ mod tests {
     use crate::roles::Role;
 
     #[tokio::test]
-    async fn a_sign_in_ends_with_its_password_and_cannot_be_made_up() {
+    async fn a_session_ends_with_its_password_and_cannot_be_forged() {
         let team = Team::new(Client::new(Err(CliError::new("nobody")), None, Vec::new()));
         *team.key.lock() = Some(hmac::Key::new(hmac::HMAC_SHA256, b"key"));
-        let person = |password: &str| Person {
+        let user = |password: &str| User {
             name: "Ann".into(),
             role: Role::Operates,
             password: Some(password.into()),
             key: None,
         };
-        let know = |person: Person| {
-            *team.known.lock() = Some(KnownPeople {
-                people: vec![person],
+        let know = |user: User| {
+            *team.known.lock() = Some(CachedUsers {
+                users: vec![user],
                 asked: Some(Instant::now()),
             });
         };
-        let value = team.sign(&person("one")).await.unwrap();
+        let value = team.sign(&user("one")).await.unwrap();
         let mut headers = HeaderMap::new();
         headers.insert(
             "cookie",
             format!("{SESSION_COOKIE}={value}").parse().unwrap(),
         );
-        know(person("one"));
-        let visitor = team.visitor(&headers).await.unwrap();
+        know(user("one"));
+        let identity = team.identity(&headers).await.unwrap();
         assert_eq!(
-            (visitor.name.as_str(), visitor.role),
+            (identity.name.as_str(), identity.role),
             ("Ann", Role::Operates)
         );
-        know(person("two"));
-        assert_eq!(team.visitor(&headers).await, None);
-        know(person("one"));
+        know(user("two"));
+        assert_eq!(team.identity(&headers).await, None);
+        know(user("one"));
         let (claim, tag) = value.split_once('.').unwrap();
         let other = URL_SAFE_NO_PAD.encode(r#"{"name":"Ann","until":99999999999}"#);
         for made_up in [format!("{other}.{tag}"), format!("{claim}."), "x".into()] {
@@ -242,14 +242,14 @@ mod tests {
                 "cookie",
                 format!("{SESSION_COOKIE}={made_up}").parse().unwrap(),
             );
-            assert_eq!(team.visitor(&headers).await, None, "{made_up}");
+            assert_eq!(team.identity(&headers).await, None, "{made_up}");
         }
-        let key = machine_keys::create();
-        know(Person {
+        let key = api_keys::create();
+        know(User {
             name: "ci".into(),
             role: Role::Operates,
             password: None,
-            key: Some(machine_keys::hash(&key)),
+            key: Some(api_keys::hash(&key)),
         });
         let headers = |key: &str| {
             HeaderMap::from_iter([(
@@ -257,7 +257,7 @@ mod tests {
                 format!("Bearer {key}").parse().unwrap(),
             )])
         };
-        assert_eq!(team.visitor(&headers(&key)).await.unwrap().name, "ci");
-        assert_eq!(team.visitor(&headers("skep_x")).await, None);
+        assert_eq!(team.identity(&headers(&key)).await.unwrap().name, "ci");
+        assert_eq!(team.identity(&headers("skep_x")).await, None);
     }
 }

@@ -33,7 +33,7 @@ pub(crate) struct TerminalRequest {
 
 impl TerminalRequest {
     /// What is done with it, for the audit log.
-    pub(crate) async fn deed(&self, client: &Client) -> String {
+    pub(crate) async fn audit_event(&self, client: &Client) -> String {
         let path = format!(
             "{}/containers/{}/json",
             self.engine(),
@@ -240,7 +240,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_number_is_taken_out_of_what_is_shown() {
+    fn the_pid_is_removed_from_the_output() {
         let mut number = ShellPid::Awaited(Vec::new());
         assert_eq!(number.read(b"\x1b]77"), b"");
         assert_eq!(number.read(b"7;42\x07# "), b"# ");

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use skep_testkit::{Cluster, Host, eventually};
 
 use crate::PROGRAM;
-use crate::team::{PASSWORD, add_person};
+use crate::team::{PASSWORD, add_user};
 
 const ORIGIN: &str = "http://127.0.0.1:8443";
 /// Part of every value that must not be shown.
@@ -20,7 +20,7 @@ struct Session<'a> {
 }
 
 impl<'a> Session<'a> {
-    fn sign_in(host: &'a Host, name: &str) -> Self {
+    fn log_in(host: &'a Host, name: &str) -> Self {
         let cookies = host.dir.join(format!("{name}.cookies"));
         let session = Self { host, cookies };
         let credentials = json!({"name": name, "password": PASSWORD});
@@ -87,7 +87,7 @@ impl<'a> Session<'a> {
 }
 
 #[test]
-fn nobody_gets_beyond_their_role() {
+fn no_user_gets_beyond_their_role() {
     let builder = Cluster::standard().daemon_flag("--dashboard=127.0.0.1:8443");
     let cluster = builder.start(PROGRAM).unwrap();
     let host = &cluster.hosts[0];
@@ -96,10 +96,10 @@ fn nobody_gets_beyond_their_role() {
         ("bob", "operates"),
         ("carl", "administers"),
     ] {
-        add_person(host, name, role);
+        add_user(host, name, role);
     }
     let [viewer, operator, administrator] =
-        ["ann", "bob", "carl"].map(|name| Session::sign_in(host, name));
+        ["ann", "bob", "carl"].map(|name| Session::log_in(host, name));
     an_operator_makes_no_administrator(&operator);
     only_administrators_see_credentials(&cluster, [&viewer, &operator], &administrator);
     for path in [

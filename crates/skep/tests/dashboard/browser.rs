@@ -188,7 +188,7 @@ impl Browser {
     }
 
     /// Pictures for people, where `SKEP_PICTURES` names a folder: wide and narrow, light and dark.
-    pub fn picture(&self, name: &str) {
+    pub fn screenshot(&self, name: &str) {
         let Some(folder) = std::env::var_os("SKEP_PICTURES").map(PathBuf::from) else {
             return;
         };
@@ -198,12 +198,12 @@ impl Browser {
                 self.prefer(scheme);
                 std::thread::sleep(Duration::from_millis(400));
                 let path = format!("/session/{}/screenshot", self.session);
-                let picture = self.try_ask("GET", &path, None).unwrap();
-                let picture = base64::engine::general_purpose::STANDARD
-                    .decode(picture.as_str().unwrap())
+                let screenshot = self.try_ask("GET", &path, None).unwrap();
+                let screenshot = base64::engine::general_purpose::STANDARD
+                    .decode(screenshot.as_str().unwrap())
                     .unwrap();
                 let file = folder.join(format!("{name}-{width}-{scheme}.png"));
-                std::fs::write(file, picture).unwrap();
+                std::fs::write(file, screenshot).unwrap();
             }
         }
         self.resize(WINDOW);

@@ -35,7 +35,7 @@ pub fn files_of_a_container(browser: &Browser, site: &Site) {
     browser.click("Übersicht 😀.txt");
     let shown = "return document.querySelector('[name=file-text]')?.value";
     browser.until("the file is shown", shown, "seen\n");
-    browser.picture("file");
+    browser.screenshot("file");
     browser.click("Cancel");
 
     browser.click("windows.txt");

@@ -53,7 +53,7 @@ fn full_service(site: &Site) -> Value {
 }
 
 /// One field is changed, and then a port: all else is as it was.
-pub fn what_nobody_touches_stays(browser: &Browser, site: &Site) {
+pub fn untouched_fields_are_preserved(browser: &Browser, site: &Site) {
     let manager = &site.cluster.hosts[0];
     make(manager, "/services/create", &full_service(site));
     let mut wanted = spec(manager, "full");
@@ -71,7 +71,7 @@ pub fn what_nobody_touches_stays(browser: &Browser, site: &Site) {
     browser.until("bytes are shown", shown, "Memory at most\n64M\n80B");
     browser.keys("M");
     browser.until("only what changes", shown, "Memory at most\n64M\n80M");
-    browser.picture("settings");
+    browser.screenshot("settings");
     browser.click("Save");
     browser.see("full has new settings.");
     wanted["TaskTemplate"]["Resources"]["Limits"]["MemoryBytes"] = (80 << 20).into();
@@ -130,7 +130,7 @@ pub fn a_service_gets_a_secret(browser: &Browser, site: &Site) {
     browser.click("Add mount");
     browser.fill("mounts-0-source", "books");
     browser.fill("mounts-0-target", "/books");
-    browser.picture("new-service");
+    browser.screenshot("new-service");
     browser.click("Create");
     browser.see("1/1");
     browser.click("Logs");

@@ -4,14 +4,14 @@
 #![allow(clippy::unwrap_used)] // helpers of tests panic as tests do
 
 mod access;
+mod accessibility;
 mod browser;
 mod files;
 mod forms;
-mod hands;
 mod logs;
+mod problems;
 mod stacks;
 mod team;
-mod why;
 
 use std::io::{BufRead as _, BufReader};
 use std::process::{Child, Stdio};
@@ -75,7 +75,7 @@ fn with_two_versions(builder: ClusterBuilder) -> Site {
 }
 
 #[test]
-fn a_dockerd_is_looked_after_as_well() {
+fn a_dockerd_can_be_managed_too() {
     // Not the standard cluster: the engine is a dockerd, so no skep manager forwards anything.
     let site = with_two_versions(Cluster::managers(1).dockerd());
     let host = &site.cluster.hosts[0];
@@ -87,13 +87,13 @@ fn a_dockerd_is_looked_after_as_well() {
     terminal(&browser, host);
     logs::scroll_with_docker(&browser, &site);
     // A dockerd has no route for the dashboard's configs, so users are stored through `/configs`.
-    team::add_person(host, "ann", "looks");
+    team::add_user(host, "ann", "looks");
     assert!(host.skep(&["dashboard", "user", "ls"]).ok().contains("ann"));
     host.skep(&["dashboard", "user", "rm", "ann"]).ok();
 }
 
 #[test]
-fn a_person_runs_a_swarm_in_a_browser() {
+fn a_user_runs_a_swarm_in_a_browser() {
     let site = site(
         // Not the standard cluster: the steps need tasks on a known node, which two nodes guarantee.
         Cluster::managers(1)
@@ -110,7 +110,7 @@ fn a_person_runs_a_swarm_in_a_browser() {
     browser.see(&worker.name);
     service(&browser, &site);
     terminal(&browser, worker);
-    forms::what_nobody_touches_stays(&browser, &site);
+    forms::untouched_fields_are_preserved(&browser, &site);
     forms::a_service_gets_a_secret(&browser, &site);
     files::files_of_a_container(&browser, &site);
     stacks::stack(&browser, &site);
@@ -118,7 +118,7 @@ fn a_person_runs_a_swarm_in_a_browser() {
 }
 
 #[test]
-fn what_is_wrong_is_said_in_a_browser() {
+fn problems_are_shown_in_a_browser() {
     let site = site(
         // Not the standard cluster: it stops the only manager, and reads what the worker's page says then.
         Cluster::managers(1)
@@ -132,12 +132,12 @@ fn what_is_wrong_is_said_in_a_browser() {
     let page = OwnPage::start(manager, &browser);
     browser.open(&page.link);
     browser.see("The swarm is ready.");
-    why::services_that_fail(&browser, &site);
-    why::newer_image(&browser, &site);
-    why::load(&browser, &site);
-    why::a_late_answer(&browser, manager);
-    why::a_worker_shows_no_swarm(&browser, worker);
-    why::a_manager_that_ends(&browser, manager, worker);
+    problems::services_that_fail(&browser, &site);
+    problems::newer_image(&browser, &site);
+    problems::load(&browser, &site);
+    problems::a_late_answer(&browser, manager);
+    problems::a_worker_shows_no_swarm(&browser, worker);
+    problems::a_manager_that_stops(&browser, manager, worker);
 }
 
 #[test]
@@ -169,7 +169,7 @@ fn a_team_shares_a_page() {
 }
 
 #[test]
-fn the_page_serves_keys_phones_and_people_who_see_little() {
+fn the_page_works_with_keyboards_phones_and_low_vision() {
     // Not the standard cluster: it tests layout and keyboard use, with a known number of rows.
     let site = site(Cluster::managers(1).workers(1));
     let [manager, worker] = &site.cluster.hosts[..] else {
@@ -191,12 +191,12 @@ fn the_page_serves_keys_phones_and_people_who_see_little() {
     let page = OwnPage::start(manager, &browser);
     browser.open(&page.link);
     browser.see(&worker.name);
-    hands::buttons_stay(&browser);
-    hands::by_keys(&browser, worker);
-    hands::in_a_terminal(&browser);
-    hands::long_things(&browser);
-    hands::on_a_phone(&browser);
-    hands::for_everybody(&browser, manager);
+    accessibility::buttons_stay(&browser);
+    accessibility::keyboard_navigation(&browser, worker);
+    accessibility::in_a_terminal(&browser);
+    accessibility::long_content(&browser);
+    accessibility::on_a_phone(&browser);
+    accessibility::all_views_are_accessible(&browser, manager);
 }
 
 fn service(browser: &Browser, site: &Site) {
@@ -211,7 +211,7 @@ fn service(browser: &Browser, site: &Site) {
     );
     browser.click("Create");
     browser.see("2/2");
-    browser.picture("service");
+    browser.screenshot("service");
 
     browser.click("Scale");
     browser.fill("replicas", "4");
@@ -226,13 +226,13 @@ fn service(browser: &Browser, site: &Site) {
     browser.click("Update");
     browser.see(&next);
     browser.see("of 4 tasks updated");
-    browser.picture("update");
+    browser.screenshot("update");
     let manager = &site.cluster.hosts[0];
     until_update(manager, "completed");
 
     browser.click("Logs");
     browser.see("hello from");
-    browser.picture("logs");
+    browser.screenshot("logs");
     browser.click("Roll back");
     browser.see("The version before comes back");
     browser.click("Roll back");
@@ -261,7 +261,7 @@ pub(crate) fn terminal(browser: &Browser, worker: &Host) {
     });
     browser.keys("echo $((6*7))nd street\n");
     browser.see("42nd street");
-    browser.picture("terminal");
+    browser.screenshot("terminal");
     browser.click("Files");
     browser.see("etc/");
     // The shell has gone on.
@@ -274,7 +274,7 @@ pub(crate) fn terminal(browser: &Browser, worker: &Host) {
 fn drain(browser: &Browser, manager: &Host, worker: &Host) {
     browser.click("Swarm");
     browser.see("All is well.");
-    browser.picture("swarm");
+    browser.screenshot("swarm");
     browser.click("Nodes");
     browser.click(&worker.name);
     browser.click("Drain");

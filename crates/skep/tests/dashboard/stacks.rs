@@ -69,7 +69,7 @@ pub fn stack(browser: &Browser, site: &Site) {
     browser.click("Stacks");
     browser.click("New stack");
     await_file(browser, &text);
-    browser.picture("stack");
+    browser.screenshot("stack");
 
     // Somebody has the port. The network is made, so there is a stack. Without the other, it goes on.
     let taken = ["service", "create", "--quiet", "--name", "taken"];
@@ -91,7 +91,7 @@ pub fn stack(browser: &Browser, site: &Site) {
     let variables = "return document.querySelector('[name=variables]').value";
     browser.until("the variables are shown", variables, "TAG=1");
     stop_and_start(browser, site);
-    a_registry_that_says_nothing(browser, site);
+    an_unresponsive_registry(browser, site);
 }
 
 fn stop_and_start(browser: &Browser, site: &Site) {
@@ -123,7 +123,7 @@ fn stop_and_start(browser: &Browser, site: &Site) {
 }
 
 /// All registries are asked at once, and not for long.
-fn a_registry_that_says_nothing(browser: &Browser, site: &Site) {
+fn an_unresponsive_registry(browser: &Browser, site: &Site) {
     let manager = &site.cluster.hosts[0];
     let silent = manager
         .inside("python3")

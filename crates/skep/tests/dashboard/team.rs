@@ -7,13 +7,13 @@ use serde_json::{Value, json};
 use skep_testkit::{Host, Site, eventually};
 
 use crate::browser::Browser;
-use crate::{PROGRAM, hands};
+use crate::{PROGRAM, accessibility};
 
 /// A password of the test.
 pub const PASSWORD: &str = "correct horse";
 
 /// Adds somebody who may sign in.
-pub fn add_person(manager: &Host, name: &str, role: &str) {
+pub fn add_user(manager: &Host, name: &str, role: &str) {
     let mut add = manager
         .inside(PROGRAM)
         .env("DOCKER_HOST", manager.docker_host())
@@ -29,7 +29,7 @@ pub fn add_person(manager: &Host, name: &str, role: &str) {
     assert!(add.wait().unwrap().success());
 }
 
-pub fn sign_in(browser: &Browser, name: &str, password: &str) {
+pub fn log_in(browser: &Browser, name: &str, password: &str) {
     browser.fill("name", name);
     browser.fill("password", password);
     browser.click("Sign in");
@@ -46,10 +46,10 @@ fn asked(browser: &Browser, path: &str, body: &Value) -> (Value, String) {
 /// The page of a team, by HTTPS: it is there once there is somebody, and keeps to what each may do.
 pub fn a_team(browser: &Browser, site: &Site) {
     let manager = &site.cluster.hosts[0];
-    add_person(manager, "ann", "looks");
-    add_person(manager, "bob", "operates");
-    let people = manager.skep(&["dashboard", "user", "ls"]).ok();
-    assert!(people.contains("looks"), "{people}");
+    add_user(manager, "ann", "looks");
+    add_user(manager, "bob", "operates");
+    let users = manager.skep(&["dashboard", "user", "ls"]).ok();
+    assert!(users.contains("looks"), "{users}");
     let address = format!("https://{}:8443/", manager.address);
     eventually("the dashboard is served", || {
         let log = std::fs::read_to_string(manager.dir.join("daemon.log")).unwrap();
@@ -58,26 +58,26 @@ pub fn a_team(browser: &Browser, site: &Site) {
     // Who forgets the `s` is led to the same page.
     browser.open(&address.replace("https", "http"));
     browser.see("Password");
-    let mistakes = hands::mistakes(browser, "sign-in");
-    assert!(mistakes.is_empty(), "{}", mistakes.join("\n"));
-    sign_in(browser, "ann", "wrong horse");
+    let violations = accessibility::violations(browser, "sign-in");
+    assert!(violations.is_empty(), "{}", violations.join("\n"));
+    log_in(browser, "ann", "wrong horse");
     browser.see("wrong name or password");
-    sign_in(browser, "ann", PASSWORD);
+    log_in(browser, "ann", PASSWORD);
     browser.see("ann");
-    somebody_who_looks(browser);
+    as_a_viewer(browser);
     browser.click("ann · leave");
     browser.see("Password");
-    sign_in(browser, "bob", PASSWORD);
+    log_in(browser, "bob", PASSWORD);
     browser.see("bob · leave");
-    somebody_who_operates(browser);
+    as_an_operator(browser);
     browser.click("bob · leave");
     browser.see("Password");
-    add_person(manager, "carl", "administers");
-    sign_in(browser, "carl", PASSWORD);
+    add_user(manager, "carl", "administers");
+    log_in(browser, "carl", PASSWORD);
     browser.see("carl · leave");
     registries(browser, site);
-    a_machine(browser, manager);
-    rights_end(browser, manager);
+    an_api_key(browser, manager);
+    role_changes_apply_at_once(browser, manager);
 
     let log = std::fs::read_to_string(manager.data_root().join("dashboard-audit.log")).unwrap();
     let entries: Vec<Value> = log
@@ -95,7 +95,7 @@ pub fn a_team(browser: &Browser, site: &Site) {
 }
 
 /// Sees no button for what is not allowed, and is refused all the same.
-fn somebody_who_looks(browser: &Browser) {
+fn as_a_viewer(browser: &Browser) {
     browser.click("Services");
     browser.click("web");
     browser.see("Settings");
@@ -124,7 +124,7 @@ fn somebody_who_looks(browser: &Browser) {
 }
 
 /// Runs what there is to run, and cannot become an administrator by the configs that people are.
-fn somebody_who_operates(browser: &Browser) {
+fn as_an_operator(browser: &Browser) {
     browser.click("Services");
     browser.click("web");
     browser.see("Restart");
@@ -203,7 +203,7 @@ fn registries(browser: &Browser, site: &Site) {
 }
 
 /// A program with a key does what its role allows, by Docker's own command line, and is in the audit log.
-fn a_machine(browser: &Browser, manager: &Host) {
+fn an_api_key(browser: &Browser, manager: &Host) {
     browser.click("People");
     browser.see("bob created the config greeting");
     browser.click("New key for a machine");
@@ -243,7 +243,7 @@ fn a_machine(browser: &Browser, manager: &Host) {
 }
 
 /// A lower role takes buttons and terminals away at once, and a removal the page.
-fn rights_end(browser: &Browser, manager: &Host) {
+fn role_changes_apply_at_once(browser: &Browser, manager: &Host) {
     let set =
         |name: &str, role: &str| asked(browser, "/people", &json!({"name": name, "role": role}));
     let (status, message) = set("carl", "looks");
@@ -258,6 +258,6 @@ fn rights_end(browser: &Browser, manager: &Host) {
     browser.see("You may not see terminals");
     manager.skep(&["dashboard", "user", "rm", "carl"]).ok();
     browser.see("Sign in");
-    sign_in(browser, "bob", PASSWORD);
+    log_in(browser, "bob", PASSWORD);
     browser.see("bob · leave");
 }

@@ -32,7 +32,7 @@ pub enum OidcError {
     Refused(String),
     /// The browser came back without having gone from here, or too late.
     #[error("this sign-in did not begin here, or too long ago: try again")]
-    UnknownSignIn,
+    UnknownLogin,
     #[error("the OpenID provider's answer is not accepted: {0}")]
     NotAccepted(String),
 }
@@ -143,10 +143,10 @@ impl Provider {
         let [state, nonce, verifier] =
             [(); 3].map(|()| kept.next().filter(|part| !part.is_empty()));
         let (Some(state), Some(nonce), Some(verifier)) = (state, nonce, verifier) else {
-            return Err(OidcError::UnknownSignIn);
+            return Err(OidcError::UnknownLogin);
         };
         if !equal_in_constant_time(state, value("state").unwrap_or_default()) {
-            return Err(OidcError::UnknownSignIn);
+            return Err(OidcError::UnknownLogin);
         }
         let Some(code) = value("code") else {
             let why = value("error").unwrap_or("it sent no code");
@@ -166,12 +166,12 @@ impl Provider {
                 "it is for another sign-in".to_owned(),
             ));
         }
-        let person = claims.sub.clone();
+        let user = claims.sub.clone();
         let address = match claims.address() {
             Some(address) => Some(address),
-            None => self.address(&found, &tokens, &person).await,
+            None => self.address(&found, &tokens, &user).await,
         };
-        Ok(address.into_iter().chain([person]).collect())
+        Ok(address.into_iter().chain([user]).collect())
     }
 
     /// Exchanges a code. The secret goes into a header, as every provider has to take it; into the form only
@@ -200,11 +200,11 @@ impl Provider {
     }
 
     /// The confirmed address that the provider has for somebody where it does not say it in the token.
-    async fn address(&self, found: &Discovery, tokens: &Tokens, person: &str) -> Option<String> {
+    async fn address(&self, found: &Discovery, tokens: &Tokens, user: &str) -> Option<String> {
         let endpoint = found.userinfo_endpoint.as_ref()?;
         let request = self.web.get(endpoint).bearer_auth(&tokens.access_token);
         match fetch_json::<Claims>(request).await {
-            Ok(claims) if claims.sub == person => claims.address(),
+            Ok(claims) if claims.sub == user => claims.address(),
             Ok(_) => None,
             // Who is known by the id can sign in all the same.
             Err(error) => {

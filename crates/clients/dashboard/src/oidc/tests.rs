@@ -14,7 +14,7 @@ use ring::signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair, KeyPair as 
 use serde_json::{Value, json};
 
 use super::*;
-use crate::people::unix_seconds;
+use crate::users::unix_seconds;
 
 const CLIENT: &str = "skep";
 const BACK: &str = "https://manager:8443/oidc/end";
@@ -25,7 +25,7 @@ struct Fake {
     key: EcdsaKeyPair,
     /// What it says of the person in tokens and when it is asked, and what it was last asked with.
     claims: Mutex<Value>,
-    person: Mutex<Value>,
+    user: Mutex<Value>,
     form: Mutex<String>,
     /// Where it takes the secret, and where it says so.
     way: Mutex<&'static str>,
@@ -43,7 +43,7 @@ impl Fake {
             issuer,
             key: EcdsaKeyPair::from_pkcs8(algorithm, pkcs8.as_ref(), &random).unwrap(),
             claims: Mutex::default(),
-            person: Mutex::default(),
+            user: Mutex::default(),
             form: Mutex::default(),
             way: Mutex::new("client_secret_basic"),
             ways: Mutex::default(),
@@ -52,7 +52,7 @@ impl Fake {
             .route("/.well-known/openid-configuration", get(discovery))
             .route("/keys", get(keys))
             .route("/token", post(token))
-            .route("/person", get(person))
+            .route("/person", get(user))
             .with_state(fake.clone());
         tokio::spawn(async move { axum::serve(listener, routes).await });
         fake
@@ -114,10 +114,10 @@ async fn token(State(fake): State<Arc<Fake>>, headers: HeaderMap, form: String) 
     Json(json!({ "id_token": token, "access_token": "for the person" })).into_response()
 }
 
-async fn person(State(fake): State<Arc<Fake>>, headers: HeaderMap) -> Response {
+async fn user(State(fake): State<Arc<Fake>>, headers: HeaderMap) -> Response {
     match headers.get(header::AUTHORIZATION) {
         Some(header) if header == "Bearer for the person" => {
-            Json(fake.person.lock().clone()).into_response()
+            Json(fake.user.lock().clone()).into_response()
         }
         _ => StatusCode::UNAUTHORIZED.into_response(),
     }
@@ -131,7 +131,7 @@ fn value<'a>(query: &'a str, name: &str) -> &'a str {
 }
 
 #[tokio::test]
-async fn somebody_signs_in_at_a_provider() {
+async fn a_user_logs_in_through_a_provider() {
     let fake = Fake::start().await;
     let provider = Provider::new(&fake.issuer, CLIENT, Some("a secret".into()), None).unwrap();
     let (address, kept) = provider.begin(BACK).await.unwrap();
@@ -169,7 +169,7 @@ async fn somebody_signs_in_at_a_provider() {
     *fake.way.lock() = "client_secret_basic";
 
     fake.claims.lock()["email_verified"] = false.into();
-    for (person, expected) in [
+    for (user, expected) in [
         (Value::Null, &["4711"][..]),
         (
             json!({"sub": "4711", "email": "ann@example.com"}),
@@ -188,7 +188,7 @@ async fn somebody_signs_in_at_a_provider() {
             &["ann@example.com", "4711"],
         ),
     ] {
-        *fake.person.lock() = person;
+        *fake.user.lock() = user;
         let names = provider.end(&query, &kept, BACK).await.unwrap();
         assert_eq!(names, expected);
     }
@@ -201,12 +201,12 @@ async fn somebody_signs_in_at_a_provider() {
         ("", &kept),
     ] {
         let refused = provider.end(query, kept, BACK).await.unwrap_err();
-        assert!(matches!(refused, OidcError::UnknownSignIn), "{refused}");
+        assert!(matches!(refused, OidcError::UnknownLogin), "{refused}");
     }
 }
 
 #[tokio::test]
-async fn a_token_counts_for_this_client_and_its_time() {
+async fn a_token_is_valid_only_for_this_client_until_it_expires() {
     let (fake, stranger) = (Fake::start().await, Fake::start().await);
     let Json(known) = keys(State(fake.clone())).await;
     let known = serde_json::from_value::<Keys>(known).unwrap().known();
@@ -238,7 +238,7 @@ async fn a_token_counts_for_this_client_and_its_time() {
 }
 
 #[test]
-fn a_provider_is_asked_by_tls() {
+fn a_provider_requires_tls() {
     assert!(Provider::new("http://example.com", CLIENT, None, None).is_err());
     assert!(Provider::new("https://example.com", CLIENT, None, None).is_ok());
 }

@@ -14,10 +14,10 @@ use parking_lot::Mutex;
 use serde_json::{Value, json};
 use skep_client::{Client, Dialer, Endpoint};
 
-use crate::people::{self, Person};
 use crate::roles::Role::{self, Administers, Looks, Operates};
 use crate::routes::PAGE_ROUTES;
-use crate::{Dashboard, SignIn, Team, TrustedProxies, engine_routes, machine_keys};
+use crate::users::{self, User};
+use crate::{Dashboard, SignIn, Team, TrustedProxies, api_keys, engine_routes};
 
 const ROLES: [Role; 3] = [Looks, Operates, Administers];
 
@@ -30,13 +30,13 @@ struct Fixture {
 
 fn engine_answer(path: &str) -> Value {
     let machine = |role: Role| {
-        let machine = Person {
+        let machine = User {
             name: role.to_string(),
             role,
             password: None,
-            key: Some(machine_keys::hash(&role.to_string())),
+            key: Some(api_keys::hash(&role.to_string())),
         };
-        json!({"ID": "x", "Spec": people::spec("x", "person", &json!(machine).to_string())})
+        json!({"ID": "x", "Spec": users::spec("x", "person", &json!(machine).to_string())})
     };
     let labels = json!({"skep.registry": "registry.example", "com.docker.stack.namespace": "base"});
     let account = json!({"Spec": {"Name": "create", "Labels": labels}});

@@ -67,10 +67,10 @@ fn ipam(matches: &Matches) -> Result<Vec<Value>, CliError> {
         .collect();
     check_overlaps(&subnets)?;
     let put = |configs: &mut Vec<Value>, flag: &str, what: &str, field: &str, value: &str| {
-        let holder = configs
+        let matching = configs
             .iter_mut()
             .find(|config| contains(text(config, "/Subnet"), address_of(value)));
-        match holder {
+        match matching {
             _ if subnets.len() < split(flag).len() => Err(CliError::new(
                 "every ip-range or gateway must have a corresponding subnet",
             )),

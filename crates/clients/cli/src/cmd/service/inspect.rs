@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde_json::Value;
 use skep_client::{escape, url};
 
-use super::names;
+use super::domains;
 use super::pretty::describe;
 use crate::cmd::objects::{TemplateRules, inspect, text};
 use crate::context::Context;
@@ -64,7 +64,7 @@ async fn pretty(context: &Context, matches: &Matches) -> Result<(), CliError> {
     for name in matches.args() {
         match find(context, name).await {
             Ok(service) => {
-                let names = names::lines(context, &service).await;
+                let names = domains::lines(context, &service).await;
                 print!("{}", describe(&service, &networks, &names));
             }
             Err(error) => errors.push(error),

@@ -1,12 +1,12 @@
 //! `service`: services of a swarm.
 
 mod create;
+mod domains;
 mod extras;
 mod flags;
 mod inspect;
 mod list;
 mod logs;
-mod names;
 mod pretty;
 mod progress;
 mod references;

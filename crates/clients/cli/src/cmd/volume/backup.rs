@@ -40,7 +40,7 @@ pub(in crate::cmd) const COMMANDS: &[Command] = &[
         "Back up a volume",
         Arity::Between(1, 2),
         "--password-file string\n-q, --quiet",
-        |c, m| Box::pin(make(c, m)),
+        |c, m| Box::pin(back_up(c, m)),
     ),
     command(
         "volume backups",
@@ -70,14 +70,14 @@ pub(in crate::cmd) const COMMANDS: &[Command] = &[
 ];
 
 /// What opens the place: from the environment, a file, or the terminal. What is missing is for the daemon to know.
-struct Given {
+struct Credentials {
     found: Map<String, Value>,
     /// Somebody typed the password, and may have mistyped it.
     is_typed: bool,
 }
 
-impl Given {
-    fn read(matches: &Matches, place: &str) -> Result<Self, CliError> {
+impl Credentials {
+    fn read(matches: &Matches, repository: &str) -> Result<Self, CliError> {
         let mut found = Map::new();
         for name in VARIABLES {
             if let Some(value) = env::var(name).ok().filter(|value| !value.is_empty()) {
@@ -88,7 +88,7 @@ impl Given {
         if let Some(path) = file.or_else(|| env::var("RESTIC_PASSWORD_FILE").ok()) {
             found.insert(PASSWORD.to_owned(), read_password(&path)?.into());
         }
-        let is_asked = !found.contains_key(PASSWORD) && !place.is_empty();
+        let is_asked = !found.contains_key(PASSWORD) && !repository.is_empty();
         let is_typed = is_asked && std::io::stdin().is_terminal();
         if is_typed {
             let password = prompt("Password of the backups: ", Echo::Off)?;
@@ -98,10 +98,10 @@ impl Given {
     }
 
     /// Asks again for the password of a place that has no backups yet: there is none to compare it with.
-    async fn confirm(&self, context: &Context, place: &str) -> Result<(), CliError> {
+    async fn confirm(&self, context: &Context, repository: &str) -> Result<(), CliError> {
         let is_new = |error: &CliError| error.to_string().contains("there are no backups in ");
         let is_new = self.is_typed
-            && list(context, place, self)
+            && list(context, repository, self)
                 .await
                 .is_err_and(|it| is_new(&it));
         if is_new && self.found[PASSWORD] != prompt("The same again: ", Echo::Off)? {
@@ -149,14 +149,14 @@ async fn follow(
     Ok(backup)
 }
 
-async fn make(context: &Context, matches: &Matches) -> Result<(), CliError> {
-    let (volume, place) = (matches.arg(0), matches.arg(1));
-    let given = Given::read(matches, place)?;
-    given.confirm(context, place).await?;
+async fn back_up(context: &Context, matches: &Matches) -> Result<(), CliError> {
+    let (volume, repository) = (matches.arg(0), matches.arg(1));
+    let given = Credentials::read(matches, repository)?;
+    given.confirm(context, repository).await?;
     let credentials = given.header();
     let path = url(
         &format!("/volumes/{}/backup", escape(volume)),
-        &[("to", place)],
+        &[("to", repository)],
     );
     let quiet = matches.flag("quiet");
     let backup = follow(context, &path, &credentials, quiet).await?;
@@ -165,16 +165,16 @@ async fn make(context: &Context, matches: &Matches) -> Result<(), CliError> {
 }
 
 async fn restore(context: &Context, matches: &Matches) -> Result<(), CliError> {
-    let (volume, place) = (matches.arg(0), matches.arg(1));
+    let (volume, repository) = (matches.arg(0), matches.arg(1));
     let moment = match matches.text("to") {
         "" => String::new(),
         // An id, or a time.
         text => moment(text).unwrap_or_else(|| text.to_owned()),
     };
-    let credentials = Given::read(matches, place)?.header();
+    let credentials = Credentials::read(matches, repository)?.header();
     let force = if matches.flag("force") { "1" } else { "" };
     let query = [
-        ("from", place),
+        ("from", repository),
         ("volume", matches.text("from")),
         ("host", matches.text("host")),
         ("moment", &moment),
@@ -211,8 +211,8 @@ const LIST: List<'_> = List {
     raw: &[("id", "ID"), ("volume", "Volume"), ("created", "CreatedAt")],
 };
 
-async fn list(context: &Context, place: &str, given: &Given) -> Result<Value, CliError> {
-    let path = url("/backups", &[("from", place)]);
+async fn list(context: &Context, repository: &str, given: &Credentials) -> Result<Value, CliError> {
+    let path = url("/backups", &[("from", repository)]);
     let credentials = given.header();
     let headers = [(CREDENTIALS_HEADER, credentials.as_str())];
     let answer = context.client.json_with(Method::GET, &path, None, &headers);
@@ -220,8 +220,13 @@ async fn list(context: &Context, place: &str, given: &Given) -> Result<Value, Cl
 }
 
 async fn ls(context: &Context, matches: &Matches) -> Result<(), CliError> {
-    let place = matches.arg(0);
-    let answer = list(context, place, &Given::read(matches, place)?).await?;
+    let repository = matches.arg(0);
+    let answer = list(
+        context,
+        repository,
+        &Credentials::read(matches, repository)?,
+    )
+    .await?;
     let volume = matches.text("volume");
     let all = answer.as_array().into_iter().flatten();
     // The newest is what people look for.

@@ -8,11 +8,11 @@ use serde_json::{Value, json};
 use skep_client::CliError;
 
 use crate::access::Access;
-use crate::answers::{self, body, data};
 use crate::page_request::PageRequest;
-use crate::people::{self, Person};
+use crate::responses::{self, body, data};
 use crate::roles::Role;
-use crate::{machine_keys, passwords};
+use crate::users::{self, User};
+use crate::{api_keys, passwords};
 
 /// What is to be so of somebody.
 #[derive(Deserialize)]
@@ -31,48 +31,48 @@ pub(crate) async fn route(page_request: &PageRequest, request: Request<Body>) ->
     let method = request.method().clone();
     let client = &page_request.dashboard.0.client;
     if method == Method::GET {
-        return match people::list(client).await {
+        return match users::list(client).await {
             Ok(all) => data(axum::Json(all.iter().map(shown).collect::<Vec<_>>()).into_response()),
-            Err(error) => answers::failure(&error),
+            Err(error) => responses::failure(&error),
         };
     }
     let asked: Change = match body(request).await {
         Ok(asked) => asked,
         Err(refusal) => return refusal.into_response(),
     };
-    let deed = deed(&method, &asked);
+    let audit_event = audit_event(&method, &asked);
     let done = match method {
         Method::POST => change(page_request, asked).await,
         Method::DELETE => remove(page_request, &asked.name).await,
-        _ => return answers::refusal(StatusCode::NOT_FOUND, "page not found"),
+        _ => return responses::refusal(StatusCode::NOT_FOUND, "page not found"),
     };
     if let Access::Team(team) = &page_request.dashboard.0.access {
         team.forget();
     }
     match done {
         Ok(answer) => {
-            page_request.note(&deed, "done");
+            page_request.audit(&audit_event, "done");
             data(axum::Json(answer).into_response())
         }
         Err(error) => {
-            page_request.note(&deed, &format!("failed: {}", error.message));
+            page_request.audit(&audit_event, &format!("failed: {}", error.message));
             let status = error.status.and_then(|s| StatusCode::from_u16(s).ok());
-            answers::refusal(status.unwrap_or(StatusCode::BAD_REQUEST), &error.message)
+            responses::refusal(status.unwrap_or(StatusCode::BAD_REQUEST), &error.message)
         }
     }
 }
 
-fn shown(person: &Person) -> Value {
+fn shown(user: &User) -> Value {
     json!({
-        "name": person.name,
-        "role": person.role,
-        "password": person.password.is_some(),
-        "machine": person.key.is_some(),
+        "name": user.name,
+        "role": user.role,
+        "password": user.password.is_some(),
+        "machine": user.key.is_some(),
     })
 }
 
 /// What is done, for the audit log.
-fn deed(method: &Method, asked: &Change) -> String {
+fn audit_event(method: &Method, asked: &Change) -> String {
     let name = &asked.name;
     if method == Method::DELETE {
         return format!("removed {name} from the people");
@@ -101,23 +101,23 @@ async fn change(page_request: &PageRequest, asked: Change) -> Result<Value, CliE
         None => None,
     };
     if asked.is_new {
-        let key = asked.is_machine.then(machine_keys::create);
-        let person = Person {
+        let key = asked.is_machine.then(api_keys::create);
+        let user = User {
             name: asked.name.trim().to_owned(),
             role: asked.role.unwrap_or(Role::Looks),
             password,
-            key: key.as_deref().map(machine_keys::hash),
+            key: key.as_deref().map(api_keys::hash),
         };
-        people::add(client, &person).await?;
+        users::add(client, &user).await?;
         return Ok(json!({ "key": key }));
     }
     if asked.role.is_some_and(|role| role < Role::Administers) {
         keep_an_administrator(page_request, &asked.name).await?;
     }
-    people::change(client, &asked.name, |person| {
-        person.role = asked.role.unwrap_or(person.role);
+    users::change(client, &asked.name, |user| {
+        user.role = asked.role.unwrap_or(user.role);
         if password.is_some() {
-            person.password = password;
+            user.password = password;
         }
     })
     .await?;
@@ -126,14 +126,14 @@ async fn change(page_request: &PageRequest, asked: Change) -> Result<Value, CliE
 
 async fn remove(page_request: &PageRequest, name: &str) -> Result<Value, CliError> {
     keep_an_administrator(page_request, name).await?;
-    people::remove(&page_request.dashboard.0.client, name).await?;
+    users::remove(&page_request.dashboard.0.client, name).await?;
     Ok(json!({}))
 }
 
 /// Refuses to go on without `name`, if nobody else could let people in and out.
 async fn keep_an_administrator(page_request: &PageRequest, name: &str) -> Result<(), CliError> {
-    let people = people::list(&page_request.dashboard.0.client).await?;
-    match is_last_administrator(&people, name) {
+    let users = users::list(&page_request.dashboard.0.client).await?;
+    match is_last_administrator(&users, name) {
         false => Ok(()),
         true => Err(CliError::new(format!(
             "{name} is the last who administers: let somebody else do so first, or use 'skep dashboard user' \
@@ -142,11 +142,11 @@ async fn keep_an_administrator(page_request: &PageRequest, name: &str) -> Result
     }
 }
 
-fn is_last_administrator(people: &[Person], name: &str) -> bool {
-    let mut administrators = people
+fn is_last_administrator(users: &[User], name: &str) -> bool {
+    let mut administrators = users
         .iter()
-        .filter(|person| person.role == Role::Administers && person.key.is_none())
-        .map(|person| person.name.eq_ignore_ascii_case(name));
+        .filter(|user| user.role == Role::Administers && user.key.is_none())
+        .map(|user| user.name.eq_ignore_ascii_case(name));
     administrators.next() == Some(true) && administrators.next().is_none()
 }
 
@@ -155,21 +155,21 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_machine_is_no_administrator_that_is_left() {
-        let person = |name: &str, role, key: Option<&str>| Person {
+    fn an_api_key_does_not_count_as_a_remaining_admin() {
+        let user = |name: &str, role, key: Option<&str>| User {
             name: name.into(),
             role,
             password: None,
             key: key.map(str::to_owned),
         };
-        let mut people = vec![
-            person("Ann", Role::Administers, None),
-            person("bob", Role::Operates, None),
-            person("ci", Role::Administers, Some("x")),
+        let mut users = vec![
+            user("Ann", Role::Administers, None),
+            user("bob", Role::Operates, None),
+            user("ci", Role::Administers, Some("x")),
         ];
-        assert!(is_last_administrator(&people, "ann"));
-        assert!(!is_last_administrator(&people, "bob"));
-        people.push(person("eve", Role::Administers, None));
-        assert!(!is_last_administrator(&people, "ann"));
+        assert!(is_last_administrator(&users, "ann"));
+        assert!(!is_last_administrator(&users, "bob"));
+        users.push(user("eve", Role::Administers, None));
+        assert!(!is_last_administrator(&users, "ann"));
     }
 }

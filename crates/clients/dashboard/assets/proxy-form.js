@@ -6,8 +6,8 @@
 import { effects } from "./actions.js";
 import { get, post } from "./api.js";
 import { attempt, openDialog } from "./dialog.js";
+import { shellQuote } from "./format.js";
 import { formField, setUi, ui } from "./ui.js";
-import { shellQuote } from "./words.js";
 
 /** Labels of the swarm, by their fields; the flag of each is called as its field. */
 const LABELS = {
@@ -20,7 +20,7 @@ const LABELS = {
 
 const FIELDS = /** @type {(keyof typeof LABELS)[]} */ (Object.keys(LABELS));
 
-export const setNames = () =>
+export const editProxySettings = () =>
   attempt(async () => {
     const { Spec: spec, Version: version } = await get("/swarm");
     const before = Object.fromEntries(FIELDS.map((field) => [field, spec.Labels?.[LABELS[field]] ?? ""]));

@@ -23,20 +23,20 @@ pub(super) async fn lines(context: &Context, service: &Value) -> String {
 
 fn describe(names: &Value) -> String {
     let mut out = String::new();
-    for place in names["Places"].as_array().into_iter().flatten() {
-        let certificate = match (text(place, "/Certificate"), text(place, "/Expires")) {
+    for route in names["Places"].as_array().into_iter().flatten() {
+        let certificate = match (text(route, "/Certificate"), text(route, "/Expires")) {
             ("", _) => String::new(),
             ("skep", "") => " (certificate made by the swarm)".to_owned(),
             (issuer, end) => format!(" (certificate of {issuer} until {end})"),
         };
-        out.push_str(&format!(" {}{certificate}\n", text(place, "/Address")));
+        out.push_str(&format!(" {}{certificate}\n", text(route, "/Address")));
     }
     if !out.is_empty() {
         out.insert_str(0, "Names:\n");
     }
     match text(names, "/Trouble") {
         "" => out,
-        trouble => format!("{out}Names are not served as asked:\n {trouble}\n"),
+        error => format!("{out}Names are not served as asked:\n {error}\n"),
     }
 }
 
@@ -47,7 +47,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_name_is_told_with_who_certifies_it() {
+    fn each_domain_is_listed_with_its_issuer() {
         let names = json!({
             "Places": [
                 {"Address": "https://a.test", "Certificate": "skep", "Expires": ""},

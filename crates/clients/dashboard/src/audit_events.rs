@@ -236,7 +236,7 @@ mod tests {
     }
 
     #[test]
-    fn requests_are_told_as_people_would() {
+    fn requests_are_described_in_plain_words() {
         let site = |image: &str, replicas: u64, force: u64| {
             json!({
                 "Name": "site",

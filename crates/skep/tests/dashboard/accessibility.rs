@@ -12,13 +12,13 @@ const ESCAPE: &str = "\u{e00c}";
 
 /// The text of what has the keys.
 #[track_caller]
-fn has_keys(browser: &Browser, wanted: &str) {
+fn has_focus(browser: &Browser, wanted: &str) {
     let focused = "const at = document.activeElement; return (at.value || at.textContent).trim()";
     browser.until(&format!("{wanted} has the keys"), focused, wanted);
 }
 
 /// Where the stack `shop` and another node are.
-pub fn by_keys(browser: &Browser, other: &Host) {
+pub fn keyboard_navigation(browser: &Browser, other: &Host) {
     // A search leads to a page, and the keys go along.
     browser.click("Services");
     browser.see("New service");
@@ -31,12 +31,12 @@ pub fn by_keys(browser: &Browser, other: &Host) {
 
     // The button of a question has them, unless something would be lost.
     browser.click("Drain");
-    has_keys(browser, "Drain");
+    has_focus(browser, "Drain");
     browser.keys(ESCAPE);
     browser.click("Stacks");
     browser.click("shop");
     browser.click("Remove");
-    has_keys(browser, "Cancel");
+    has_focus(browser, "Cancel");
     // Back takes the question along.
     browser.run("history.back()", &[]);
     let open = "return String(document.querySelectorAll('dialog').length)";
@@ -92,7 +92,7 @@ pub fn in_a_terminal(browser: &Browser) {
     browser.see("81st avenue");
 }
 
-pub fn long_things(browser: &Browser) {
+pub fn long_content(browser: &Browser) {
     browser.click("Stacks");
     browser.click("New stack");
     let long = "
@@ -175,20 +175,20 @@ fn views(manager: &Host) -> Vec<String> {
 }
 
 /// Checks all views, as whoever sees them.
-pub fn for_everybody(browser: &Browser, manager: &Host) {
+pub fn all_views_are_accessible(browser: &Browser, manager: &Host) {
     let mut found = Vec::new();
     for view in views(manager) {
         browser.run("location.hash = '/' + arguments[0]", &[&view]);
         // Until it was drawn, and its data came.
         let drawn = "return String(Boolean(document.querySelector('main h1')) && document.querySelector('main .empty')?.textContent !== '…')";
         browser.until(&format!("{view} is drawn"), drawn, "true");
-        found.extend(mistakes(browser, &view));
+        found.extend(violations(browser, &view));
     }
     assert!(found.is_empty(), "{}", found.join("\n"));
 }
 
 /// What `axe-core` finds in the page as it is.
-pub fn mistakes(browser: &Browser, place: &str) -> Vec<String> {
+pub fn violations(browser: &Browser, place: &str) -> Vec<String> {
     let axe = Path::new(env!("CARGO_MANIFEST_DIR"))
         .join("../../target/clients/axe/axe_playwright_python/axe.min.js");
     let axe = std::fs::read_to_string(axe).expect("cargo xtask install brings axe-core");
@@ -209,10 +209,10 @@ pub fn mistakes(browser: &Browser, place: &str) -> Vec<String> {
     let mut found = Vec::new();
     for scheme in ["light", "dark"] {
         browser.prefer(scheme);
-        for mistake in browser.run(check, &[]).as_array().unwrap() {
+        for violation in browser.run(check, &[]).as_array().unwrap() {
             found.push(format!(
                 "/{place} ({scheme}): {}",
-                mistake.as_str().unwrap()
+                violation.as_str().unwrap()
             ));
         }
     }

@@ -1,15 +1,15 @@
 /**
  * What containers, services and nodes use: now, in lists, and as lines over the last hour or day. Each node's
- * engine keeps its own figures, and those of a service are added up here.
+ * engine keeps its own metrics, and those of a service are added up here.
  * @module
  */
 
-import { recentGet } from "./answers.js";
+import { recentGet } from "./cache.js";
 import { h } from "./dom.js";
+import { byteSize } from "./format.js";
 import { graph } from "./graph.js";
 import { canReach, enginePath, isActive, swarm, tasksOf } from "./live.js";
 import { card, setUi, ui } from "./ui.js";
-import { byteSize } from "./words.js";
 
 /** @typedef {{ cpu: number, memory: number }} Load */
 
@@ -73,13 +73,13 @@ const size = (value) => (value === undefined ? "" : byteSize(value));
  * The lines of a host.
  * @param {string} engine
  */
-export const hostLines = (engine) => lines([engine], "host=1");
+export const hostCharts = (engine) => lines([engine], "host=1");
 
 /** @param {string} engine @param {string} container */
-export const containerLines = (engine, container) => lines([engine], `container=${container}`);
+export const containerCharts = (engine, container) => lines([engine], `container=${container}`);
 
 /** @param {any} service */
-export function serviceLines(service) {
+export function serviceCharts(service) {
   const ready = [...swarm.nodes.values()].filter((node) => node.Status.State === "ready" && canReach(node.ID));
   return lines(
     ready.map((node) => enginePath(node.ID)),
@@ -96,7 +96,7 @@ function lines(engines, query) {
   );
   // A dockerd keeps none.
   if (answers.every((answer) => answer.error)) return null;
-  const figures = addUp(
+  const metrics = addUp(
     answers.map((answer) => answer.data).filter((data) => data?.at?.length),
     period * 1000,
   );
@@ -115,7 +115,7 @@ function lines(engines, query) {
   return card(
     "Load",
     h("div", { class: "buttons" }, choice("hour", "Last hour"), choice("day", "Last day")),
-    figures.at.length < 2
+    metrics.at.length < 2
       ? h(
           "p",
           { class: "quiet" },
@@ -123,38 +123,38 @@ function lines(engines, query) {
             ? "…"
             : isDay
               ? "The first lines come after half an hour."
-              : "The first figures come after a minute.",
+              : "The first metrics come after a minute.",
         )
       : h(
           "div",
           { class: "graphs" },
-          graph("CPU", figures.cpu, percent, 10, figures.at),
-          graph("Memory", figures.memory, byteSize, 0, figures.at),
-          graph("Received", figures.received, rate, 1000, figures.at),
-          graph("Sent", figures.sent, rate, 1000, figures.at),
-          graph("Read from disk", figures.read, rate, 1000, figures.at),
-          graph("Written to disk", figures.written, rate, 1000, figures.at),
+          graph("CPU", metrics.cpu, percent, 10, metrics.at),
+          graph("Memory", metrics.memory, byteSize, 0, metrics.at),
+          graph("Received", metrics.received, rate, 1000, metrics.at),
+          graph("Sent", metrics.sent, rate, 1000, metrics.at),
+          graph("Read from disk", metrics.read, rate, 1000, metrics.at),
+          graph("Written to disk", metrics.written, rate, 1000, metrics.at),
         ),
   );
 }
 
 /**
  * The sum of what several nodes tell of the same times.
- * @param {Figures[]} all @param {number} period @returns {Figures}
+ * @param {Metrics[]} all @param {number} period @returns {Metrics}
  */
 function addUp(all, period) {
-  /** @type {Figures} */
+  /** @type {Metrics} */
   const sum = { at: [], cpu: [], memory: [], received: [], sent: [], read: [], written: [] };
   if (all.length < 2) return all[0] ?? sum;
-  /** @type {Map<number, { count: number, values: Figures[keyof Figures] }>} */
+  /** @type {Map<number, { count: number, values: Metrics[keyof Metrics] }>} */
   const rows = new Map();
-  const names = /** @type {(keyof Figures)[]} */ (Object.keys(sum)).slice(1);
-  for (const figures of all) {
-    figures.at.forEach((at, i) => {
+  const names = /** @type {(keyof Metrics)[]} */ (Object.keys(sum)).slice(1);
+  for (const metrics of all) {
+    metrics.at.forEach((at, i) => {
       const time = Math.round(at / period) * period;
       const row = rows.get(time) ?? { count: 0, values: names.map(() => 0) };
       row.count++;
-      names.forEach((name, n) => (row.values[n] += figures[name][i]));
+      names.forEach((name, n) => (row.values[n] += metrics[name][i]));
       rows.set(time, row);
     });
   }

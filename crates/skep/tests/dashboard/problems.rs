@@ -11,7 +11,7 @@ use skep_testkit::{ChildGuard, Host, Site, eventually, eventually_within};
 
 use crate::OwnPage;
 use crate::browser::Browser;
-use crate::team::{PASSWORD, add_person, sign_in};
+use crate::team::{PASSWORD, add_user, log_in};
 
 /// Keeps what it is sent, a line each.
 const RECEIVER: &str = "
@@ -61,7 +61,7 @@ pub fn services_that_fail(browser: &Browser, site: &Site) {
     }
     browser.see("10 services do not run");
     browser.see("no node has node.labels.ssd==yes");
-    browser.picture("wrong");
+    browser.screenshot("wrong");
     browser.click("10 services do not run");
     browser.click("placeless7");
     browser.see("placeless7.1 no node has node.labels.ssd==yes");
@@ -71,7 +71,7 @@ pub fn services_that_fail(browser: &Browser, site: &Site) {
     browser.see("short.1 ended with exit code 3");
     browser.see("Its last lines");
     browser.see("no room left");
-    browser.picture("failure");
+    browser.screenshot("failure");
     let hungry = ["--limit-memory", "8M", "--restart-condition", "none"];
     create(site, "hungry", &hungry, "exec tail /dev/zero");
     browser.click("Swarm");
@@ -83,7 +83,7 @@ pub fn services_that_fail(browser: &Browser, site: &Site) {
     remove.extend(names.iter().map(String::as_str));
     manager.docker(&remove).ok();
     browser.see("All is well.");
-    messages(&said);
+    alerts(&said);
 }
 
 fn create(site: &Site, name: &str, flags: &[&str], script: &str) {
@@ -94,7 +94,7 @@ fn create(site: &Site, name: &str, flags: &[&str], script: &str) {
 }
 
 /// The webhook has heard of each problem once, and of its end.
-fn messages(said: &std::path::Path) {
+fn alerts(said: &std::path::Path) {
     let count = |text: &str, what: &str| text.matches(what).count();
     let text = eventually("the webhook hears that all is over", || {
         let text = std::fs::read_to_string(said).unwrap();
@@ -123,17 +123,17 @@ pub fn load(browser: &Browser, site: &Site) {
     let web = site.cluster.hosts[0].api("GET", "/services/web", None);
     let web = web.unwrap().json()["ID"].as_str().unwrap().to_owned();
     // A node takes a reading every half minute, and two make the first figure.
-    let patience = Duration::from_secs(90);
-    eventually_within(patience, "a node knows the load of the service", || {
-        let figures = |host: &Host| {
+    let timeout = Duration::from_secs(90);
+    eventually_within(timeout, "a node knows the load of the service", || {
+        let metrics = |host: &Host| {
             host.api("GET", "/system/figures?now=1", None)
                 .unwrap()
                 .json()
         };
-        let all: Vec<Value> = site.cluster.hosts.iter().map(figures).collect();
+        let all: Vec<Value> = site.cluster.hosts.iter().map(metrics).collect();
         let is_known = all
             .iter()
-            .any(|figures| figures["services"].get(&web).is_some());
+            .any(|metrics| metrics["services"].get(&web).is_some());
         is_known.then_some(()).ok_or(format!("{all:?}"))
     });
     browser.click("Services");
@@ -157,7 +157,7 @@ pub fn load(browser: &Browser, site: &Site) {
         );
         (count == 6).then_some(()).ok_or_else(|| browser.text())
     });
-    browser.picture("load");
+    browser.screenshot("load");
 }
 
 /// An image that its registry has got another one for.
@@ -210,8 +210,8 @@ pub fn a_late_answer(browser: &Browser, manager: &Host) {
 }
 
 /// The page of a team says which manager does not answer, and leads to the others.
-pub fn a_manager_that_ends(browser: &Browser, manager: &Host, worker: &Host) {
-    add_person(manager, "eve", "administers");
+pub fn a_manager_that_stops(browser: &Browser, manager: &Host, worker: &Host) {
+    add_user(manager, "eve", "administers");
     manager.docker(&["node", "promote", &worker.name]).ok();
     eventually("there is a second manager", || {
         let path = format!("/nodes/{}", worker.name);
@@ -227,7 +227,7 @@ pub fn a_manager_that_ends(browser: &Browser, manager: &Host, worker: &Host) {
         log.contains("dashboard is served").then_some(()).ok_or(log)
     });
     browser.open(&address);
-    sign_in(browser, "eve", PASSWORD);
+    log_in(browser, "eve", PASSWORD);
     // The page can name only the managers that it has heard of.
     browser.click("Nodes");
     browser.see(&worker.name);

@@ -10,8 +10,8 @@ use tokio::sync::Semaphore;
 use crate::failed_passwords::FailedPasswords;
 use crate::oidc::Provider;
 use crate::passwords;
-use crate::people::Person;
 use crate::team::Team;
+use crate::users::User;
 
 /// Reasons to let nobody in.
 #[derive(Debug, thiserror::Error)]
@@ -68,39 +68,40 @@ impl SignIn {
     }
 
     /// The person with this name and password. The name is in small letters.
-    pub(crate) async fn person(
+    pub(crate) async fn user(
         &self,
         team: &Team,
         from: IpAddr,
         name: &str,
         password: String,
-    ) -> Result<Person, SignInError> {
+    ) -> Result<User, SignInError> {
         if let Some(wait) = self.failed_passwords.wait(from, name, Instant::now()) {
             return Err(SignInError::TooManyTries(wait));
         }
         // Counted before it is looked at, so that tries at the same moment count too.
-        self.failed_passwords.note_wrong(from, name, Instant::now());
-        let people = team.people().await.map_err(SignInError::Managers)?;
-        let mut people = people.into_iter();
-        let person = people.find(|person| person.name.to_lowercase() == name);
-        if self.is_password_of(person.as_ref(), password).await
-            && let Some(person) = person
+        self.failed_passwords
+            .record_failure(from, name, Instant::now());
+        let users = team.people().await.map_err(SignInError::Managers)?;
+        let mut users = users.into_iter();
+        let user = users.find(|user| user.name.to_lowercase() == name);
+        if self.is_password_of(user.as_ref(), password).await
+            && let Some(user) = user
         {
             self.failed_passwords.forget(from, name);
-            return Ok(person);
+            return Ok(user);
         }
         Err(SignInError::WrongPassword)
     }
 
     /// Takes as long for somebody who is not known.
-    async fn is_password_of(&self, person: Option<&Person>, password: String) -> bool {
-        const HASH_OF_NOBODY: &str = "$argon2id$v=19$m=19456,t=2,p=1$c2tlcC1ub2JvZHktc2FsdA$\
+    async fn is_password_of(&self, user: Option<&User>, password: String) -> bool {
+        const DUMMY_HASH: &str = "$argon2id$v=19$m=19456,t=2,p=1$c2tlcC1ub2JvZHktc2FsdA$\
                                       AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA";
-        let Ok(_turn) = self.hashing.acquire().await else {
+        let Ok(_guard) = self.hashing.acquire().await else {
             return false;
         };
-        let hash = person.and_then(|person| person.password.clone());
-        let hash = hash.unwrap_or_else(|| HASH_OF_NOBODY.to_owned());
+        let hash = user.and_then(|user| user.password.clone());
+        let hash = hash.unwrap_or_else(|| DUMMY_HASH.to_owned());
         tokio::task::spawn_blocking(move || passwords::is_right(&password, &hash))
             .await
             .unwrap_or(false)

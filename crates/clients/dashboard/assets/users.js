@@ -17,41 +17,41 @@ const ROLE_OPTIONS = [
   ["administers", "administers: everything, nodes and people too"],
 ];
 
-/** @type {{ people: any[] | null, error: string }} */
-let loaded = { people: null, error: "" };
+/** @type {{ users: any[] | null, error: string }} */
+let loaded = { users: null, error: "" };
 
-async function loadPeople() {
+async function loadUsers() {
   try {
-    const [people] = await Promise.all([requestJson("GET", "/people"), loadAudit()]);
-    loaded = { people, error: "" };
+    const [users] = await Promise.all([requestJson("GET", "/people"), loadAudit()]);
+    loaded = { users, error: "" };
   } catch (error) {
     loaded.error = error instanceof Error ? error.message : String(error);
   }
   redraw();
 }
 
-/** @param {any} [person] */
-function editPerson(person) {
-  setUi({ name: person?.name ?? "", role: person?.role ?? "looks", password: "" });
+/** @param {any} [user] */
+function editUser(user) {
+  setUi({ name: user?.name ?? "", role: user?.role ?? "looks", password: "" });
   openDialog({
-    title: person ? person.name : "New person",
+    title: user ? user.name : "New user",
     verb: "Save",
     content: () => [
-      !person && formField("Name", "name", { autofocus: true, required: true }),
+      !user && formField("Name", "name", { autofocus: true, required: true }),
       formField("May do", "role", { tag: "select", options: ROLE_OPTIONS }),
-      !person?.machine &&
+      !user?.machine &&
         formField(
           "Password",
           "password",
           { type: "password", autocomplete: "new-password" },
-          person
+          user
             ? "Left empty, it stays. A new one ends the sign-ins of the old one."
-            : "Eight characters at least. Left empty, the person comes by the OpenID provider.",
+            : "Eight characters at least. Left empty, the user comes by the OpenID provider.",
         ),
     ],
     command: () =>
-      person
-        ? `skep dashboard user passwd ${person.name}`
+      user
+        ? `skep dashboard user passwd ${user.name}`
         : `skep dashboard user add --role ${ui.role} ${ui.name || "NAME"}`,
     isReady: () => Boolean(ui.name?.trim()),
     act: async () => {
@@ -59,17 +59,17 @@ function editPerson(person) {
         name: ui.name.trim(),
         role: ui.role,
         password: ui.password || null,
-        is_new: !person,
+        is_new: !user,
       });
       ui.password = "";
-      await loadPeople();
+      await loadUsers();
       return `${ui.name} may sign in.`;
     },
   });
 }
 
 /** Lets a machine in, and shows its key once. */
-function addMachine() {
+function addApiKey() {
   setUi({ name: "", role: "operates" });
   openDialog({
     title: "New key for a machine",
@@ -82,7 +82,7 @@ function addMachine() {
     act: async () => {
       const name = ui.name.trim();
       const { key } = await requestJson("POST", "/people", { name, role: ui.role, is_new: true, is_machine: true });
-      await loadPeople();
+      await loadUsers();
       showKey(name, key);
     },
   });
@@ -103,34 +103,34 @@ function showKey(name, key) {
   });
 }
 
-/** @param {any} person */
-const removePerson = (person) =>
+/** @param {any} user */
+const removeUser = (user) =>
   openDialog({
-    title: `Remove ${person.name}`,
+    title: `Remove ${user.name}`,
     verb: "Remove",
     kind: "bad",
-    content: () => (person.machine ? "Its key counts no more." : "Sign-ins of this person end at once."),
+    content: () => (user.machine ? "Its key counts no more." : "Sign-ins of this user end at once."),
     act: async () => {
-      await requestJson("DELETE", "/people", { name: person.name });
-      await loadPeople();
+      await requestJson("DELETE", "/people", { name: user.name });
+      await loadUsers();
     },
   });
 
 /** @param {Session} session */
-export function peopleView(session) {
+export function usersView(session) {
   if (!isAllowed("administers"))
     return [h("header", { class: "title" }, h("h1", null, "People")), refusal("people", "administers")];
   if (!ui.isRead) {
     ui.isRead = true;
-    loadPeople();
+    loadUsers();
   }
   return [
     h(
       "header",
       { class: "title" },
       h("h1", null, "People"),
-      button("New key for a machine", addMachine),
-      button("New person", () => editPerson(), { kind: "main" }),
+      button("New key for a machine", addApiKey),
+      button("New user", () => editUser(), { kind: "main" }),
     ),
     h(
       "p",
@@ -142,9 +142,9 @@ export function peopleView(session) {
     loaded.error && h("p", { class: "error" }, loaded.error),
     table({
       name: "people",
-      rows: loaded.people ?? [],
+      rows: loaded.users ?? [],
       id: (row) => row.name,
-      none: emptyMessage(loaded.people ? "Nobody yet." : "…"),
+      none: emptyMessage(loaded.users ? "Nobody yet." : "…"),
       columns: [
         {
           name: "Name",
@@ -164,26 +164,26 @@ export function peopleView(session) {
           width: "10rem",
           right: true,
           cell: (row) => [
-            button("Change", () => editPerson(row), { kind: "small plain" }),
-            button("Remove", () => removePerson(row), { kind: "small plain" }),
+            button("Change", () => editUser(row), { kind: "small plain" }),
+            button("Remove", () => removeUser(row), { kind: "small plain" }),
           ],
         },
       ],
     }),
-    loaded.people && auditCard(),
+    loaded.users && auditCard(),
   ];
 }
 
 /**
  * What is seen without a session.
- * @param {Session | null} session @param {() => void} onSignedIn
+ * @param {Session | null} session @param {() => void} onLoggedIn
  */
-export function signInPage(session, onSignedIn) {
+export function loginPage(session, onLoggedIn) {
   const enter = (/** @type {Event} */ event) => {
     event.preventDefault();
     setUi({ refused: "" });
     requestJson("POST", "/session", { name: ui.name ?? "", password: ui.password ?? "" }).then(
-      () => ((ui.password = ""), onSignedIn()),
+      () => ((ui.password = ""), onLoggedIn()),
       (error) => setUi({ refused: error.message }),
     );
   };

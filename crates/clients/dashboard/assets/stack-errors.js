@@ -10,7 +10,7 @@ const MAX_NAME = 63;
  * Why a swarm would refuse a stack's name; nothing if it would not.
  * @param {string} name @param {any[]} services specs of the plan
  */
-export function nameMistake(name, services) {
+export function nameError(name, services) {
   if (!name) return "";
   if (!/^[a-z0-9]/i.test(name)) return "A stack's name begins with a letter or a digit.";
   if (!/^[\w-]+$/.test(name)) return "A stack's name has letters, digits, - and _ only.";
@@ -44,7 +44,7 @@ function lineOfPath(lines, path) {
  * The line that a mistake is about, from 1 on; 0 is none.
  * @param {string} text the file @param {string} mistake
  */
-export function mistakeLine(text, mistake) {
+export function errorLine(text, mistake) {
   const told = /\bline (\d+)/.exec(mistake);
   if (told) return Number(told[1]);
   const extra = /(\S+) Additional property (\S+) is not allowed/.exec(mistake);
@@ -59,4 +59,4 @@ export function mistakeLine(text, mistake) {
  * A mistake as people say it.
  * @param {string} mistake
  */
-export const mistakeText = (mistake) => mistake.replace(/\bmust be a (?=[aeiou])/g, "must be an ");
+export const errorText = (mistake) => mistake.replace(/\bmust be a (?=[aeiou])/g, "must be an ");

@@ -22,7 +22,7 @@ pub(crate) const NAME_PREFIX: &str = "skep-dashboard-";
 const OWN_ROUTE: &str = "/dashboard/configs";
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Person {
+pub struct User {
     pub name: String,
     pub role: Role,
     /// The hash of the password, as argon2 writes it; none for who comes by an OpenID provider only.
@@ -39,7 +39,7 @@ struct Stored {
     /// Where the API has the object.
     path: String,
     version: String,
-    person: Person,
+    user: User,
 }
 
 /// Whether an object of the swarm is the dashboard's own.
@@ -89,12 +89,12 @@ pub(crate) async fn objects(
 }
 
 /// Names of objects are short and plain, those of people are not.
-fn object_name(person: &str) -> String {
-    let hash = digest::digest(&digest::SHA256, person.to_lowercase().as_bytes());
+fn object_name(user: &str) -> String {
+    let hash = digest::digest(&digest::SHA256, user.to_lowercase().as_bytes());
     format!("{NAME_PREFIX}person-{}", hex::encode(&hash.as_ref()[..12]))
 }
 
-fn decode(object: &Value) -> Option<Person> {
+fn decode(object: &Value) -> Option<User> {
     serde_json::from_str(object["Spec"]["Labels"][RECORD_LABEL].as_str()?).ok()
 }
 
@@ -119,27 +119,23 @@ async fn stored(client: &Client) -> Result<Vec<Stored>, CliError> {
         Some(Stored {
             path: path_of(route, object),
             version: object["Version"]["Index"].to_string(),
-            person: decode(object)?,
+            user: decode(object)?,
         })
     };
     let mut all: Vec<Stored> = objects.iter().filter_map(stored).collect();
-    all.sort_by(|a, b| a.person.name.cmp(&b.person.name));
+    all.sort_by(|a, b| a.user.name.cmp(&b.user.name));
     Ok(all)
 }
 
 /// Everybody, by name.
-pub async fn list(client: &Client) -> Result<Vec<Person>, CliError> {
-    Ok(stored(client)
-        .await?
-        .into_iter()
-        .map(|s| s.person)
-        .collect())
+pub async fn list(client: &Client) -> Result<Vec<User>, CliError> {
+    Ok(stored(client).await?.into_iter().map(|s| s.user).collect())
 }
 
 async fn find(client: &Client, name: &str) -> Result<Stored, CliError> {
     let all = stored(client).await?;
     all.into_iter()
-        .find(|stored| stored.person.name.eq_ignore_ascii_case(name))
+        .find(|stored| stored.user.name.eq_ignore_ascii_case(name))
         .ok_or_else(|| CliError::new(format!("no such person: {name}")))
 }
 
@@ -153,12 +149,12 @@ pub(crate) fn spec(name: &str, kind: &str, record: &str) -> Value {
 }
 
 /// Adds somebody. The password is hashed already.
-pub async fn add(client: &Client, person: &Person) -> Result<(), CliError> {
-    let name = person.name.trim();
+pub async fn add(client: &Client, user: &User) -> Result<(), CliError> {
+    let name = user.name.trim();
     if name.is_empty() || name.len() > 200 || name.chars().any(char::is_control) {
         return Err(CliError::new(format!("{name:?} is no name for a person")));
     }
-    let record = encode(person)?;
+    let record = encode(user)?;
     let body = spec(&object_name(name), "person", &record);
     let (route, _) = objects(client, "person").await?;
     match client.post(&format!("{route}/create"), &body).await {
@@ -173,12 +169,12 @@ pub async fn add(client: &Client, person: &Person) -> Result<(), CliError> {
 pub async fn change(
     client: &Client,
     name: &str,
-    change: impl FnOnce(&mut Person),
+    change: impl FnOnce(&mut User),
 ) -> Result<(), CliError> {
     let mut stored = find(client, name).await?;
-    change(&mut stored.person);
-    let record = encode(&stored.person)?;
-    let body = spec(&object_name(&stored.person.name), "person", &record);
+    change(&mut stored.user);
+    let record = encode(&stored.user)?;
+    let body = spec(&object_name(&stored.user.name), "person", &record);
     let path = format!("{}/update?version={}", stored.path, stored.version);
     client.post(&path, &body).await.map(drop)
 }
@@ -194,8 +190,8 @@ pub async fn remove(client: &Client, name: &str) -> Result<(), CliError> {
     Ok(())
 }
 
-fn encode(person: &Person) -> Result<String, CliError> {
-    serde_json::to_string(person).map_err(|error| CliError::new(error.to_string()))
+fn encode(user: &User) -> Result<String, CliError> {
+    serde_json::to_string(user).map_err(|error| CliError::new(error.to_string()))
 }
 
 pub(crate) fn unix_seconds() -> u64 {
@@ -209,7 +205,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_dashboards_own_configs_are_told_by_name_and_label() {
+    fn dashboard_configs_are_recognised_by_name_and_label() {
         for spec in [
             spec(&object_name("Ann"), "person", "{}"),
             json!({"Name": "x", "Labels": {KIND_LABEL: "person"}}),

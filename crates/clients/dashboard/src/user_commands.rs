@@ -6,7 +6,7 @@ use skep_cli::{Context, Echo, Matches, prompt, table};
 use skep_client::CliError;
 
 use crate::passwords;
-use crate::people::{self, Person};
+use crate::users::{self, User};
 
 pub(crate) async fn add(context: &Context, matches: &Matches) -> Result<(), CliError> {
     let role = matches.text("role").parse().map_err(CliError::new)?;
@@ -15,14 +15,14 @@ pub(crate) async fn add(context: &Context, matches: &Matches) -> Result<(), CliE
         true => None,
         false => Some(passwords::hash(&password(matches)?)?),
     };
-    let person = Person {
+    let user = User {
         name,
         role,
         password,
         key: None,
     };
-    people::add(&context.client, &person).await?;
-    println!("{} may sign in, and {role}.", person.name);
+    users::add(&context.client, &user).await?;
+    println!("{} may sign in, and {role}.", user.name);
     Ok(())
 }
 
@@ -32,20 +32,16 @@ pub(crate) async fn ls(context: &Context, _: &Matches) -> Result<(), CliError> {
         "ROLE".to_owned(),
         "PASSWORD".to_owned(),
     ]];
-    for person in people::list(&context.client).await? {
-        let password = match (&person.password, &person.key) {
+    for user in users::list(&context.client).await? {
+        let password = match (&user.password, &user.key) {
             (Some(_), _) => "yes",
             (None, Some(_)) => "key of a machine",
             (None, None) => "none",
         };
-        rows.push(vec![
-            person.name,
-            person.role.to_string(),
-            password.to_owned(),
-        ]);
+        rows.push(vec![user.name, user.role.to_string(), password.to_owned()]);
     }
     print!("{}", table(&rows));
-    match people::unreadable(&context.client).await?.first() {
+    match users::unreadable(&context.client).await?.first() {
         Some((name, _)) => Err(CliError::new(format!(
             "user record {name} cannot be decoded: remove it with 'skep dashboard user rm {name}'"
         ))),
@@ -55,7 +51,7 @@ pub(crate) async fn ls(context: &Context, _: &Matches) -> Result<(), CliError> {
 
 pub(crate) async fn rm(context: &Context, matches: &Matches) -> Result<(), CliError> {
     for name in matches.args() {
-        people::remove(&context.client, name).await?;
+        users::remove(&context.client, name).await?;
         println!("{name}");
     }
     Ok(())
@@ -64,7 +60,7 @@ pub(crate) async fn rm(context: &Context, matches: &Matches) -> Result<(), CliEr
 pub(crate) async fn passwd(context: &Context, matches: &Matches) -> Result<(), CliError> {
     let name = matches.arg(0);
     let hash = passwords::hash(&password(matches)?)?;
-    people::change(&context.client, name, |person| person.password = Some(hash)).await?;
+    users::change(&context.client, name, |user| user.password = Some(hash)).await?;
     println!("{name} has a new password; sign-ins with the old one have ended.");
     Ok(())
 }

@@ -9,10 +9,10 @@ import { redraw } from "./redraw.js";
 /**
  * @typedef {{ path: string, types: string[], engine: string, data: any, error: string,
  *   isLoading: boolean, isStale: boolean, used: number,
- *   loaded: number }} CachedAnswer
+ *   loaded: number }} CachedResponse
  */
 
-/** @type {Map<string, CachedAnswer>} */
+/** @type {Map<string, CachedResponse>} */
 const answers = new Map();
 /**
  * Event streams of other nodes, while something of theirs is looked at.
@@ -33,7 +33,7 @@ export function cachedGet(path, types = [], engine = "") {
     answers.set(key, answer);
   }
   answer.used = Date.now();
-  if (answer.isStale && !answer.isLoading) loadAnswer(answer);
+  if (answer.isStale && !answer.isLoading) loadResponse(answer);
   if (engine && types.length && !nodeEvents.has(engine)) {
     const onBytes = splitJsonLines((event) => markStale(event, engine));
     nodeEvents.set(
@@ -50,12 +50,12 @@ export function cachedGet(path, types = [], engine = "") {
  */
 export function recentGet(path, engine, seconds) {
   const answer = cachedGet(path, [], engine);
-  if (!answer.isLoading && Date.now() - answer.loaded > seconds * 1000) loadAnswer(answer);
+  if (!answer.isLoading && Date.now() - answer.loaded > seconds * 1000) loadResponse(answer);
   return answer;
 }
 
-/** @param {CachedAnswer} answer */
-async function loadAnswer(answer) {
+/** @param {CachedResponse} answer */
+async function loadResponse(answer) {
   answer.isLoading = true;
   answer.isStale = false;
   try {
@@ -92,7 +92,7 @@ export function invalidate(path) {
 }
 
 /** Drops what no view has asked for of late. */
-export function dropUnusedAnswers() {
+export function dropUnusedResponses() {
   const engines = new Set();
   for (const [key, answer] of answers) {
     if (Date.now() - answer.used > 3000 && !answer.isLoading) answers.delete(key);

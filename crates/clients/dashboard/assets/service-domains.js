@@ -8,38 +8,38 @@ import { h } from "./dom.js";
 import { redraw } from "./redraw.js";
 import { timeElement } from "./ui.js";
 
-/** @typedef {{ Address: string, Certificate: string, Expires: string }} Place */
-/** @typedef {{ Places: Place[], Trouble: string }} Names */
+/** @typedef {{ Address: string, Certificate: string, Expires: string }} Route */
+/** @typedef {{ Places: Route[], Trouble: string }} Domains */
 
 /** A certificate takes some seconds, and nobody tells when it is there. */
-const ASK_AGAIN = 3000;
+const POLL_INTERVAL = 3000;
 
 /**
  * What is known of each service, and of which version.
- * @type {Map<string, { version: number, asked: number, names: Names | null }>}
+ * @type {Map<string, { version: number, asked: number, names: Domains | null }>}
  */
 const known = new Map();
 
 /** @param {any} service */
-const mayHaveNames = (service) =>
+const mayHaveDomains = (service) =>
   Object.keys(service.Spec.Labels ?? {}).some((label) => /^(skep\.(http|tls)|traefik\.|caddy)/i.test(label));
 
-/** @param {Names | null} names */
+/** @param {Domains | null} names */
 const isUnfinished = (names) =>
-  !names || Boolean(names.Trouble) || names.Places.some((place) => !place.Certificate && !/^http:/.test(place.Address));
+  !names || Boolean(names.Trouble) || names.Places.some((route) => !route.Certificate && !/^http:/.test(route.Address));
 
-/** @param {any} service @returns {Names | null} */
-function namesOf(service) {
+/** @param {any} service @returns {Domains | null} */
+function domainsOf(service) {
   const version = service.Version?.Index;
   const before = known.get(service.ID);
   const isOld = !before || before.version !== version;
-  if (isOld || (isUnfinished(before.names) && Date.now() - before.asked >= ASK_AGAIN)) {
+  if (isOld || (isUnfinished(before.names) && Date.now() - before.asked >= POLL_INTERVAL)) {
     known.set(service.ID, { version, asked: Date.now(), names: before?.names ?? null });
     get(`/services/${service.ID}/names`).then(
       (names) => {
         known.set(service.ID, { version, asked: Date.now(), names });
         redraw();
-        if (isUnfinished(names)) setTimeout(redraw, ASK_AGAIN);
+        if (isUnfinished(names)) setTimeout(redraw, POLL_INTERVAL);
       },
       () => {}, // An engine that serves no names.
     );
@@ -47,7 +47,7 @@ function namesOf(service) {
   return before?.names ?? null;
 }
 
-/** @param {Place} place */
+/** @param {Route} route */
 function certificate({ Address, Certificate, Expires }) {
   if (/^http:/.test(Address)) return "without TLS";
   if (!Certificate) return "no certificate yet";
@@ -56,20 +56,20 @@ function certificate({ Address, Certificate, Expires }) {
 }
 
 /** @param {any} service */
-export function servedNames(service) {
-  const names = mayHaveNames(service) ? namesOf(service) : null;
+export function serviceDomains(service) {
+  const names = mayHaveDomains(service) ? domainsOf(service) : null;
   if (!names || (!names.Places.length && !names.Trouble)) return null;
   return h(
     "section",
     { key: "names", class: "names", "aria-label": "Names" },
-    names.Places.map((place) =>
+    names.Places.map((route) =>
       h(
         "p",
-        { key: place.Address },
-        /^https?:[^*]*$/.test(place.Address)
-          ? h("a", { href: place.Address, target: "_blank", rel: "noreferrer" }, place.Address)
-          : h("b", null, place.Address),
-        h("span", { class: "quiet" }, " · ", certificate(place)),
+        { key: route.Address },
+        /^https?:[^*]*$/.test(route.Address)
+          ? h("a", { href: route.Address, target: "_blank", rel: "noreferrer" }, route.Address)
+          : h("b", null, route.Address),
+        h("span", { class: "quiet" }, " · ", certificate(route)),
       ),
     ),
     names.Trouble && h("p", { class: "error" }, names.Trouble),
