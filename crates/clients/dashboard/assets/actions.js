@@ -37,12 +37,12 @@ export function removeObject(kind, name, path, back, what) {
     title: `Remove ${kind} ${name}`,
     verb: "Remove",
     kind: "bad",
-    content: () => effects(what ?? "It is gone for good."),
+    content: () => effects(what ?? "This cannot be undone."),
     act: async () => {
       await remove(path);
       invalidate();
       if (back) location.hash = back;
-      return `${name} is removed.`;
+      return `${name} removed.`;
     },
   });
 }
@@ -54,21 +54,21 @@ export function removeObject(kind, name, path, back, what) {
 export function prune(engine, what) {
   const filters = what === "images" ? "?" + filtersQuery({ dangling: ["false"] }) : "";
   openDialog({
-    title: what === "images" ? "Remove images that nobody uses" : "Remove containers that have ended",
+    title: what === "images" ? "Remove unused images" : "Remove stopped containers",
     verb: "Remove",
     kind: "bad",
     content: () =>
       what === "images"
         ? effects(
-            "Images of running and stopped containers stay.",
-            "Others are got from their registry again when they are needed.",
+            "Images used by running or stopped containers are kept.",
+            "Other images are pulled again when they are needed.",
           )
-        : effects("What they wrote outside of volumes goes with them."),
+        : effects("Data they wrote outside volumes is deleted."),
     command: () => (what === "images" ? "skep image prune -a" : "skep container prune"),
     act: async () => {
       const done = await post(`${engine}/${what}/prune${filters}`);
       invalidate();
-      return `${byteSize(done.SpaceReclaimed ?? 0)} are free again.`;
+      return `${byteSize(done.SpaceReclaimed ?? 0)} reclaimed.`;
     },
   });
 }

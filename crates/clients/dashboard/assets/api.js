@@ -20,7 +20,7 @@ export function onLoggedOut(then) {
   handleLoggedOut = then;
 }
 
-let unreachable = "skep dashboard does not answer. Has it ended?";
+let unreachable = "skep dashboard is not responding. Is it still running?";
 
 /** What is said when this page's server does not answer. */
 export const unreachableText = () => unreachable;

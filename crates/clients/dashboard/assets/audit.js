@@ -32,9 +32,9 @@ export function auditCard() {
   const { entries, missing } = audit;
   const shown = ui.allAudit ? entries : entries.slice(0, SHORT);
   return card(
-    "Who changed what",
+    "Audit log",
     missing.length > 0 &&
-      h("p", { class: "quiet" }, `${listText(missing)} did not answer: what was done there is missing here.`),
+      h("p", { class: "quiet" }, `${listText(missing)} did not respond: entries recorded there are missing.`),
     h(
       "ul",
       { class: "audit" },
@@ -46,8 +46,8 @@ export function auditCard() {
           h(
             "span",
             { title: `from ${entry.from}, at ${entry.manager}` },
-            h("b", null, entry.who || "somebody"),
-            entry.result === "refused" ? " was refused: " : " ",
+            h("b", null, entry.who || "unknown user"),
+            entry.result === "refused" ? " was denied: " : " ",
             entry.what,
           ),
           entry.result !== "refused" && outcome(entry) && h("span", { class: "quiet" }, outcome(entry)),
@@ -55,6 +55,6 @@ export function auditCard() {
       ),
     ),
     entries.length > shown.length &&
-      button(`All ${entries.length}`, () => setUi({ allAudit: true }), { kind: "small" }),
+      button(`Show all ${entries.length}`, () => setUi({ allAudit: true }), { kind: "small" }),
   );
 }

@@ -32,11 +32,11 @@ export function runContainer(engine, place) {
         formField("Image", "image", { autofocus: true, required: true, placeholder: "nginx:1.29" }),
         formField("Name", "name", { placeholder: "web" }),
         formField("Ports", "ports", { placeholder: "8080:80" }),
-        formField("When it ends", "restart", {
+        formField("Restart policy", "restart", {
           tag: "select",
           options: [
-            ["unless-stopped", "start it again"],
-            ["no", "leave it"],
+            ["unless-stopped", "restart unless stopped"],
+            ["no", "do not restart"],
           ],
         }),
       ),
@@ -45,9 +45,9 @@ export function runContainer(engine, place) {
         "Volumes",
         "volumes",
         { tag: "textarea", rows: 2, placeholder: "data:/var/lib/data" },
-        "A volume or a folder of the host, then where the container sees it.",
+        "A volume name or host path, then the path in the container.",
       ),
-      formField("Command", "command", { placeholder: "the image's own" }),
+      formField("Command", "command", { placeholder: "image default" }),
       ui.progress && h("p", { class: "quiet", role: "status" }, ui.progress),
     ],
     command: () =>
@@ -95,7 +95,7 @@ export function runContainer(engine, place) {
       await post(`${engine}/containers/${made.Id}/start`);
       invalidate("/containers");
       location.hash = `#/containers/${place || "-"}/${made.Id}`;
-      return "It runs.";
+      return "Container started.";
     },
   });
 }

@@ -46,7 +46,7 @@ export function containerView(place, id, part) {
     const why = error
       ? canReach(node)
         ? error
-        : `${hostNameById(node)} runs an engine that cannot be asked through this one.`
+        : `${hostNameById(node)} runs an engine that cannot be reached through this node.`
       : "…";
     return [h("header", { class: "title" }, h("h1", null, "Container")), emptyMessage(why, back)];
   }
@@ -65,8 +65,9 @@ export function containerView(place, id, part) {
     terminal: () =>
       !isAllowed("operates")
         ? refusal("terminals", "operates")
-        : !ui.hasTerminal && emptyMessage("A container that does not run has no terminal."),
-    figures: () => (runs ? metricsTab(engine, id) : emptyMessage("A container that does not run has no figures.")),
+        : !ui.hasTerminal && emptyMessage("The container is not running, so it has no terminal."),
+    figures: () =>
+      runs ? metricsTab(engine, id) : emptyMessage("The container is not running, so it has no metrics."),
     files: () => (isAllowed("operates") ? fileBrowser(engine, node, id, runs) : refusal("files", "operates")),
     settings: () => settingsTab(data),
   });
@@ -90,7 +91,7 @@ export function containerView(place, id, part) {
           " · ",
           runs
             ? ["started ", timeElement(parseTime(state.StartedAt))]
-            : state.FinishedAt && [`ended with exit code ${state.ExitCode} `, timeElement(parseTime(state.FinishedAt))],
+            : state.FinishedAt && [`exited with code ${state.ExitCode} `, timeElement(parseTime(state.FinishedAt))],
         ),
       ),
       containerButtons(node, data),
@@ -99,7 +100,7 @@ export function containerView(place, id, part) {
     tabs(base, part, [
       ["", "Logs"],
       ...inside("terminal", "Terminal"),
-      ["figures", "Figures"],
+      ["figures", "Metrics"],
       ...inside("files", "Files"),
       ["settings", "Settings"],
     ]),
@@ -126,7 +127,7 @@ function containerButtons(node, data) {
         name,
         `${engine}/containers/${id}?v=0`,
         back,
-        "What it wrote outside of volumes goes with it.",
+        "Data it wrote outside volumes is deleted.",
       );
     return h(
       "div",
@@ -140,7 +141,7 @@ function containerButtons(node, data) {
     { class: "buttons" },
     operatorButton("Restart", change("restart")),
     operatorButton("Stop", change("stop")),
-    state.Paused ? operatorButton("Go on", change("unpause")) : operatorButton("Pause", change("pause")),
+    state.Paused ? operatorButton("Unpause", change("unpause")) : operatorButton("Pause", change("pause")),
   );
 }
 
@@ -164,7 +165,7 @@ function terminalTab(node, id, isShown) {
         "p",
         { class: "terminal-end" },
         ui.ended,
-        button("Open another one", () => setUi({ ended: "", round: round + 1 }), { kind: "small" }),
+        button("New terminal", () => setUi({ ended: "", round: round + 1 }), { kind: "small" }),
       ),
   );
 }
@@ -203,10 +204,10 @@ function metricsTab(engine, id) {
         { class: "graphs" },
         graph("CPU", liveMetrics.cpu, (value) => `${value.toFixed(value < 10 ? 1 : 0)} %`, 10, liveMetrics.at),
         graph("Memory", liveMetrics.memory, byteSize, liveMetrics.limit, liveMetrics.at),
-        graph("Received", liveMetrics.received, rate, 1000, liveMetrics.at),
-        graph("Sent", liveMetrics.sent, rate, 1000, liveMetrics.at),
-        graph("Read from disk", liveMetrics.read, rate, 1000, liveMetrics.at),
-        graph("Written to disk", liveMetrics.written, rate, 1000, liveMetrics.at),
+        graph("Network in", liveMetrics.received, rate, 1000, liveMetrics.at),
+        graph("Network out", liveMetrics.sent, rate, 1000, liveMetrics.at),
+        graph("Disk read", liveMetrics.read, rate, 1000, liveMetrics.at),
+        graph("Disk write", liveMetrics.written, rate, 1000, liveMetrics.at),
       ),
     ),
     containerCharts(engine, id),
@@ -265,14 +266,14 @@ function settingsTab(data) {
     card(
       "Container",
       facts([
-        ["Id", h("code", null, shortId(data.Id))],
+        ["ID", h("code", null, shortId(data.Id))],
         ["Image", h("code", null, config.Image)],
         ["Command", h("code", null, [data.Path, ...(data.Args ?? [])].join(" "))],
-        ["Folder", config.WorkingDir],
+        ["Working directory", config.WorkingDir],
         ["User", config.User],
-        ["Restarts", host.RestartPolicy?.Name && host.RestartPolicy.Name !== "no" ? host.RestartPolicy.Name : ""],
-        ["Restarted", data.RestartCount || ""],
-        ["Memory", host.Memory ? `${byteSize(host.Memory)} at most` : ""],
+        ["Restart policy", host.RestartPolicy?.Name && host.RestartPolicy.Name !== "no" ? host.RestartPolicy.Name : ""],
+        ["Restart count", data.RestartCount || ""],
+        ["Memory limit", host.Memory ? byteSize(host.Memory) : ""],
       ]),
     ),
     card("Environment", list((config.Env ?? []).map(envVariable)) ?? h("p", { class: "quiet" }, "None.")),

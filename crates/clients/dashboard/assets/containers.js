@@ -104,7 +104,7 @@ export function imagesTable(node) {
       "div",
       { key: "bar", class: "bar" },
       h("p", { class: "way" }, `${plural(rows.length, "image")}, ${byteSize(total)}`),
-      operatorButton("Remove unused ones", () => prune(engine, "images"), { kind: "small" }),
+      operatorButton("Remove unused", () => prune(engine, "images"), { kind: "small" }),
     ),
     table({
       name: `images-${node}`,
@@ -115,7 +115,7 @@ export function imagesTable(node) {
         { name: "Image", width: "minmax(9rem, 3fr)", by: name, cell: (row) => h("code", null, name(row)) },
         { name: "Size", width: "6rem", by: (row) => row.Size, cell: (row) => byteSize(row.Size) },
         {
-          name: "Made",
+          name: "Created",
           width: "8rem",
           wide: true,
           by: (row) => row.Created,
@@ -134,7 +134,7 @@ export function imagesTable(node) {
                   name(row),
                   `${engine}/images/${encodeURIComponent(row.RepoTags?.[0] ?? row.Id)}`,
                   "",
-                  "Nodes get it again when a task needs it.",
+                  "Nodes pull it again when a task needs it.",
                 ),
               { kind: "small plain" },
             ),

@@ -9,7 +9,8 @@ import { button } from "./ui.js";
 
 /**
  * @typedef {{ title: string, content: () => Child, verb?: string, kind?: string,
- *   act?: () => Promise<void | string>, command?: () => string, isReady?: () => boolean, wide?: boolean }} DialogOptions
+ *   act?: () => Promise<void | string>, command?: () => string, isReady?: () => boolean, wide?: boolean }}
+ * DialogOptions
  */
 
 /** @type {{ options: DialogOptions, element: HTMLDialogElement, isBusy: boolean, error: string } | null} */
@@ -88,7 +89,7 @@ function drawDialog() {
       { onsubmit: submit },
       h("h2", { id: "dialog-title" }, options.title),
       h("div", { class: "dialog-content" }, options.content()),
-      command && h("details", { class: "command" }, h("summary", null, "The same in a terminal"), copyable(command)),
+      command && h("details", { class: "command" }, h("summary", null, "Equivalent command"), copyable(command)),
       error && h("p", { class: "error", role: "alert" }, error),
       h(
         "div",

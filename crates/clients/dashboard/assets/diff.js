@@ -73,7 +73,7 @@ const ENTRY_TEXTS = [
     (port) => [
       `${port.PublishedPort || "any port"} → ${port.TargetPort}`,
       port.Protocol !== "tcp" && `/${port.Protocol}`,
-      port.PublishMode === "host" && " where the task is",
+      port.PublishMode === "host" && " (host mode)",
     ],
   ],
   [
@@ -93,7 +93,7 @@ const ENTRY_TEXTS = [
 
 /** @param {any} file */
 const fileText = ({ Name: name, UID: user, GID: group, Mode: mode }) =>
-  [name, (user !== "0" || group !== "0") && ` of ${user}:${group}`, mode !== 0o444 && ` 0${mode.toString(8)}`]
+  [name, (user !== "0" || group !== "0") && ` owner ${user}:${group}`, mode !== 0o444 && ` 0${mode.toString(8)}`]
     .filter(Boolean)
     .join("");
 
@@ -116,14 +116,14 @@ const SETTING_NAMES = [
   [/^Labels\./, "Label "],
   [/^TaskTemplate\.ContainerSpec\./, ""],
   [/^TaskTemplate\.ForceUpdate$/, "Restarts"],
-  [/^TaskTemplate\.Resources\.Limits\.MemoryBytes$/, "Memory at most"],
-  [/^TaskTemplate\.Resources\.Limits\.NanoCPUs$/, "Processors at most"],
+  [/^TaskTemplate\.Resources\.Limits\.MemoryBytes$/, "Memory limit"],
+  [/^TaskTemplate\.Resources\.Limits\.NanoCPUs$/, "CPU limit"],
   [/^TaskTemplate\.Placement\.Constraints$/, "Placement"],
   [/^TaskTemplate\./, ""],
-  [/^Mode\.Replicated\.Replicas$/, "Tasks"],
-  [/^UpdateConfig\.Parallelism$/, "Replaced at a time"],
-  [/^UpdateConfig\.Order$/, "Order"],
-  [/^UpdateConfig\.FailureAction$/, "If new tasks fail"],
+  [/^Mode\.Replicated\.Replicas$/, "Replicas"],
+  [/^UpdateConfig\.Parallelism$/, "Update parallelism"],
+  [/^UpdateConfig\.Order$/, "Update order"],
+  [/^UpdateConfig\.FailureAction$/, "On update failure"],
   [/^EndpointSpec\./, ""],
 ];
 
@@ -190,7 +190,7 @@ export function differences(before, after) {
     const [olds, nows] = rows.get(name) ?? [[], []];
     rows.set(name, [olds.concat(old || []), nows.concat(now || [])]);
   }
-  if (!rows.size) return h("p", { class: "quiet" }, "Both versions are the same.");
+  if (!rows.size) return h("p", { class: "quiet" }, "No differences.");
   const shown = (/** @type {string} */ name, /** @type {string} */ value) =>
     SECRET.test(name) && !ui.isShowing ? "••••••" : value.replace(/@sha256:([0-9a-f]{12})[0-9a-f]+/, " ($1…)");
   return h(

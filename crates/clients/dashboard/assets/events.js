@@ -29,17 +29,17 @@ export function eventsView() {
     );
   return [
     pageTitle("Events", "events"),
-    h("p", { class: "quiet" }, "What happened in the last hour, as this engine tells it."),
+    h("p", { class: "quiet" }, "Events that this engine reported in the last hour."),
     table({
       name: "events",
       rows,
       id: (event) => event.key,
-      none: emptyMessage("Nothing has happened."),
+      none: emptyMessage("No events."),
       down: true,
       columns: [
-        { name: "When", width: "8rem", by: (event) => event.timeNano, cell: (event) => timeElement(event.time * 1000) },
+        { name: "Time", width: "8rem", by: (event) => event.timeNano, cell: (event) => timeElement(event.time * 1000) },
         {
-          name: "What",
+          name: "Event",
           width: "minmax(9rem, 1fr)",
           by: (event) => `${event.Type} ${event.Action}`,
           cell: (event) => `${event.Type} ${event.Action}`,
@@ -51,7 +51,7 @@ export function eventsView() {
           cell: (event) => event.Actor?.Attributes?.name || shortId(event.Actor?.ID ?? ""),
         },
         {
-          name: "More",
+          name: "Details",
           width: "minmax(8rem, 2fr)",
           wide: true,
           cell: (event) => h("span", { class: "why quiet" }, eventDetails(event)),

@@ -37,8 +37,8 @@ export function lastFailure(service) {
       count > 1 && (waiting.length ? `, and ${plural(count - 1, "other task")}` : `, the last of ${count} failures`),
     ),
     lines.length > 0 && [
-      h("h3", null, "Its last lines"),
-      h("pre", { class: "said", tabindex: 0, "aria-label": "Its last lines" }, lines.join("\n")),
+      h("h3", null, "Last log lines"),
+      h("pre", { class: "said", tabindex: 0, "aria-label": "Last log lines" }, lines.join("\n")),
     ],
   );
 }

@@ -59,7 +59,7 @@ export async function listFolder(container, path) {
     // So a Docker says that it does not know this.
     if (error.status !== 404 || !/page not found/.test(error.message)) throw error;
   }
-  if (!runs) throw new Error("Docker lists no files of containers that do not run.");
+  if (!runs) throw new Error("Docker cannot list the files of a stopped container.");
   const folder = `${path.replace(/\/$/, "")}/`;
   const command = `find ${shellQuote(folder)} -mindepth 1 -maxdepth 1 -exec stat -c '%f %s %n' {} + 2>&1 | cat`;
   const { text } = await runCommand({ container: id, node: engine ? node : "", command });

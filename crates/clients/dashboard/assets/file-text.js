@@ -48,7 +48,7 @@ export const openFile = (container, path, openFolder) =>
     }
     const stream = /** @type {ReadableStream<Uint8Array>} */ (found.answer.body);
     const entry = await readFirstEntry(stream, MAX_SHOWN_BYTES);
-    if (!entry) throw new Error(`${path} is not there any more.`);
+    if (!entry) throw new Error(`${path} no longer exists.`);
     showFile(container, found.path, entry);
   }, "");
 
@@ -59,8 +59,9 @@ function showFile(container, path, entry) {
   if (text === null || !isWhole || !hasOneLineEnd(text) || !isAllowed("operates")) {
     const what =
       text === null
-        ? `This is no text, but ${byteSize(entry.size)} of data.`
-        : !isWhole && `The first ${byteSize(entry.content.length)} of ${byteSize(entry.size)}. Download it to see all.`;
+        ? `Binary file, ${byteSize(entry.size)}.`
+        : !isWhole &&
+          `Showing the first ${byteSize(entry.content.length)} of ${byteSize(entry.size)}. Download the file to see all of it.`;
     return openDialog({
       title: path,
       wide: true,
@@ -87,8 +88,8 @@ function showFile(container, path, entry) {
         "p",
         { class: "hint" },
         isChanged()
-          ? "The file in the container is replaced. What runs there may have to be told, or restarted."
-          : "This can be changed.",
+          ? "Saving replaces the file in the container. The application may need a reload or restart."
+          : "You can edit this file.",
       ),
     ],
     isReady: isChanged,
@@ -99,7 +100,7 @@ function showFile(container, path, entry) {
       const url = archiveUrl(container, path.slice(0, at) || "/");
       await request("PUT", url, archive, { "content-type": "application/x-tar" });
       setUi({ uploads: (ui.uploads ?? 0) + 1 });
-      return `${path} is saved.`;
+      return `${path} saved.`;
     },
   });
 }

@@ -58,10 +58,10 @@ const download = (container, path) => () =>
     const name = path.split("/").pop() || "root";
     const { answer, isFolder } = await openArchive(container, path);
     if (isFolder) return saveFile(await answer.blob(), `${name}.tar`);
-    const onProgress = (/** @type {number} */ bytes) => setUi({ loading: `${name}: ${byteSize(bytes)} are here …` });
+    const onProgress = (/** @type {number} */ bytes) => setUi({ loading: `${name}: ${byteSize(bytes)} downloaded …` });
     const stream = /** @type {ReadableStream<Uint8Array>} */ (answer.body);
     const entry = await readFirstEntry(stream, Infinity, onProgress).finally(() => setUi({ loading: "" }));
-    if (!entry) throw new Error(`${path} is not there any more.`);
+    if (!entry) throw new Error(`${path} no longer exists.`);
     saveFile(new Blob([/** @type {BlobPart} */ (entry.content)]), name);
   }, "");
 
@@ -73,7 +73,7 @@ const upload = (container, files) =>
       await request("PUT", archiveUrl(container, shownFolder()), archive, { "content-type": "application/x-tar" });
     }
     setUi({ uploads: (ui.uploads ?? 0) + 1 });
-  }, "The files are there.");
+  }, "Files uploaded.");
 
 /** @param {string} engine @param {string} node @param {string} id @param {boolean} runs */
 export function fileBrowser(engine, node, id, runs) {
@@ -116,7 +116,7 @@ function folderBar(container) {
       parts.map((part, i) => folderButton("/" + parts.slice(0, i + 1).join("/"), part, "/")),
     ),
     ui.loading && h("span", { class: "quiet", role: "status" }, ui.loading),
-    h("label", { class: "button small" }, "Add files", uploadField),
+    h("label", { class: "button small" }, "Upload files", uploadField),
     button("Download folder", download(container, shownFolder()), { kind: "small" }),
   );
 }
@@ -138,8 +138,8 @@ function pathForm(container, why) {
     oninput: (/** @type {any} */ event) => setUi({ path: event.target.value }),
   });
   return emptyMessage(
-    `This folder cannot be listed: ${why}`,
-    h("form", { class: "bar", onsubmit }, field, h("button", { class: "button" }, "Download this")),
+    `Failed to list this folder: ${why}`,
+    h("form", { class: "bar", onsubmit }, field, h("button", { class: "button" }, "Download")),
   );
 }
 
@@ -148,7 +148,7 @@ function filesTable(container, rows) {
   const open = (/** @type {FileEntry} */ entry) => {
     const path = pathInFolder(entry.name);
     if (entry.kind === "d") return openFolder(path);
-    if (!/[-l]/.test(entry.kind)) return () => notify(`${entry.name} is no file that has a content.`);
+    if (!/[-l]/.test(entry.kind)) return () => notify(`${entry.name} is not a regular file.`);
     return () => openFile(container, entry.to || path, openFolder);
   };
   return table({
@@ -176,7 +176,7 @@ function filesTable(container, rows) {
         by: (row) => row.size,
         cell: (row) => (row.kind === "-" ? byteSize(row.size) : ""),
       },
-      { name: "Rights", width: "7rem", wide: true, cell: (row) => h("code", null, row.mode) },
+      { name: "Permissions", width: "7rem", wide: true, cell: (row) => h("code", null, row.mode) },
       {
         name: "",
         width: "7rem",

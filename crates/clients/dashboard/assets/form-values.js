@@ -13,7 +13,7 @@ export function parsePorts(text) {
     .filter(Boolean)
     .map((port) => {
       const found = /^(?:(\d+):)?(\d+)(?:\/(tcp|udp|sctp))?$/.exec(port);
-      if (!found) throw new Error(`${port} is no port: want 8080:80 or 53:53/udp`);
+      if (!found) throw new Error(`Invalid port "${port}": expected 8080:80 or 53:53/udp`);
       const [, published, target, protocol = "tcp"] = found;
       return {
         Protocol: protocol,
@@ -68,7 +68,7 @@ export function parseVariables(text) {
 export function parseBytes(text) {
   const found = /^([\d.]+)\s*([kmgt]?)i?b?$/i.exec((text ?? "").trim());
   if (!text?.trim()) return 0;
-  if (!found) throw new Error(`${text} is no size: want 512M or 2G`);
+  if (!found) throw new Error(`Invalid size "${text}": expected 512M or 2G`);
   return Math.round(Number(found[1]) * 1024 ** " kmgt".indexOf(found[2].toLowerCase() || " "));
 }
 

@@ -30,7 +30,7 @@ export function graph(name, values, word, most, at) {
   const x = (/** @type {number} */ i) => (((at ? at[i] - begin : i) / span) * width).toFixed(1);
   const points = values.map((value, i) => `${x(i)},${(height - 2 - (value / top) * (height - 6)).toFixed(1)}`);
   const now = values[values.length - 1];
-  const text = `${name}: ${word(now)}, at most ${word(Math.max(...known))}`;
+  const text = `${name}: ${word(now)}, max ${word(Math.max(...known))}`;
   return h(
     "figure",
     { class: "graph" },
@@ -45,7 +45,7 @@ export function graph(name, values, word, most, at) {
       "div",
       { class: "graph-foot" },
       h("span", null, at ? timeAgo(begin) : ""),
-      h("span", null, `at most ${word(Math.max(...known))}`),
+      h("span", null, `max ${word(Math.max(...known))}`),
     ),
   );
 }

@@ -69,8 +69,8 @@ function removeEverywhere(image) {
     kind: "bad",
     content: () =>
       effects(
-        `It goes from ${image.nodes.map(hostNameById).join(", ")}.`,
-        "Nodes whose containers need it keep it, and say so.",
+        `The image is removed from ${image.nodes.map(hostNameById).join(", ")}.`,
+        "Nodes where a container uses it keep it and report an error.",
       ),
     command: () => `skep image rm --swarm ${target}`,
     act: async () => {
@@ -80,7 +80,7 @@ function removeEverywhere(image) {
         result.status === "rejected" ? [`${hostNameById(image.nodes[i])}: ${result.reason.message}`] : [],
       );
       if (refused.length) throw new Error(refused.join("\n"));
-      return `${image.name} is removed.`;
+      return `${image.name} removed.`;
     },
   });
 }
@@ -123,7 +123,7 @@ export function imagesView() {
           },
         },
         {
-          name: "Made",
+          name: "Created",
           width: "8rem",
           wide: true,
           by: (row) => row.created,

@@ -121,7 +121,7 @@ export class LogReader {
     this.endStream = followLog(this.source, wanted, add, (why, status) => {
       if (generation !== this.generation) return;
       const isLost = status === 0 || status === 401;
-      this.problem = isLost || status >= 400 ? why || "The connection was lost." : "These logs have ended.";
+      this.problem = isLost || status >= 400 ? why || "The connection was lost." : "The log stream has ended.";
       if (isLost) setTimeout(() => generation === this.generation && this.resume(), RETRY_DELAY);
       this.view.onChange();
     });

@@ -51,7 +51,7 @@ function logElements(element) {
     { type: "search", className: "search", placeholder: "Search: words, or /expression/" },
     "Search these logs",
   );
-  const level = create("select", { title: "Lines whose level cannot be told stay." }, "Levels");
+  const level = create("select", { title: "Lines without a recognised level are always shown." }, "Levels");
   level.append(...LEVEL_OPTIONS.map(([value, text]) => create("option", { value: String(value), textContent: text })));
   const from = create("input", { type: "datetime-local", step: "1", title: "Show logs from this time on" });
   const fromLabel = create("label", { className: "quiet", textContent: "From " });
@@ -61,7 +61,7 @@ function logElements(element) {
     type: "button",
     className: "button small",
     textContent: "Save",
-    title: "All lines that there are, as they are searched for",
+    title: "Download all lines that match the filters",
   });
   const body = create("div", { className: "logs-lines", tabIndex: 0 }, "Logs");
   body.setAttribute("role", "log");
@@ -86,7 +86,7 @@ function mountLogs(element, source) {
     older.hidden = !list.isNearTop() || Boolean(reader.pending) || !reader.hasOlder();
     newest.hidden = reader.isLive && list.isFollowing();
     state.textContent =
-      reader.problem || (reader.pending ? "Reading …" : shown.length ? plural(shown.length, "line") : "No lines yet");
+      reader.problem || (reader.pending ? "Loading …" : shown.length ? plural(shown.length, "line") : "No lines yet");
   };
   /** @type {LogLine[]} */
   let shown = [];

@@ -10,6 +10,7 @@ import { containersView } from "./containers.js";
 import { closeDialog, notificationList } from "./dialog.js";
 import { announce, h, render } from "./dom.js";
 import { eventsView } from "./events.js";
+import { plural } from "./format.js";
 import { imagesView } from "./images.js";
 import { isManager, swarm } from "./live.js";
 import { networksView, networkView } from "./networks.js";
@@ -67,7 +68,7 @@ function view() {
     case "":
       return isManager() ? overview() : hostView();
     default:
-      return emptyMessage("There is no such page.", h("a", { href: "#/" }, "To the beginning"));
+      return emptyMessage("Page not found.", h("a", { href: "#/" }, "Go to the overview"));
   }
 }
 
@@ -77,7 +78,7 @@ function shownView() {
     return view();
   } catch (error) {
     console.error(error);
-    return emptyMessage(`This view cannot be shown: ${error instanceof Error ? error.message : error}`);
+    return emptyMessage(`Failed to show this view: ${error instanceof Error ? error.message : error}`);
   }
 }
 
@@ -87,17 +88,17 @@ function draw() {
   const shown = VIEWS.filter(([, , isSwarms]) => isManager() || !isSwarms);
   if (!isManager()) shown.unshift(["", "Host", false]);
   if (hasRegistries()) shown.push(["registries", "Registries", true]);
-  if (session.role === "administers" && isManager() && session.team) shown.push(["people", "People", true]);
+  if (session.role === "administers" && isManager() && session.team) shown.push(["people", "Users", true]);
   const wrong = isManager() ? (swarm.problems ?? []).filter((problem) => problem.level === "bad").length : 0;
   render(
     page,
-    h("a", { class: "skip", href: "#content", onclick: skipToContent }, "To the content"),
+    h("a", { class: "skip", href: "#content", onclick: skipToContent }, "Skip to content"),
     h(
       "header",
       { class: "top" },
       h(
         "a",
-        { class: "brand", href: "#/", "aria-label": "skep: to the beginning" },
+        { class: "brand", href: "#/", "aria-label": "skep: overview" },
         h("img", { src: "/icon.svg", alt: "", width: 26, height: 26 }),
         h("span", null, "skep"),
       ),
@@ -113,22 +114,22 @@ function draw() {
           type: "button",
           class: "toggle-theme",
           onclick: toggleTheme,
-          title: "Light or dark",
-          "aria-label": "Light or dark",
+          title: "Toggle dark mode",
+          "aria-label": "Toggle dark mode",
         },
         "◐",
       ),
-      session.team && button(`${session.name} · leave`, logOut, { kind: "plain small" }),
+      session.team && button(`${session.name} · Log out`, logOut, { kind: "plain small" }),
     ),
     h(
       "nav",
-      { class: "views", "aria-label": "Places" },
+      { class: "views", "aria-label": "Main navigation" },
       shown.map(([name, text]) =>
         h(
           "a",
           { key: name + text, href: `#/${name}`, "aria-current": place === name ? "page" : undefined },
           text,
-          name === "" && wrong > 0 && h("span", { class: "wrong-count", title: `${wrong} things are wrong` }, wrong),
+          name === "" && wrong > 0 && h("span", { class: "wrong-count", title: plural(wrong, "problem") }, wrong),
         ),
       ),
     ),
@@ -208,7 +209,7 @@ async function loadSession() {
   redraw();
   if (!session?.role) return;
   await start();
-  if (session?.team && swarm.info) setUnreachableText(`The manager ${swarm.info.Name} does not answer.`);
+  if (session?.team && swarm.info) setUnreachableText(`The manager ${swarm.info.Name} is not responding.`);
   openLinkedForm();
 }
 

@@ -113,8 +113,8 @@ function lines(engines, query) {
       text,
     );
   return card(
-    "Load",
-    h("div", { class: "buttons" }, choice("hour", "Last hour"), choice("day", "Last day")),
+    "Metrics",
+    h("div", { class: "buttons" }, choice("hour", "Last hour"), choice("day", "Last 24 hours")),
     metrics.at.length < 2
       ? h(
           "p",
@@ -122,18 +122,18 @@ function lines(engines, query) {
           answers.some((answer) => !answer.loaded)
             ? "…"
             : isDay
-              ? "The first lines come after half an hour."
-              : "The first metrics come after a minute.",
+              ? "The first data points appear after 30 minutes."
+              : "The first data points appear after a minute.",
         )
       : h(
           "div",
           { class: "graphs" },
           graph("CPU", metrics.cpu, percent, 10, metrics.at),
           graph("Memory", metrics.memory, byteSize, 0, metrics.at),
-          graph("Received", metrics.received, rate, 1000, metrics.at),
-          graph("Sent", metrics.sent, rate, 1000, metrics.at),
-          graph("Read from disk", metrics.read, rate, 1000, metrics.at),
-          graph("Written to disk", metrics.written, rate, 1000, metrics.at),
+          graph("Network in", metrics.received, rate, 1000, metrics.at),
+          graph("Network out", metrics.sent, rate, 1000, metrics.at),
+          graph("Disk read", metrics.read, rate, 1000, metrics.at),
+          graph("Disk write", metrics.written, rate, 1000, metrics.at),
         ),
   );
 }

@@ -27,7 +27,7 @@ export function networksView() {
       rows,
       id: (row) => row.Id,
       open: (row) => `#/networks/${row.Id}`,
-      none: emptyMessage("No network is called so."),
+      none: emptyMessage("No matching networks."),
       columns: [
         {
           name: "Name",
@@ -37,14 +37,14 @@ export function networksView() {
         },
         { name: "Driver", width: "6rem", by: (row) => row.Driver, cell: (row) => row.Driver },
         {
-          name: "Reaches",
+          name: "Scope",
           width: "7rem",
           wide: true,
           by: (row) => row.Scope,
           cell: (row) => (row.Scope === "swarm" ? "all nodes" : "this host"),
         },
         {
-          name: "Addresses",
+          name: "Subnets",
           width: "minmax(8rem, 1fr)",
           wide: true,
           cell: subnetsText,
@@ -61,11 +61,11 @@ function createNetwork() {
     verb: "Create",
     content: () => [
       formField("Name", "name", { autofocus: true, required: true }),
-      formField("Reaches", "driver", {
+      formField("Scope", "driver", {
         tag: "select",
-        options: [...(isManager() ? [["overlay", "all nodes (overlay)"]] : []), ["bridge", "this host alone (bridge)"]],
+        options: [...(isManager() ? [["overlay", "all nodes (overlay)"]] : []), ["bridge", "this host only (bridge)"]],
       }),
-      ui.driver === "overlay" && formField("Containers that are no tasks can join", "attachable", { type: "checkbox" }),
+      ui.driver === "overlay" && formField("Attachable by standalone containers", "attachable", { type: "checkbox" }),
       ui.driver === "overlay" && formField("Encrypted between nodes", "encrypted", { type: "checkbox" }),
     ],
     command: () => {
@@ -83,7 +83,7 @@ function createNetwork() {
         Options: isWide && ui.encrypted ? { encrypted: "" } : {},
       });
       invalidate("/networks");
-      return `${ui.name} is created.`;
+      return `${ui.name} created.`;
     },
   });
 }
@@ -144,7 +144,7 @@ export function networkView(id) {
       h("div", { class: "buttons" }, !isFixed && operatorButton("Remove", remove, { kind: "plain bad" })),
     ),
     h("div", { class: "cards" }, networkFacts(network)),
-    h("h2", null, "Who is on it"),
+    h("h2", null, "Attached containers"),
     endpointsTable(network, isManager() && isOfSwarm ? tasksOn(network) : []),
   ];
 }
@@ -162,10 +162,10 @@ function networkFacts(network) {
   return card(
     "",
     facts([
-      ["Addresses", subnetsText(network)],
+      ["Subnets", subnetsText(network)],
       ["Services", services.length > 0 && serviceLinks(services)],
       ["Encrypted", network.Options?.encrypted !== undefined && "yes"],
-      ["Only inside", network.Internal && "yes: no way out"],
+      ["Internal", network.Internal && "yes: no external access"],
     ]),
   );
 }
@@ -176,7 +176,7 @@ const endpointsTable = (network, tasks) =>
     name: `on-${network.Id}`,
     rows: tasks.length ? tasks : containersOn(network),
     id: (row) => row.id,
-    none: emptyMessage("Nobody."),
+    none: emptyMessage("No containers."),
     columns: [
       {
         name: "Name",

@@ -39,7 +39,7 @@ export function newerImage(service) {
   return h(
     "p",
     { key: "newer", class: "newer" },
-    "There is a newer image.",
+    "A newer image is available.",
     operatorButton("Update", () => updateImage(service), { kind: "small" }),
   );
 }

@@ -21,8 +21,8 @@ export function noManagerView(name) {
     return [
       title,
       emptyMessage(
-        `${swarm.info?.Name ?? "This host"} is in no swarm.`,
-        own.LocalNodeState === "inactive" && adminButton("Make a swarm", initSwarm, { kind: "main" }),
+        `${swarm.info?.Name ?? "This host"} is not part of a swarm.`,
+        own.LocalNodeState === "inactive" && adminButton("Create a swarm", initSwarm, { kind: "main" }),
         link("#/", "This host"),
       ),
     ];
@@ -31,7 +31,7 @@ export function noManagerView(name) {
   return [
     title,
     emptyMessage(
-      "This node is a worker. The swarm is shown by its managers.",
+      "This node is a worker. Open the dashboard on a manager to see the swarm.",
       managers.length > 0 && h("p", null, h("code", null, `skep -H ssh://${managers[0]} dashboard`)),
       link("#/", "This host"),
     ),
@@ -45,16 +45,16 @@ export function noManagerView(name) {
 export function lostMessage(isTeam) {
   const name = swarm.info?.Name;
   if (!isTeam || !name) {
-    const who = name && !/^skep dashboard/.test(swarm.connectionError) ? `${name} does not answer.` : "";
-    return h("p", { key: "lost", class: "lost", role: "alert" }, `${who || swarm.connectionError} Trying again …`);
+    const who = name && !/^skep dashboard/.test(swarm.connectionError) ? `${name} is not responding.` : "";
+    return h("p", { key: "lost", class: "lost", role: "alert" }, `${who || swarm.connectionError} Retrying …`);
   }
   const others = [...swarm.nodes.values()].filter((node) => node.ManagerStatus?.Addr && node.ID !== ownNodeId());
   const port = location.port ? `:${location.port}` : "";
   return h(
     "p",
     { key: "lost", class: "lost", role: "alert" },
-    `The manager ${name} does not answer. Trying again … `,
-    others.length > 0 && "The page is also at ",
+    `The manager ${name} is not responding. Retrying … `,
+    others.length > 0 && "The dashboard is also available at ",
     others.map((node, i) => [
       i > 0 && ", ",
       h(

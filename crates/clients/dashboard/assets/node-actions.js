@@ -33,12 +33,12 @@ function availabilityEffects(node, availability) {
     drain: [
       moves.length
         ? `${plural(moves.length, "task")} of ${listText(services.map(serviceName))} will stop here and start elsewhere.`
-        : "No task runs here.",
-      "No new task comes until it is active again. Containers that are no tasks go on.",
-      stays.length > 0 && `What ${listText(stays.map(serviceName))} wrote into volumes stays on this node.`,
+        : "No tasks are running on this node.",
+      "No new tasks are scheduled here until the node is active again. Standalone containers keep running.",
+      stays.length > 0 && `Volume data of ${listText(stays.map(serviceName))} stays on this node.`,
     ],
-    pause: ["Tasks that run here go on. No new one comes."],
-    active: ["New tasks can come here. Those that run elsewhere stay where they are."],
+    pause: ["Running tasks continue. No new tasks are scheduled here."],
+    active: ["New tasks can be scheduled here. Tasks on other nodes are not moved."],
   }[availability];
   return effects(...lines);
 }
@@ -54,7 +54,7 @@ export function setAvailability(node, availability) {
     command: () => `skep node update --availability ${availability} ${shellQuote(host)}`,
     act: async () => {
       await updateNode(node, (spec) => (spec.Availability = availability));
-      return { drain: `${host} is being drained.`, pause: `${host} takes no new tasks.`, active: `${host} is active.` }[
+      return { drain: `${host} is being drained.`, pause: `${host} is paused.`, active: `${host} is active.` }[
         availability
       ];
     },
@@ -69,21 +69,21 @@ export function changeRole(node) {
   const count = () => others().length + (isManager ? 0 : 1);
   const spare = () => Math.floor((count() - 1) / 2);
   openDialog({
-    title: isManager ? `Make ${host} a worker` : `Make ${host} a manager`,
+    title: isManager ? `Demote ${host} to worker` : `Promote ${host} to manager`,
     verb: isManager ? "Demote" : "Promote",
     kind: isManager && spare() === 0 ? "bad" : "",
     content: () =>
       effects(
         `There will be ${plural(count(), "manager")}.`,
         spare() === 0
-          ? "If one is lost, the swarm cannot be changed until it is back."
-          : `${spare() === 1 ? "One" : spare()} of them can be lost without harm.`,
-        count() % 2 === 0 && "An even number is no safer than one less.",
+          ? "If one fails, the swarm loses quorum and cannot be changed until it is back."
+          : `${spare() === 1 ? "One" : spare()} of them can fail without loss of quorum.`,
+        count() % 2 === 0 && "An even number of managers tolerates no more failures than one fewer.",
       ),
     command: () => `skep node ${isManager ? "demote" : "promote"} ${shellQuote(host)}`,
     act: async () => {
       await updateNode(node, (spec) => (spec.Role = isManager ? "worker" : "manager"));
-      return `${host} becomes a ${isManager ? "worker" : "manager"}.`;
+      return `${host} is becoming a ${isManager ? "worker" : "manager"}.`;
     },
   });
 }
@@ -98,10 +98,10 @@ export function editLabels(node) {
     verb: "Save",
     content: () =>
       formField(
-        "One a line",
+        "One per line",
         "labels",
         { tag: "textarea", rows: 6, placeholder: "disk=ssd" },
-        "Services can ask for them: --constraint node.labels.disk==ssd",
+        "Use them in placement constraints: --constraint node.labels.disk==ssd",
       ),
     act: async () => {
       const lines = ui.labels
@@ -112,7 +112,7 @@ export function editLabels(node) {
         lines.map((/** @type {string} */ line) => [line.split("=")[0], line.split("=").slice(1).join("=")]),
       );
       await updateNode(node, (spec) => (spec.Labels = labels));
-      return `${host} has new labels.`;
+      return `Labels of ${host} updated.`;
     },
   });
 }
@@ -124,12 +124,12 @@ export function removeNode(node) {
     title: `Remove ${host} from the swarm`,
     verb: "Remove",
     kind: "bad",
-    content: () => effects("The swarm forgets this node. To come back, it has to join anew."),
+    content: () => effects("The node is removed from the swarm. To come back, it must join again."),
     command: () => `skep node rm ${node.Status.State === "down" ? "" : "--force "}${shellQuote(host)}`,
     act: async () => {
       await remove(`/nodes/${node.ID}?force=${node.Status.State !== "down"}`);
       location.hash = "#/nodes";
-      return `${host} is removed.`;
+      return `${host} removed.`;
     },
   });
 }

@@ -58,7 +58,7 @@ export function nodesView() {
       rows,
       id: (node) => node.ID,
       open: (node) => `#/nodes/${node.ID}`,
-      none: emptyMessage("No node is called so."),
+      none: emptyMessage("No matching nodes."),
       columns: [
         {
           name: "Name",
@@ -66,7 +66,7 @@ export function nodesView() {
           by: hostName,
           cell: (node) => [
             link(`#/nodes/${node.ID}`, hostName(node)),
-            node.ID === ownNodeId() && h("span", { class: "quiet" }, " (this one)"),
+            node.ID === ownNodeId() && h("span", { class: "quiet" }, " (this node)"),
           ],
         },
         { name: "State", width: "6.5rem", by: (node) => node.Status.State, cell: nodeStateBadge },
@@ -103,9 +103,9 @@ async function showJoinCommands() {
       title: "Add a node",
       wide: true,
       content: () => [
-        h("p", null, "On the new host, with skep's daemon (or Docker's) running. As a worker:"),
+        h("p", null, "Run this on the new host, with the skep or Docker daemon running. To join as a worker:"),
         line(tokens.Worker),
-        h("p", null, "As a manager:"),
+        h("p", null, "To join as a manager:"),
         line(tokens.Manager),
       ],
     });
@@ -118,18 +118,18 @@ export function nodeView(id, part) {
   if (!node)
     return [
       h("header", { class: "title" }, h("h1", null, "Node")),
-      emptyMessage("There is no such node any more.", link("#/nodes", "All nodes")),
+      emptyMessage("This node no longer exists.", link("#/nodes", "All nodes")),
     ];
   const host = hostName(node);
   const availability = node.Spec.Availability;
   const base = `#/nodes/${node.ID}`;
   const unreachable = () =>
     emptyMessage(
-      `${host} runs an engine that cannot be asked through this one.`,
+      `${host} runs an engine that cannot be reached through this node.`,
       h(
         "p",
         { class: "quiet" },
-        "Open a dashboard of its own there: ",
+        "Open a separate dashboard for it: ",
         h("code", null, `skep -H ssh://${host} dashboard`),
       ),
     );
@@ -190,11 +190,11 @@ function hostDetails(node) {
       "Host",
       facts([
         ["Platform", `${platform.OS ?? ""}/${platform.Architecture ?? ""}`],
-        ["Processors", has.NanoCPUs ? has.NanoCPUs / 1e9 : ""],
+        ["CPUs", has.NanoCPUs ? has.NanoCPUs / 1e9 : ""],
         ["Memory", has.MemoryBytes ? byteSize(has.MemoryBytes) : ""],
         ["Engine", engine.EngineVersion],
-        ["In the swarm", timeElement(parseTime(node.CreatedAt))],
-        ["Id", h("code", null, node.ID)],
+        ["Joined", timeElement(parseTime(node.CreatedAt))],
+        ["ID", h("code", null, node.ID)],
       ]),
     ),
     card(
@@ -208,7 +208,7 @@ function hostDetails(node) {
             ),
           )
         : h("p", { class: "quiet" }, "None."),
-      adminButton("Change", () => editLabels(node), { kind: "small" }),
+      adminButton("Edit", () => editLabels(node), { kind: "small" }),
     ),
   );
 }
@@ -226,12 +226,12 @@ export function hostView() {
         { class: "quiet" },
         `${plural(info.ContainersRunning, "container")} running · engine ${info.ServerVersion}`,
       ),
-      info.Swarm?.LocalNodeState === "inactive" && adminButton("Make a swarm", initSwarm),
+      info.Swarm?.LocalNodeState === "inactive" && adminButton("Create a swarm", initSwarm),
       operatorButton("Run a container", () => runContainer("", ""), { kind: "main" }),
     ),
     !isManager() &&
       info.Swarm?.LocalNodeState === "active" &&
-      h("p", { class: "note" }, "This node is a worker. The swarm is shown by its managers."),
+      h("p", { class: "note" }, "This node is a worker. Open the dashboard on a manager to see the swarm."),
     hostCharts(""),
     containersTable(""),
   ];

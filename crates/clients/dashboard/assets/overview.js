@@ -75,13 +75,13 @@ export function overview() {
           plural(running, "running task"),
         ]),
       ),
-      swarm.hasTaskStream && adminButton("Names", editProxySettings),
-      swarm.hasTaskStream && adminButton("Messages", setWebhook),
-      button("Examine", runDoctor),
+      swarm.hasTaskStream && adminButton("Domains", editProxySettings),
+      swarm.hasTaskStream && adminButton("Alerts", setWebhook),
+      button("Run diagnostics", runDoctor),
     ),
     h(
       "section",
-      { class: "wrong", "aria-label": "What is wrong" },
+      { class: "wrong", "aria-label": "Problems" },
       swarm.problems?.length
         ? problemList()
         : swarm.problems &&
@@ -89,13 +89,13 @@ export function overview() {
               "p",
               { key: "well", class: "well" },
               h("span", { "aria-hidden": "true" }, "✓"),
-              services.length ? "All is well." : "The swarm is ready.",
+              services.length ? "No problems detected." : "The swarm is ready.",
             ),
     ),
     services.length
       ? h("ul", { class: "legend", "aria-label": "Services" }, services.slice(0, 60).map(legendItem))
       : emptyMessage(
-          "No service runs yet.",
+          "No services yet.",
           isAllowed("operates") && h("a", { class: "button main", href: "#/services/new" }, "New service"),
         ),
     waitingTasks(),
@@ -148,7 +148,7 @@ function waitingTasks() {
   return h(
     "section",
     { key: "waiting", class: "waiting" },
-    h("h2", null, "Waiting for a place"),
+    h("h2", null, "Pending tasks"),
     taskBoxes(tasks.slice(0, MAX_WAITING_SHOWN)),
     tasks.length > MAX_WAITING_SHOWN &&
       h("p", { class: "quiet" }, `and ${plural(tasks.length - MAX_WAITING_SHOWN, "more task")}`),
@@ -222,7 +222,7 @@ function nodeCard(node) {
     h(
       "div",
       { class: "node-boxes", style: { "--rows": Math.ceil(tasks.length / 10) }, key: "boxes" },
-      isSeen ? (tasks.length ? taskBoxes(tasks) : h("p", { class: "quiet" }, state ? "No tasks" : "Free")) : null,
+      isSeen ? (tasks.length ? taskBoxes(tasks) : h("p", { class: "quiet" }, state ? "No tasks" : "Idle")) : null,
     ),
     isSeen && node.Status.State === "ready" && nodeLoad(node),
   );
@@ -240,7 +240,7 @@ export function nodeLoad(node) {
     return h(
       "div",
       { class: "load" },
-      meter(told.cpu / (has.NanoCPUs / 1e9), "CPU", `${told.cpu.toFixed(1)} of ${has.NanoCPUs / 1e9} processors`, true),
+      meter(told.cpu / (has.NanoCPUs / 1e9), "CPU", `${told.cpu.toFixed(1)} of ${has.NanoCPUs / 1e9} CPUs`, true),
       meter(told.memory / has.MemoryBytes, "Memory", `${byteSize(told.memory)} of ${byteSize(has.MemoryBytes)}`),
       told.disk > 0 && meter(told.diskUsed / told.disk, "Disk", `${byteSize(told.diskUsed)} of ${byteSize(told.disk)}`),
     );

@@ -27,32 +27,32 @@ export const editProxySettings = () =>
     setUi({ ...before });
     const changed = () => FIELDS.filter((field) => ui[field].trim() !== before[field]);
     openDialog({
-      title: "Names of services",
+      title: "Domains and HTTPS",
       verb: "Save",
       content: () => [
-        effects("Every node answers for a service by its names, over HTTPS."),
-        formField("Address that the certificate authority writes to", "acme-email", { type: "email" }),
-        formField("Certificate authority", "acme-server", { placeholder: "Let's Encrypt" }, "Its directory, or off."),
+        effects("The reverse proxy on every node routes HTTPS requests to services by domain."),
+        formField("ACME account email", "acme-email", { type: "email" }),
+        formField("ACME server", "acme-server", { placeholder: "Let's Encrypt" }, "The CA's directory URL, or off."),
         formField(
-          "Who sets records in the DNS",
+          "DNS-01 challenge provider",
           "acme-dns",
-          { placeholder: "nobody" },
-          "An address, or a program on the managers. Names like *.example.com need it.",
+          { placeholder: "none" },
+          "A URL, or the path of a program on the managers. Required for wildcard domains such as *.example.com.",
         ),
-        formField("Labels that count beside skep's own", "http-labels", {
+        formField("Also route by the labels of", "http-labels", {
           tag: "select",
           options: [
             ["", "none"],
-            ["traefik", "Traefik's"],
-            ["caddy", "Caddy's"],
-            ["traefik,caddy", "Traefik's and Caddy's"],
+            ["traefik", "Traefik"],
+            ["caddy", "Caddy"],
+            ["traefik,caddy", "Traefik and Caddy"],
           ],
         }),
-        formField("Log of requests, on each node", "http-log", {
+        formField("Access log on each node", "http-log", {
           tag: "select",
           options: [
             ["", "none"],
-            ["combined", "as nginx and Apache write it"],
+            ["combined", "combined (nginx, Apache)"],
             ["json", "JSON"],
           ],
         }),
@@ -69,7 +69,7 @@ export const editProxySettings = () =>
           else delete labels[LABELS[field]];
         }
         await post(`/swarm/update?version=${version.Index}`, { ...spec, Labels: labels });
-        return "Names are served so from now on.";
+        return "Domain settings saved.";
       },
     });
   }, "");

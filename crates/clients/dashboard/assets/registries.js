@@ -52,7 +52,7 @@ function editRegistry(known, before) {
         "Password or token",
         "password",
         { type: "password", autocomplete: "new-password", required: true },
-        "Nobody can read it again. The registry is asked whether it is right.",
+        "It is verified with the registry, and cannot be read back.",
       ),
     ],
     command: () =>
@@ -71,7 +71,7 @@ function editRegistry(known, before) {
       // Contents of secrets do not change. The newest counts, so that there is never none.
       for (const old of secretsFor(address(), known)) await remove(`/secrets/${old.ID}`);
       invalidate("/secrets");
-      return `Images of ${address()} can be used.`;
+      return `Credentials for ${address()} saved.`;
     },
   });
 }
@@ -82,18 +82,18 @@ const removeRegistry = (address, known) =>
     title: `Remove ${address}`,
     verb: "Remove",
     kind: "bad",
-    content: () => effects("Containers that run go on.", "Nodes cannot get its private images any more."),
+    content: () => effects("Running containers are not affected.", "Nodes can no longer pull its private images."),
     act: async () => {
       for (const secret of secretsFor(address, known)) await remove(`/secrets/${secret.ID}`);
       invalidate("/secrets");
-      return `${address} is removed.`;
+      return `${address} removed.`;
     },
   });
 
 export function registriesView() {
   const title = (/** @type {Child[]} */ ...more) =>
     h("header", { class: "title" }, h("h1", null, "Registries"), ...more);
-  if (!isAllowed("administers")) return [title(), refusal("credentials for registries", "administers")];
+  if (!isAllowed("administers")) return [title(), refusal("registry credentials", "administers")];
   const { data, error } = cachedGet("/secrets", ["secret"]);
   if (!data) return [title(), emptyMessage(error || "…")];
   const known = data.filter((/** @type {any} */ secret) => secret.Spec.Labels?.[REGISTRY_LABEL]);
@@ -102,13 +102,13 @@ export function registriesView() {
     h(
       "p",
       { class: "quiet" },
-      "Services, stacks and nodes get private images with these credentials, whoever starts them.",
+      "Services, stacks and nodes pull private images with these credentials, regardless of who deploys them.",
     ),
     table({
       name: "registries",
       rows: known,
       id: (row) => row.ID,
-      none: emptyMessage("No registry has credentials here. Public images need none."),
+      none: emptyMessage("No registry credentials. Public images need none."),
       columns: [
         {
           name: "Address",
@@ -123,7 +123,7 @@ export function registriesView() {
           cell: (row) => row.Spec.Labels[USER_LABEL],
         },
         {
-          name: "Entered",
+          name: "Added",
           width: "8rem",
           wide: true,
           by: (row) => row.CreatedAt,
@@ -134,7 +134,7 @@ export function registriesView() {
           width: "10rem",
           right: true,
           cell: (row) => [
-            button("Change", () => editRegistry(known, row), { kind: "small plain" }),
+            button("Edit", () => editRegistry(known, row), { kind: "small plain" }),
             button("Remove", () => removeRegistry(row.Spec.Labels[REGISTRY_LABEL], known), { kind: "small plain" }),
           ],
         },

@@ -55,7 +55,7 @@ export function secretsOrConfigsView(kind) {
         },
         { name: "Services", width: "minmax(7rem, 2fr)", cell: (row) => serviceLinks(of(row)) },
         {
-          name: "Changed",
+          name: "Updated",
           width: "8rem",
           wide: true,
           by: (row) => row.UpdatedAt,
@@ -95,22 +95,22 @@ function createObject(kind) {
         ? h(
             "p",
             null,
-            `The content of ${ui.file.name}, ${byteSize(ui.file.bytes.length)}, as it is. `,
-            button("Type it", () => setUi({ file: null }), { kind: "small" }),
+            `Using the content of ${ui.file.name} (${byteSize(ui.file.bytes.length)}) unchanged. `,
+            button("Enter text instead", () => setUi({ file: null }), { kind: "small" }),
           )
         : [
             formField(
               "Content",
               "content",
               { tag: "textarea", rows: 8, class: ui.isSeen ? "" : "is-hidden" },
-              kind === "secret" && "Nobody can read it again but the tasks that get it.",
+              kind === "secret" && "Only tasks that are granted the secret can read it.",
             ),
-            kind === "secret" && formField("Show what is typed", "isSeen", { type: "checkbox" }),
+            kind === "secret" && formField("Show content", "isSeen", { type: "checkbox" }),
           ],
       h(
         "label",
         { class: "button small" },
-        "Take a file",
+        "Upload a file",
         h("input", { type: "file", class: "only-read", name: "secret-file", onchange: chooseFile }),
       ),
     ],
@@ -123,7 +123,7 @@ function createObject(kind) {
       });
       setUi({ content: "", file: null });
       invalidate(`/${kind}s`);
-      return `${ui.name} is created.`;
+      return `${ui.name} created.`;
     },
   });
 }

@@ -56,15 +56,15 @@ export function rolloutEffects(service, config) {
   const count = Math.max(running, wanted);
   const step = config?.Parallelism ?? 1;
   const how = step === 0 || step >= count ? "all at once" : `${step} at a time`;
-  const pause = config?.Delay >= 1e9 ? `, with ${durationText(config.Delay / 1e9)} between` : "";
+  const pause = config?.Delay >= 1e9 ? `, with ${durationText(config.Delay / 1e9)} between batches` : "";
   const order =
     config?.Order === "start-first"
       ? "Each new task starts before its old one stops."
       : "Each old task stops before its new one starts.";
   const failing =
-    { rollback: "everything goes back to the version before", continue: "it goes on all the same" }[
+    { rollback: "the service is rolled back", continue: "the update continues" }[
       /** @type {string} */ (config?.FailureAction)
-    ] ?? "it stops there and waits for you";
+    ] ?? "the update is paused";
   return effects(`${plural(count, "task")} will be replaced, ${how}${pause}.`, order, `If new tasks fail, ${failing}.`);
 }
 
@@ -77,12 +77,15 @@ export function scaleService(service) {
   const step = (/** @type {number} */ by) => () => setUi({ replicas: Math.max(0, wanted() + by) });
   const happens = () => {
     const more = wanted() - replicas;
-    if (more === 0) return effects("Nothing changes.");
+    if (more === 0) return effects("No changes.");
     if (more > 0)
-      return effects(`${plural(more, "task")} will start, where there is room.`, capacityWarning(service, more));
+      return effects(
+        `${plural(more, "task")} will start on nodes with enough resources.`,
+        capacityWarning(service, more),
+      );
     return effects(
       `${plural(-more, "task")} will stop, on the nodes that have most of them.`,
-      wanted() === 0 && "Nobody answers its requests then.",
+      wanted() === 0 && "The service will stop serving requests.",
     );
   };
   openDialog({
@@ -92,7 +95,7 @@ export function scaleService(service) {
       h(
         "div",
         { class: "stepper" },
-        h("button", { type: "button", class: "button", onclick: step(-1), "aria-label": "One less" }, "−"),
+        h("button", { type: "button", class: "button", onclick: step(-1), "aria-label": "Decrease" }, "−"),
         h("input", {
           type: "number",
           min: 0,
@@ -102,7 +105,7 @@ export function scaleService(service) {
           value: String(ui.replicas ?? ""),
           oninput: (/** @type {any} */ event) => setUi({ replicas: event.target.value }),
         }),
-        h("button", { type: "button", class: "button", onclick: step(1), "aria-label": "One more" }, "+"),
+        h("button", { type: "button", class: "button", onclick: step(1), "aria-label": "Increase" }, "+"),
       ),
       happens(),
     ],
@@ -115,7 +118,7 @@ export function scaleService(service) {
         if (job) job.TotalCompletions = job.MaxConcurrent = count;
         else spec.Mode.Replicated = { Replicas: count };
       });
-      return `${name} is scaled to ${count}.`;
+      return `${name} scaled to ${count}.`;
     },
   });
 }
@@ -135,7 +138,7 @@ function capacityWarning(service, more) {
       Math.min(wants.MemoryBytes ? memory / wants.MemoryBytes : 1e9, wants.NanoCPUs ? cpus / wants.NanoCPUs : 1e9),
     );
   }
-  return fits < more ? `By what they reserve, only ${fits} of them ${fits === 1 ? "has" : "have"} room now.` : null;
+  return fits < more ? `Given their resource reservations, only ${fits} of them can be scheduled now.` : null;
 }
 
 /**
@@ -175,8 +178,7 @@ export async function pinImage(name) {
 
 /** What is waited for while a registry is asked. */
 export const registryNote = () =>
-  ui.asked &&
-  h("p", { class: "quiet", role: "status" }, `Asking the registry which version of ${ui.asked} is the newest …`);
+  ui.asked && h("p", { class: "quiet", role: "status" }, `Resolving the digest of ${ui.asked} …`);
 
 /** @param {any} service */
 export function updateImage(service) {
@@ -214,7 +216,7 @@ export function restartService(service) {
         service,
         (spec) => (spec.TaskTemplate.ForceUpdate = (spec.TaskTemplate.ForceUpdate ?? 0) + 1),
       );
-      return `${name} restarts.`;
+      return `${name} is restarting.`;
     },
   });
 }
@@ -223,18 +225,18 @@ export function restartService(service) {
 export function rollBackService(service, differences) {
   const name = serviceName(service);
   openDialog({
-    title: `Roll ${name} back`,
+    title: `Roll back ${name}`,
     verb: "Roll back",
     wide: true,
     content: () => [
-      h("p", null, "The version before comes back:"),
+      h("p", null, "The previous version will be restored:"),
       differences,
       rolloutEffects(service, service.Spec.RollbackConfig),
     ],
     command: () => `skep service rollback ${shellQuote(name)}`,
     act: async () => {
       await updateService(service, () => {}, "&rollback=previous");
-      return `${name} goes back to the version before.`;
+      return `${name} is rolling back.`;
     },
   });
 }
@@ -251,14 +253,14 @@ export function removeService(service) {
     kind: "bad",
     content: () =>
       effects(
-        `${plural(taskCounts(service).running, "task")} will stop, and the service is gone.`,
-        volumes.length > 0 && "Its volumes stay.",
+        `${plural(taskCounts(service).running, "task")} will stop, and the service will be removed.`,
+        volumes.length > 0 && "Its volumes are kept.",
       ),
     command: () => `skep service rm ${shellQuote(name)}`,
     act: async () => {
       await remove(`/services/${service.ID}`);
       location.hash = "#/services";
-      return `${name} is removed.`;
+      return `${name} removed.`;
     },
   });
 }

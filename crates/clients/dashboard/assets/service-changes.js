@@ -33,14 +33,14 @@ const NAMES = "skep.http";
 
 /** @param {string} text @param {string} what */
 function wholeNumber(text, what) {
-  if (!/^\d+$/.test(text.trim())) throw new Error(`${text || "Nothing"} is no number of ${what}`);
+  if (!/^\d+$/.test(text.trim())) throw new Error(`Invalid number of ${what}: "${text}"`);
   return Number(text);
 }
 
 /** @param {string} text */
 function processors(text) {
   const count = Number(text || 0);
-  if (!Number.isFinite(count) || count < 0) throw new Error(`${text} is no number of processors`);
+  if (!Number.isFinite(count) || count < 0) throw new Error(`Invalid number of CPUs: "${text}"`);
   return Math.round(count * 1e9);
 }
 
@@ -147,7 +147,7 @@ export function applyChanges(newest, meant, changes) {
   for (const change of changes) {
     if (exactText(valueAt(newest, change.path)) !== exactText(valueAt(meant, change.path)))
       throw new Error(
-        `Somebody else has changed ${change.path.split(".").pop()} meanwhile. Open the settings again to see it.`,
+        `${change.path.split(".").pop()} was changed by another user. Reopen the settings to see the change.`,
       );
     setAt(newest, change);
   }

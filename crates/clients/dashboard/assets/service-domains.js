@@ -49,10 +49,10 @@ function domainsOf(service) {
 
 /** @param {Route} route */
 function certificate({ Address, Certificate, Expires }) {
-  if (/^http:/.test(Address)) return "without TLS";
+  if (/^http:/.test(Address)) return "no TLS";
   if (!Certificate) return "no certificate yet";
-  if (!Expires) return "certificate made by the swarm: browsers warn of it";
-  return [`certificate of ${Certificate}, ends `, timeElement(Date.parse(Expires))];
+  if (!Expires) return "self-signed certificate: browsers show a warning";
+  return [`certificate issued by ${Certificate}, expires `, timeElement(Date.parse(Expires))];
 }
 
 /** @param {any} service */
@@ -61,7 +61,7 @@ export function serviceDomains(service) {
   if (!names || (!names.Places.length && !names.Trouble)) return null;
   return h(
     "section",
-    { key: "names", class: "names", "aria-label": "Names" },
+    { key: "names", class: "names", "aria-label": "Domains" },
     names.Places.map((route) =>
       h(
         "p",

@@ -21,11 +21,11 @@ const attachmentFields = () => [
   entryList("Networks", "networks", NETWORKS),
   entryList("Secrets", "secrets", SECRETS),
   entryList("Configs", "configs", CONFIGS),
-  entryList("Volumes and folders", "mounts", MOUNTS),
+  entryList("Mounts", "mounts", MOUNTS),
 ];
 
 /** Every node answers for the service by them, over HTTPS. */
-const domainsField = () => formField("Answers at", "names", { placeholder: "shop.example.com" });
+const domainsField = () => formField("Domains", "names", { placeholder: "shop.example.com" });
 
 /** The spec that the form describes, but for the digest of its image. */
 function newSpec() {
@@ -66,12 +66,12 @@ export function createService() {
         { class: "fields" },
         formField("Image", "image", { autofocus: true, required: true, placeholder: "nginx:1.29" }),
         formField("Name", "name", { placeholder: "web" }),
-        !ui.isGlobal && formField("Tasks", "replicas", { type: "number", min: 0 }),
-        formField("One on every node", "isGlobal", { type: "checkbox" }),
+        !ui.isGlobal && formField("Replicas", "replicas", { type: "number", min: 0 }),
+        formField("Global (one task per node)", "isGlobal", { type: "checkbox" }),
       ),
-      formField("Command", "command", { placeholder: "the image's own" }),
+      formField("Command", "command", { placeholder: "image default" }),
       domainsField(),
-      entryList("Environment", "env", VARIABLES, "Passwords belong into secrets."),
+      entryList("Environment", "env", VARIABLES, "Use secrets for passwords."),
       attachmentFields(),
       registryNote(),
     ],
@@ -93,7 +93,7 @@ export function createService() {
       spec.TaskTemplate.ContainerSpec.Image = await pinImage(ui.image.trim());
       const made = await sendService("/services/create", spec);
       location.hash = `#/services/${made.ID}`;
-      return `${ui.name || "The service"} is created.`;
+      return `${ui.name || "The service"} created.`;
     },
   });
 }
@@ -111,12 +111,12 @@ function openSettings(service) {
   const happens = () => {
     try {
       const changes = changesIn(spec, ui);
-      if (!changes.length) return h("p", { class: "quiet" }, "Nothing.");
+      if (!changes.length) return h("p", { class: "quiet" }, "No changes.");
       return [
         differences(spec, withChanges(spec, changes)),
         areOfTasks(changes)
           ? rolloutEffects(service, withChanges(spec, changes).UpdateConfig)
-          : h("p", { class: "quiet" }, "Its tasks go on as they are."),
+          : h("p", { class: "quiet" }, "No tasks will be restarted."),
       ];
     } catch (error) {
       return h("p", { class: "error" }, /** @type {Error} */ (error).message);
@@ -133,13 +133,13 @@ function openSettings(service) {
       attachmentFields(),
       formField("Placement", "constraints", { tag: "textarea", rows: 2, placeholder: "node.labels.disk==ssd" }),
       entryList("Labels", "labels", LABELS),
-      h("section", { class: "happens" }, h("h3", null, "What changes"), happens()),
+      h("section", { class: "happens" }, h("h3", null, "Changes"), happens()),
     ],
     act: async () => {
       const changes = changesIn(spec, ui);
-      if (!changes.length) return "Nothing was changed.";
+      if (!changes.length) return "No changes.";
       await updateService(service, (now) => applyChanges(now, spec, changes));
-      return `${serviceName(service)} has new settings.`;
+      return `${serviceName(service)} updated.`;
     },
   });
 }
@@ -148,22 +148,22 @@ const limitsAndUpdates = () =>
   h(
     "div",
     { class: "fields" },
-    formField("Memory at most", "memory", { placeholder: "512M" }),
-    formField("Processors at most", "cpus", { placeholder: "0.5" }),
-    formField("Replaced at a time", "parallelism", { type: "number", min: 0 }),
-    formField("Order", "order", {
+    formField("Memory limit", "memory", { placeholder: "512M" }),
+    formField("CPU limit", "cpus", { placeholder: "0.5" }),
+    formField("Update parallelism", "parallelism", { type: "number", min: 0 }),
+    formField("Update order", "order", {
       tag: "select",
       options: [
         ["stop-first", "old tasks stop first"],
         ["start-first", "new tasks start first"],
       ],
     }),
-    formField("If new tasks fail", "failure", {
+    formField("On update failure", "failure", {
       tag: "select",
       options: [
-        ["pause", "stop there"],
-        ["rollback", "go back"],
-        ["continue", "go on"],
+        ["pause", "pause"],
+        ["rollback", "roll back"],
+        ["continue", "continue"],
       ],
     }),
   );

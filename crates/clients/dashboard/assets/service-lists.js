@@ -14,7 +14,7 @@ import { shellQuote } from "./format.js";
 /** @param {string} text @param {string} what */
 function portNumber(text, what) {
   const port = Number(text.trim());
-  if (!/^\d+$/.test(text.trim()) || port < 1 || port > 65535) throw new Error(`${text || "Nothing"} is no ${what}`);
+  if (!/^\d+$/.test(text.trim()) || port < 1 || port > 65535) throw new Error(`Invalid ${what}: "${text}"`);
   return port;
 }
 
@@ -93,16 +93,16 @@ export const PORTS = {
       placeholder: "8080",
       get: (port) => String(port.PublishedPort || ""),
       set: (port, value) => {
-        if (value.trim()) port.PublishedPort = portNumber(value, "port to publish");
+        if (value.trim()) port.PublishedPort = portNumber(value, "published port");
         else delete port.PublishedPort;
       },
     },
     {
       name: "target",
-      label: "Port of the container",
+      label: "Container port",
       placeholder: "80 in the container",
       get: (port) => String(port.TargetPort || ""),
-      set: (port, value) => (port.TargetPort = portNumber(value, "port of a container")),
+      set: (port, value) => (port.TargetPort = portNumber(value, "container port")),
     },
     {
       name: "protocol",
@@ -118,11 +118,11 @@ export const PORTS = {
     },
     {
       name: "mode",
-      label: "Where it is published",
+      label: "Publish mode",
       tag: "select",
       options: () => [
-        ["ingress", "on every node"],
-        ["host", "where the task is"],
+        ["ingress", "ingress (every node)"],
+        ["host", "host (the task's node)"],
       ],
       get: (port) => port.PublishMode ?? "ingress",
       set: (port, value) => (port.PublishMode = value),
@@ -159,7 +159,7 @@ export const NETWORKS = {
     },
     {
       name: "aliases",
-      label: "Other names there",
+      label: "Aliases",
       wide: true,
       get: (network) => (network.Aliases ?? []).join(" "),
       set: (network, value) => (network.Aliases = value.split(/[\s,]+/).filter(Boolean)),
@@ -175,8 +175,8 @@ export const MOUNTS = {
   one: "mount",
   make: () => ({ Type: "volume" }),
   close: (mount) => {
-    if (!mount.Target) throw new Error("A mount needs a folder in the container");
-    if (mount.Type === "bind" && !mount.Source) throw new Error("Which folder of the node?");
+    if (!mount.Target) throw new Error("A mount needs a target path");
+    if (mount.Type === "bind" && !mount.Source) throw new Error("A bind mount needs a source path");
     return mount;
   },
   fields: [
@@ -186,8 +186,8 @@ export const MOUNTS = {
       tag: "select",
       options: () => [
         ["volume", "volume"],
-        ["bind", "folder of the node"],
-        ["tmpfs", "memory"],
+        ["bind", "bind mount"],
+        ["tmpfs", "tmpfs"],
       ],
       get: (mount) => mount.Type ?? "volume",
       set: (mount, value) => {
@@ -198,7 +198,7 @@ export const MOUNTS = {
     },
     {
       name: "source",
-      label: "Volume or folder",
+      label: "Volume or host path",
       get: (mount) => mount.Source ?? "",
       set: (mount, value) => {
         if (value.trim() && mount.Type !== "tmpfs") mount.Source = value.trim();
@@ -207,7 +207,7 @@ export const MOUNTS = {
     },
     {
       name: "target",
-      label: "Folder in the container",
+      label: "Path in the container",
       wide: true,
       get: (mount) => mount.Target ?? "",
       set: (mount, value) => (mount.Target = value.trim()),
@@ -261,7 +261,7 @@ function files(kind) {
       {
         name: "file",
         label: "File in the container",
-        placeholder: kind === "secret" ? "its name, in /run/secrets" : "/ and its name",
+        placeholder: kind === "secret" ? "/run/secrets/NAME" : "/NAME",
         wide: true,
         get: (item) => item.File?.Name ?? "",
         set: (item, value) => (item.File = { UID: "0", GID: "0", Mode: 0o444, ...item.File, Name: value.trim() }),

@@ -18,7 +18,7 @@ const mountText = (mount) => [
   mount.Type === "volume"
     ? mount.Source
       ? `volume ${mount.Source}`
-      : "a volume of its own"
+      : "anonymous volume"
     : `${mount.Type} ${mount.Source ?? ""}`,
   mount.ReadOnly && " (read only)",
 ];
@@ -59,13 +59,13 @@ function containerCard(service, container) {
   const command = (container.Command ?? []).concat(container.Args ?? []).join(" ");
   return card(
     "Container",
-    operatorButton("Change settings", () => editService(service), { kind: "small" }),
+    operatorButton("Edit settings", () => editService(service), { kind: "small" }),
     facts([
       ["Image", h("code", null, container.Image)],
       ["Command", command && h("code", null, command)],
-      ["Folder", container.Dir],
+      ["Working directory", container.Dir],
       ["User", container.User],
-      ["Health", container.Healthcheck?.Test && h("code", null, container.Healthcheck.Test.slice(1).join(" "))],
+      ["Health check", container.Healthcheck?.Test && h("code", null, container.Healthcheck.Test.slice(1).join(" "))],
     ]),
   );
 }
@@ -85,9 +85,9 @@ function networkCard(service, task) {
   return card(
     "Networks and ports",
     facts([
-      ["Networks", lines((task.Networks ?? []).map(networkLink)) ?? "none of its own"],
+      ["Networks", lines((task.Networks ?? []).map(networkLink)) ?? "none"],
       ["Ports", lines((endpoint.Ports ?? []).map(portText))],
-      ["Addresses", lines((endpoint.VirtualIPs ?? []).map((/** @type {any} */ ip) => h("code", null, ip.Addr)))],
+      ["Virtual IPs", lines((endpoint.VirtualIPs ?? []).map((/** @type {any} */ ip) => h("code", null, ip.Addr)))],
     ]),
   );
 }
@@ -105,7 +105,7 @@ function storageCard(container) {
   return card(
     "Storage",
     lines((container.Mounts ?? []).map(mountText)) ??
-      h("p", { class: "quiet" }, "No mounts: what is written goes with the container."),
+      h("p", { class: "quiet" }, "No mounts: data is lost when the container is removed."),
     facts([
       ["Secrets", lines((container.Secrets ?? []).map(secretText))],
       ["Configs", lines((container.Configs ?? []).map(configText))],
@@ -130,11 +130,11 @@ function placementCard(service, task) {
     facts([
       ["Mode", modeOf(service).kind],
       ["Constraints", lines(constraints.map((/** @type {string} */ constraint) => h("code", null, constraint)))],
-      ["Reserved", resourcesText(task.Resources?.Reservations)],
+      ["Reservations", resourcesText(task.Resources?.Reservations)],
       ["Limits", resourcesText(task.Resources?.Limits)],
       [
         "Restarts",
-        `${restarts.Condition ?? "any"}${restarts.MaxAttempts ? `, ${restarts.MaxAttempts} times at most` : ""}`,
+        `${restarts.Condition ?? "any"}${restarts.MaxAttempts ? `, at most ${restarts.MaxAttempts} attempts` : ""}`,
       ],
       ["Updates", updateTexts.filter(Boolean).join(", ")],
     ]),

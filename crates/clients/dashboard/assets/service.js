@@ -36,7 +36,7 @@ export function serviceView(id, part) {
   if (!service)
     return [
       h("header", { class: "title" }, h("h1", null, "Service")),
-      emptyMessage("There is no such service any more.", link("#/services", "All services")),
+      emptyMessage("This service no longer exists.", link("#/services", "All services")),
     ];
   const name = serviceName(service);
   const { kind } = modeOf(service);
@@ -51,7 +51,7 @@ export function serviceView(id, part) {
         isPlain: Boolean(service.Spec.TaskTemplate.ContainerSpec?.TTY),
         isOfTasks: true,
       }),
-    load: () => serviceCharts(service) ?? emptyMessage("The engines of these nodes keep no figures."),
+    load: () => serviceCharts(service) ?? emptyMessage("These nodes do not record metrics."),
     settings: () => settingsTab(service),
     versions: () => versionsTab(service),
   });
@@ -93,7 +93,7 @@ export function serviceView(id, part) {
     tabs(base, part, [
       ["", "Tasks"],
       ["logs", "Logs"],
-      ["load", "Load"],
+      ["load", "Metrics"],
       ["settings", "Settings"],
       ["versions", "Versions"],
     ]),
@@ -120,7 +120,7 @@ function updateProgress(service) {
       "p",
       null,
       h("b", null, `${Math.min(done, total)} of ${plural(total, "task")} ${verb}`),
-      isStopped ? ` · stopped: ${status.Message}` : old.length > 0 && ` · ${old.length} of the version before`,
+      isStopped ? ` · paused: ${status.Message}` : old.length > 0 && ` · ${old.length} on the previous version`,
     ),
     h(
       "div",
@@ -128,7 +128,7 @@ function updateProgress(service) {
       fresh.map((task) =>
         h("i", { key: task.id, class: `box ${taskTone(task)}`, title: `${taskName(task)}: ${stateText(task.state)}` }),
       ),
-      old.map((task) => h("i", { key: task.id, class: "box old", title: `${taskName(task)}: the version before` })),
+      old.map((task) => h("i", { key: task.id, class: "box old", title: `${taskName(task)}: previous version` })),
     ),
   );
 }
@@ -147,7 +147,7 @@ function tasksTab(service) {
       h(
         "details",
         { key: "past", class: "past", open: going.length === 0 },
-        h("summary", null, `Before: ${plural(past.length, "task")} that ended`),
+        h("summary", null, `History: ${plural(past.length, "stopped task")}`),
         tasksTable(past, `past-${service.ID}`),
       ),
   ];
@@ -158,12 +158,12 @@ function versionsTab(service) {
   const before = service.PreviousSpec;
   if (!before) return emptyMessage("This is the first version.");
   return card(
-    "What the last update changed",
+    "Changes in the last update",
     differences(before, service.Spec),
     h(
       "p",
       { class: "quiet" },
-      "Changed ",
+      "Updated ",
       timeElement(changedAt(service)),
       service.UpdateStatus?.Message && `: ${service.UpdateStatus.Message}`,
     ),

@@ -70,7 +70,7 @@ export function servicesTable(rows, name, none) {
       },
       ...loadColumns(serviceLoad),
       { name: "Ports", width: "minmax(5rem, 1fr)", wide: true, cell: publishedPorts },
-      { name: "Changed", width: "8rem", wide: true, by: changedAt, cell: (service) => timeElement(changedAt(service)) },
+      { name: "Updated", width: "8rem", wide: true, by: changedAt, cell: (service) => timeElement(changedAt(service)) },
     ],
   });
 }
@@ -81,8 +81,8 @@ export function servicesView() {
     matchesSearch(serviceName(service), imageName(service.Spec.TaskTemplate.ContainerSpec?.Image)),
   );
   const none = all.length
-    ? emptyMessage("No service is called so.")
-    : emptyMessage("No service runs yet.", operatorButton("New service", createService, { kind: "main" }));
+    ? emptyMessage("No matching services.")
+    : emptyMessage("No services yet.", operatorButton("New service", createService, { kind: "main" }));
   return [
     h(
       "header",

@@ -129,13 +129,13 @@ export function stackEditor(name) {
         h(
           "p",
           { class: "hint" },
-          "This stack was deployed elsewhere, and its file is not known here. Paste it to change the stack.",
+          "This stack was not deployed from the dashboard, so its file is not stored. Paste it to update the stack.",
         ),
       fileField(editor),
       h(
         "p",
         { id: "mistake", class: editor.mistake ? "error" : "quiet", role: "status" },
-        editor.mistake || (editor.plan ? "The file is in order." : ""),
+        editor.mistake || (editor.plan ? "The file is valid." : ""),
       ),
       warnings.map((warning, i) => h("p", { key: i, class: "hint" }, warning)),
       variablesField(editor),
@@ -166,7 +166,7 @@ function nameField(editor) {
     h(
       "p",
       { id: "name-mistake", class: mistake ? "error" : "hint" },
-      mistake || (isTaken && "There is a stack of that name. It will be changed."),
+      mistake || (isTaken && "A stack with this name exists. It will be updated."),
     ),
   );
 }
@@ -227,7 +227,7 @@ const variablesField = (editor) =>
       value: editor.variables,
       oninput: (/** @type {any} */ event) => change(editor, { variables: event.target.value }),
     }),
-    h("p", { class: "hint" }, "As in an .env file. The stack file has them as ${TAG}. They are kept with it."),
+    h("p", { class: "hint" }, "Same format as an .env file. Refer to them as ${TAG}. They are stored with the stack."),
   );
 
 /**
@@ -247,7 +247,7 @@ function planPanel(editor) {
   return h(
     "div",
     { class: "editor-plan" },
-    h("h2", null, "What it would do"),
+    h("h2", null, "Planned changes"),
     plan
       ? h("div", { class: mistake ? "is-old" : "" }, planPicture(plan, stack || "new"))
       : h("p", { class: "quiet" }, "…"),
@@ -259,7 +259,7 @@ function planPanel(editor) {
         checked: editor.prune,
         onchange: (/** @type {any} */ event) => change(editor, { prune: event.target.checked }),
       }),
-      "Remove what the file does not have",
+      "Prune objects that are not in the file",
     ),
     editor.output.length > 0 && h("pre", { class: "said", role: "log" }, editor.output.join("\n")),
     editor.refusal && h("p", { class: "error", role: "alert" }, editor.refusal),
@@ -267,7 +267,7 @@ function planPanel(editor) {
       "div",
       { class: "buttons" },
       operatorButton(deployText, () => deployStack(editor), { kind: "main", disabled: isDisabled }),
-      editor.isChanged && !isDeploying && button("Throw away", throwAway, { kind: "plain" }),
+      editor.isChanged && !isDeploying && button("Discard changes", throwAway, { kind: "plain" }),
     ),
   );
 }
@@ -303,7 +303,7 @@ async function deployStack(editor) {
     const reader = answer.body?.getReader();
     for (let part = await reader?.read(); part && !part.done; part = await reader?.read()) onBytes(part.value);
     if (error) throw new Error(error);
-    notify(`${stack} is deployed.`);
+    notify(`${stack} deployed.`);
     Object.assign(editor, { kept: text, isChanged: editor.file !== text || editor.variables !== variables });
     if (!name) {
       editors.delete(name);
@@ -327,6 +327,6 @@ async function refuseOthersChanges(editor) {
   if (kept === editor.kept || kept === editor.file) return;
   editor.kept = kept;
   throw new Error(
-    "Somebody else has deployed another file since you opened this one. Throw yours away to see it, or deploy yours all the same.",
+    "Another user has deployed this stack since you opened it. Discard your changes to see their file, or deploy again to overwrite it.",
   );
 }

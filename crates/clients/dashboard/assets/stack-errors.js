@@ -12,10 +12,10 @@ const MAX_NAME = 63;
  */
 export function nameError(name, services) {
   if (!name) return "";
-  if (!/^[a-z0-9]/i.test(name)) return "A stack's name begins with a letter or a digit.";
-  if (!/^[\w-]+$/.test(name)) return "A stack's name has letters, digits, - and _ only.";
+  if (!/^[a-z0-9]/i.test(name)) return "A stack name must begin with a letter or a digit.";
+  if (!/^[\w-]+$/.test(name)) return "A stack name may only contain letters, digits, - and _.";
   const long = services.find((service) => service.Name.length > MAX_NAME);
-  return long ? `${long.Name} is too long for a service: ${MAX_NAME} letters at most.` : "";
+  return long ? `${long.Name} is too long for a service name: the limit is ${MAX_NAME} characters.` : "";
 }
 
 /**

@@ -16,9 +16,9 @@ export const changesOf = (plan) =>
 
 const CHANGE_MARKS = /** @type {{ [verb: string]: [string, string] }} */ ({
   create: ["+", "new"],
-  update: ["↻", "changes"],
-  keep: ["=", "stays"],
-  remove: ["−", "goes"],
+  update: ["↻", "updated"],
+  keep: ["=", "unchanged"],
+  remove: ["−", "removed"],
 });
 
 /**

@@ -56,7 +56,7 @@ function start(spec) {
 function tasksText(service) {
   const { kind, replicas } = modeOf(service);
   const kept = isStopped(service) ? JSON.parse(service.Spec.Labels[STOPPED_LABEL]).replicas : replicas;
-  return `${serviceName(service)}: ${kind === "global" ? "its tasks on every node" : plural(kept ?? 1, "task")}`;
+  return `${serviceName(service)}: ${kind === "global" ? "one task per node" : plural(kept ?? 1, "task")}`;
 }
 
 /**
@@ -85,14 +85,14 @@ export function stackSwitch(name) {
         effects(...meant().map(tasksText)),
         effects(
           isStart
-            ? "They start where there is room."
-            : "They stop. Start brings as many back. Networks, volumes, secrets and configs stay.",
+            ? "They start on nodes with enough resources."
+            : "These tasks stop. Start restores the replica counts. Networks, volumes, secrets and configs are kept.",
         ),
       ],
       command: () => (replicated().length ? `skep service scale ${replicated().map(scale).join(" ")}` : ""),
       act: async () => {
         await Promise.all(meant().map((service) => updateService(service, isStart ? start : stop)));
-        return `${name} ${isStart ? "starts" : "stops"}.`;
+        return `${name} is ${isStart ? "starting" : "stopping"}.`;
       },
     });
   return { verb, open };

@@ -42,9 +42,9 @@ function allStacks() {
 /** @param {any[]} services */
 function stackState(services) {
   const short = services.filter((service) => !taskCounts(service).isEnough).length;
-  if (!services.length) return badge("bad", "has no services");
+  if (!services.length) return badge("bad", "no services");
   if (services.every(isStopped)) return badge("past", "stopped");
-  return short ? badge("bad", `${short} ${short === 1 ? "lacks" : "lack"} tasks`) : badge("good", "runs");
+  return short ? badge("bad", `${short} degraded`) : badge("good", "running");
 }
 
 const newStack = () => isAllowed("operates") && h("a", { class: "button main", href: "#/stacks/-/file" }, "New stack");
@@ -62,7 +62,7 @@ export function stacksView() {
       rows,
       id: (row) => row.name,
       open: (row) => `#/stacks/${encodeURIComponent(row.name)}`,
-      none: emptyMessage("No stack is deployed. A stack is a set of services out of one file.", newStack()),
+      none: emptyMessage("No stacks yet. A stack is a set of services defined in one Compose file.", newStack()),
       columns: [
         {
           name: "Name",
@@ -128,7 +128,7 @@ export function stackView(name, part) {
       ]),
     isNew || part === "file"
       ? stackEditor(isNew ? "" : name)
-      : servicesTable(services, `stack-${name}`, emptyMessage("Nothing of this stack runs.")),
+      : servicesTable(services, `stack-${name}`, emptyMessage("This stack has no services.")),
   ];
 }
 
@@ -147,17 +147,17 @@ function removeStack(name) {
           "li",
           null,
           count()
-            ? `${plural(count(), "service")} will stop and be gone, with the stack's networks, secrets and configs.`
-            : "What is left of it will be gone: networks, secrets and configs.",
+            ? `${plural(count(), "service")} will stop and be removed, along with the stack's networks, secrets and configs.`
+            : "Its remaining networks, secrets and configs will be removed.",
         ),
-        h("li", null, "Its volumes stay."),
+        h("li", null, "Its volumes are kept."),
       ),
     command: () => `skep stack rm ${shellQuote(name)}`,
     act: async () => {
       await requestJson("POST", "/stack/remove", { name, text: "" });
       invalidate();
       location.hash = "#/stacks";
-      return `${name} is removed.`;
+      return `${name} removed.`;
     },
   });
 }

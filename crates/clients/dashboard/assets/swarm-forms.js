@@ -14,14 +14,11 @@ import { formField, setUi, ui } from "./ui.js";
 export function initSwarm() {
   setUi({ address: "" });
   openDialog({
-    title: "Make a swarm of this host",
-    verb: "Make it",
+    title: "Create a swarm on this host",
+    verb: "Create",
     content: () => [
-      effects(
-        "Services can run here, and spread over other hosts that join.",
-        "Containers that run go on as they are.",
-      ),
-      formField("Address that others reach it by", "address", { placeholder: "the only one that it has" }),
+      effects("Services can then run on this host and on hosts that join.", "Running containers are not affected."),
+      formField("Advertise address", "address", { placeholder: "detected if the host has only one" }),
     ],
     command: () => `skep swarm init${ui.address ? ` --advertise-addr ${ui.address}` : ""}`,
     act: async () => {
@@ -40,18 +37,18 @@ export const setWebhook = () =>
     setUi({ webhook: spec.Labels?.[WEBHOOK_LABEL] ?? "" });
     const address = () => ui.webhook.trim();
     openDialog({
-      title: "Messages",
+      title: "Alerts",
       verb: "Save",
       content: () => [
         effects(
-          "What this page shows in red is sent there once, and once more when it is over.",
-          "Chats take it as it is: Slack, Mattermost, Discord and others.",
+          "Each problem shown in red is sent to the webhook once, and again when it is resolved.",
+          "The format works with Slack, Mattermost, Discord and others.",
         ),
         formField(
-          "Address of a webhook",
+          "Webhook URL",
           "webhook",
           { type: "url", placeholder: "https://" },
-          "Only administrators see it. Empty: nothing is sent.",
+          "Visible to admins only. Leave empty to disable alerts.",
         ),
       ],
       isReady: () => !address() || /^https?:\/\/./.test(address()),
@@ -60,7 +57,7 @@ export const setWebhook = () =>
         const { [WEBHOOK_LABEL]: _, ...labels } = spec.Labels ?? {};
         if (address()) labels[WEBHOOK_LABEL] = address();
         await post(`/swarm/update?version=${version.Index}`, { ...spec, Labels: labels });
-        return address() ? "Messages go there from now on." : "No messages are sent.";
+        return address() ? "Alerts enabled." : "Alerts disabled.";
       },
     });
   }, "");
@@ -70,23 +67,23 @@ export function runDoctor() {
   setUi({ findings: null, refusal: "" });
   get("/swarm/doctor").then(
     (findings) => setUi({ findings }),
-    (error) => setUi({ refusal: error.status === 404 ? "This engine cannot examine its swarm." : error.message }),
+    (error) => setUi({ refusal: error.status === 404 ? "This engine does not support diagnostics." : error.message }),
   );
   const findingTone = (/** @type {string} */ level) => ({ ok: "good", warning: "soon" })[level] ?? "bad";
   openDialog({
-    title: "Examination of the swarm",
+    title: "Swarm diagnostics",
     wide: true,
     content: () => {
       if (ui.refusal) return h("p", { class: "error" }, ui.refusal);
-      if (!ui.findings) return h("p", { class: "quiet" }, "The nodes test the connections between them …");
+      if (!ui.findings) return h("p", { class: "quiet" }, "Testing the connections between nodes …");
       const odd = ui.findings.filter((/** @type {any} */ finding) => finding.Level !== "ok");
       return [
         h(
           "p",
           null,
           odd.length
-            ? `${odd.length} of ${ui.findings.length} checks found something.`
-            : `All ${ui.findings.length} checks are as they should be.`,
+            ? `${odd.length} of ${ui.findings.length} checks reported an issue.`
+            : `All ${ui.findings.length} checks passed.`,
         ),
         h(
           "ul",

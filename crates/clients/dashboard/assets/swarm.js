@@ -81,26 +81,26 @@ export function isUpdating(service) {
  * @param {Task} task
  */
 export function taskReason(task) {
-  if (task.state === "pending" && !task.node) return task.why || "waiting for a place";
+  if (task.state === "pending" && !task.node) return task.why || "pending";
   return task.why;
 }
 
 /** @type {{ [state: string]: string }} */
 const STATE_TEXTS = {
   new: "new",
-  pending: "waiting for a place",
-  assigned: "on its way to a node",
-  accepted: "taken by its node",
-  preparing: "getting its image",
-  ready: "ready to start",
+  pending: "pending",
+  assigned: "assigned",
+  accepted: "accepted",
+  preparing: "preparing",
+  ready: "ready",
   starting: "starting",
   running: "running",
-  complete: "done",
+  complete: "complete",
   shutdown: "stopped",
   failed: "failed",
-  rejected: "refused by its node",
-  remove: "being removed",
-  orphaned: "lost with its node",
+  rejected: "rejected",
+  remove: "removing",
+  orphaned: "orphaned",
 };
 
 /** @param {string} state */

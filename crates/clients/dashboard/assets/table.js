@@ -30,7 +30,7 @@ export function table(of) {
   const { name, rows, columns, id, open } = of;
   const state = tableStates.get(name) ?? { by: of.sort ?? 0, down: of.down ?? false, top: 0, height: 900 };
   tableStates.set(name, state);
-  if (!rows.length) return of.none ?? emptyMessage("There is nothing here.");
+  if (!rows.length) return of.none ?? emptyMessage("Nothing to show.");
   const sorted = sortRows(rows, columns, state);
   const isLong = rows.length > 100;
   const height = rowHeight();

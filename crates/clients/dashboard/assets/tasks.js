@@ -46,7 +46,7 @@ export function tasksTable(rows, name, withNode = true) {
       ...(withNode ? [where] : []),
       { name: "Since", width: "8rem", wide: true, by: (task) => task.at, cell: (task) => timeElement(task.at) },
       {
-        name: "Why",
+        name: "Reason",
         width: "minmax(8rem, 3fr)",
         wide: true,
         cell: (task) =>

@@ -82,7 +82,7 @@ export function openTerminal(element, target, onEnd) {
   ruler.textContent = "M".repeat(50);
   Object.assign(keys, { className: "terminal-keys", autocapitalize: "off", autocomplete: "off", spellcheck: false });
   keys.setAttribute("autocorrect", "off");
-  keys.setAttribute("aria-label", "Terminal. Shift and Escape lead out of it.");
+  keys.setAttribute("aria-label", "Terminal. Press Shift+Escape to move the focus out.");
   keys.tabIndex = -1;
   element.tabIndex = 0;
   element.setAttribute("role", "group");
@@ -115,7 +115,7 @@ export function openTerminal(element, target, onEnd) {
       screen.write(decoder.decode(bytes, { stream: true }));
       draw();
     },
-    (why) => onEnd(why || (code === null ? "The connection was lost." : `Ended with exit code ${code}.`)),
+    (why) => onEnd(why || (code === null ? "The connection was lost." : `Exited with code ${code}.`)),
     (text) => (code = JSON.parse(text).exit ?? 0),
   );
   let isHidden = false;

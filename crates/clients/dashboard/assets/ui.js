@@ -149,7 +149,7 @@ export const refusal = (what, needed) => emptyMessage(`You may not see ${what}: 
 export function tabs(base, active, tabs) {
   return h(
     "nav",
-    { class: "tabs", "aria-label": "Parts of this page" },
+    { class: "tabs", "aria-label": "Sections" },
     tabs.map(([name, text]) =>
       h(
         "a",

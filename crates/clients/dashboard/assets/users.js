@@ -38,15 +38,15 @@ function editUser(user) {
     verb: "Save",
     content: () => [
       !user && formField("Name", "name", { autofocus: true, required: true }),
-      formField("May do", "role", { tag: "select", options: ROLE_OPTIONS }),
+      formField("Role", "role", { tag: "select", options: ROLE_OPTIONS }),
       !user?.machine &&
         formField(
           "Password",
           "password",
           { type: "password", autocomplete: "new-password" },
           user
-            ? "Left empty, it stays. A new one ends the sign-ins of the old one."
-            : "Eight characters at least. Left empty, the user comes by the OpenID provider.",
+            ? "Leave empty to keep the password. Changing it ends the user's sessions."
+            : "At least 8 characters. Leave empty for single sign-on (OpenID Connect) only.",
         ),
     ],
     command: () =>
@@ -63,7 +63,7 @@ function editUser(user) {
       });
       ui.password = "";
       await loadUsers();
-      return `${ui.name} may sign in.`;
+      return `User ${ui.name} saved.`;
     },
   });
 }
@@ -72,11 +72,11 @@ function editUser(user) {
 function addApiKey() {
   setUi({ name: "", role: "operates" });
   openDialog({
-    title: "New key for a machine",
-    verb: "Make the key",
+    title: "New API key",
+    verb: "Create key",
     content: () => [
       formField("Name", "name", { autofocus: true, required: true, placeholder: "ci" }),
-      formField("May do", "role", { tag: "select", options: ROLE_OPTIONS }),
+      formField("Role", "role", { tag: "select", options: ROLE_OPTIONS }),
     ],
     isReady: () => Boolean(ui.name?.trim()),
     act: async () => {
@@ -92,11 +92,11 @@ function addApiKey() {
 function showKey(name, key) {
   const headers = JSON.stringify({ HttpHeaders: { Authorization: `Bearer ${key}` } });
   openDialog({
-    title: `The key of ${name}`,
+    title: `API key for ${name}`,
     content: () => [
-      h("p", null, "It is shown only now."),
+      h("p", null, "Copy the key now. It will not be shown again."),
       copyable(key),
-      h("p", null, "Docker's command line uses it with this in its config.json:"),
+      h("p", null, "To use it with the Docker CLI, add this to config.json:"),
       copyable(headers),
       copyable(`docker -H tcp://${location.host} --tls --tlscacert= stack deploy -c stack.yml NAME`),
     ],
@@ -109,7 +109,7 @@ const removeUser = (user) =>
     title: `Remove ${user.name}`,
     verb: "Remove",
     kind: "bad",
-    content: () => (user.machine ? "Its key counts no more." : "Sign-ins of this user end at once."),
+    content: () => (user.machine ? "The API key is revoked immediately." : "The user is logged out immediately."),
     act: async () => {
       await requestJson("DELETE", "/people", { name: user.name });
       await loadUsers();
@@ -119,7 +119,7 @@ const removeUser = (user) =>
 /** @param {Session} session */
 export function usersView(session) {
   if (!isAllowed("administers"))
-    return [h("header", { class: "title" }, h("h1", null, "People")), refusal("people", "administers")];
+    return [h("header", { class: "title" }, h("h1", null, "Users")), refusal("users", "administers")];
   if (!ui.isRead) {
     ui.isRead = true;
     loadUsers();
@@ -128,14 +128,14 @@ export function usersView(session) {
     h(
       "header",
       { class: "title" },
-      h("h1", null, "People"),
-      button("New key for a machine", addApiKey),
+      h("h1", null, "Users"),
+      button("New API key", addApiKey),
       button("New user", () => editUser(), { kind: "main" }),
     ),
     h(
       "p",
       { class: "quiet" },
-      "They sign in at the dashboards of the swarm's managers (",
+      "Users log in to the dashboard on the swarm's managers (",
       h("code", null, "skep daemon --dashboard"),
       ").",
     ),
@@ -144,7 +144,7 @@ export function usersView(session) {
       name: "people",
       rows: loaded.users ?? [],
       id: (row) => row.name,
-      none: emptyMessage(loaded.users ? "Nobody yet." : "…"),
+      none: emptyMessage(loaded.users ? "No users yet." : "…"),
       columns: [
         {
           name: "Name",
@@ -152,19 +152,19 @@ export function usersView(session) {
           by: (row) => row.name,
           cell: (row) => [row.name, row.name === session.name && h("span", { class: "quiet" }, " (you)")],
         },
-        { name: "May do", width: "8rem", by: (row) => row.role, cell: (row) => badge("past", row.role) },
+        { name: "Role", width: "8rem", by: (row) => row.role, cell: (row) => badge("past", row.role) },
         {
-          name: "Password",
+          name: "Login",
           width: "8rem",
           wide: true,
-          cell: (row) => (row.password ? "yes" : row.machine ? "a machine's key" : "none: comes by the provider"),
+          cell: (row) => (row.password ? "password" : row.machine ? "API key" : "single sign-on"),
         },
         {
           name: "",
           width: "10rem",
           right: true,
           cell: (row) => [
-            button("Change", () => editUser(row), { kind: "small plain" }),
+            button("Edit", () => editUser(row), { kind: "small plain" }),
             button("Remove", () => removeUser(row), { kind: "small plain" }),
           ],
         },
@@ -191,17 +191,17 @@ export function loginPage(session, onLoggedIn) {
     if (!session) return h("p", null, ui.refused || "…");
     if (!session.team)
       return [
-        h("p", null, "This page belongs to the browser that opened its link."),
+        h("p", null, "This dashboard is only available in the browser that opened its link."),
         h(
           "p",
           { class: "quiet" },
           h("code", null, "skep dashboard"),
-          " prints a link of your own; where it runs already, press Enter.",
+          " prints a new link. If it is already running, press Enter in its terminal.",
         ),
       ];
     if (!session.people)
       return [
-        h("p", null, "Nobody can sign in yet. On this host:"),
+        h("p", null, "There are no users yet. Create one on this host:"),
         h("p", null, h("code", null, "skep dashboard user add --role administers NAME")),
       ];
     return [
@@ -211,9 +211,9 @@ export function loginPage(session, onLoggedIn) {
         formField("Name", "name", { autofocus: true, autocomplete: "username" }),
         formField("Password", "password", { type: "password", autocomplete: "current-password" }),
         ui.refused && h("p", { class: "error", role: "alert" }, ui.refused),
-        h("button", { class: "button main", type: "submit" }, "Sign in"),
+        h("button", { class: "button main", type: "submit" }, "Log in"),
       ),
-      session.provider && h("a", { class: "button", href: "/oidc/begin" }, "Sign in with your organisation"),
+      session.provider && h("a", { class: "button", href: "/oidc/begin" }, "Log in with single sign-on"),
     ];
   };
   return h(

@@ -52,11 +52,11 @@ function openBackup(volume, engine) {
   openDialog({
     title: `Back up ${volume.Name}`,
     verb: "Back up",
-    content: () => [h("p", {}, `It goes to ${statusOf(volume).To}, and stays in use meanwhile.`), progress()],
+    content: () => [h("p", {}, `The backup is stored in ${statusOf(volume).To}. The volume stays in use.`), progress()],
     command: () => `skep volume backup ${volume.Name}`,
     act: async () => {
       await follow(`${engine}/volumes/${encodeURIComponent(volume.Name)}/backup`);
-      return `${volume.Name} is backed up.`;
+      return `${volume.Name} backed up.`;
     },
   });
 }
@@ -76,7 +76,7 @@ async function openRestore(volume, engine) {
     kind: "bad",
     isReady: () => Boolean(ui.moment),
     content: () => [
-      h("p", {}, "It becomes as it was. What was changed since then is lost."),
+      h("p", {}, "The data is replaced with the backup. Changes made since then are lost."),
       formField("Backup", "moment", { tag: "select", options }),
       formField("File or folder", "path", { placeholder: "all" }),
       progress(),
@@ -87,7 +87,7 @@ async function openRestore(volume, engine) {
     },
     act: async () => {
       await follow(`${engine}/volumes/${encodeURIComponent(volume.Name)}/restore?${query()}`);
-      return `${volume.Name} is restored.`;
+      return `${volume.Name} restored.`;
     },
   });
 }

@@ -8,13 +8,17 @@ import { h } from "./dom.js";
 /** @param {any} volume */
 export const isReplicated = (volume) => volume.Driver === "skep" && volume.Scope === "global";
 
+/** @type {{ [state: string]: string }} */
+const STATE_TEXTS = { writes: "primary", "can take over": "ready for failover" };
+
 /** @param {any} replica */
 function replicaBadge(replica) {
   const isGood = ["writes", "can take over", "up to date"].includes(replica.State);
   const kind = replica.Problem ? "bad" : isGood ? "good" : "soon";
-  const age = replica.AgeSeconds === undefined ? replica.State : `${replica.AgeSeconds} s old`;
+  const state = STATE_TEXTS[replica.State] ?? replica.State;
+  const age = replica.AgeSeconds === undefined ? state : `${replica.AgeSeconds} s old`;
   const aside = replica.SetAside && `has set aside ${replica.SetAside.join(", ")}`;
-  const title = [replica.State, replica.Problem, aside].filter(Boolean).join("; ");
+  const title = [state, replica.Problem, aside].filter(Boolean).join("; ");
   return [h("span", { class: `badge ${kind}`, title }, `${replica.Node}: ${age}`), " "];
 }
 
@@ -26,7 +30,7 @@ export function replicasState(volume) {
   if (!isReplicated(volume)) return "";
   /** @type {any[]} */
   const replicas = [...(volume.Status?.Copies ?? [])];
-  if (!replicas.length) return h("span", { class: "quiet" }, "made with its first task");
+  if (!replicas.length) return h("span", { class: "quiet" }, "created with its first task");
   replicas.sort((a, b) => Number(b.State === "writes") - Number(a.State === "writes"));
   const problem = volume.Status.Problem;
   return [problem && [h("span", { class: "badge bad", title: problem }, "at risk"), " "], replicas.map(replicaBadge)];

@@ -56,7 +56,7 @@ export function volumesView() {
       act: async () => {
         const made = await post(`${engine}/volumes/create`, { Name: ui.name.trim() });
         invalidate("/volumes");
-        return `${made.Name} is created.`;
+        return `${made.Name} created.`;
       },
     });
   };
@@ -66,7 +66,7 @@ export function volumesView() {
       h(
         "p",
         { class: "quiet" },
-        `Volumes of ${hostNameById(chosen)}: each node has its own${anyReplicated ? ", but for those with copies" : ""}.`,
+        `Volumes of ${hostNameById(chosen)}: each node has its own${anyReplicated ? ", except for replicated volumes" : ""}.`,
       ),
     table({
       name: "volumes",
@@ -94,12 +94,12 @@ export function volumesView() {
             ),
         },
         {
-          name: "Made",
+          name: "Created",
           width: "8rem",
           by: (row) => row.CreatedAt ?? "",
           cell: (row) => timeElement(parseTime(row.CreatedAt)),
         },
-        ...(anyReplicated ? [{ name: "Copies", width: "minmax(23rem, 3fr)", cell: replicasState }] : []),
+        ...(anyReplicated ? [{ name: "Replicas", width: "minmax(23rem, 3fr)", cell: replicasState }] : []),
         { name: "Backup", width: "8rem", by: lastBackup, cell: backupState },
         {
           name: "",
@@ -115,7 +115,7 @@ export function volumesView() {
                   name(row),
                   `${engine}/volumes/${encodeURIComponent(row.Name)}`,
                   "",
-                  "What is in it is gone for good.",
+                  "Its data is deleted permanently.",
                 ),
               { kind: "small plain" },
             ),

@@ -201,6 +201,6 @@ function watchEvents() {
   });
   const hour = Math.floor(Date.now() / 1000) - 3600;
   return openStream(`/events?since=${hour}`, onBytes, (why, status) =>
-    connectionLost(new Refusal(why || "The engine has ended.", status)),
+    connectionLost(new Refusal(why || "The engine has stopped.", status)),
   );
 }

@@ -35,7 +35,7 @@ impl Audit {
 
     /// Notes what somebody did and what became of it. Contents are left out: they may be secret.
     pub(crate) fn record(&self, who: &str, from: &str, what: &str, result: &str) {
-        tracing::info!(person = who, peer = from, what, result, "dashboard request");
+        tracing::info!(user = who, peer = from, what, result, "dashboard request");
         let line = json!({"time": unix_seconds(), "who": who, "from": from, "what": what, "result": result});
         let mut file = self.file.lock();
         if file
@@ -47,7 +47,7 @@ impl Audit {
             *file = next;
         }
         if let Err(error) = writeln!(file, "{line}") {
-            tracing::error!(%error, "dashboard's audit log cannot be written");
+            tracing::error!(%error, "writing the dashboard audit log failed");
         }
     }
 

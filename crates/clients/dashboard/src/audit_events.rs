@@ -26,11 +26,11 @@ const VERBS: &[(&str, &str)] = &[
     ("pause", "paused"),
     ("unpause", "resumed"),
     ("rename", "renamed"),
-    ("archive", "put files into"),
+    ("archive", "copied files into"),
     ("exec", "ran a command in"),
     ("attach", "attached to"),
-    ("connect", "connected somebody to"),
-    ("disconnect", "disconnected somebody from"),
+    ("connect", "connected a container to"),
+    ("disconnect", "disconnected a container from"),
     ("rebalance", "rebalanced"),
     ("push", "pushed"),
     ("tag", "tagged"),
@@ -98,7 +98,7 @@ pub(crate) fn describe(
             let name = name.unwrap_or_else(|| field("name"));
             format!("created the {noun} {name}").trim_end().to_owned()
         }
-        ["prune"] => format!("removed {noun}s that nobody uses"),
+        ["prune"] => format!("pruned unused {noun}s"),
         ["load"] => "loaded images".to_owned(),
         [_, "update"] if *kind == "services" => {
             service_change(&name_of(before, rest), &before["Spec"], body, query)
@@ -124,12 +124,12 @@ fn parameter(query: &str, name: &str) -> String {
 /// Requests that are about no object.
 fn other(method: &Method, path: &str) -> String {
     match path {
-        "swarm/init" => "made a swarm".to_owned(),
-        "swarm/leave" => "had the node leave its swarm".to_owned(),
+        "swarm/init" => "created a swarm".to_owned(),
+        "swarm/leave" => "made the node leave its swarm".to_owned(),
         "swarm/update" => "changed the settings of the swarm".to_owned(),
-        "auth" => "tried credentials for a registry".to_owned(),
+        "auth" => "tested registry credentials".to_owned(),
         _ if path.starts_with("exec/") => "ran a command in a container".to_owned(),
-        _ => format!("asked for {method} {path}"),
+        _ => format!("requested {method} {path}"),
     }
 }
 
@@ -281,13 +281,9 @@ mod tests {
                 Value::Null,
                 "pulled the image a/b:1",
             ),
-            (
-                "containers/prune",
-                Value::Null,
-                "removed containers that nobody uses",
-            ),
-            ("swarm/init", Value::Null, "made a swarm"),
-            ("somewhere/new", Value::Null, "asked for POST somewhere/new"),
+            ("containers/prune", Value::Null, "pruned unused containers"),
+            ("swarm/init", Value::Null, "created a swarm"),
+            ("somewhere/new", Value::Null, "requested POST somewhere/new"),
         ] {
             assert_eq!(said(Method::POST, target, &before, &body), expect);
         }

@@ -16,9 +16,9 @@ use crate::users::User;
 /// Reasons to let nobody in.
 #[derive(Debug, thiserror::Error)]
 pub enum SignInError {
-    #[error("too many wrong passwords: try again in {} minutes", .0.as_secs() / 60 + 1)]
+    #[error("too many failed logins: try again in {} minutes", .0.as_secs() / 60 + 1)]
     TooManyTries(Duration),
-    #[error("wrong name or password")]
+    #[error("invalid user name or password")]
     WrongPassword,
     /// Nobody knows who may sign in.
     #[error(transparent)]

@@ -28,7 +28,8 @@ pub(crate) async fn overview(client: &Client) -> Result<Value, CliError> {
 }
 
 fn decoded<T: DeserializeOwned>(answer: Value) -> Result<T, CliError> {
-    decode::from_value(answer).map_err(|error| CliError::new(format!("engine's answer: {error}")))
+    decode::from_value(answer)
+        .map_err(|error| CliError::new(format!("decode the engine's response: {error}")))
 }
 
 /// Milliseconds since 1970.

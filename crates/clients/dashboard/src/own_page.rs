@@ -71,7 +71,7 @@ pub(crate) async fn run(context: &Context, matches: &Matches) -> Result<(), CliE
         "" => 0,
         port => port
             .parse()
-            .map_err(|_| CliError::bad_flag(port, "-p, --port", "want a port"))?,
+            .map_err(|_| CliError::bad_flag(port, "-p, --port", "invalid port number"))?,
     };
     let page = OwnPage::bind(context.client.another(), context.config_dir.clone(), port)
         .await
@@ -80,8 +80,8 @@ pub(crate) async fn run(context: &Context, matches: &Matches) -> Result<(), CliE
     print_line(&format!("{first}\n"));
     let mut is_asking = std::io::stdin().is_terminal();
     print_line(match is_asking {
-        true => "The link opens one browser. Enter prints another one, Ctrl-C ends.",
-        false => "The link opens one browser. Ctrl-C ends.",
+        true => "The link works once. Press Enter for a new link, or Ctrl-C to stop.",
+        false => "The link works once. Press Ctrl-C to stop.",
     });
     if !matches.flag("no-open") && has_screen() {
         open_browser(&first);

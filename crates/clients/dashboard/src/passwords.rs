@@ -10,7 +10,7 @@ const MIN_PASSWORD_LENGTH: usize = 8;
 pub fn hash(password: &str) -> Result<String, CliError> {
     if password.chars().count() < MIN_PASSWORD_LENGTH {
         return Err(CliError::new(format!(
-            "a password has {MIN_PASSWORD_LENGTH} characters at least"
+            "the password must have at least {MIN_PASSWORD_LENGTH} characters"
         )));
     }
     let failed = |error: argon2::password_hash::Error| CliError::new(error.to_string());

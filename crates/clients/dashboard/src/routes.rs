@@ -25,8 +25,8 @@ use crate::{
 };
 
 /// What a refusal to change them names, whichever way was tried.
-const USERS: &str = "people";
-const CREDENTIALS: &str = "credentials for registries";
+const USERS: &str = "users";
+const CREDENTIALS: &str = "registry credentials";
 /// The result of what has been begun and cannot be refused any more.
 const DONE: &str = "done";
 
@@ -142,7 +142,7 @@ impl PageRequest {
         let allowed = self.require(route.role, &format!("{} {path}", request.method));
         // `docker inspect NAME` asks for every kind of object, and goes on only after a 404.
         if allowed.is_err() && route.name == "GET plugins/**/json" {
-            let text = "plugin not found: only administrators see plugins";
+            let text = "plugin not found: only admins can see plugins";
             return Err(Refusal::new(StatusCode::NOT_FOUND, text));
         }
         allowed?;

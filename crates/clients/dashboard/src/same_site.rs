@@ -6,10 +6,10 @@ use http::{HeaderMap, Method, Uri, header};
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
 pub(crate) enum ForeignRequest {
     /// Somebody's name leads to this address (DNS rebinding), or there is none.
-    #[error("this page is not served under the name {0:?}")]
+    #[error("the dashboard is not served under the host name {0:?}")]
     Host(String),
     /// It was made by another site.
-    #[error("requests of other sites are refused")]
+    #[error("cross-site requests are not allowed")]
     Origin,
 }
 

@@ -85,7 +85,7 @@ async fn log_in_with_password(
     let user = match known.await {
         Ok(user) => user,
         Err(error) => {
-            dashboard.audit(&name, from, "tried to sign in", &error.to_string());
+            dashboard.audit(&name, from, "tried to log in", &error.to_string());
             return match error {
                 SignInError::TooManyTries(_) => {
                     responses::refusal(StatusCode::TOO_MANY_REQUESTS, &error.to_string())
@@ -97,7 +97,7 @@ async fn log_in_with_password(
             };
         }
     };
-    dashboard.audit(&user.name, from, "signed in", "done");
+    dashboard.audit(&user.name, from, "logged in", "done");
     match session(dashboard, team, &user).await {
         Ok(cookie) => ([(header::SET_COOKIE, cookie)], axum::Json(json!({}))).into_response(),
         Err(error) => responses::failure(&error),
@@ -119,14 +119,14 @@ fn log_out(dashboard: &Dashboard) -> Response {
 async fn begin_at_provider(dashboard: &Dashboard, request: &Parts) -> Response {
     let login = &dashboard.0.login;
     let Some(provider) = &login.provider else {
-        return responses::refusal(StatusCode::NOT_FOUND, "no OpenID provider is set up");
+        return responses::refusal(StatusCode::NOT_FOUND, "no OpenID provider is configured");
     };
     match provider.begin(&return_address(login, request)).await {
         Ok((address, kept)) => {
             let Ok(address) = HeaderValue::from_str(&address) else {
                 return responses::refusal(
                     StatusCode::BAD_GATEWAY,
-                    "the provider's address is none",
+                    "invalid authorization URL from the OpenID provider",
                 );
             };
             // The way back begins at the provider's site, where strict cookies stay behind.
@@ -155,7 +155,7 @@ async fn end_at_provider(
 ) -> Response {
     let login = &dashboard.0.login;
     let Some(provider) = &login.provider else {
-        return responses::refusal(StatusCode::NOT_FOUND, "no OpenID provider is set up");
+        return responses::refusal(StatusCode::NOT_FOUND, "no OpenID provider is configured");
     };
     let kept = cookie(&request.headers, PROVIDER_COOKIE).unwrap_or_default();
     let query = request.uri.query().unwrap_or_default();
@@ -168,7 +168,7 @@ async fn end_at_provider(
             dashboard.audit(
                 "",
                 from,
-                "tried to sign in at the provider",
+                "tried to log in with single sign-on",
                 &error.to_string(),
             );
             return responses::refusal(StatusCode::UNAUTHORIZED, &error.to_string());
@@ -178,7 +178,7 @@ async fn end_at_provider(
         // A machine has its key, and nothing else.
         let user = team.user(name).await;
         if let Some(user) = user.filter(|user| user.key.is_none()) {
-            dashboard.audit(&user.name, from, "signed in at the provider", "done");
+            dashboard.audit(&user.name, from, "logged in with single sign-on", "done");
             return match session(dashboard, team, &user).await {
                 // A page of our own leads on: the cookie does not go along with a redirect that began elsewhere.
                 Ok(cookie) => {
@@ -186,7 +186,7 @@ async fn end_at_provider(
                         (header::SET_COOKIE, cookie),
                         (header::REFRESH, HeaderValue::from_static("0; url=/")),
                     ];
-                    (headers, "Signed in.").into_response()
+                    (headers, "Logged in.").into_response()
                 }
                 Err(error) => responses::failure(&error),
             };
@@ -196,9 +196,9 @@ async fn end_at_provider(
     dashboard.audit(
         name,
         from,
-        "tried to sign in at the provider",
-        "not known here",
+        "tried to log in with single sign-on",
+        "unknown user",
     );
-    let message = format!("{name} is not known here: an administrator adds people");
+    let message = format!("unknown user {name}: ask an admin to add you");
     responses::refusal(StatusCode::FORBIDDEN, &message)
 }

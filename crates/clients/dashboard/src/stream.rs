@@ -76,7 +76,7 @@ pub(crate) async fn forward_stream(
 
 /// Tells the page to look who it is for: its rights have changed.
 pub(crate) fn session_ended() -> Message {
-    let mut error = CliError::new("Your rights have changed.");
+    let mut error = CliError::new("Your permissions have changed.");
     error.status = Some(StatusCode::UNAUTHORIZED.as_u16());
     closing_message(&error)
 }

@@ -81,7 +81,7 @@ impl Team {
         };
         loop {
             if let Err(error) = follow().await {
-                tracing::debug!(%error, "changes of people cannot be followed, it is tried again");
+                tracing::debug!(%error, "watching user changes failed, retrying");
             }
             tokio::time::sleep(USER_CACHE_LIFETIME).await;
         }
@@ -147,7 +147,7 @@ impl Team {
                 made?;
             }
         }
-        let key = key.ok_or_else(|| CliError::new("the swarm has no key for sign-ins"))?;
+        let key = key.ok_or_else(|| CliError::new("the swarm has no session signing key"))?;
         let key = hmac::Key::new(hmac::HMAC_SHA256, &key);
         *self.key.lock() = Some(key.clone());
         Ok(key)

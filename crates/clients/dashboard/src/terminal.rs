@@ -161,7 +161,7 @@ async fn hang_up(client: &Client, request: &TerminalRequest, number: u32) {
             .await
     };
     if let Err(error) = done.await {
-        tracing::debug!(%error, "shell of a closed terminal cannot be ended");
+        tracing::debug!(%error, "stopping the shell of a closed terminal failed");
     }
 }
 
@@ -231,7 +231,7 @@ async fn resize(client: &Client, exec: &str, size: &Size) {
     let path = format!("{exec}/resize?h={}&w={}", size.h, size.w);
     if let Err(error) = client.post_empty(&path).await {
         // The command may have ended at this very moment.
-        tracing::debug!(%error, "terminal cannot be resized");
+        tracing::debug!(%error, "resizing the terminal failed");
     }
 }
 

@@ -35,7 +35,7 @@ pub(crate) async fn ls(context: &Context, _: &Matches) -> Result<(), CliError> {
     for user in users::list(&context.client).await? {
         let password = match (&user.password, &user.key) {
             (Some(_), _) => "yes",
-            (None, Some(_)) => "key of a machine",
+            (None, Some(_)) => "API key",
             (None, None) => "none",
         };
         rows.push(vec![user.name, user.role.to_string(), password.to_owned()]);
@@ -61,7 +61,7 @@ pub(crate) async fn passwd(context: &Context, matches: &Matches) -> Result<(), C
     let name = matches.arg(0);
     let hash = passwords::hash(&password(matches)?)?;
     users::change(&context.client, name, |user| user.password = Some(hash)).await?;
-    println!("{name} has a new password; sign-ins with the old one have ended.");
+    println!("Password of {name} changed. Existing sessions have ended.");
     Ok(())
 }
 
@@ -73,8 +73,8 @@ fn password(matches: &Matches) -> Result<String, CliError> {
         return Ok(text.trim_end_matches(['\r', '\n']).to_owned());
     }
     let first = prompt("Password: ", Echo::Off)?;
-    match prompt("Again: ", Echo::Off)? == first {
+    match prompt("Confirm password: ", Echo::Off)? == first {
         true => Ok(first),
-        false => Err(CliError::new("the passwords differ")),
+        false => Err(CliError::new("the passwords do not match")),
     }
 }

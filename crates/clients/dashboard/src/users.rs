@@ -83,7 +83,7 @@ pub(crate) async fn objects(
     match answer {
         Value::Array(objects) => Ok((route, objects)),
         _ => Err(CliError::new(format!(
-            "the answer to GET {route} is not a list"
+            "the response to GET {route} is not a list"
         ))),
     }
 }
@@ -136,7 +136,7 @@ async fn find(client: &Client, name: &str) -> Result<Stored, CliError> {
     let all = stored(client).await?;
     all.into_iter()
         .find(|stored| stored.user.name.eq_ignore_ascii_case(name))
-        .ok_or_else(|| CliError::new(format!("no such person: {name}")))
+        .ok_or_else(|| CliError::new(format!("no such user: {name}")))
 }
 
 pub(crate) fn spec(name: &str, kind: &str, record: &str) -> Value {
@@ -152,7 +152,7 @@ pub(crate) fn spec(name: &str, kind: &str, record: &str) -> Value {
 pub async fn add(client: &Client, user: &User) -> Result<(), CliError> {
     let name = user.name.trim();
     if name.is_empty() || name.len() > 200 || name.chars().any(char::is_control) {
-        return Err(CliError::new(format!("{name:?} is no name for a person")));
+        return Err(CliError::new(format!("invalid user name {name:?}")));
     }
     let record = encode(user)?;
     let body = spec(&object_name(name), "person", &record);
@@ -160,7 +160,7 @@ pub async fn add(client: &Client, user: &User) -> Result<(), CliError> {
     match client.post(&format!("{route}/create"), &body).await {
         Ok(_) => Ok(()),
         Err(error) if error.status == Some(409) => {
-            Err(CliError::new(format!("{name} is there already")))
+            Err(CliError::new(format!("user {name} already exists")))
         }
         Err(error) => Err(error),
     }

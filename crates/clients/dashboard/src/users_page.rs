@@ -75,7 +75,7 @@ fn shown(user: &User) -> Value {
 fn audit_event(method: &Method, asked: &Change) -> String {
     let name = &asked.name;
     if method == Method::DELETE {
-        return format!("removed {name} from the people");
+        return format!("removed the user {name}");
     }
     let role = asked.role.map(|role| role.to_string());
     let role = role.map_or_else(String::new, |role| format!(", who {role}"));
@@ -136,7 +136,7 @@ async fn keep_an_administrator(page_request: &PageRequest, name: &str) -> Result
     match is_last_administrator(&users, name) {
         false => Ok(()),
         true => Err(CliError::new(format!(
-            "{name} is the last who administers: let somebody else do so first, or use 'skep dashboard user' \
+            "{name} is the last admin: make another user an admin first, or use 'skep dashboard user' \
              on a manager"
         ))),
     }

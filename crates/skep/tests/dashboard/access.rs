@@ -24,7 +24,7 @@ impl<'a> Session<'a> {
         let cookies = host.dir.join(format!("{name}.cookies"));
         let session = Self { host, cookies };
         let credentials = json!({"name": name, "password": PASSWORD});
-        eventually("the user signs in", || {
+        eventually("the user logs in", || {
             let (status, text) = session.send("POST", "/session", &credentials);
             (200..300).contains(&status).then_some(()).ok_or(text)
         });

@@ -14,7 +14,7 @@ const ESCAPE: &str = "\u{e00c}";
 #[track_caller]
 fn has_focus(browser: &Browser, wanted: &str) {
     let focused = "const at = document.activeElement; return (at.value || at.textContent).trim()";
-    browser.until(&format!("{wanted} has the keys"), focused, wanted);
+    browser.until(&format!("{wanted} has the focus"), focused, wanted);
 }
 
 /// Where the stack `shop` and another node are.
@@ -27,7 +27,7 @@ pub fn keyboard_navigation(browser: &Browser, other: &Host) {
     browser.keys(&other.name);
     browser.keys("\n");
     let heading = "return document.activeElement.tagName";
-    browser.until("the heading has the keys", heading, "H1");
+    browser.until("the heading has the focus", heading, "H1");
 
     // The button of a question has them, unless something would be lost.
     browser.click("Drain");
@@ -40,7 +40,7 @@ pub fn keyboard_navigation(browser: &Browser, other: &Host) {
     // Back takes the question along.
     browser.run("history.back()", &[]);
     let open = "return String(document.querySelectorAll('dialog').length)";
-    browser.until("the question is gone", open, "0");
+    browser.until("the dialog is closed", open, "0");
 
     // What was searched for is still there.
     browser.click("Services");
@@ -110,7 +110,7 @@ pub fn long_content(browser: &Browser) {
     browser.click("Services");
     browser.click("web");
     browser.click("Settings");
-    browser.click("Change settings");
+    browser.click("Edit settings");
     let is_seen = "
         const box = document.querySelector('dialog [type=submit]')?.getBoundingClientRect();
         const content = document.querySelector('.dialog-content');

@@ -42,7 +42,7 @@ pub fn files_of_a_container(browser: &Browser, site: &Site) {
     browser.until("the next file is shown", shown, "a\nb\n");
     set(browser, "[name=file-text]", "a\nc\n");
     browser.click("Save");
-    browser.see("/tmp/windows.txt is saved.");
+    browser.see("/tmp/windows.txt saved.");
     let now = "od -c /tmp/windows.txt | head -n 1; stat -c %a /tmp/windows.txt";
     let now = manager.docker(&["exec", "writer", "sh", "-c", now]).ok();
     let words: Vec<&str> = now.split_whitespace().collect();
@@ -52,7 +52,7 @@ pub fn files_of_a_container(browser: &Browser, site: &Site) {
     );
 
     browser.click("long.log");
-    browser.see("The first 524 kB of");
+    browser.see("Showing the first 524 kB of");
     browser.click("Close");
     manager.docker(&["stop", "writer"]).ok();
     browser.see("exited");

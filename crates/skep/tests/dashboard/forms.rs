@@ -63,23 +63,23 @@ pub fn untouched_fields_are_preserved(browser: &Browser, site: &Site) {
     browser.click("Services");
     browser.click("full");
     browser.click("Settings");
-    browser.click("Change settings");
-    browser.see("Nothing.");
+    browser.click("Edit settings");
+    browser.see("No changes.");
     let shown = "return document.querySelector('.differences')?.innerText";
     // Who forgets the unit sees it.
     browser.fill("memory", "80");
-    browser.until("bytes are shown", shown, "Memory at most\n64M\n80B");
+    browser.until("bytes are shown", shown, "Memory limit\n64M\n80B");
     browser.keys("M");
-    browser.until("only what changes", shown, "Memory at most\n64M\n80M");
+    browser.until("only what changes", shown, "Memory limit\n64M\n80M");
     browser.screenshot("settings");
     browser.click("Save");
-    browser.see("full has new settings.");
+    browser.see("full updated.");
     wanted["TaskTemplate"]["Resources"]["Limits"]["MemoryBytes"] = (80 << 20).into();
     assert_eq!(spec(manager, "full"), wanted);
 
-    browser.click("Change settings");
+    browser.click("Edit settings");
     browser.fill("ports-0-published", "8093");
-    browser.see("8093 → 80 where the task is");
+    browser.see("8093 → 80 (host mode)");
     browser.fill("env-1-value", "b");
     browser.click("Save");
     eventually("the port has changed", || {
@@ -101,7 +101,7 @@ pub fn a_service_gets_a_secret(browser: &Browser, site: &Site) {
     browser.fill("name", "pem");
     browser.fill("content", "BEGIN\nsecond line\nEND");
     browser.click("Create");
-    browser.see("pem is created.");
+    browser.see("pem created.");
 
     // Who has signed in on the command line needs no other credentials here.
     let dir = manager.dir.parent().unwrap();

@@ -234,7 +234,7 @@ fn service(browser: &Browser, site: &Site) {
     browser.see("hello from");
     browser.screenshot("logs");
     browser.click("Roll back");
-    browser.see("The version before comes back");
+    browser.see("The previous version will be restored");
     browser.click("Roll back");
     until_update(manager, "rollback_completed");
     browser.see(&site.image);
@@ -273,7 +273,7 @@ pub(crate) fn terminal(browser: &Browser, worker: &Host) {
 
 fn drain(browser: &Browser, manager: &Host, worker: &Host) {
     browser.click("Swarm");
-    browser.see("All is well.");
+    browser.see("No problems detected.");
     browser.screenshot("swarm");
     browser.click("Nodes");
     browser.click(&worker.name);

@@ -35,10 +35,10 @@ pub fn services_that_fail(browser: &Browser, site: &Site) {
         .spawn();
     let _receiver = ChildGuard(receiver.unwrap());
     browser.click("Swarm");
-    browser.click("Messages");
+    browser.click("Alerts");
     browser.fill("webhook", &format!("http://{}:9000/", manager.address));
     browser.click("Save");
-    browser.see("Messages go there from now on.");
+    browser.see("Alerts enabled.");
 
     // Its load is looked at later.
     create(site, "web", &[], "sleep 1000");
@@ -69,7 +69,7 @@ pub fn services_that_fail(browser: &Browser, site: &Site) {
     browser.click("Services");
     browser.click("short");
     browser.see("short.1 ended with exit code 3");
-    browser.see("Its last lines");
+    browser.see("Last log lines");
     browser.see("no room left");
     browser.screenshot("failure");
     let hungry = ["--limit-memory", "8M", "--restart-condition", "none"];
@@ -82,7 +82,7 @@ pub fn services_that_fail(browser: &Browser, site: &Site) {
     let mut remove = vec!["service", "rm", "short", "hungry"];
     remove.extend(names.iter().map(String::as_str));
     manager.docker(&remove).ok();
-    browser.see("All is well.");
+    browser.see("No problems detected.");
     alerts(&said);
 }
 
@@ -149,7 +149,7 @@ pub fn load(browser: &Browser, site: &Site) {
     browser.click("Nodes");
     browser.click(&worker.name);
     browser.click("Host");
-    browser.see("Last day");
+    browser.see("Last 24 hours");
     eventually("there are lines", || {
         let count = browser.run(
             "return document.querySelectorAll('.graph .line').length",
@@ -178,13 +178,13 @@ pub fn newer_image(browser: &Browser, site: &Site) {
     docker(&["push", &image]);
     browser.click("Services");
     browser.click("moving");
-    browser.see("There is a newer image.");
+    browser.see("A newer image is available.");
     browser.click("Update");
     browser.click("Update");
     browser.see("is being updated");
     eventually("the newest image is used", || {
         let text = browser.text();
-        (!text.contains("There is a newer image."))
+        (!text.contains("A newer image is available."))
             .then_some(())
             .ok_or(text)
     });
@@ -232,7 +232,7 @@ pub fn a_manager_that_stops(browser: &Browser, manager: &Host, worker: &Host) {
     browser.click("Nodes");
     browser.see(&worker.name);
     manager.signal(Signal::SIGKILL);
-    browser.see(&format!("The manager {} does not answer.", manager.name));
+    browser.see(&format!("The manager {} is not responding.", manager.name));
     let link = "return [...document.querySelectorAll('.lost a')].map((one) => one.textContent + ' ' + one.href)[0]";
     let link = browser.run(link, &[]);
     let wanted = format!("{} https://{}:8443/", worker.name, worker.address);
@@ -247,5 +247,5 @@ pub fn a_worker_shows_no_swarm(browser: &Browser, worker: &Host) {
     let page = OwnPage::start(worker, browser);
     browser.open(&page.link);
     browser.run("location.hash = '#/services'", &[]);
-    browser.see("This node is a worker. The swarm is shown by its managers.");
+    browser.see("This node is a worker. Open the dashboard on a manager to see the swarm.");
 }

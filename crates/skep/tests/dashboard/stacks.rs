@@ -37,9 +37,9 @@ pub fn stack(browser: &Browser, site: &Site) {
     browser.click("Stacks");
     browser.click("New stack");
     browser.fill("stack", "shop.x");
-    browser.see("A stack's name has letters, digits, - and _ only.");
+    browser.see("A stack name may only contain letters, digits, - and _.");
     browser.fill("stack", "shop");
-    browser.see("The file is in order.");
+    browser.see("The file is valid.");
     set(
         browser,
         FILE,
@@ -63,7 +63,7 @@ pub fn stack(browser: &Browser, site: &Site) {
     );
     set(browser, FILE, &text);
     browser.fill("variables", "TAG=1");
-    browser.see("The file is in order.");
+    browser.see("The file is valid.");
     browser.click("Services");
     browser.see("New service");
     browser.click("Stacks");
@@ -78,11 +78,11 @@ pub fn stack(browser: &Browser, site: &Site) {
     browser.click("Deploy");
     browser.see("taken publishes port 8765 already.");
     browser.click("Stacks");
-    browser.see("has no services");
+    browser.see("no services");
     manager.docker(&["service", "rm", "taken"]).ok();
     browser.click("New stack");
     browser.click("Deploy");
-    browser.see("shop is deployed.");
+    browser.see("shop deployed.");
     browser.see("2/2");
 
     // The file and its variables are kept with the stack.
@@ -113,7 +113,7 @@ fn stop_and_start(browser: &Browser, site: &Site) {
     ] {
         browser.click(verb);
         browser.see("shop_db: 2 tasks");
-        browser.see("shop_cache: its tasks on every node");
+        browser.see("shop_cache: one task per node");
         browser.click(verb);
         eventually(verb, || {
             let now = replicas();
@@ -138,10 +138,10 @@ fn an_unresponsive_registry(browser: &Browser, site: &Site) {
     browser.click("New stack");
     browser.fill("stack", "slow");
     set(browser, FILE, &format!("services:\n{services}"));
-    browser.see("The file is in order.");
+    browser.see("The file is valid.");
     let begun = Instant::now();
     browser.click("Deploy");
-    browser.see("slow is deployed.");
+    browser.see("slow deployed.");
     // One after the other, each would take ten seconds.
     let took = begun.elapsed();
     assert!(took < Duration::from_secs(10), "{took:?}");
@@ -151,5 +151,5 @@ fn an_unresponsive_registry(browser: &Browser, site: &Site) {
     manager.docker(&["service", "rm", "slow_c"]).ok();
     browser.see("2 services will stop");
     browser.click("Remove");
-    browser.see("slow is removed.");
+    browser.see("slow removed.");
 }

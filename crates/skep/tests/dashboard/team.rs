@@ -32,7 +32,7 @@ pub fn add_user(manager: &Host, name: &str, role: &str) {
 pub fn log_in(browser: &Browser, name: &str, password: &str) {
     browser.fill("name", name);
     browser.fill("password", password);
-    browser.click("Sign in");
+    browser.click("Log in");
 }
 
 /// The status and the message of what the page's server answers to a request of the page.
@@ -58,23 +58,23 @@ pub fn a_team(browser: &Browser, site: &Site) {
     // Who forgets the `s` is led to the same page.
     browser.open(&address.replace("https", "http"));
     browser.see("Password");
-    let violations = accessibility::violations(browser, "sign-in");
+    let violations = accessibility::violations(browser, "login");
     assert!(violations.is_empty(), "{}", violations.join("\n"));
     log_in(browser, "ann", "wrong horse");
-    browser.see("wrong name or password");
+    browser.see("invalid user name or password");
     log_in(browser, "ann", PASSWORD);
     browser.see("ann");
     as_a_viewer(browser);
-    browser.click("ann · leave");
+    browser.click("ann · Log out");
     browser.see("Password");
     log_in(browser, "bob", PASSWORD);
-    browser.see("bob · leave");
+    browser.see("bob · Log out");
     as_an_operator(browser);
-    browser.click("bob · leave");
+    browser.click("bob · Log out");
     browser.see("Password");
     add_user(manager, "carl", "administers");
     log_in(browser, "carl", PASSWORD);
-    browser.see("carl · leave");
+    browser.see("carl · Log out");
     registries(browser, site);
     an_api_key(browser, manager);
     role_changes_apply_at_once(browser, manager);
@@ -89,7 +89,7 @@ pub fn a_team(browser: &Browser, site: &Site) {
         assert_eq!(entries.iter().filter(refused).count(), count, "{log}");
     }
     assert!(
-        !log.contains(PASSWORD) && log.contains("wrong name or password"),
+        !log.contains(PASSWORD) && log.contains("invalid user name or password"),
         "{log}"
     );
 }
@@ -115,7 +115,7 @@ fn as_a_viewer(browser: &Browser) {
     browser.see("You may not see people");
     browser.click("Containers");
     browser.click("web.");
-    browser.see("Figures");
+    browser.see("Metrics");
     let place = browser.run("return location.hash", &[]);
     for (part, refusal) in [("files", "files"), ("terminal", "terminals")] {
         go(browser, &format!("{}/{part}", place.as_str().unwrap()));
@@ -174,7 +174,7 @@ fn registries(browser: &Browser, site: &Site) {
     browser.see("unauthorized");
     browser.fill("password", password);
     browser.click("Save");
-    browser.see("can be used");
+    browser.see(&format!("Credentials for {} saved.", private.name));
 
     let run = [
         "service", "create", "--quiet", "--name", "private", "--mode", "global",
@@ -204,12 +204,12 @@ fn registries(browser: &Browser, site: &Site) {
 
 /// A program with a key does what its role allows, by Docker's own command line, and is in the audit log.
 fn an_api_key(browser: &Browser, manager: &Host) {
-    browser.click("People");
+    browser.click("Users");
     browser.see("bob created the config greeting");
-    browser.click("New key for a machine");
+    browser.click("New API key");
     browser.fill("name", "ci");
-    browser.click("Make the key");
-    browser.see("It is shown only now.");
+    browser.click("Create key");
+    browser.see("Copy the key now. It will not be shown again.");
     let key = browser.run(
         "return document.querySelector('dialog .copyable code').textContent",
         &[],
@@ -237,9 +237,9 @@ fn an_api_key(browser: &Browser, manager: &Host) {
     let (is_done, text) = docker(&["node", "update", "--availability", "drain", &manager.name]);
     assert!(!is_done && text.contains("ci operates"), "{text}");
     browser.click("Swarm");
-    browser.click("People");
+    browser.click("Users");
     browser.see("ci scaled web from 4 to 3");
-    browser.see("ci was refused");
+    browser.see("ci was denied");
 }
 
 /// A lower role takes buttons and terminals away at once, and a removal the page.
@@ -248,7 +248,7 @@ fn role_changes_apply_at_once(browser: &Browser, manager: &Host) {
         |name: &str, role: &str| asked(browser, "/people", &json!({"name": name, "role": role}));
     let (status, message) = set("carl", "looks");
     assert!(
-        status == 400 && message.contains("carl is the last who administers"),
+        status == 400 && message.contains("carl is the last admin"),
         "{message}"
     );
     assert_eq!(set("bob", "administers").0, 200);
@@ -257,7 +257,7 @@ fn role_changes_apply_at_once(browser: &Browser, manager: &Host) {
     assert_eq!(set("carl", "looks").0, 200);
     browser.see("You may not see terminals");
     manager.skep(&["dashboard", "user", "rm", "carl"]).ok();
-    browser.see("Sign in");
+    browser.see("Log in");
     log_in(browser, "bob", PASSWORD);
-    browser.see("bob · leave");
+    browser.see("bob · Log out");
 }

@@ -53,14 +53,14 @@ pub(super) fn verified_claims(
     signature::use_ring();
     let head = decode_header(token).map_err(bad)?;
     if !signature::is_supported(head.alg) {
-        let why = format!("it is signed with {:?}", head.alg);
+        let why = format!("unsupported signature algorithm {:?}", head.alg);
         return Err(OidcError::NotAccepted(why));
     }
     let key = match &head.kid {
         Some(id) => keys.find(id),
         None => keys.keys.first().filter(|_| keys.keys.len() == 1),
     };
-    let key = key.ok_or_else(|| OidcError::NotAccepted("its key is not known".to_owned()))?;
+    let key = key.ok_or_else(|| OidcError::NotAccepted("unknown signing key".to_owned()))?;
     let mut rules = Validation::new(head.alg);
     rules.set_audience(&[client]);
     rules.set_issuer(&[issuer]);

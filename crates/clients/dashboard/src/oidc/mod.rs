@@ -23,17 +23,17 @@ const MAX_ANSWER_BYTES: usize = 1 << 20;
 
 #[derive(Debug, thiserror::Error)]
 pub enum OidcError {
-    #[error("the OpenID provider {0}: {1}")]
+    #[error("invalid OpenID provider {0}: {1}")]
     Settings(String, String),
-    #[error("the OpenID provider cannot be asked: {0}")]
+    #[error("request to the OpenID provider failed: {0}")]
     Unreachable(String),
     /// It refused, or somebody did at its page.
-    #[error("the OpenID provider refuses: {0}")]
+    #[error("the OpenID provider refused the login: {0}")]
     Refused(String),
     /// The browser came back without having gone from here, or too late.
-    #[error("this sign-in did not begin here, or too long ago: try again")]
+    #[error("the login has expired or was not started here: try again")]
     UnknownLogin,
-    #[error("the OpenID provider's answer is not accepted: {0}")]
+    #[error("invalid response from the OpenID provider: {0}")]
     NotAccepted(String),
 }
 
@@ -87,7 +87,7 @@ impl Provider {
             .iter()
             .any(|start| issuer.starts_with(start));
         if !issuer.starts_with("https://") && !is_local {
-            return Err(bad("want an address that begins with https://".to_owned()));
+            return Err(bad("the URL must begin with https://".to_owned()));
         }
         let web = web::client(proxy, PROVIDER_TIMEOUT).map_err(bad)?;
         Ok(Self {
@@ -104,7 +104,7 @@ impl Provider {
         match found.issuer.trim_end_matches('/') == self.issuer {
             true => Ok(found),
             false => Err(OidcError::NotAccepted(format!(
-                "it calls itself {}",
+                "unexpected issuer {}",
                 found.issuer
             ))),
         }
@@ -149,7 +149,7 @@ impl Provider {
             return Err(OidcError::UnknownLogin);
         }
         let Some(code) = value("code") else {
-            let why = value("error").unwrap_or("it sent no code");
+            let why = value("error").unwrap_or("no authorization code");
             return Err(OidcError::Refused(why.to_owned()));
         };
         let found = self.discover().await?;
@@ -163,7 +163,7 @@ impl Provider {
         let claims = verified_claims(&tokens.id_token, &keys.known(), &found.issuer, &self.client)?;
         if !equal_in_constant_time(nonce, &claims.nonce) {
             return Err(OidcError::NotAccepted(
-                "it is for another sign-in".to_owned(),
+                "the token belongs to another login".to_owned(),
             ));
         }
         let user = claims.sub.clone();
@@ -208,7 +208,7 @@ impl Provider {
             Ok(_) => None,
             // Who is known by the id can sign in all the same.
             Err(error) => {
-                tracing::warn!(%error, "OpenID provider gives no address of this person; the id alone counts");
+                tracing::warn!(%error, "OpenID userinfo request failed; matching the user by subject only");
                 None
             }
         }
@@ -223,7 +223,9 @@ async fn fetch_json<T: DeserializeOwned>(request: reqwest::RequestBuilder) -> Re
     while let Some(part) = answer.chunk().await.map_err(lost)? {
         bytes.extend_from_slice(&part);
         if bytes.len() > MAX_ANSWER_BYTES {
-            return Err(OidcError::NotAccepted("it has no end".to_owned()));
+            return Err(OidcError::NotAccepted(
+                "the response is too large".to_owned(),
+            ));
         }
     }
     if !status.is_success() {

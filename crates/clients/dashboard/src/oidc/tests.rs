@@ -52,7 +52,7 @@ impl Fake {
             .route("/.well-known/openid-configuration", get(discovery))
             .route("/keys", get(keys))
             .route("/token", post(token))
-            .route("/person", get(user))
+            .route("/userinfo", get(user))
             .with_state(fake.clone());
         tokio::spawn(async move { axum::serve(listener, routes).await });
         fake
@@ -76,7 +76,7 @@ async fn discovery(State(fake): State<Arc<Fake>>) -> Json<Value> {
         "authorization_endpoint": format!("{issuer}/authorize"),
         "token_endpoint": format!("{issuer}/token"),
         "jwks_uri": format!("{issuer}/keys"),
-        "userinfo_endpoint": format!("{issuer}/person"),
+        "userinfo_endpoint": format!("{issuer}/userinfo"),
         "token_endpoint_auth_methods_supported": *fake.ways.lock(),
     }))
 }
@@ -111,12 +111,12 @@ async fn token(State(fake): State<Arc<Fake>>, headers: HeaderMap, form: String) 
     }
     *fake.form.lock() = form;
     let token = fake.sign(&json!({"alg": "ES256", "kid": "1"}), &fake.claims.lock());
-    Json(json!({ "id_token": token, "access_token": "for the person" })).into_response()
+    Json(json!({ "id_token": token, "access_token": "access-token" })).into_response()
 }
 
 async fn user(State(fake): State<Arc<Fake>>, headers: HeaderMap) -> Response {
     match headers.get(header::AUTHORIZATION) {
-        Some(header) if header == "Bearer for the person" => {
+        Some(header) if header == "Bearer access-token" => {
             Json(fake.user.lock().clone()).into_response()
         }
         _ => StatusCode::UNAUTHORIZED.into_response(),
@@ -192,9 +192,9 @@ async fn a_user_logs_in_through_a_provider() {
         let names = provider.end(&query, &kept, BACK).await.unwrap();
         assert_eq!(names, expected);
     }
-    *fake.claims.lock() = claims("of another sign-in");
+    *fake.claims.lock() = claims("of another login");
     let refused = provider.end(&query, &kept, BACK).await.unwrap_err();
-    assert!(refused.to_string().contains("another sign-in"), "{refused}");
+    assert!(refused.to_string().contains("another login"), "{refused}");
     for (query, kept) in [
         ("code=abc&state=x", kept.as_str()),
         (&query, ""),
