@@ -18,23 +18,20 @@ static NAME: OnceLock<&str> = OnceLock::new();
 pub(crate) const FIRST_STEPS: [(&str, &str); 3] = [
     (
         "playground",
-        "Try a swarm: three hosts on this machine, serving a web page",
+        "Start a demo swarm of three hosts on this machine, serving a web page",
     ),
     (
         "daemon",
-        "Run the engine of this host, which all other commands talk to",
+        "Run the daemon, which all other commands connect to",
     ),
     (
         "swarm init",
-        "Make this host the first of a swarm, and show how others join",
+        "Create a swarm on this host, and print the command to join it",
     ),
 ];
 
 /// Another role of the program that is not in the grammar.
-pub(crate) const OCI_COMMAND: (&str, &str) = (
-    "oci",
-    "Run containers as an OCI runtime does, in the place of runc",
-);
+pub(crate) const OCI_COMMAND: (&str, &str) = ("oci", "Run as an OCI runtime, in place of runc");
 
 /// Takes the name from the first word of the command line.
 pub(crate) fn set_name(program: &str) {

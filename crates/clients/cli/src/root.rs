@@ -220,7 +220,7 @@ async fn overview(root: &Matches, all: &[Command], flags: &[Flag]) -> String {
         ("Commands", other),
     ];
     if program::is_skep() {
-        sections.insert(0, ("To Begin With, as root", FIRST_STEPS.to_vec()));
+        sections.insert(0, ("Getting Started (as root)", FIRST_STEPS.to_vec()));
     }
     root_help(&sections, flags)
 }

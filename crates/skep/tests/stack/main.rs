@@ -271,7 +271,7 @@ fn bad_contents_are_taken_back(site: &Site) {
         .refused();
     assert!(refused.contains("service s_web: "), "{refused}");
     assert!(
-        refused.contains("config s_settings stays as it was"),
+        refused.contains("config s_settings was not changed"),
         "{refused}"
     );
     eventually("the old content is back", || {

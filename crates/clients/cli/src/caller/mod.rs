@@ -71,7 +71,7 @@ pub(crate) fn working_dir() -> io::Result<PathBuf> {
 fn refuse_if_hidden() -> io::Result<()> {
     match is_hidden() {
         true => Err(io::Error::other(
-            "a stack file that is deployed from a dashboard of managers cannot name files beside it",
+            "a stack file deployed from a manager's dashboard cannot name files",
         )),
         false => Ok(()),
     }

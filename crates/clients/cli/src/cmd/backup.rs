@@ -23,7 +23,7 @@ pub(super) const COMMANDS: &[Command] = &[
         path: "swarm backup",
         aliases: &[],
         usage: "[OPTIONS] FILE",
-        about: "Write everything that the swarm's managers know into a sealed file",
+        about: "Back up the swarm's state to an encrypted file",
         arity: Arity::Exactly(1),
         stops_at_argument: false,
         flags: "--key string\n--key-file string\n-q, --quiet",
@@ -33,7 +33,7 @@ pub(super) const COMMANDS: &[Command] = &[
         path: "swarm restore",
         aliases: &[],
         usage: "[OPTIONS] FILE",
-        about: "Make a swarm of this one manager out of a backup",
+        about: "Restore a swarm from a backup, with this node as its only manager",
         arity: Arity::Exactly(1),
         stops_at_argument: false,
         flags: "
@@ -62,7 +62,7 @@ async fn backup(context: &Context, matches: &Matches) -> Result<(), CliError> {
     let path = PathBuf::from(&matches.args()[0]);
     if path.exists() {
         return Err(CliError::new(format!(
-            "{}: file exists: a backup does not replace another",
+            "{}: file exists: refusing to overwrite it",
             path.display()
         )));
     }
@@ -88,19 +88,19 @@ async fn backup(context: &Context, matches: &Matches) -> Result<(), CliError> {
         }
         return Ok(());
     }
-    println!("Backup of the swarm: {} ({bytes} bytes)", path.display());
+    println!("Swarm backup written to {} ({bytes} bytes)", path.display());
     match made {
         Some(made) => println!(
-            "\nIt is sealed with this key, without which it cannot be restored. Keep it somewhere \
-             else than the file:\n\n    {made}\n"
+            "\nThe backup is encrypted with this key and cannot be restored without it. Store the key \
+             separately from the file:\n\n    {made}\n"
         ),
-        None if key.is_empty() => println!("It is sealed with the swarm's unlock key."),
+        None if key.is_empty() => println!("The backup is encrypted with the swarm's unlock key."),
         None => {}
     }
     let missing = volumes_without_backup(context).await?;
     if !missing.is_empty() {
         println!(
-            "\nVolumes are not in it. These have no backup of their own (see `volume backup`): {}",
+            "\nThe backup does not include volumes. These volumes have no backup (see `volume backup`): {}",
             missing.join(", ")
         );
     }
@@ -152,8 +152,8 @@ async fn restore(context: &Context, matches: &Matches) -> Result<(), CliError> {
     let key = backup_key(matches)?;
     if key.is_empty() {
         return Err(CliError::new(
-            "a backup is opened with the key that `swarm backup` printed, or the swarm's unlock \
-             key: give it with --key or --key-file",
+            "the backup needs the key that `swarm backup` printed, or the swarm's unlock \
+             key: pass it with --key or --key-file",
         ));
     }
     let file = fs::read(path).map_err(|error| CliError::new(format!("read {path}: {error}")))?;
@@ -179,7 +179,7 @@ async fn restore(context: &Context, matches: &Matches) -> Result<(), CliError> {
     let node = info["Swarm"]["NodeID"].as_str().unwrap_or_default();
     println!("Swarm restored: current node ({node}) is now its only manager.");
     println!(
-        "\nWorkers come back by themselves where this manager has the address of one they know.\n\
+        "\nWorkers reconnect automatically if this manager has the address of a previous manager.\n\
          The old managers were removed: make them leave (`swarm leave --force`) and join again."
     );
     Ok(())

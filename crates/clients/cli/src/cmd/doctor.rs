@@ -23,7 +23,7 @@ pub(super) const COMMANDS: &[Command] = &[
         path: "swarm doctor",
         aliases: &[],
         usage: "[OPTIONS]",
-        about: "Look at everything that the swarm needs, and explain what is wrong",
+        about: "Run diagnostics on the swarm and explain any problems",
         arity: Arity::None,
         stops_at_argument: false,
         flags: "-a, --all\n--format string",
@@ -33,7 +33,7 @@ pub(super) const COMMANDS: &[Command] = &[
         path: "swarm move",
         aliases: &[],
         usage: "[OPTIONS]",
-        about: "Give this node other addresses, after its host was moved",
+        about: "Change this node's addresses after the host's IP address has changed",
         arity: Arity::None,
         stops_at_argument: false,
         flags: "--advertise-addr string\n--data-path-addr string\n--listen-addr node-addr",
@@ -43,7 +43,7 @@ pub(super) const COMMANDS: &[Command] = &[
         path: "debug dump",
         aliases: &[],
         usage: "FILE",
-        about: "Write this daemon's state, logs and figures into a tar, without secrets",
+        about: "Write the daemon's state, logs and metrics to a tar archive, without secrets",
         arity: Arity::Exactly(1),
         stops_at_argument: false,
         flags: "",
@@ -63,7 +63,7 @@ async fn move_node(context: &Context, matches: &Matches) -> Result<(), CliError>
         "ListenAddr": listen,
     });
     context.client.post("/swarm/move", &addresses).await?;
-    println!("This node has moved.");
+    println!("Node addresses updated.");
     Ok(())
 }
 
@@ -77,7 +77,7 @@ async fn doctor(context: &Context, matches: &Matches) -> Result<(), CliError> {
         }
         other => {
             return Err(CliError::new(format!(
-                "invalid --format {other:?}: only json is known"
+                "invalid --format {other:?}: only json is supported"
             )));
         }
     }
@@ -114,10 +114,7 @@ async fn doctor(context: &Context, matches: &Matches) -> Result<(), CliError> {
         .iter()
         .filter(|f| text(f, "/Level") == "ok")
         .count();
-    println!(
-        "\n{good} of {} checks are as they should be.",
-        findings.len()
-    );
+    println!("\n{good} of {} checks passed.", findings.len());
     verdict(&found)
 }
 
@@ -152,7 +149,7 @@ async fn dump(context: &Context, matches: &Matches) -> Result<(), CliError> {
         }
     }
     println!(
-        "Dump of the daemon: {path}. Secrets, keys, tokens and values of environment variables are left out."
+        "Debug dump written to {path}. It excludes secrets, keys, tokens and the values of environment variables."
     );
     Ok(())
 }

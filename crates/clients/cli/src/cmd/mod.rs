@@ -40,7 +40,7 @@ pub(crate) const GROUPS: &[(&str, &str)] = &[
     ("config", "Manage Swarm configs"),
     ("container", "Manage containers"),
     ("context", "Manage contexts"),
-    ("debug", "Look into a trouble with the daemon"),
+    ("debug", "Troubleshoot the daemon"),
     ("image", "Manage images"),
     ("network", "Manage networks"),
     ("node", "Manage Swarm nodes"),

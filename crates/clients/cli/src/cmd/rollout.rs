@@ -178,7 +178,7 @@ impl Rollout<'_> {
             let path = format!("/{}s/{}", self.kind, version.id());
             match self.context.client.delete(&path).await {
                 Ok(_) => errors.push(CliError::new(format!(
-                    "{} {} stays as it was",
+                    "{} {} was not changed",
                     self.kind, self.name
                 ))),
                 Err(error) => errors.push(error),

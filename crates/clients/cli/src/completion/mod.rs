@@ -179,7 +179,7 @@ fn flags(path: &str, known: &[Flag], partial: &str) -> Answer {
     let mut lines = Vec::new();
     for flag in shown {
         let about = match flag.name {
-            "help" => "Show how it is used",
+            "help" => "Print usage",
             name => description(path, name).unwrap_or_default(),
         };
         lines.push((format!("--{}", flag.name), about.to_owned()));

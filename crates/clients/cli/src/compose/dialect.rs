@@ -140,7 +140,7 @@ impl Dialect {
     }
 }
 
-pub(super) const BUILD_ADVICE: &str = "A stack builds no images: build them first with 'docker compose build --push', so that every node can pull them.";
+pub(super) const BUILD_ADVICE: &str = "Deploying a stack does not build images: build them first with 'docker compose build --push', so that every node can pull them.";
 
 fn is_set(service: &Value, key: &str) -> bool {
     service.get(key).is_some()
@@ -167,7 +167,7 @@ pub(super) fn version(file: &Value) -> Result<String, CliError> {
         Some(minor) if minor <= NEWEST_MINOR => Ok(given),
         _ => {
             let hint = match program::is_skep() && given.starts_with('2') {
-                true => "\n(leave out \"version\", or say --dialect compose)",
+                true => "\n(leave out \"version\", or use --dialect compose)",
                 false => "",
             };
             Err(CliError::new(format!(

@@ -184,7 +184,7 @@ fn parse_value(text: &str, lookup: Lookup<'_>, budget: &Budget) -> Result<String
     };
     let behind = text[end + 1..].trim_start();
     if !behind.is_empty() && !behind.starts_with('#') {
-        return Err(format!("{behind:?} stands behind the quoted value"));
+        return Err(format!("unexpected {behind:?} after the quoted value"));
     }
     match quote {
         '"' => substitute_all(&unescaped(&text[1..end]), lookup, budget),
@@ -278,7 +278,7 @@ mod tests {
             ("A+=1", "unexpected character in variable name \"A+\""),
             ("A=\"x", "unterminated quoted value"),
             (r"A='\'", "unterminated quoted value"),
-            ("A='a' 'b'", "\"'b'\" stands behind the quoted value"),
+            ("A='a' 'b'", "unexpected \"'b'\" after the quoted value"),
             ("A=${B", "invalid variable in \"${B\""),
             ("A=${B:?no}", "required variable B is missing a value: no"),
         ] {

@@ -244,7 +244,7 @@ pub(super) fn replace_bridges(file: &mut Value) -> Vec<String> {
             options.retain(|key, _| !key.starts_with("com.docker.network.bridge."));
         }
         lines.push(format!(
-            "The network {name:?} is an overlay network: services of a swarm cannot have a bridge."
+            "The network {name:?} is an overlay network: swarm services cannot use a bridge network."
         ));
     }
     lines

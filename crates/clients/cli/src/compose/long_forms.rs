@@ -151,7 +151,7 @@ fn long_volume(volume: &Value, dir: &Path, dialect: Dialect) -> Result<Value, Cl
         }
         if caller::is_hidden() && !is_absolute(&source) {
             return Err(CliError::new(format!(
-                "bind mount {source}: a stack that is deployed here has no directory of its own: use an absolute path"
+                "bind mount {source}: a stack deployed from the dashboard has no base directory: use an absolute path"
             )));
         }
         long["source"] = absolute(&source, dir).into();

@@ -71,8 +71,8 @@ pub fn group_help(group: &str, about: &str, commands: &[&Command]) -> String {
 
 const ABOUT: &str = "Containers, images and swarms on one host and on many";
 const SKEP_ABOUT: &str = "\
-skep runs containers, on one host and on a swarm of many. Docker's commands, stack files
-and API hold here; called by the name docker, this program is Docker's command line.";
+skep runs containers, on one host and on a swarm of many. It supports Docker's commands,
+stack files and API. Invoked as docker, it behaves exactly like the Docker CLI.";
 
 pub(crate) fn program_about() -> &'static str {
     match program::is_skep() {

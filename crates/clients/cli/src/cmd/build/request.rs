@@ -16,19 +16,37 @@ use crate::opts::fields;
 
 /// Flags that only the classic builder had, and what to use instead.
 const UNSUPPORTED_FLAGS: [(&str, &str); 10] = [
-    (
-        "squash",
-        "begin a last stage with FROM scratch and copy into it",
-    ),
+    ("squash", "add a final FROM scratch stage and copy into it"),
     ("security-opt", "use RUN --security=insecure with --allow"),
-    ("memory", "put a limit on the group of --cgroup-parent"),
-    ("memory-swap", "put a limit on the group of --cgroup-parent"),
-    ("cpu-period", "put a limit on the group of --cgroup-parent"),
-    ("cpu-quota", "put a limit on the group of --cgroup-parent"),
-    ("cpu-shares", "put a limit on the group of --cgroup-parent"),
-    ("cpuset-cpus", "put a limit on the group of --cgroup-parent"),
-    ("cpuset-mems", "put a limit on the group of --cgroup-parent"),
-    ("isolation", "there is one kind on Linux"),
+    (
+        "memory",
+        "set the limit on the cgroup given by --cgroup-parent",
+    ),
+    (
+        "memory-swap",
+        "set the limit on the cgroup given by --cgroup-parent",
+    ),
+    (
+        "cpu-period",
+        "set the limit on the cgroup given by --cgroup-parent",
+    ),
+    (
+        "cpu-quota",
+        "set the limit on the cgroup given by --cgroup-parent",
+    ),
+    (
+        "cpu-shares",
+        "set the limit on the cgroup given by --cgroup-parent",
+    ),
+    (
+        "cpuset-cpus",
+        "set the limit on the cgroup given by --cgroup-parent",
+    ),
+    (
+        "cpuset-mems",
+        "set the limit on the cgroup given by --cgroup-parent",
+    ),
+    ("isolation", "Linux has only one isolation mode"),
 ];
 
 pub(super) fn solve_request(
@@ -157,7 +175,7 @@ fn caches(given: &[String]) -> Result<Vec<CacheOptionsEntry>, CliError> {
             .unwrap_or_else(|| "registry".to_owned());
         if r#type == "local" {
             return Err(CliError::new(
-                "a cache in a folder is not supported by this command: use docker buildx, or type=registry",
+                "a local cache directory is not supported by this command: use docker buildx, or type=registry",
             ));
         }
         Ok(CacheOptionsEntry { r#type, attrs })

@@ -43,7 +43,7 @@ pub(super) async fn build(context: &Context, matches: &Matches) -> Result<(), Cl
         solved = solved => solved?,
         lost = served => {
             lost?;
-            return Err(CliError::new("the daemon ended the build"));
+            return Err(CliError::new("the daemon closed the build stream"));
         }
     };
     print_result(matches, &attributes)
@@ -68,7 +68,7 @@ async fn serve(
         .upgrade("/session", PROTOCOL, &headers, empty())
         .await?;
     let served = connection::serve(io, session.routes(outputs.targets)).await;
-    served.map_err(|error| CliError::new(format!("session of the build: {error}")))
+    served.map_err(|error| CliError::new(format!("build session failed: {error}")))
 }
 
 /// Runs the build and shows its progress. Returns what the exporters answered.

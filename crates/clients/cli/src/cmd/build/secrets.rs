@@ -86,7 +86,7 @@ pub(super) fn ssh_agents(given: &[String]) -> Result<BTreeMap<String, PathBuf>, 
         let is_socket = std::fs::metadata(&socket).is_ok_and(|it| it.file_type().is_socket());
         if !is_socket {
             return Err(CliError::new(format!(
-                "{socket} is no socket of an SSH agent: add keys to one with ssh-add"
+                "{socket} is not an SSH agent socket: add the keys to an agent with ssh-add"
             )));
         }
         let id = if id.is_empty() { "default" } else { id };

@@ -221,7 +221,7 @@ impl Upload for Session {
             .lock()
             .unwrap_or_else(|poisoned| poisoned.into_inner())
             .take();
-        let head = head.ok_or_else(|| Status::not_found("there is no such upload"))?;
+        let head = head.ok_or_else(|| Status::not_found("no such upload"))?;
         let pieces = chunks(tokio::io::stdin(), head);
         let messages = pieces.map(|data| Ok(upload::BytesMessage { data: data? }));
         Ok(Response::new(messages.boxed()))

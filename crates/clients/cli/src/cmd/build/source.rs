@@ -178,7 +178,7 @@ impl BuildSource {
                 .filter(|path| path.is_dir());
             let path = path.ok_or_else(|| {
                 CliError::new(format!(
-                    "failed to get build context path {value}: no such folder"
+                    "failed to get build context path {value}: no such directory"
                 ))
             })?;
             self.set_attribute(&key, &format!("local:{name}"));
@@ -191,7 +191,7 @@ impl BuildSource {
 fn read_head() -> Result<Vec<u8>, CliError> {
     let input = std::io::stdin();
     if input.is_terminal() {
-        eprintln!("Reading the Dockerfile from the terminal: end it with Ctrl-D.");
+        eprintln!("Reading the Dockerfile from the terminal. Press Ctrl-D to finish.");
     }
     let mut head = Vec::with_capacity(HEAD_BYTES);
     let limit = u64::try_from(HEAD_BYTES).unwrap_or(u64::MAX);

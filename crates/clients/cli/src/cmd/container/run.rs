@@ -152,7 +152,7 @@ async fn wait_for(
         match answers.next().await {
             Some(answer) => exit_code(&answer?),
             None => Err(CliError::new(
-                "the daemon did not say how the container ended",
+                "the daemon did not report the container's exit status",
             )),
         }
     })

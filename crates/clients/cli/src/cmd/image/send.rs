@@ -58,7 +58,7 @@ pub(super) async fn push_to(
     // One of the two is dockerd.
     let image = image.familiar();
     out.print(&format!(
-        "Sending all of {image}: only skep tells which layers it has\n"
+        "Sending all layers of {image}: only skep daemons report which layers they have\n"
     ));
     whole(context, &there, &image, quiet).await
 }

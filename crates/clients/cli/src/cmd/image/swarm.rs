@@ -57,7 +57,7 @@ async fn ask_all(
         asked.push(async move {
             let path = format!("/nodes/{}/engine{path}", escape(&node.id));
             let answer = client.json(method, &path, None);
-            let late = || CliError::new("it does not answer");
+            let late = || CliError::new("the node did not respond");
             let answer = tokio::time::timeout(limit, answer).await;
             (node, answer.unwrap_or_else(|_| Err(late())))
         });
@@ -163,7 +163,7 @@ pub(super) async fn rm(context: &Context, matches: &Matches) -> Result<(), CliEr
         }
         match (errors.is_empty(), is_found) {
             (true, true) => Ok(()),
-            (true, false) => Err(CliError::new(format!("No node has an image {name}"))),
+            (true, false) => Err(CliError::new(format!("No node has the image {name}"))),
             (false, _) => Err(CliError::new(errors.join("\n"))),
         }
     })

@@ -61,7 +61,9 @@ pub(super) async fn push(context: &Context, matches: &Matches) -> Result<(), Cli
     }
     if let Some(host) = host {
         if let Some(flag) = ["all-tags", "platform"].iter().find(|it| matches.given(it)) {
-            let why = format!("--{flag} is for registries: a daemon gets one image, as it is here");
+            let why = format!(
+                "--{flag} is only supported for registries: a daemon receives one image, unchanged"
+            );
             return Err(CliError::new(why));
         }
         return push_to(context, host, &reference.or_latest(), quiet).await;

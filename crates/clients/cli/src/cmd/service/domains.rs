@@ -26,17 +26,17 @@ fn describe(names: &Value) -> String {
     for route in names["Places"].as_array().into_iter().flatten() {
         let certificate = match (text(route, "/Certificate"), text(route, "/Expires")) {
             ("", _) => String::new(),
-            ("skep", "") => " (certificate made by the swarm)".to_owned(),
-            (issuer, end) => format!(" (certificate of {issuer} until {end})"),
+            ("skep", "") => " (self-signed certificate)".to_owned(),
+            (issuer, end) => format!(" (certificate issued by {issuer}, expires {end})"),
         };
         out.push_str(&format!(" {}{certificate}\n", text(route, "/Address")));
     }
     if !out.is_empty() {
-        out.insert_str(0, "Names:\n");
+        out.insert_str(0, "Domains:\n");
     }
     match text(names, "/Trouble") {
         "" => out,
-        error => format!("{out}Names are not served as asked:\n {error}\n"),
+        error => format!("{out}Routing error:\n {error}\n"),
     }
 }
 
@@ -56,9 +56,9 @@ mod tests {
             ],
             "Trouble": "no certificate",
         });
-        let expected = "Names:\n https://a.test (certificate made by the swarm)\n \
-            https://a.example.com (certificate of X until 2027-01-01T00:00:00Z)\n http://b.test\n\
-            Names are not served as asked:\n no certificate\n";
+        let expected = "Domains:\n https://a.test (self-signed certificate)\n \
+            https://a.example.com (certificate issued by X, expires 2027-01-01T00:00:00Z)\n http://b.test\n\
+            Routing error:\n no certificate\n";
         assert_eq!(describe(&names), expected);
     }
 }

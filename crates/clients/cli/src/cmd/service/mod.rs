@@ -101,7 +101,7 @@ pub(super) const COMMANDS: &[Command] = &[
         path: "service rebalance",
         aliases: &[],
         usage: "[OPTIONS] SERVICE [SERVICE...]",
-        about: "Spread the tasks of services over the nodes that there are now",
+        about: "Redistribute the tasks of services across the available nodes",
         arity: Arity::AtLeast(1),
         stops_at_argument: false,
         flags: "-d, --detach\n-q, --quiet",

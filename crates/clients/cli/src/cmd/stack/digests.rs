@@ -29,7 +29,7 @@ pub(super) async fn of_images(
         let image = text(spec, "/TaskTemplate/ContainerSpec/Image");
         images.insert(image, service_auth_header(context, image, with_auth)?);
     }
-    context.report("Asking the registries which versions of the images are the newest");
+    context.report("Resolving image digests");
     let asked = images.into_iter().map(|(image, auth)| async move {
         let answer = tokio::time::timeout(timeout, pinned_image(context, image, &auth)).await;
         (image.to_owned(), answer.unwrap_or_default())

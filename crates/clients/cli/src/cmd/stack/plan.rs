@@ -146,7 +146,7 @@ async fn file(context: &Context, kind: &'static str, body: &Value) -> Result<Cha
         return Ok(change("create", kind, name, ""));
     };
     if kind == "secret" {
-        let why = "unless its content changed, which only the deployment can tell";
+        let why = "unless its content changed, which a dry run cannot detect";
         return Ok(change("keep", kind, name, why));
     }
     if known.object["Spec"]["Data"] == body["Data"] {

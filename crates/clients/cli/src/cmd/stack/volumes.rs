@@ -58,7 +58,7 @@ async fn update(
     body: &Value,
 ) -> Result<(), CliError> {
     if !known["ClusterVolume"].is_object() {
-        return Err(CliError::new("a volume of this host has the same name"));
+        return Err(CliError::new("a local volume with the same name exists"));
     }
     let Some(spec) = changed_spec(known, body) else {
         return Ok(());

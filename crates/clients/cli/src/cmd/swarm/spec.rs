@@ -64,11 +64,11 @@ pub(super) fn set_front(spec: &mut Value, matches: &Matches) -> Result<(), CliEr
         };
         let (is_right, wanted) = match flag {
             "acme-server" => {
-                let wanted = "want the address of an ACME directory, or off";
+                let wanted = "must be the URL of an ACME directory, or off";
                 (is_address(value) || value == "off", wanted)
             }
             "acme-dns" => {
-                let wanted = "want an address, or the whole path of a program on the managers";
+                let wanted = "must be a URL, or the absolute path of a program on the managers";
                 (is_address(value) || value.starts_with('/'), wanted)
             }
             _ => (true, ""),
@@ -104,7 +104,7 @@ pub(super) fn set_webhook(spec: &mut Value, address: &str) -> Result<(), CliErro
             return Err(refused(
                 "webhook",
                 address,
-                "want an address that begins with https://",
+                "must be a URL that begins with https:// or http://",
             ));
         }
     }

@@ -36,7 +36,7 @@ pub(in crate::cmd) const COMMANDS: &[Command] = &[
     command(
         "volume backup",
         &[],
-        "[OPTIONS] VOLUME [PLACE]",
+        "[OPTIONS] VOLUME [REPOSITORY]",
         "Back up a volume",
         Arity::Between(1, 2),
         "--password-file string\n-q, --quiet",
@@ -45,7 +45,7 @@ pub(in crate::cmd) const COMMANDS: &[Command] = &[
     command(
         "volume backups",
         &[],
-        "[OPTIONS] [PLACE]",
+        "[OPTIONS] [REPOSITORY]",
         "List backups of volumes",
         Arity::AtMost(1),
         "--format string\n--no-trunc\n--password-file string\n-q, --quiet\n--volume string",
@@ -54,8 +54,8 @@ pub(in crate::cmd) const COMMANDS: &[Command] = &[
     command(
         "volume restore",
         &[],
-        "[OPTIONS] VOLUME [PLACE]",
-        "Restore a volume, or a part of it, from a backup",
+        "[OPTIONS] VOLUME [REPOSITORY]",
+        "Restore a volume, or part of it, from a backup",
         Arity::Between(1, 2),
         "
 -f, --force
@@ -91,7 +91,7 @@ impl Credentials {
         let is_asked = !found.contains_key(PASSWORD) && !repository.is_empty();
         let is_typed = is_asked && std::io::stdin().is_terminal();
         if is_typed {
-            let password = prompt("Password of the backups: ", Echo::Off)?;
+            let password = prompt("Repository password: ", Echo::Off)?;
             found.insert(PASSWORD.to_owned(), password.into());
         }
         Ok(Self { found, is_typed })
@@ -104,8 +104,8 @@ impl Credentials {
             && list(context, repository, self)
                 .await
                 .is_err_and(|it| is_new(&it));
-        if is_new && self.found[PASSWORD] != prompt("The same again: ", Echo::Off)? {
-            return Err(CliError::new("these are different passwords"));
+        if is_new && self.found[PASSWORD] != prompt("Confirm password: ", Echo::Off)? {
+            return Err(CliError::new("the passwords do not match"));
         }
         Ok(())
     }
@@ -123,7 +123,7 @@ fn read_password(path: &str) -> Result<String, CliError> {
     };
     read.map_err(|error| CliError::new(format!("read {path}: {error}")))?;
     match text.trim_end_matches(['\r', '\n']) {
-        "" => Err(CliError::new(format!("{path} has no password"))),
+        "" => Err(CliError::new(format!("password file {path} is empty"))),
         password => Ok(password.to_owned()),
     }
 }

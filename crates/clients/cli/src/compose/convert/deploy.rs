@@ -188,7 +188,7 @@ fn swap(service: &Value, converted: &mut Value) -> Result<(), CliError> {
         let memory = converted["Limits"]["MemoryBytes"].as_i64().unwrap_or(0);
         if memory == 0 || both < memory {
             return Err(CliError::new(
-                "memswap_limit: must be as large as a memory limit at least",
+                "memswap_limit: requires a memory limit, and must not be less than it",
             ));
         }
         converted["SwapBytes"] = (both - memory).into();

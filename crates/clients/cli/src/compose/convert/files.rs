@@ -22,7 +22,7 @@ pub(super) fn files(
         let driver = entry["driver"].as_str().unwrap_or_default();
         if driver.is_empty() && entry["driver_opts"].is_object() {
             return Err(CliError::new(format!(
-                "{kind} {key}: \"driver_opts\" are for a \"driver\", and none is named"
+                "{kind} {key}: \"driver_opts\" requires a \"driver\""
             )));
         }
         if driver.is_empty() {

@@ -61,7 +61,7 @@ pub(super) fn check_same_version(sources: &[Source]) -> Result<(), CliError> {
 fn check_images(services: &Map<String, Value>) -> Result<(), CliError> {
     if let Some((name, _)) = services.iter().find(|(_, s)| !s["provider"].is_null()) {
         return Err(CliError::new(format!(
-            "services.{name}.provider: a swarm has no external providers of services"
+            "services.{name}.provider: service providers are not supported in a swarm"
         )));
     }
     let without =
@@ -69,7 +69,10 @@ fn check_images(services: &Map<String, Value>) -> Result<(), CliError> {
     match services.iter().find(without) {
         Some((name, service)) => {
             let hint = match program::is_skep() && !service["build"].is_null() {
-                true => format!("\nName one beside 'build'. {}", dialect::BUILD_ADVICE),
+                true => format!(
+                    "\nSet 'image' as well as 'build'. {}",
+                    dialect::BUILD_ADVICE
+                ),
                 false => String::new(),
             };
             Err(CliError::new(format!(

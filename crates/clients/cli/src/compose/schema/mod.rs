@@ -209,7 +209,7 @@ fn with_dialect_hint(mut error: CliError, dialect: Dialect) -> CliError {
     let is_compose = compose::SECTIONS[0].1.iter().any(|(name, _)| *name == key);
     if dialect != Dialect::Compose && is_compose && !error.message.contains('\n') {
         error.message.push_str(&format!(
-            "\n(\"{key}\" is of the Compose Specification: leave out \"version\", or say --dialect compose)"
+            "\n(\"{key}\" belongs to the Compose Specification: leave out \"version\", or use --dialect compose)"
         ));
     }
     error
@@ -224,7 +224,7 @@ fn unknown<'a>(at: &str, key: &str, known: impl IntoIterator<Item = &'a str>) ->
         .map(|near| format!("\nDid you mean \"{near}\"?"))
         .unwrap_or_default();
     let odd = key.chars().find_map(encoding::odd_space);
-    let odd = odd.map_or(String::new(), |name| format!("\n(it has {name} in it)"));
+    let odd = odd.map_or(String::new(), |name| format!("\n(it contains {name})"));
     CliError::new(format!(
         "{at} Additional property {key} is not allowed{hint}{odd}"
     ))

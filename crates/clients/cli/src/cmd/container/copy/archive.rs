@@ -29,7 +29,10 @@ pub(super) fn unpack(
         entry.set_preserve_mtime(true);
         let path = entry.path()?.into_owned();
         let rest = below(&path, name).ok_or_else(|| {
-            CliError::new(format!("the archive leaves its place: {}", path.display()))
+            CliError::new(format!(
+                "archive entry is outside the destination: {}",
+                path.display()
+            ))
         })?;
         let place = if rest.as_os_str().is_empty() {
             root.to_owned()
@@ -49,7 +52,7 @@ pub(super) fn unpack(
                     .unwrap_or_default();
                 let target = below(&target, name).ok_or_else(|| {
                     CliError::new(format!(
-                        "the archive links out of its place: {}",
+                        "archive link points outside the destination: {}",
                         path.display()
                     ))
                 })?;
@@ -92,7 +95,7 @@ fn check_parents(root: &Path, rest: &Path) -> Result<(), CliError> {
         place.push(part);
         if std::fs::symlink_metadata(&place).is_ok_and(|found| found.is_symlink()) {
             return Err(CliError::new(format!(
-                "the archive writes through a link: {}",
+                "archive entry would be written through a symlink: {}",
                 place.display()
             )));
         }
@@ -183,6 +186,6 @@ mod tests {
             false,
             false,
         );
-        assert!(refused.unwrap_err().message.contains("through a link"));
+        assert!(refused.unwrap_err().message.contains("through a symlink"));
     }
 }

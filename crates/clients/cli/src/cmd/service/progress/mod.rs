@@ -148,7 +148,7 @@ impl ProgressView {
         let why = self
             .why
             .as_ref()
-            .map(|why| format!("\nThe last task: {why}"));
+            .map(|why| format!("\nLast task error: {why}"));
         CliError::new(format!("{what}: {message}{}", why.unwrap_or_default()))
     }
 
