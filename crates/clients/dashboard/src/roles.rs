@@ -5,41 +5,46 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
-/// What somebody may do; each may do what the ones before may.
+/// A user's role. Each role has all permissions of the roles before it.
+///
+/// Roles are shown as `viewer`, `operator` and `admin`. They are stored and sent as `looks`, `operates` and
+/// `administers`, which all releases understand. Both spellings are accepted as input.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
 pub enum Role {
-    /// Sees everything but keys and files, and changes nothing.
+    /// Has read-only access to everything except keys and files.
+    #[serde(rename = "looks", alias = "viewer")]
     Looks,
-    /// Runs services, stacks, containers and what they need. Whoever can run a container can do with its
-    /// host what they like, as with Docker.
+    /// Manages services, stacks, containers and their resources. As with Docker, running a container gives full
+    /// control of its host.
+    #[serde(rename = "operates", alias = "operator")]
     Operates,
-    /// Everything: nodes, the swarm itself, people.
+    /// Has full access, including nodes, swarm settings and users.
+    #[serde(rename = "administers", alias = "admin")]
     Administers,
 }
 
-/// The word for it, and why another word is none.
 impl FromStr for Role {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         match text {
-            "looks" => Ok(Self::Looks),
-            "operates" => Ok(Self::Operates),
-            "administers" => Ok(Self::Administers),
+            "viewer" | "looks" => Ok(Self::Looks),
+            "operator" | "operates" => Ok(Self::Operates),
+            "admin" | "administers" => Ok(Self::Administers),
             other => Err(format!(
-                "{other:?} is no role: want looks, operates or administers"
+                "invalid role {other:?}: must be viewer, operator or admin"
             )),
         }
     }
 }
 
+/// The name that users see.
 impl fmt::Display for Role {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Self::Looks => "looks",
-            Self::Operates => "operates",
-            Self::Administers => "administers",
+            Self::Looks => "viewer",
+            Self::Operates => "operator",
+            Self::Administers => "admin",
         })
     }
 }
@@ -77,5 +82,21 @@ mod tests {
         }
         assert!(Looks < Operates && Operates < Administers);
         assert!("root".parse::<Role>().is_err());
+    }
+
+    #[test]
+    fn both_spellings_are_accepted_and_the_released_one_is_stored() {
+        for (role, shown, stored) in [
+            (Looks, "viewer", "looks"),
+            (Operates, "operator", "operates"),
+            (Administers, "admin", "administers"),
+        ] {
+            assert_eq!(role.to_string(), shown);
+            assert_eq!(serde_json::json!(role), stored);
+            for name in [shown, stored] {
+                assert_eq!(name.parse(), Ok(role));
+                assert_eq!(serde_json::from_value::<Role>(name.into()).unwrap(), role);
+            }
+        }
     }
 }

@@ -286,7 +286,7 @@ async fn an_operator_changes_neither_users_nor_registry_accounts() {
         ),
     ] {
         for sent in spellings(path) {
-            let got = fixture.send("operates", method, &sent, &body).await;
+            let got = fixture.send("operator", method, &sent, &body).await;
             assert_eq!(got, (403, vec![]), "{method} {sent} {body}");
         }
     }
