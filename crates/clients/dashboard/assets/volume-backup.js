@@ -83,7 +83,7 @@ async function openRestore(volume, engine) {
     ],
     command: () => {
       const part = ui.path ? ` --path ${shellQuote(ui.path)}` : "";
-      return `skep volume restore --to ${ui.moment.slice(0, 8)}${part} ${volume.Name}`;
+      return `skep volume restore --at ${ui.moment.slice(0, 8)}${part} ${volume.Name}`;
     },
     act: async () => {
       await follow(`${engine}/volumes/${encodeURIComponent(volume.Name)}/restore?${query()}`);

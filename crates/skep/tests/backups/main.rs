@@ -122,7 +122,7 @@ fn a_volume_comes_back_on_another_host_as_it_was_at_any_moment() {
 
     two.skep(&["volume", "restore", "data"]).ok();
     assert_eq!(read(two, "conf/app"), "second");
-    two.skep(&["volume", "restore", "--to", &first[..8], "data"])
+    two.skep(&["volume", "restore", "--at", &first[..8], "data"])
         .ok();
     assert_eq!(read(two, "conf/app"), "first");
     assert!(!content(two, "data").join("new").exists());

@@ -58,13 +58,14 @@ pub(in crate::cmd) const COMMANDS: &[Command] = &[
         "Restore a volume, or part of it, from a backup",
         Arity::Between(1, 2),
         "
+--at string
 -f, --force
 --from string
 --host string
 --password-file string
 --path string
 -q, --quiet
---to string",
+--to string @as:at",
         |c, m| Box::pin(restore(c, m)),
     ),
 ];
@@ -166,7 +167,7 @@ async fn back_up(context: &Context, matches: &Matches) -> Result<(), CliError> {
 
 async fn restore(context: &Context, matches: &Matches) -> Result<(), CliError> {
     let (volume, repository) = (matches.arg(0), matches.arg(1));
-    let moment = match matches.text("to") {
+    let moment = match matches.text("at") {
         "" => String::new(),
         // An id, or a time.
         text => moment(text).unwrap_or_else(|| text.to_owned()),
