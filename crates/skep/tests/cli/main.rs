@@ -9,6 +9,7 @@
 mod fake;
 mod own_name;
 mod plugins;
+mod reference;
 mod same;
 
 use std::os::unix::process::CommandExt as _;
