@@ -42,7 +42,12 @@ export function button(text, onclick, more = {}) {
   return h("button", { type: "button", class: `button ${kind}`, onclick, ...rest }, text);
 }
 
-const ROLES = ["looks", "operates", "administers"];
+/**
+ * The API value of each role and its display name, from least to most privileged.
+ * @type {{ [role: string]: string }}
+ */
+export const ROLE_NAMES = { looks: "viewer", operates: "operator", administers: "admin" };
+const ROLES = Object.keys(ROLE_NAMES);
 /** What the person in front of the page may do. */
 let role = "looks";
 
@@ -140,7 +145,7 @@ export const emptyMessage = (text, ...more) => h("div", { class: "empty" }, h("p
  * What is said in place of what somebody may not see.
  * @param {string} what @param {"operates" | "administers"} needed
  */
-export const refusal = (what, needed) => emptyMessage(`You may not see ${what}: that needs somebody who ${needed}.`);
+export const refusal = (what, needed) => emptyMessage(`Access to ${what} requires the ${ROLE_NAMES[needed]} role.`);
 
 /**
  * Tabs, each with a link of its own.

@@ -9,12 +9,12 @@ import { copyable, openDialog } from "./dialog.js";
 import { h } from "./dom.js";
 import { redraw } from "./redraw.js";
 import { table } from "./table.js";
-import { badge, button, emptyMessage, formField, isAllowed, refusal, setUi, ui } from "./ui.js";
+import { badge, button, emptyMessage, formField, isAllowed, refusal, ROLE_NAMES, setUi, ui } from "./ui.js";
 
 const ROLE_OPTIONS = [
-  ["looks", "looks: sees everything, changes nothing"],
-  ["operates", "operates: runs services, stacks and containers"],
-  ["administers", "administers: everything, nodes and people too"],
+  ["looks", "viewer: read-only access"],
+  ["operates", "operator: manages services, stacks and containers"],
+  ["administers", "admin: full access, including nodes and users"],
 ];
 
 /** @type {{ users: any[] | null, error: string }} */
@@ -52,7 +52,7 @@ function editUser(user) {
     command: () =>
       user
         ? `skep dashboard user passwd ${user.name}`
-        : `skep dashboard user add --role ${ui.role} ${ui.name || "NAME"}`,
+        : `skep dashboard user add --role ${ROLE_NAMES[ui.role]} ${ui.name || "NAME"}`,
     isReady: () => Boolean(ui.name?.trim()),
     act: async () => {
       await requestJson("POST", "/people", {
@@ -152,7 +152,7 @@ export function usersView(session) {
           by: (row) => row.name,
           cell: (row) => [row.name, row.name === session.name && h("span", { class: "quiet" }, " (you)")],
         },
-        { name: "Role", width: "8rem", by: (row) => row.role, cell: (row) => badge("past", row.role) },
+        { name: "Role", width: "8rem", by: (row) => row.role, cell: (row) => badge("past", ROLE_NAMES[row.role]) },
         {
           name: "Login",
           width: "8rem",
@@ -202,7 +202,7 @@ export function loginPage(session, onLoggedIn) {
     if (!session.people)
       return [
         h("p", null, "There are no users yet. Create one on this host:"),
-        h("p", null, h("code", null, "skep dashboard user add --role administers NAME")),
+        h("p", null, h("code", null, "skep dashboard user add --role admin NAME")),
       ];
     return [
       h(

@@ -23,7 +23,7 @@ pub const COMMANDS: &[Command] = &[
         about: "Create a dashboard user",
         arity: Arity::Exactly(1),
         stops_at_argument: false,
-        flags: "--no-password\n--password-stdin\n--role string=looks",
+        flags: "--no-password\n--password-stdin\n--role string=viewer",
         run: |context, matches| Box::pin(user_commands::add(context, matches)),
     },
     Command {

@@ -23,7 +23,7 @@ impl PageRequest {
         }
         self.audit(what, "refused");
         let message = format!(
-            "{} {}, and this needs somebody who {role}",
+            "permission denied: {} has the {} role, and this requires the {role} role",
             self.identity.name, self.identity.role
         );
         Err(Refusal::new(StatusCode::FORBIDDEN, message))

@@ -22,7 +22,7 @@ pub(crate) async fn add(context: &Context, matches: &Matches) -> Result<(), CliE
         key: None,
     };
     users::add(&context.client, &user).await?;
-    println!("{} may sign in, and {role}.", user.name);
+    println!("User {} created with role {role}.", user.name);
     Ok(())
 }
 

@@ -78,12 +78,12 @@ fn audit_event(method: &Method, asked: &Change) -> String {
         return format!("removed the user {name}");
     }
     let role = asked.role.map(|role| role.to_string());
-    let role = role.map_or_else(String::new, |role| format!(", who {role}"));
+    let role = role.map_or_else(String::new, |role| format!(" with role {role}"));
     match (asked.is_new, asked.is_machine, &asked.password) {
-        (true, true, _) => format!("made a key for the machine {name}{role}"),
-        (true, false, _) => format!("added {name} to the people{role}"),
-        (false, _, Some(_)) => format!("gave {name} a new password{role}"),
-        (false, _, None) => format!("changed what {name} may do{role}"),
+        (true, true, _) => format!("created the API key {name}{role}"),
+        (true, false, _) => format!("created the user {name}{role}"),
+        (false, _, Some(_)) => format!("changed the password of the user {name}{role}"),
+        (false, _, None) => format!("updated the user {name}{role}"),
     }
 }
 

@@ -46,10 +46,14 @@ fn asked(browser: &Browser, path: &str, body: &Value) -> (Value, String) {
 /// The page of a team, by HTTPS: it is there once there is somebody, and keeps to what each may do.
 pub fn a_team(browser: &Browser, site: &Site) {
     let manager = &site.cluster.hosts[0];
-    add_user(manager, "ann", "looks");
+    // One role by its current name, and one by the name of earlier releases.
+    add_user(manager, "ann", "viewer");
     add_user(manager, "bob", "operates");
     let users = manager.skep(&["dashboard", "user", "ls"]).ok();
-    assert!(users.contains("looks"), "{users}");
+    assert!(
+        users.contains("viewer") && users.contains("operator"),
+        "{users}"
+    );
     let address = format!("https://{}:8443/", manager.address);
     eventually("the dashboard is served", || {
         let log = std::fs::read_to_string(manager.dir.join("daemon.log")).unwrap();
@@ -107,19 +111,19 @@ fn as_a_viewer(browser: &Browser) {
     let (status, message) = asked(browser, "/api/containers/prune", &json!({}));
     assert_eq!(status, 403, "{message}");
     assert!(
-        message.contains("ann looks, and this needs somebody who operates"),
+        message.contains("ann has the viewer role, and this requires the operator role"),
         "{message}"
     );
     // Links of others lead to refusals, not to empty pages.
     go(browser, "#/people");
-    browser.see("You may not see people");
+    browser.see("Access to users requires the admin role.");
     browser.click("Containers");
     browser.click("web.");
     browser.see("Metrics");
     let place = browser.run("return location.hash", &[]);
     for (part, refusal) in [("files", "files"), ("terminal", "terminals")] {
         go(browser, &format!("{}/{part}", place.as_str().unwrap()));
-        browser.see(&format!("You may not see {refusal}"));
+        browser.see(&format!("Access to {refusal} requires the operator role."));
     }
 }
 
@@ -235,7 +239,10 @@ fn an_api_key(browser: &Browser, manager: &Host) {
     let (is_done, text) = docker(&["service", "scale", "--detach", "web=3"]);
     assert!(is_done, "{text}");
     let (is_done, text) = docker(&["node", "update", "--availability", "drain", &manager.name]);
-    assert!(!is_done && text.contains("ci operates"), "{text}");
+    assert!(
+        !is_done && text.contains("ci has the operator role"),
+        "{text}"
+    );
     browser.click("Swarm");
     browser.click("Users");
     browser.see("ci scaled web from 4 to 3");
@@ -251,11 +258,13 @@ fn role_changes_apply_at_once(browser: &Browser, manager: &Host) {
         status == 400 && message.contains("carl is the last admin"),
         "{message}"
     );
-    assert_eq!(set("bob", "administers").0, 200);
+    assert_eq!(set("bob", "admin").0, 200);
+    let role = "return fetch('/people').then((answer) => answer.json()).then((all) => all.find((user) => user.name === 'bob').role)";
+    browser.until("the API returns the released name", role, "administers");
     crate::terminal(browser, manager);
     browser.click("Terminal");
     assert_eq!(set("carl", "looks").0, 200);
-    browser.see("You may not see terminals");
+    browser.see("Access to terminals requires the operator role.");
     manager.skep(&["dashboard", "user", "rm", "carl"]).ok();
     browser.see("Log in");
     log_in(browser, "bob", PASSWORD);
