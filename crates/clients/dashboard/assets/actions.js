@@ -1,6 +1,5 @@
 /**
- * What can be done to objects of every kind. What will happen is said before it does, with the same as a
- * command.
+ * Actions common to all object kinds. Each shows its effects and the equivalent command before it runs.
  * @module
  */
 
@@ -29,7 +28,7 @@ export const changeContainer = (engine, id, verb, name) =>
   attempt(() => post(`${engine}/containers/${id}/${verb}`), `${name}: ${verb} done.`);
 
 /**
- * Removes an object after a question.
+ * Removes an object after confirmation.
  * @param {string} kind @param {string} name @param {string} path @param {string} back @param {string} [what]
  */
 export function removeObject(kind, name, path, back, what) {

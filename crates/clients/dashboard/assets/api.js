@@ -1,9 +1,9 @@
 /**
- * Asks the engine through the dashboard's server.
+ * Requests to the engine, through the dashboard's server.
  * @module
  */
 
-/** A refusal, with the engine's words and status. */
+/** An error response, with the engine's message and status. */
 export class Refusal extends Error {
   /** @param {string} message @param {number} status */
   constructor(message, status) {
@@ -22,11 +22,11 @@ export function onLoggedOut(then) {
 
 let unreachable = "skep dashboard is not responding. Is it still running?";
 
-/** What is said when this page's server does not answer. */
+/** The message for an unreachable dashboard server. */
 export const unreachableText = () => unreachable;
 
 /**
- * Sets what is said when this page's server does not answer.
+ * Sets the message for an unreachable dashboard server.
  * @param {string} text
  */
 export function setUnreachableText(text) {
@@ -60,7 +60,7 @@ export async function request(method, path, body, headers = {}) {
   } catch {
     // It was no JSON: then the text is the message.
   }
-  // Registries refuse people too, and the engine passes that on.
+  // The engine also passes on a registry's 401.
   if (answer.status === 401 && message === "sign in first") handleLoggedOut();
   throw new Refusal(message, answer.status);
 }
@@ -93,7 +93,7 @@ export function filtersQuery(filters) {
 }
 
 /**
- * Follows an answer that goes on. `onEnd` hears the reason, or nothing where the engine had no more.
+ * Follows a streaming response. `onEnd` receives the reason, which is empty at a normal end.
  * @param {string} path
  * @param {(bytes: Uint8Array) => void} onBytes
  * @param {(why: string, status: number) => void} [onEnd]

@@ -1,5 +1,5 @@
 /**
- * Who changed what, at all managers.
+ * The audit log of all managers.
  * @module
  */
 
@@ -20,7 +20,7 @@ export async function loadAudit() {
 }
 
 /**
- * How it went, where that is worth a word.
+ * The outcome, unless it is plain success.
  * @param {AuditEntry} entry
  */
 const outcome = (entry) => (entry.result === "done" ? "" : entry.result);

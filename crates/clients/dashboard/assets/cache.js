@@ -1,5 +1,5 @@
 /**
- * The engine's answers, kept while a view shows them, and read again when an event tells of a change.
+ * Caches engine responses while a view uses them, and reloads them when an event reports a change.
  * @module
  */
 
@@ -15,14 +15,13 @@ import { redraw } from "./redraw.js";
 /** @type {Map<string, CachedResponse>} */
 const answers = new Map();
 /**
- * Event streams of other nodes, while something of theirs is looked at.
+ * Event streams of other nodes, open while one of their objects is shown.
  * @type {Map<string, () => void>}
  */
 const nodeEvents = new Map();
 
 /**
- * What the engine answers to a GET, read again when events of these types tell of a change. Nothing is
- * kept that no view asks for.
+ * The cached response to a GET, reloaded on events of these types. It is dropped when no view uses it.
  * @param {string} path @param {string[]} [types] @param {string} [engine]
  */
 export function cachedGet(path, types = [], engine = "") {
@@ -45,7 +44,7 @@ export function cachedGet(path, types = [], engine = "") {
 }
 
 /**
- * What the engine answers to a GET that no event tells of, read again when it is older than some seconds.
+ * The cached response to a GET that no event covers, reloaded when it is older than `seconds`.
  * @param {string} path @param {string} engine @param {number} seconds
  */
 export function recentGet(path, engine, seconds) {
@@ -83,7 +82,7 @@ export function markStale(event, engine) {
 }
 
 /**
- * Has everything read anew that is shown.
+ * Marks cached responses as stale: all, or those under `path`.
  * @param {string} [path]
  */
 export function invalidate(path) {
@@ -91,7 +90,7 @@ export function invalidate(path) {
   redraw();
 }
 
-/** Drops what no view has asked for of late. */
+/** Drops responses that no view has used recently. */
 export function dropUnusedResponses() {
   const engines = new Set();
   for (const [key, answer] of answers) {

@@ -1,5 +1,5 @@
 /**
- * One container: its logs, terminal, figures, files and settings.
+ * One container: its logs, terminal, metrics, files and settings.
  * @module
  */
 
@@ -171,7 +171,7 @@ function terminalTab(node, id, isShown) {
 }
 
 /**
- * Figures that the engine tells each second.
+ * The stats that the engine streams every second.
  * @type {Metrics & { id: string, limit: number }}
  */
 let liveMetrics = { id: "", at: [], cpu: [], memory: [], received: [], sent: [], read: [], written: [], limit: 0 };
@@ -195,7 +195,7 @@ function metricsTab(engine, id) {
   const rate = (/** @type {number} */ value) => `${byteSize(value)}/s`;
   return h(
     "div",
-    { key: `figures-${id}`, class: "cards" },
+    { key: `metrics-${id}`, class: "cards" },
     h("i", { key: "listen", hidden: true, mount: listen }),
     card(
       "Now",

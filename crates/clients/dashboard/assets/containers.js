@@ -15,7 +15,7 @@ import { table } from "./table.js";
 import { badge, emptyMessage, link, matchesSearch, operatorButton, searchField, setUi, timeElement, ui } from "./ui.js";
 
 /**
- * A container's name for people: tasks are called as in the swarm.
+ * A container's display name. Task containers use the task's name.
  * @param {any} container
  */
 export function containerName(container) {
@@ -144,7 +144,7 @@ export function imagesTable(node) {
   ];
 }
 
-/** All containers that there are to see: of the swarm's nodes that can be asked. */
+/** The containers of one node, chosen among the reachable ones. */
 export function containersView() {
   const nodes = [...swarm.nodes.values()].filter((node) => canReach(node.ID) && node.Status.State === "ready");
   const chosen = ui.node ?? swarm.info?.Swarm?.NodeID ?? "";

@@ -1,5 +1,5 @@
 /**
- * Dialogs that say what will happen before it does, and short messages of how it went.
+ * Confirmation dialogs and notifications.
  * @module
  */
 
@@ -17,8 +17,8 @@ import { button } from "./ui.js";
 let dialog = null;
 
 /**
- * Shows what will happen, and does it when told to. `command` is the same for a terminal. The swarm changes while a
- * dialog is open: `content` and `act` look up what they count.
+ * Shows what will happen, and does it on confirmation. `command` is the equivalent CLI command. The swarm changes while
+ * a dialog is open: `content` and `act` look up what they count.
  * @param {DialogOptions} options
  */
 export function openDialog(options) {
@@ -40,8 +40,7 @@ export function openDialog(options) {
 }
 
 /**
- * What has the keys in a new dialog: its first field, else the button that does it; where something is lost, the
- * one that does not.
+ * The element to focus in a new dialog: its first field, else the submit button, or Cancel for a destructive action.
  * @param {HTMLElement} element @param {boolean} isLoss @returns {HTMLElement | null}
  */
 function firstToFocus(element, isLoss) {
@@ -57,7 +56,7 @@ export function closeDialog() {
 }
 
 onRedraw(drawDialog);
-// A question belongs to the view that it was asked in.
+// A dialog belongs to the view that opened it.
 addEventListener("hashchange", closeDialog);
 
 function drawDialog() {
@@ -129,7 +128,7 @@ let notifications = [];
 let lastNotificationId = 0;
 
 /**
- * Tells what was done, for a moment.
+ * Shows a short-lived notification.
  * @param {string} text @param {string} [kind]
  */
 export function notify(text, kind = "") {
@@ -155,7 +154,7 @@ export function notificationList() {
 }
 
 /**
- * Does something at once, and tells how it went.
+ * Runs an action without confirmation, and shows its outcome.
  * @param {() => Promise<any>} act @param {string} done
  */
 export async function attempt(act, done) {

@@ -1,5 +1,5 @@
 /**
- * What differs between two versions of a spec, for people. Values that look like secrets are not shown.
+ * Shows the differences between two versions of a spec. Values that look like secrets are not shown.
  * @module
  */
 
@@ -39,7 +39,7 @@ export function envVariable(entry) {
   );
 }
 
-/** Between the path of a list and what tells its entry from others. */
+/** Separates the path of a list from the identity of an entry. */
 const OF_LIST = "\0";
 
 /**
@@ -64,7 +64,7 @@ function flatten(value, path, into) {
 }
 
 /**
- * What entries of a list are in few words.
+ * Short descriptions of list entries.
  * @type {[RegExp, (item: any) => (string | false | undefined)[]][]}
  */
 const ENTRY_TEXTS = [
@@ -108,7 +108,7 @@ function entryText(path, item) {
 }
 
 /**
- * Paths that people have shorter words for.
+ * Display names of spec paths.
  * @type {[RegExp, string][]}
  */
 const SETTING_NAMES = [
@@ -135,7 +135,7 @@ function settingName(path) {
 }
 
 /**
- * What the managers take where a spec says nothing. For all others it is nothing, zero or `false`.
+ * The managers' defaults for unset fields. All other fields default to empty, zero or `false`.
  * @type {[RegExp, string][]}
  */
 const DEFAULTS = [

@@ -1,5 +1,5 @@
 /**
- * Elements out of descriptions. A view describes what is to be seen, and `patch` changes what differs,
+ * A minimal virtual DOM. A view describes what is to be seen, and `patch` changes what differs,
  * so that focus, selection and scrolling stay. Texts only ever become text nodes.
  * @module
  */
@@ -15,8 +15,8 @@ const SVG_TAGS = new Set(["svg", "path", "rect", "line", "circle", "g", "polylin
 
 /**
  * Describes an element. `on…` are listeners, `style` an object, `key` tells siblings apart; `mount` is
- * called with the element once it is there, looks after its content, and what it returns hears of `data`
- * and of the end. `attach` is the same for an element whose content is described.
+ * called with the element once it is there, manages its content, and returns callbacks for `data` and for removal.
+ * `attach` is the same for an element whose content is described.
  * @param {string} tag
  * @param {Props | null} [props]
  * @param {...Child} children
@@ -91,7 +91,7 @@ function patch(parent, before, wanted) {
 
 /**
  * Whether an element can be changed into what is wanted. A button or link that is wanted still stays itself:
- * whoever points at it or has moved the focus there must not press its neighbour.
+ * a user who points at it or has focused it must not press its neighbour.
  * @param {VNode | string} held @param {VNode | string} child @param {(VNode | string)[]} wanted
  */
 function canBecome(held, child, wanted) {

@@ -1,5 +1,5 @@
 /**
- * Lists in forms, a row for each entry. An entry that nobody touches stays as it is, with all that no field shows.
+ * Lists in forms, a row for each entry. An unedited entry is preserved, including the parts that no field shows.
  * @module
  */
 
@@ -9,9 +9,9 @@ import { button, setUi, ui } from "./ui.js";
 /**
  * A field of an entry. `get` and `set` work on the entry as the API has it.
  * @typedef {{ name: string, label: string, tag?: "lines" | "select" | "checkbox", placeholder?: string, wide?: boolean,
- *   options?: () => [string, string][], get: (entry: any) => string, set: (entry: any, value: string) => void }} EntryField
- * What a list consists of. `open` gives what fields work on, where an entry is no object; `paste` makes entries
- * of a text with several lines.
+ *   options?: () => [string, string][], get: (entry: any) => string, set: (entry: any, value: string) => void }}
+ * EntryField What a list consists of. `open` gives what fields work on, where an entry is no object; `paste` makes
+ * entries of a text with several lines.
  * @typedef {{ one: string, fields: EntryField[], make: () => any, open?: (entry: any) => any,
  *   close?: (opened: any) => any, paste?: (text: string) => any[] }} EntryKind
  * @typedef {{ id: number, entry: any, first: string[], now: string[] }} Row

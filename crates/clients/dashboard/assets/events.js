@@ -11,7 +11,7 @@ import { table } from "./table.js";
 import { emptyMessage, matchesSearch, timeElement } from "./ui.js";
 
 /**
- * Attributes that say something beside the name.
+ * The informative attributes of an event, other than its name.
  * @param {any} event
  */
 function eventDetails(event) {

@@ -44,7 +44,7 @@ export function lastFailure(service) {
 }
 
 /**
- * What the tasks that were looked at wrote at their end.
+ * The last log lines of the tasks that were shown.
  * @type {Map<string, { lines: string[], asked: number }>}
  */
 const written = new Map();

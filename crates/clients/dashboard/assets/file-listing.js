@@ -56,7 +56,7 @@ export async function listFolder(container, path) {
     const found = await get(`${engine}/containers/${id}/files?path=${encodeURIComponent(path)}`);
     return found.map(entryOfStat);
   } catch (/** @type {any} */ error) {
-    // So a Docker says that it does not know this.
+    // A dockerd does not have this route.
     if (error.status !== 404 || !/page not found/.test(error.message)) throw error;
   }
   if (!runs) throw new Error("Docker cannot list the files of a stopped container.");

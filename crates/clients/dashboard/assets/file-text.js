@@ -1,5 +1,5 @@
 /**
- * Shows a file of a container as text, and writes it back if somebody changes it.
+ * Shows a file of a container as text, and writes it back if the user edits it.
  * @module
  */
 

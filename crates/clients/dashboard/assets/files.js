@@ -1,5 +1,5 @@
 /**
- * Files of a container: looked through, brought here and back as tar archives, and small texts changed.
+ * The file browser of a container: lists, downloads and uploads files, and edits small text files.
  * @module
  */
 

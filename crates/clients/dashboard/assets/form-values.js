@@ -1,5 +1,5 @@
 /**
- * What people type into forms, as the API wants it.
+ * Parses form input into API values.
  * @module
  */
 
@@ -36,7 +36,7 @@ export function splitShellWords(text) {
 }
 
 /**
- * Lines that say something.
+ * The non-empty lines of a text.
  * @param {string | undefined} text
  */
 export const nonEmptyLines = (text) =>

@@ -1,5 +1,5 @@
 /**
- * Numbers, times and states for people.
+ * Formats numbers, times and names for display.
  * @module
  */
 

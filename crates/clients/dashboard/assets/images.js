@@ -1,5 +1,5 @@
 /**
- * Images of all nodes: who has which.
+ * The images of all nodes.
  * @module
  */
 
@@ -21,7 +21,7 @@ import { emptyMessage, matchesSearch, operatorButton, setUi, timeElement, ui } f
  * @typedef {{ key: string, name: string, id: string, size: number, created: number, nodes: string[] }} SharedImage
  */
 
-/** Each node is asked again after so many seconds at least; of many nodes one a second. */
+/** The minimum refresh interval of a node. With many nodes, one is refreshed per second. */
 const MIN_AGE_SECONDS = 10;
 
 /**

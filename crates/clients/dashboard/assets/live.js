@@ -27,7 +27,7 @@ export const swarm = {
    */
   events: [],
   /**
-   * Figures of nodes by id, where nodes tell them.
+   * The latest metrics of each node that reports them, by ID.
    * @type {Map<string, any>}
    */
   loads: new Map(),
@@ -36,12 +36,12 @@ export const swarm = {
    * @type {Problem[] | null}
    */
   problems: null,
-  /** Whether other nodes' engines can be asked through this one. */
+  /** Whether other nodes' engines are reachable through this one. */
   canReachOthers: false,
-  /** Whether the managers tell changes of tasks, and send messages: they run skep. */
+  /** Whether the managers stream task changes and send alerts, which means that they run skep. */
   hasTaskStream: false,
   isReady: false,
-  /** Why nothing is heard, if nothing is. */
+  /** Why the connection is down, or empty. */
   connectionError: "",
 };
 
@@ -63,10 +63,10 @@ export function findOnce(service, what, find) {
   return cached.get(what);
 }
 
-/** Whether this engine can be asked for the swarm. */
+/** Whether this engine is a manager. */
 export const isManager = () => Boolean(swarm.info?.Swarm?.ControlAvailable);
 /**
- * The node that is asked.
+ * The node that the dashboard is connected to.
  * @returns {string}
  */
 export const ownNodeId = () => swarm.info?.Swarm?.NodeID ?? "";
@@ -112,7 +112,7 @@ export function hue(name) {
 }
 
 /**
- * Has everything about a service found out anew.
+ * Drops the cached values of a service.
  * @param {string} service
  */
 export const forgetFound = (service) => foundByService.delete(service);

@@ -1,6 +1,5 @@
 /**
- * Lines of logs: read out of the engine's records, kept in the order of their times, searched and told
- * apart by level.
+ * Log lines: parsed from the engine's records, ordered by time, searched and classified by level.
  * @module
  */
 
@@ -9,7 +8,7 @@ import { taskName } from "./swarm.js";
 
 /**
  * `at` is the time as the engine writes it, which sorts as text. `task` tells the lines of tasks apart.
- * What is optional is found out when it is asked for.
+ * Optional fields are computed on demand.
  * @typedef {{ at: string, from: string, task: string, text: string, isError: boolean, level?: number,
  *   isWanted?: boolean, letters?: number }} LogLine
  */
@@ -121,7 +120,7 @@ export function withoutKnown(lines, fresh) {
 }
 
 /**
- * Tells which lines are wanted: all words, or what /an expression/ says.
+ * Builds a line filter: all words must occur, or /an expression/ must match.
  * @param {string} search @returns {(text: string) => boolean}
  */
 export function searchFilter(search) {
@@ -162,7 +161,7 @@ const LEVEL_PLACES = [
 ];
 
 /**
- * The level of a line, or -1 where none can be told.
+ * The level of a line, or -1 if it is unknown.
  * @param {LogLine} line
  */
 export function levelOf(line) {

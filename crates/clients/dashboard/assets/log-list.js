@@ -14,7 +14,7 @@ const SPARE_LINES = 12;
 const TIME_LETTERS = 8;
 
 /**
- * How much room a text takes, in letters.
+ * The width of a text, in columns.
  * @param {string} text
  */
 function textLetters(text) {
@@ -114,7 +114,7 @@ export function createLogList(body, createRow, { onScroll, canFollow }) {
   body.addEventListener("scroll", () => {
     const now = body.scrollTop;
     const isAtEnd = now + height >= tops[lines.length] - lineHeight;
-    // Only who goes up wants to stay there: new lines move the end away too.
+    // Only scrolling up stops following: new lines also move the end away.
     if (isAtEnd && canFollow()) follows = true;
     else if (now < top - 4) follows = false;
     if (now === top) return;
@@ -146,7 +146,7 @@ export function createLogList(body, createRow, { onScroll, canFollow }) {
       draw();
       if (!follows && Math.abs(body.scrollTop - top) > 1) body.scrollTop = top;
     },
-    /** Draws all rows anew. */
+    /** Redraws all rows. */
     redraw: () => {
       for (const row of rows.values()) row.remove();
       rows = new Map();

@@ -1,5 +1,5 @@
 /**
- * The part of a log that is looked at: its newest lines as they come, older ones bit by bit, or what was
+ * The loaded part of a log: its newest lines as they come, older ones bit by bit, or what was
  * written from a time on.
  * @module
  */
@@ -13,12 +13,12 @@ import { apiTime, followLog, linesAfter, linesBefore, logTime, wholeSince } from
 
 /** Lines that are kept. Beyond, those go that are furthest from the reader, and can be had again. */
 const MAX_LINES = 100000;
-/** New lines are handed on so often, in milliseconds: nobody reads faster, and each time costs. */
+/** How often new lines are passed to the view, in milliseconds. More often costs CPU and is not readable. */
 const FLUSH_INTERVAL = 150;
-/** After a break lines are asked for from so long before the last one, in milliseconds: some come late. */
+/** After a reconnect, lines are requested from this many milliseconds before the last one, since some arrive late. */
 const OVERLAP = 5000;
 const RETRY_DELAY = 2000;
-/** So many lines are meant to come at once where the engine is asked for a span of time. */
+/** The target number of lines in a request for a time span. */
 const LINES_OF_SPAN = 3000;
 
 export class LogReader {
@@ -43,12 +43,12 @@ export class LogReader {
   repeatedUntil = "";
   isLive = false;
   /**
-   * What is asked for at the moment, beside the lines that are followed.
+   * The request in flight, other than the followed stream.
    * @type {{} | undefined}
    */
   pending;
   problem = "";
-  /** Counts how often lines were followed: what ends one stream says nothing of the next. */
+  /** Identifies the current stream, so that the end of an earlier one is ignored. */
   generation = 0;
   flushedAt = 0;
   /** @type {ReturnType<typeof setTimeout> | undefined} */
@@ -106,7 +106,7 @@ export class LogReader {
     this.problem = "";
     const add = (/** @type {LogLine} */ line) => {
       this.fresh.push(line);
-      // A page that nobody looks at has no timers to count on.
+      // Browsers throttle the timers of a hidden page.
       if (this.fresh.length > MAX_LINES / 10) this.takeFresh();
       this.timer ??= setTimeout(
         () => {
@@ -218,7 +218,7 @@ export class LogReader {
   }
 
   /**
-   * Asks for lines, one time after the other, and takes them if they are still wanted.
+   * Runs one request at a time, and applies its result unless it was cancelled.
    * @param {(isOver: () => boolean) => Promise<() => void>} ask
    */
   async load(ask) {

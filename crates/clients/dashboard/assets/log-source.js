@@ -10,7 +10,7 @@ import { parseLogLine } from "./log-lines.js";
 /** @typedef {import("./log-lines.js").LogLine} LogLine */
 /** @typedef {{ path: string, isPlain: boolean, isOfTasks: boolean }} Source */
 /**
- * `isOver` says that nobody waits for the answer any more.
+ * `isOver` returns true once the request is cancelled.
  * @typedef {{ at: string, span: number, isOver: () => boolean }} Position
  */
 /** @typedef {{ since?: string, until?: string, tail?: number, follow?: boolean }} Wanted */
@@ -20,7 +20,7 @@ const MAX_LINES_AT_ONCE = 40000;
 const MINUTE = 60000;
 /** No log is looked for that is older. */
 const OLDEST = 800 * 24 * 60 * MINUTE;
-/** A log that is followed has told all that there is when nothing older than the question has come for so long. */
+/** A followed log counts as complete when no line older than the request has arrived for this long. */
 const IDLE_TIMEOUT = 2500;
 
 /**
@@ -44,7 +44,7 @@ function logPath(source, { since, until, tail, follow }) {
   if (source.isOfTasks) query.set("details", "1");
   if (since) query.set("since", since);
   if (until) query.set("until", until);
-  // Docker's managers refuse to answer where nothing is said.
+  // Docker's managers reject a request without `tail`.
   query.set("tail", String(tail ?? "all"));
   if (follow) query.set("follow", "1");
   return `${source.path.split("?")[0]}?${query}`;

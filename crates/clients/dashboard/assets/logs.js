@@ -32,7 +32,7 @@ export const logView = (source) =>
 
 /**
  * @template {keyof HTMLElementTagNameMap} T
- * @param {T} tag @param {Partial<HTMLElementTagNameMap[T]>} [values] @param {string} [label] for who hears the page
+ * @param {T} tag @param {Partial<HTMLElementTagNameMap[T]>} [values] @param {string} [label] for screen readers
  */
 function create(tag, values = {}, label = "") {
   const element = Object.assign(document.createElement(tag), values);

@@ -1,5 +1,5 @@
 /**
- * The page: who is here, which view is shown, and what leads from one to the other.
+ * The page's entry point: session, routing and navigation.
  * @module
  */
 
@@ -72,7 +72,7 @@ function view() {
   }
 }
 
-/** A view that breaks must not take the way to the others with it. */
+/** An error in a view must not break the navigation. */
 function shownView() {
   try {
     return view();
@@ -144,17 +144,17 @@ function draw() {
   const title = [titleOf(), "skep"].filter(Boolean).join(" · ");
   if (title !== document.title) {
     document.title = title;
-    // Who hears the page is told that it is another one.
+    // Announce the new page to screen readers.
     announce(titleOf());
   }
   if (isNewView) focusView();
   dropUnusedResponses();
 }
 
-/** Whether the keys are still where they were in the view before. */
+/** Whether the focus has yet to move to the new view. */
 let isNewView = false;
 
-/** Whoever goes to a view has the keys at its beginning. */
+/** Moves the focus to the top of a new view. */
 function focusView() {
   isNewView = false;
   if (document.querySelector("dialog[open]")) return;
@@ -191,13 +191,13 @@ async function logOut() {
   location.reload();
 }
 
-/** How often the session was asked for. */
+/** The number of session requests so far. */
 let sessionLoads = 0;
 
-/** Rights may change again while this waits: the last one to ask counts. */
+/** Permissions may change again during the request, so only the latest call takes effect. */
 async function loadSession() {
   const generation = ++sessionLoads;
-  // Who has no session is refused, and told how to get one.
+  // Without a session the status is 401, and the body lists the login methods.
   const answer = await fetch("/session", { cache: "no-store" })
     .then((answer) => answer.json())
     .catch(() => null);
@@ -221,7 +221,7 @@ function showNewView() {
   redraw();
 }
 
-/** A link can lead to a question too. */
+/** A link can also open a dialog. */
 function openLinkedForm() {
   if (location.hash !== "#/services/new") return;
   history.replaceState(null, "", "#/services");
@@ -255,6 +255,6 @@ onLoggedOut(() => session?.role && loadSession());
 onRedraw(draw);
 const theme = localStorage.getItem("theme");
 if (theme) document.documentElement.dataset.theme = theme;
-// Words like "a minute ago" grow old.
+// Relative times such as "a minute ago" go stale.
 setInterval(() => document.hidden || redraw(), 20000);
 loadSession();

@@ -1,6 +1,6 @@
 /**
- * What containers, services and nodes use: now, in lists, and as lines over the last hour or day. Each node's
- * engine keeps its own metrics, and those of a service are added up here.
+ * CPU, memory, network and disk metrics: current values for lists, and charts of the last hour or day. Each node stores
+ * its own metrics, and those of a service are summed here.
  * @module
  */
 
@@ -13,7 +13,7 @@ import { card, setUi, ui } from "./ui.js";
 
 /** @typedef {{ cpu: number, memory: number }} Load */
 
-/** So often engines take a reading. */
+/** The sampling interval of engines. */
 const PERIOD_SECONDS = 30;
 const STEP_SECONDS = 900;
 
@@ -24,7 +24,7 @@ const newest = (engine) => recentGet("/system/figures?now=1", engine, PERIOD_SEC
 export const containerLoad = (engine, container) => newest(engine)?.containers?.[container];
 
 /**
- * What a service uses on all nodes; nothing where one of them does not tell.
+ * What a service uses on all nodes; undefined if one of them does not report it.
  * @param {any} service @returns {Load | undefined}
  */
 export function serviceLoad(service) {
@@ -70,7 +70,7 @@ const percent = (value) => (value === undefined ? "" : `${value.toFixed(value < 
 const size = (value) => (value === undefined ? "" : byteSize(value));
 
 /**
- * The lines of a host.
+ * The charts of a host.
  * @param {string} engine
  */
 export const hostCharts = (engine) => lines([engine], "host=1");
@@ -139,7 +139,7 @@ function lines(engines, query) {
 }
 
 /**
- * The sum of what several nodes tell of the same times.
+ * Sums the samples of several nodes by time.
  * @param {Metrics[]} all @param {number} period @returns {Metrics}
  */
 function addUp(all, period) {
@@ -159,7 +159,7 @@ function addUp(all, period) {
     });
   }
   const times = [...rows.keys()].sort((a, b) => a - b);
-  // Of the last moment not every node has told yet.
+  // Not every node has reported the last sample yet.
   const [before, last] = times.slice(-2).map((time) => rows.get(time)?.count ?? 0);
   if (last < before) times.pop();
   for (const time of times) {

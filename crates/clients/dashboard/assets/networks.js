@@ -1,5 +1,5 @@
 /**
- * Networks: the list, and one with who is on it.
+ * Networks: the list, and one network with its attached containers.
  * @module
  */
 

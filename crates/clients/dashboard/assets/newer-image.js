@@ -10,11 +10,11 @@ import { updateImage } from "./service-actions.js";
 import { operatorButton } from "./ui.js";
 
 /**
- * The digest that each name has at its registry; nothing until that is known. The server asks rarely.
+ * The digest that each name has at its registry; nothing until that is known. The server caches lookups.
  * @type {Map<string, string | null>}
  */
 const digests = new Map();
-/** Names are asked for one after the other: a slow registry must not hold up the page. */
+/** Lookups run one at a time: a slow registry must not hold up the page. */
 let lastRequest = Promise.resolve();
 
 /** @param {any} service */

@@ -1,5 +1,5 @@
 /**
- * What is said where the swarm cannot be shown: on a worker, on a host without a swarm, and while a manager does
+ * Messages for when the swarm cannot be shown: on a worker, on a host without a swarm, and while a manager does
  * not answer.
  * @module
  */
@@ -39,7 +39,7 @@ export function noManagerView(name) {
 }
 
 /**
- * Who does not answer, and who else may.
+ * Names the unreachable host, and links to the other managers.
  * @param {boolean} isTeam whether managers serve this page themselves
  */
 export function lostMessage(isTeam) {

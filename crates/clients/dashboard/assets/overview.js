@@ -1,5 +1,5 @@
 /**
- * The swarm at a glance: what is wrong, the nodes side by side, and tasks in them as boxes.
+ * The swarm at a glance: problems, the nodes side by side, and tasks in them as boxes.
  * @module
  */
 
@@ -138,10 +138,10 @@ function legendItem(service) {
   );
 }
 
-/** Boxes that are shown of tasks without a place. */
+/** Boxes that are shown of pending tasks. */
 const MAX_WAITING_SHOWN = 200;
 
-/** Tasks that wait for a place. */
+/** Tasks that are not scheduled yet. */
 function waitingTasks() {
   const tasks = [...(swarm.tasksByNode.get("") ?? [])].filter(isActive);
   if (!tasks.length) return null;
@@ -181,7 +181,7 @@ function taskBoxes(tasks) {
 }
 
 /**
- * Whether a task has a box: it goes on, or failed a moment ago.
+ * Whether a task has a box: it is active, or has just failed.
  * @param {Task} task
  */
 const hasBox = (task) => isActive(task) || (taskTone(task) === "bad" && Date.now() - task.at < 15000);
@@ -229,7 +229,7 @@ function nodeCard(node) {
 }
 
 /**
- * What a node has to do: as it tells it, or by what its tasks have reserved.
+ * A node's load: its reported metrics, or else the reservations of its tasks.
  * @param {any} node
  */
 export function nodeLoad(node) {

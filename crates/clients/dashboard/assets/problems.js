@@ -1,5 +1,5 @@
 /**
- * What is wrong with the swarm, as its managers tell it. The sentences are theirs: the command line has the same.
+ * The swarm's problems. The texts come from the managers, and match those of the command line.
  * @module
  */
 
@@ -10,7 +10,7 @@ import { link } from "./ui.js";
 /** Lines that are seen at once. */
 const MAX_SHOWN = 8;
 
-/** Everything that somebody should know, the worst first. */
+/** All problems, the most severe first. */
 export function problemList() {
   const all = swarm.problems ?? [];
   const [shown, more] = [all.slice(0, MAX_SHOWN), all.slice(MAX_SHOWN)];

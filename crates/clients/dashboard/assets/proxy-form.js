@@ -1,5 +1,5 @@
 /**
- * How services are served by name, for the whole swarm.
+ * The swarm-wide settings of the reverse proxy.
  * @module
  */
 

@@ -1,5 +1,5 @@
 /**
- * Has everything drawn that listens, with the next frame.
+ * Schedules a redraw of all listeners for the next frame.
  * @module
  */
 
@@ -27,7 +27,7 @@ export function redraw() {
     nextDraw = begun + (took > 8 ? took * 4 : 0);
   };
   const wait = nextDraw - performance.now();
-  // No frames are drawn of a page that nobody sees: it is brought up to date when it is looked at.
+  // A hidden page gets no frames, so it is redrawn when it becomes visible.
   if (document.hidden) document.addEventListener("visibilitychange", draw, { once: true });
   else if (wait > 0) setTimeout(() => requestAnimationFrame(draw), wait);
   else requestAnimationFrame(draw);

@@ -68,7 +68,7 @@ function editRegistry(known, before) {
         Data: btoa(Array.from(bytes, (byte) => String.fromCharCode(byte)).join("")),
       });
       ui.password = "";
-      // Contents of secrets do not change. The newest counts, so that there is never none.
+      // Secrets are immutable. The newest one is used, so there is no gap without credentials.
       for (const old of secretsFor(address(), known)) await remove(`/secrets/${old.ID}`);
       invalidate("/secrets");
       return `Credentials for ${address()} saved.`;

@@ -14,7 +14,7 @@ import { table } from "./table.js";
 import { button, emptyMessage, formField, matchesSearch, operatorButton, setUi, timeElement, ui } from "./ui.js";
 
 /**
- * Secrets and configs are alike, but that contents of secrets are shown to nobody.
+ * Secrets and configs are alike, except that the content of a secret is never shown.
  * @param {"secret" | "config"} kind
  */
 export function secretsOrConfigsView(kind) {

@@ -42,7 +42,7 @@ export async function updateService(service, change, more = "") {
   const now = await readService(service.ID);
   const image = now.Spec.TaskTemplate.ContainerSpec?.Image;
   change(now.Spec);
-  // Without credentials, the managers go on with those that they have.
+  // Without credentials, the managers keep those that they have.
   const isNewImage = now.Spec.TaskTemplate.ContainerSpec?.Image !== image;
   await sendService(`/services/${service.ID}/update?version=${now.Version.Index}${more}`, now.Spec, isNewImage);
 }
@@ -142,7 +142,7 @@ function capacityWarning(service, more) {
 }
 
 /**
- * What nobody has reserved on a node.
+ * The unreserved resources of a node.
  * @param {any} node
  */
 export function unreservedResources(node) {
@@ -157,7 +157,7 @@ export function unreservedResources(node) {
   return { cpus, memory, has };
 }
 
-/** How long a registry may take to tell an image's digest. */
+/** How long a registry may take to return an image's digest. */
 const REGISTRY_TIMEOUT_MS = 2000;
 
 /**
@@ -176,7 +176,7 @@ export async function pinImage(name) {
   return digest ? `${name}@${digest}` : name;
 }
 
-/** What is waited for while a registry is asked. */
+/** The status line during a digest lookup. */
 export const registryNote = () =>
   ui.asked && h("p", { class: "quiet", role: "status" }, `Resolving the digest of ${ui.asked} …`);
 

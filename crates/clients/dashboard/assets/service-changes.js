@@ -1,5 +1,5 @@
 /**
- * What a form changes in a service's spec: only what somebody touched. All else stays as it is, byte for byte.
+ * What a form changes in a service's spec: only the edited fields. All else stays as it is, byte for byte.
  * @module
  */
 
@@ -28,7 +28,7 @@ export const LISTS = {
   labels: { path: "Labels", kind: LABELS },
 };
 
-/** The label with the names that a service answers by. */
+/** The label with a service's domains. */
 const NAMES = "skep.http";
 
 /** @param {string} text @param {string} what */
@@ -118,7 +118,7 @@ export function changesIn(spec, values) {
 }
 
 /**
- * Names are a label with a field of its own.
+ * The domains are a label with a field of its own.
  * @param {any} spec @param {Values} values @param {Change[]} changes
  */
 function withDomains(spec, { names }, changes) {
@@ -139,8 +139,8 @@ export function withChanges(spec, changes) {
 }
 
 /**
- * Makes changes to a spec that may be newer than the one they were meant for. What somebody else has changed
- * meanwhile is not overwritten.
+ * Makes changes to a spec that may be newer than the one they were meant for. What another user has changed meanwhile
+ * is not overwritten.
  * @param {any} newest @param {any} meant @param {Change[]} changes
  */
 export function applyChanges(newest, meant, changes) {

@@ -1,5 +1,5 @@
 /**
- * The names that a service answers by, with their certificates, on top of its page.
+ * A service's domains and their certificates, at the top of its page.
  * @module
  */
 
@@ -11,7 +11,7 @@ import { timeElement } from "./ui.js";
 /** @typedef {{ Address: string, Certificate: string, Expires: string }} Route */
 /** @typedef {{ Places: Route[], Trouble: string }} Domains */
 
-/** A certificate takes some seconds, and nobody tells when it is there. */
+/** Issuing a certificate takes a few seconds, and no event reports it. */
 const POLL_INTERVAL = 3000;
 
 /**
@@ -41,7 +41,7 @@ function domainsOf(service) {
         redraw();
         if (isUnfinished(names)) setTimeout(redraw, POLL_INTERVAL);
       },
-      () => {}, // An engine that serves no names.
+      () => {}, // The engine has no reverse proxy.
     );
   }
   return before?.names ?? null;

@@ -15,7 +15,7 @@ import { CONFIGS, FLAGS, LABELS, MOUNTS, NETWORKS, PORTS, SECRETS, VARIABLES } f
 import { serviceName } from "./swarm.js";
 import { formField, setUi, ui } from "./ui.js";
 
-/** What containers get from elsewhere. */
+/** The fields for ports, networks, secrets, configs and mounts. */
 const attachmentFields = () => [
   entryList("Ports", "ports", PORTS),
   entryList("Networks", "networks", NETWORKS),
@@ -24,7 +24,7 @@ const attachmentFields = () => [
   entryList("Mounts", "mounts", MOUNTS),
 ];
 
-/** Every node answers for the service by them, over HTTPS. */
+/** The domains that the reverse proxy routes to the service. */
 const domainsField = () => formField("Domains", "names", { placeholder: "shop.example.com" });
 
 /** The spec that the form describes, but for the digest of its image. */

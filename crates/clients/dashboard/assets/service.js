@@ -134,7 +134,7 @@ function updateProgress(service) {
 }
 
 /**
- * Tasks that go on, and what came before them.
+ * The active tasks, and the task history.
  * @param {any} service
  */
 function tasksTab(service) {

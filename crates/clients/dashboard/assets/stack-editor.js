@@ -1,6 +1,6 @@
 /**
  * The file of a stack: checked while it is typed, with what it would do, and deployed. What was typed stays until it
- * is deployed or thrown away, wherever somebody looks meanwhile.
+ * is deployed or discarded, even while other views are shown.
  * @module
  */
 
@@ -53,7 +53,7 @@ async function keptText(what, name) {
 }
 
 /**
- * Checks what is typed, and asks what it would do, once the typing rests.
+ * Checks what is typed, and requests its plan, once typing pauses.
  * @param {Editor} editor
  */
 function checkLater(editor) {
@@ -109,7 +109,7 @@ function openEditor(name) {
 /** @param {string} name */
 export function stackEditor(name) {
   const editor = editors.get(name) ?? openEditor(name);
-  // What nobody has touched is read anew the next time.
+  // An unedited file is reloaded the next time.
   const attach = () => ({
     end: () => {
       if (!editor.isChanged && !editor.isDeploying && editors.get(name) === editor) editors.delete(name);
@@ -319,7 +319,7 @@ async function deployStack(editor) {
 }
 
 /**
- * Does not replace a file that somebody else has deployed since this one was opened, the first time.
+ * Fails once if another user has deployed a different file since this one was opened.
  * @param {Editor} editor
  */
 async function refuseOthersChanges(editor) {

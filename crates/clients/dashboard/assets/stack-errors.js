@@ -1,5 +1,5 @@
 /**
- * Where a mistake in a stack file is, and what is wrong with a stack's name.
+ * Locates errors in a stack file, and validates stack names.
  * @module
  */
 
@@ -56,7 +56,7 @@ export function errorLine(text, mistake) {
 }
 
 /**
- * A mistake as people say it.
+ * Corrects the grammar of an error message.
  * @param {string} mistake
  */
 export const errorText = (mistake) => mistake.replace(/\bmust be a (?=[aeiou])/g, "must be an ");

@@ -1,6 +1,6 @@
 /**
  * Stops all services of a stack, and starts them again with as many tasks as before. What they had is in a label of
- * each service meanwhile, so that everybody can start them.
+ * each service meanwhile, so that any user can start them.
  * @module
  */
 
@@ -32,7 +32,7 @@ function stop(spec) {
     labels[STOPPED_LABEL] = "{}";
     return;
   }
-  // Who scales by load would start tasks again.
+  // The autoscaler would start tasks again.
   const scaling = Object.entries(labels).filter(([name]) => name.startsWith("skep.autoscale."));
   for (const [name] of scaling) delete labels[name];
   const replicas = spec.Mode.Replicated?.Replicas ?? 1;
@@ -48,7 +48,7 @@ function start(spec) {
   const placement = spec.TaskTemplate.Placement;
   if (spec.Mode.Global)
     placement.Constraints = placement.Constraints.filter((/** @type {string} */ one) => one !== NO_NODE);
-  // Somebody may have scaled it since.
+  // It may have been scaled since.
   else if (!spec.Mode.Replicated?.Replicas) spec.Mode.Replicated = { Replicas: replicas };
 }
 

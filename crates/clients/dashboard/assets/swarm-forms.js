@@ -1,5 +1,5 @@
 /**
- * Questions about the whole swarm: its beginning, and its examination.
+ * Swarm-wide dialogs: init, alerts and diagnostics.
  * @module
  */
 
@@ -30,7 +30,7 @@ export function initSwarm() {
 
 const WEBHOOK_LABEL = "skep.webhook";
 
-/** Where the swarm tells what is wrong. */
+/** Sets the webhook for alerts. */
 export const setWebhook = () =>
   attempt(async () => {
     const { Spec: spec, Version: version } = await get("/swarm");
@@ -62,7 +62,7 @@ export const setWebhook = () =>
     });
   }, "");
 
-/** Has the managers look at everything that the swarm needs. */
+/** Runs `swarm doctor` and shows its findings. */
 export function runDoctor() {
   setUi({ findings: null, refusal: "" });
   get("/swarm/doctor").then(

@@ -1,5 +1,5 @@
 /**
- * What services, nodes and tasks are, in words.
+ * Names, counts and state texts of services, nodes and tasks.
  * @module
  */
 
@@ -16,7 +16,7 @@ export const hostName = (node) => node?.Spec?.Name || node?.Description?.Hostnam
 export const hostNameById = (id) => (id ? hostName(swarm.nodes.get(id)) || id.slice(0, 12) : "");
 
 /**
- * The name that people know a task by.
+ * A task's display name.
  * @param {Task} task
  */
 export function taskName(task) {
@@ -77,7 +77,7 @@ export function isUpdating(service) {
 }
 
 /**
- * Why a task ended or has not begun, for people.
+ * Why a task ended or has not started.
  * @param {Task} task
  */
 export function taskReason(task) {

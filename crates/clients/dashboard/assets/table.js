@@ -1,5 +1,5 @@
 /**
- * Tables of any length, sorted and walked through by keys.
+ * Tables of any length, with sorting and keyboard navigation.
  * @module
  */
 

@@ -186,7 +186,7 @@ function record(key, value) {
 }
 
 /**
- * A tar archive of one file, with the rights and attributes of the one that it replaces.
+ * A tar archive of one file, with the permissions and attributes of the one that it replaces.
  * @param {string} name @param {Uint8Array} content @param {Partial<TarEntry>} [like]
  */
 export function tarOfFile(name, content, like = {}) {

@@ -120,7 +120,7 @@ export function openTerminal(element, target, onEnd) {
   );
   let isHidden = false;
   const watch = new ResizeObserver(() => {
-    // Another part of the page is shown: the shell goes on as it is.
+    // Another part of the page is shown: the shell keeps its size.
     if (!element.clientWidth) {
       isHidden = true;
       return;
@@ -174,7 +174,7 @@ function listenToKeys(element, keys, screen, send) {
     if (isWayOut(event)) element.focus();
     else press(event);
   });
-  // The frame has the keys when text was selected, and for who comes by Tab: typing goes to the shell all the same.
+  // The frame has the focus after a selection or Tab. Typing still goes to the shell.
   element.addEventListener("keydown", (event) => {
     const isOther = event.metaKey || /^(Tab|Shift|Control|Alt|Meta)$/.test(event.key) || isWayOut(event);
     if (event.target !== element || isOther || isCopy(event)) return;
@@ -197,7 +197,7 @@ function listenToKeys(element, keys, screen, send) {
   element.addEventListener("mouseup", () => {
     if (!String(getSelection())) keys.focus({ preventScroll: true });
   });
-  // Whoever has selected something goes on typing where it was. Keys that copy it are for the browser.
+  // After a selection, typing continues in the shell. Copy shortcuts are left to the browser.
   element.addEventListener("keydown", (event) => {
     const isAlone = /^(Shift|Control|Alt|AltGraph|Meta|Escape|Tab)$/.test(event.key);
     if (event.target === keys || isAlone || event.ctrlKey || event.metaKey) return;

@@ -34,7 +34,7 @@ interface Metrics {
 }
 
 interface Problem {
-  /** `bad` needs somebody, `odd` may mend itself. */
+  /** `bad` needs an operator; `odd` may resolve itself. */
   level: "bad" | "odd";
   text: string;
   why: string;

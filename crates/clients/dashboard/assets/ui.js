@@ -48,7 +48,7 @@ export function button(text, onclick, more = {}) {
  */
 export const ROLE_NAMES = { looks: "viewer", operates: "operator", administers: "admin" };
 const ROLES = Object.keys(ROLE_NAMES);
-/** What the person in front of the page may do. */
+/** The role of the current user. */
 let role = "looks";
 
 /** @param {string} given */
@@ -60,7 +60,7 @@ export function setRole(given) {
 export const isAllowed = (needed) => ROLES.indexOf(role) >= ROLES.indexOf(needed);
 
 /**
- * A button for what needs a role. Whoever has it not sees none.
+ * A button that is hidden from users without the role.
  * @param {"operates" | "administers"} needed @param {Parameters<typeof button>} given
  */
 const buttonFor = (needed, ...given) => isAllowed(needed) && button(...given);
@@ -82,7 +82,7 @@ export const serviceDot = (name) => h("span", { class: "dot", style: serviceColo
 export const badge = (tone, ...text) => h("span", { class: `badge ${tone}` }, ...text);
 
 /**
- * A moment that is told from today's view.
+ * A time, shown relative to now.
  * @param {number} at
  */
 export function timeElement(at) {
@@ -136,13 +136,13 @@ export function card(title, ...content) {
 }
 
 /**
- * What is said where there is nothing.
+ * The message of an empty view.
  * @param {string} text @param {...Child} more
  */
 export const emptyMessage = (text, ...more) => h("div", { class: "empty" }, h("p", null, text), ...more);
 
 /**
- * What is said in place of what somebody may not see.
+ * The message in place of content that the user's role does not allow.
  * @param {string} what @param {"operates" | "administers"} needed
  */
 export const refusal = (what, needed) => emptyMessage(`Access to ${what} requires the ${ROLE_NAMES[needed]} role.`);

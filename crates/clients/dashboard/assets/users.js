@@ -1,5 +1,5 @@
 /**
- * Who may sign in, machines with a key, and the page to sign in at.
+ * Users, API keys and the login page.
  * @module
  */
 
@@ -68,7 +68,7 @@ function editUser(user) {
   });
 }
 
-/** Lets a machine in, and shows its key once. */
+/** Creates an API key, and shows it once. */
 function addApiKey() {
   setUi({ name: "", role: "operates" });
   openDialog({
@@ -141,7 +141,7 @@ export function usersView(session) {
     ),
     loaded.error && h("p", { class: "error" }, loaded.error),
     table({
-      name: "people",
+      name: "users",
       rows: loaded.users ?? [],
       id: (row) => row.name,
       none: emptyMessage(loaded.users ? "No users yet." : "…"),
@@ -218,7 +218,7 @@ export function loginPage(session, onLoggedIn) {
   };
   return h(
     "main",
-    { class: "sign-in" },
+    { class: "login" },
     h("img", { src: "/icon.svg", alt: "", width: 56, height: 56 }),
     h("h1", null, "skep"),
     content(),

@@ -1,5 +1,5 @@
 /**
- * Backups of a volume: when the last one was made, and the way to a new one and back to an old one.
+ * Backups of a volume: the time of the last one, and dialogs to back up and restore.
  * @module
  */
 
@@ -93,7 +93,7 @@ async function openRestore(volume, engine) {
 }
 
 /**
- * What can be done where the daemon knows the place for backups.
+ * What can be done if the daemon has a backup destination.
  * @param {any} volume @param {string} engine
  */
 export function backupButtons(volume, engine) {

@@ -1,5 +1,5 @@
 /**
- * Copies of a volume: on which nodes they are, and how old.
+ * The replicas of a volume: their nodes and their age.
  * @module
  */
 
@@ -23,7 +23,7 @@ function replicaBadge(replica) {
 }
 
 /**
- * The nodes that have a volume, the one that writes first.
+ * The replicas of a volume, the primary first.
  * @param {any} volume
  */
 export function replicasState(volume) {

@@ -18,7 +18,7 @@ import { backupButtons, backupState, lastBackup } from "./volume-backup.js";
 import { replicasState, isReplicated } from "./volume-replicas.js";
 
 /**
- * Chooses the node whose own objects are shown, where there are several that can be asked.
+ * Chooses the node whose own objects are shown, if several are reachable.
  * @param {string} chosen
  */
 function nodeSelect(chosen) {
@@ -42,7 +42,7 @@ export function volumesView() {
   const { data, error } = cachedGet("/volumes", ["volume"], engine);
   if (!data) return [pageTitle("Volumes", "volumes"), emptyMessage(error || "…")];
   const anyReplicated = (data.Volumes ?? []).some(isReplicated);
-  // No event tells of each copy.
+  // No event reports the progress of replication.
   if (anyReplicated) recentGet("/volumes", engine, 2);
   const rows = (data.Volumes ?? []).filter((/** @type {any} */ volume) => matchesSearch(volume.Name));
   const name = (/** @type {any} */ item) => (item.Name.length === 64 ? shortId(item.Name) : item.Name);

@@ -20,7 +20,7 @@ let starts = 0;
  */
 let reading = Promise.resolve();
 
-/** Begins anew with all that is known. A later start takes the place of one that still waits. */
+/** Reloads all state and resubscribes. A later call supersedes one that is still waiting. */
 export async function start() {
   const generation = ++starts;
   subscriptions.forEach((end) => end());
@@ -48,7 +48,7 @@ let retryDelay = 500;
 let isConnectionLost = false;
 
 /**
- * Says that the engine cannot be heard, and tries again.
+ * Reports the lost connection, and retries with backoff.
  * @param {unknown} error
  */
 function connectionLost(error) {
@@ -75,7 +75,7 @@ async function loadSwarm() {
   }
 }
 
-/** Hears of each change of a task; a dockerd does not tell, and is asked. */
+/** Subscribes to task changes. A dockerd has no such stream, and is polled. */
 function watchTasks() {
   return new Promise((done) => {
     let isFirst = true;
@@ -108,7 +108,7 @@ function watchTasks() {
       if (isFirst && status >= 400 && status !== 401) done(pollTasks());
       else connectionLost(new Refusal(why || "The connection to the engine was lost.", status));
     });
-    // Older managers do not tell what is wrong.
+    // Older managers do not report problems.
     const late = setTimeout(() => {
       if (swarm.hasTaskStream || isFirst) return;
       end();
@@ -122,7 +122,7 @@ function watchTasks() {
 let nextPoll;
 let isPolling = false;
 
-/** Asks again soon while something moves, and seldom else; never while nobody looks. */
+/** Polls often while tasks are changing, otherwise rarely, and not at all while the page is hidden. */
 async function pollTasks() {
   isPolling = true;
   clearTimeout(nextPoll);

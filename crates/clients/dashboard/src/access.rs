@@ -1,4 +1,4 @@
-//! Who a request is from.
+//! Authenticates requests, by a one-time link or by a user's session.
 
 use std::sync::Arc;
 
@@ -11,14 +11,14 @@ use crate::team::Team;
 
 #[derive(Debug, Clone)]
 pub enum Access {
-    /// By a link with a key that counts once. Rights are those of the one who started it.
+    /// By a one-time link, with the permissions of the user who started the dashboard.
     Link(Arc<LinkKeys>),
     /// By name and password.
     Team(Arc<Team>),
 }
 
 impl Access {
-    /// The one whose session the request carries.
+    /// The user whose session the request carries.
     pub(crate) async fn identity(&self, headers: &HeaderMap) -> Option<Visitor> {
         match self {
             Self::Link(keys) => keys.is_known(headers).then(|| Visitor {

@@ -1,10 +1,10 @@
-//! Keys that machines show in place of a sign-in. Only their hashes are kept.
+//! API keys, which programs use instead of logging in. Only their hashes are stored.
 
 use ring::digest;
 
 use crate::keys::random_key;
 
-/// By this people and scanners tell what they have found.
+/// Lets users and secret scanners recognise a key.
 const PREFIX: &str = "skep_";
 
 pub(crate) fn create() -> String {
@@ -16,7 +16,7 @@ pub(crate) fn is_key(text: &str) -> bool {
     text.starts_with(PREFIX)
 }
 
-/// What is kept of a key. It is long and random, so that nobody finds it by trying.
+/// The stored form of a key. A fast hash is enough, because keys are long and random.
 pub(crate) fn hash(key: &str) -> String {
     hex::encode(digest::digest(&digest::SHA256, key.as_bytes()))
 }

@@ -1,5 +1,5 @@
-//! The page's files. They are in the program; while the page is worked on, `SKEP_DASHBOARD_ASSETS`
-//! names a folder that they are read from anew each time.
+//! The page's static files, embedded in the program. For development, `SKEP_DASHBOARD_ASSETS` names a directory from
+//! which they are read for each request.
 
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
@@ -91,7 +91,7 @@ files!(
     "watch.js",
 );
 
-/// The file of a path, with the headers that keep the page to itself.
+/// Serves a static file with the page's security headers.
 pub(crate) fn file(name: &str) -> Response {
     let name = if name.is_empty() { "index.html" } else { name };
     let known = FILES.iter().find(|(known, _)| *known == name);
@@ -114,7 +114,7 @@ pub(crate) fn file(name: &str) -> Response {
     let mut response = content.into_response();
     let headers = response.headers_mut();
     headers.insert(header::CONTENT_TYPE, HeaderValue::from_static(kind));
-    // Small and near: another version of the program must not meet files of this one.
+    // The files are small, and cached ones must not be mixed with those of another version.
     headers.insert(header::CACHE_CONTROL, HeaderValue::from_static("no-store"));
     responses::guard_page(headers);
     response

@@ -1,4 +1,4 @@
-//! The audit log: who changed what. A line of JSON each, in a file of this manager and in its log.
+//! The audit log: who changed what. Each entry is a JSON line in a file on this manager, and is also logged.
 
 use std::fs::File;
 use std::io::{Read as _, Seek as _, SeekFrom, Write as _};
@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 use crate::users::unix_seconds;
 
-/// A file larger than this is put aside; one older is kept.
+/// The file is rotated at this size. One older file is kept.
 const MAX_FILE_BYTES: u64 = 8 << 20;
 /// How much of its end the page shows.
 const SHOWN_BYTES: u64 = 64 << 10;
@@ -33,7 +33,7 @@ impl Audit {
         })
     }
 
-    /// Notes what somebody did and what became of it. Contents are left out: they may be secret.
+    /// Records an action and its outcome. Request bodies are left out because they may contain secrets.
     pub(crate) fn record(&self, who: &str, from: &str, what: &str, result: &str) {
         tracing::info!(user = who, peer = from, what, result, "dashboard request");
         let line = json!({"time": unix_seconds(), "who": who, "from": from, "what": what, "result": result});

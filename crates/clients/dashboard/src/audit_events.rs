@@ -1,11 +1,11 @@
-//! What a request to the engine does, in words for the audit log: "changed the image of site to nginx:2".
+//! Describes engine requests for the audit log: "changed the image of site to nginx:2".
 
 use http::Method;
 use serde_json::Value;
 
 use crate::roles::engine_path;
 
-/// Kinds of objects, as paths and as people name them.
+/// Object kinds: the path segment, and the noun for the log.
 const KINDS: &[(&str, &str)] = &[
     ("services", "service"),
     ("containers", "container"),
@@ -40,7 +40,7 @@ const VERBS: &[(&str, &str)] = &[
 const IMAGE: &str = "/TaskTemplate/ContainerSpec/Image";
 const REPLICAS: &str = "/Mode/Replicated/Replicas";
 
-/// Other parts of a service's spec, and what people call them.
+/// Other parts of a service's spec, and their names in the log.
 const SETTINGS: &[(&str, &str)] = &[
     ("/TaskTemplate/ContainerSpec/Env", "variables"),
     ("/TaskTemplate/ContainerSpec/Command", "command"),
@@ -71,7 +71,7 @@ pub(crate) fn object_path(path: &str) -> Option<String> {
     (is_known && !is_named).then(|| format!("/{engine}{kind}/{id}{json}"))
 }
 
-/// What was done, in the past. `before` is the object as it was, `body` what was sent.
+/// Describes a request in the past tense. `before` is the object before the change, `body` the request body.
 pub(crate) fn describe(
     method: &Method,
     path: &str,

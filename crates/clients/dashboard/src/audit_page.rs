@@ -1,4 +1,4 @@
-//! `/audit`: who changed what, at all managers. Each keeps a log of its own, and is asked for its end.
+//! `/audit`: merges the latest entries of every manager's audit log.
 
 use std::time::Duration;
 

@@ -1,11 +1,10 @@
-//! The address that a request came from, also by way of a proxy.
+//! Determines the client address of a request, including through trusted proxies.
 
 use std::net::IpAddr;
 
 use http::HeaderMap;
 
-/// Proxies that are believed when they tell whom a request is from: those of this machine, and others that
-/// the settings name.
+/// Proxies whose `X-Forwarded-For` is accepted: loopback addresses and the configured ones.
 #[derive(Debug, Clone, Default)]
 pub struct TrustedProxies(Vec<IpAddr>);
 
@@ -18,8 +17,7 @@ impl TrustedProxies {
         address.is_loopback() || self.0.contains(&address)
     }
 
-    /// The last address in `X-Forwarded-For` that somebody tells who is believed. What is before it could be
-    /// anybody's invention.
+    /// The last address in `X-Forwarded-For` that a trusted proxy added. Earlier entries could be forged.
     pub(crate) fn client(&self, peer: IpAddr, headers: &HeaderMap) -> IpAddr {
         let lines = headers.get_all("x-forwarded-for").into_iter();
         let forwarded: Vec<&str> = lines

@@ -1,4 +1,4 @@
-//! What is served: an engine's page, for one person or for a team.
+//! The state of a dashboard, which serves either a single local user or a team.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -18,10 +18,10 @@ use crate::roles::Role;
 use crate::stack::CallerConfig;
 use crate::team::Team;
 
-/// So often it is looked at whether a session has come to its end.
+/// How often a session is checked for expiry.
 const SESSION_CHECK_INTERVAL: Duration = Duration::from_secs(30);
 
-/// A page for an engine. Clones are the same one.
+/// The dashboard of one engine. Clones share their state.
 #[derive(Debug, Clone)]
 pub struct Dashboard(pub(crate) Arc<State>);
 
@@ -36,18 +36,18 @@ pub(crate) struct State {
     pub(crate) newest: NewestImages,
 }
 
-/// The right to go on with what takes long.
+/// The authorization of a long-running request, such as a stream or a terminal.
 #[derive(Debug, Clone)]
 pub(crate) struct Session {
     pub(crate) dashboard: Dashboard,
     pub(crate) headers: HeaderMap,
     pub(crate) identity: Visitor,
-    /// The role that it takes to go on; without, it ends with any change, so that the page learns of it.
+    /// The role required to continue. With `None`, any change of the user ends it, which notifies the page.
     pub(crate) needed: Option<Role>,
 }
 
 impl Session {
-    /// Waits until the visitor is nobody any more, or has not the right any longer.
+    /// Waits until the session is no longer valid, or the user has lost the required role.
     pub(crate) async fn ended(&self) {
         let Access::Team(team) = &self.dashboard.0.access else {
             return std::future::pending().await;
@@ -59,15 +59,15 @@ impl Session {
                 None => identity == self.identity,
             }
         {
-            // A sign-in ends by its time too.
+            // Sessions also expire.
             let _ = tokio::time::timeout(SESSION_CHECK_INTERVAL, changes.changed()).await;
         }
     }
 }
 
 impl Dashboard {
-    /// The page of one person, who comes by a link. `config` is the directory of the person's settings,
-    /// whose credentials deployments use.
+    /// A dashboard for a single user, who authenticates with a link. Deployments use the credentials in the user's
+    /// `config` directory.
     pub fn of_one(client: Client, keys: Arc<LinkKeys>, config: std::path::PathBuf) -> Self {
         Self(Arc::new(State {
             client,
@@ -98,7 +98,7 @@ impl Dashboard {
         }))
     }
 
-    /// Notes in the audit log what somebody did, in the past, and how it went.
+    /// Records an action, described in the past tense, and its outcome in the audit log.
     pub(crate) fn audit(&self, who: &str, from: IpAddr, what: &str, result: &str) {
         if let Some(audit) = &self.0.audit {
             audit.record(who, &from.to_string(), what, result);

@@ -1,4 +1,4 @@
-//! The routes of the Engine API, and the role that each needs. A route that is not listed is refused to everybody.
+//! The routes of the Engine API, and the role that each needs. A route that is not listed is refused for every role.
 //!
 //! The notation is that of [`RequestPath::matches`]. Names of images, plugins and links have slashes, so they are `**`.
 

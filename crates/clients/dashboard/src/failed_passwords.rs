@@ -1,4 +1,4 @@
-//! Limits how often passwords are tried.
+//! Rate-limits failed logins.
 
 use std::collections::HashMap;
 use std::net::IpAddr;
@@ -6,9 +6,9 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
-/// Wrong passwords of one address for one person before it has to wait.
+/// Failed logins from one address for one user before it is locked out.
 const MAX_PER_USER: u32 = 5;
-/// Wrong passwords of one address for anybody.
+/// Failed logins from one address for all users together.
 const MAX_PER_ADDRESS: u32 = 20;
 /// How long a wrong password counts.
 const LOCKOUT: Duration = Duration::from_secs(15 * 60);
@@ -25,7 +25,7 @@ struct Count {
 }
 
 impl FailedPasswords {
-    /// How long this address has to wait before it may try for this person.
+    /// The remaining lockout of this address for this user.
     pub(crate) fn wait(&self, from: IpAddr, user: &str, now: Instant) -> Option<Duration> {
         let known = self.0.lock();
         let late = |name: &str, most: u32| {
@@ -57,7 +57,7 @@ impl FailedPasswords {
         }
     }
 
-    /// A right password makes the wrong ones before it forgotten.
+    /// Clears the failures after a successful login.
     pub(crate) fn forget(&self, from: IpAddr, user: &str) {
         let mut known = self.0.lock();
         known.remove(&(from, user.to_owned()));
@@ -92,7 +92,7 @@ mod tests {
         for name in 0..MAX_PER_ADDRESS {
             failures.record_failure(one, &name.to_string(), now);
         }
-        assert!(failures.wait(one, "somebody", now).is_some());
+        assert!(failures.wait(one, "eve", now).is_some());
     }
 
     #[test]

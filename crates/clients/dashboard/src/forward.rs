@@ -1,4 +1,4 @@
-//! Hands requests on to the engine, and its answers back.
+//! Forwards requests to the engine and returns its responses.
 
 use axum::body::Body;
 use axum::response::Response;
@@ -9,7 +9,7 @@ use skep_objects::explain;
 
 use crate::responses;
 
-/// What the engine has a use for. Cookies and origins are the dashboard's.
+/// The headers that the engine needs. Cookies and origins stay with the dashboard.
 const FORWARDED_HEADERS: [&str; 4] = [
     "content-type",
     "accept",
@@ -17,10 +17,10 @@ const FORWARDED_HEADERS: [&str; 4] = [
     "x-registry-config",
 ];
 
-/// More of a refusal is not read.
+/// The most that is read of an error response.
 const MAX_REFUSAL_BYTES: usize = 64 << 10;
 
-/// Kinds that a browser takes for nothing but data.
+/// Content types that a browser never renders or executes.
 const DATA_TYPES: [&str; 4] = [
     "application/json",
     "application/x-ndjson",
@@ -28,7 +28,7 @@ const DATA_TYPES: [&str; 4] = [
     "application/octet-stream",
 ];
 
-/// Asks the engine for `path` (with its query) what the request asks.
+/// Forwards the request to `path` of the engine. `path` includes the query.
 pub(crate) async fn forward(client: &Client, path: &str, request: Request<Body>) -> Response {
     let method = request.method().clone();
     let given = request.headers().clone();
@@ -41,7 +41,7 @@ pub(crate) async fn forward(client: &Client, path: &str, request: Request<Body>)
             let body = request.into_body().into_data_stream();
             streamed(body.map_err(std::io::Error::other))
         }
-        // A body without an end that is known is one, and some requests must have none.
+        // An empty stream of unknown length still counts as a body, and some requests must have none.
         false => empty(),
     };
     let answer = match client.forward(method, path, &headers, body).await {
@@ -75,14 +75,14 @@ pub(crate) async fn forward(client: &Client, path: &str, request: Request<Body>)
     Response::from_parts(head, Body::new(body))
 }
 
-/// A refusal of the engine, in words for people.
+/// An error response of the engine, reworded for users.
 async fn refused(status: StatusCode, body: Body) -> Response {
     let text = axum::body::to_bytes(body, MAX_REFUSAL_BYTES).await;
     let text = text.unwrap_or_default();
     let json: Option<serde_json::Value> = serde_json::from_slice(&text).ok();
     let json = json.as_ref().and_then(|json| json["message"].as_str());
     let message = json.map_or_else(|| String::from_utf8_lossy(&text), Into::into);
-    // It is a registry that does not know the person. The page takes this status for the end of its sign-in.
+    // This comes from a registry. The page would take a 401 for the end of its own session.
     let status = match status {
         StatusCode::UNAUTHORIZED => StatusCode::FORBIDDEN,
         status => status,

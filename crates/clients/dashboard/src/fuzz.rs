@@ -1,4 +1,4 @@
-//! Parsers of what visitors and containers send, for the fuzzer.
+//! Fuzz targets for input from users and containers.
 
 use http::{HeaderMap, HeaderValue, Method, Uri, header};
 

@@ -1,4 +1,4 @@
-//! Somebody at the page, and the cookies that a browser brings along.
+//! The identity of an authenticated user, and the credentials in request headers.
 
 use http::{HeaderMap, header};
 
@@ -6,12 +6,12 @@ use crate::roles::Role;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Visitor {
-    /// The person's name; empty for the holder of a link, who has no other.
+    /// The user name. Empty for the user of a one-time link.
     pub name: String,
     pub role: Role,
 }
 
-/// The key that a machine shows in place of a cookie.
+/// The API key of a request.
 pub(crate) fn bearer(headers: &HeaderMap) -> Option<&str> {
     let value = headers.get(header::AUTHORIZATION)?.to_str().ok()?;
     let (scheme, key) = value.split_once(' ')?;

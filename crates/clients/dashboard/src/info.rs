@@ -3,7 +3,7 @@
 
 use serde_json::Value;
 
-/// The settings that everybody may see. One that is added later is hidden until it is listed.
+/// The settings that every role may see. One that is added later is hidden until it is listed.
 const PUBLIC_SETTINGS: [&str; 6] = [
     "Name",
     "Orchestration",

@@ -1,11 +1,11 @@
-//! Keys that a browser shows: those of a page for one person, and what all keys have in common.
+//! The link and session keys of a single-user dashboard, and helpers for all keys.
 
 use http::HeaderMap;
 use parking_lot::Mutex;
 
 use crate::identity::cookie;
 
-/// The keys of a page for one person.
+/// The keys of a single-user dashboard.
 #[derive(Debug)]
 pub struct LinkKeys {
     /// What the link carries, until it is used.
@@ -16,7 +16,7 @@ pub struct LinkKeys {
 }
 
 impl LinkKeys {
-    /// Keys for a page on a port. Cookies know no ports, so that the name has it.
+    /// Keys for a page on a port. Cookies are not scoped by port, so the cookie name includes it.
     pub fn new(port: u16) -> Self {
         Self {
             link: Mutex::default(),
@@ -25,7 +25,7 @@ impl LinkKeys {
         }
     }
 
-    /// A new key for a link; the one before counts no longer.
+    /// Creates a new link key and invalidates the previous one.
     pub fn renew_link(&self) -> String {
         let key = random_key();
         *self.link.lock() = Some(key.clone());
@@ -54,7 +54,7 @@ pub(crate) fn random_key() -> String {
     hex::encode(rand::random::<[u8; 32]>())
 }
 
-/// Compares in a time that tells nothing of where they differ.
+/// The time taken does not reveal where the strings differ.
 pub(crate) fn equal_in_constant_time(one: &str, other: &str) -> bool {
     let pairs = one.bytes().zip(other.bytes());
     let difference = pairs.fold(0, |all, (one, other)| all | (one ^ other));

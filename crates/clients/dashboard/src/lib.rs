@@ -1,11 +1,11 @@
-//! The dashboard: one page that shows the whole swarm, or one host, and can do everything.
+//! The dashboard: a single-page web interface to manage a swarm or one host.
 //!
 //! It is a client of the Docker Engine API, like the command line, so that it works with a dockerd too.
-//! The page (`assets/`) asks the API through this server, which decides who may ask what.
+//! The page (`assets/`) calls the API through this server, which authorizes every request.
 //!
-//! - [`command`]: `skep dashboard`, the page of one person on this machine, and its users' commands.
-//! - [`Dashboard`]: what is served, whoever accepts the connections. `server` says where a request goes.
-//! - [`access`]: who a request is from: the holder of a link, or one of a team's people.
+//! - [`command`]: `skep dashboard`, the local single-user dashboard, and the commands that manage users.
+//! - [`Dashboard`]: serves connections that the caller accepts. `server` routes the requests.
+//! - [`access`]: authenticates a request, by a one-time link or as a user of a team.
 //! - [`roles`]: what a user may do. `routes` and `engine_routes` have the role of every route.
 
 pub mod access;

@@ -1,4 +1,4 @@
-//! How people sign in: by passwords, whose tries are limited, or at an OpenID provider.
+//! Login by password, with rate limiting, or through an OpenID provider.
 
 use std::net::IpAddr;
 use std::time::{Duration, Instant};
@@ -13,14 +13,14 @@ use crate::passwords;
 use crate::team::Team;
 use crate::users::User;
 
-/// Reasons to let nobody in.
+/// Why a login failed.
 #[derive(Debug, thiserror::Error)]
 pub enum SignInError {
     #[error("too many failed logins: try again in {} minutes", .0.as_secs() / 60 + 1)]
     TooManyTries(Duration),
     #[error("invalid user name or password")]
     WrongPassword,
-    /// Nobody knows who may sign in.
+    /// The users could not be read from the managers.
     #[error(transparent)]
     Managers(CliError),
 }
@@ -28,7 +28,7 @@ pub enum SignInError {
 #[derive(Debug)]
 pub struct SignIn {
     pub(crate) failed_passwords: FailedPasswords,
-    /// Hashing takes memory: so many at a time.
+    /// Limits concurrent hashing, which takes a lot of memory.
     pub(crate) hashing: Semaphore,
     pub(crate) provider: Option<Provider>,
     /// Whether the page is served by HTTPS, so that cookies go nowhere else.
@@ -67,7 +67,7 @@ impl SignIn {
         HeaderValue::from_str(&text).unwrap_or(HeaderValue::from_static(""))
     }
 
-    /// The person with this name and password. The name is in small letters.
+    /// The user with this name and password. `name` is lowercase.
     pub(crate) async fn user(
         &self,
         team: &Team,
@@ -78,7 +78,7 @@ impl SignIn {
         if let Some(wait) = self.failed_passwords.wait(from, name, Instant::now()) {
             return Err(SignInError::TooManyTries(wait));
         }
-        // Counted before it is looked at, so that tries at the same moment count too.
+        // Counted before the check, so that concurrent attempts count too.
         self.failed_passwords
             .record_failure(from, name, Instant::now());
         let users = team.people().await.map_err(SignInError::Managers)?;
@@ -93,7 +93,7 @@ impl SignIn {
         Err(SignInError::WrongPassword)
     }
 
-    /// Takes as long for somebody who is not known.
+    /// Takes the same time for an unknown user.
     async fn is_password_of(&self, user: Option<&User>, password: String) -> bool {
         const DUMMY_HASH: &str = "$argon2id$v=19$m=19456,t=2,p=1$c2tlcC1ub2JvZHktc2FsdA$\
                                       AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA";

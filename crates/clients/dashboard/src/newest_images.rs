@@ -1,5 +1,5 @@
-//! Whether registries have newer images than services run. They are asked only while somebody looks, one after the
-//! other, and for one image a few times a day.
+//! Checks registries for newer images than services run. Lookups happen only while the dashboard is open, one at a
+//! time, and a few times a day for each image.
 
 use std::collections::HashMap;
 use std::time::{Duration, Instant};
@@ -11,15 +11,15 @@ use skep_client::Client;
 use crate::registry_auth::{self, AUTH};
 use crate::stack::CallerConfig;
 
-/// So long an answer is good.
+/// How long a digest is cached.
 const DIGEST_LIFETIME: Duration = Duration::from_secs(6 * 3600);
-/// So long after a failure the registry is left alone.
+/// The delay before a failed lookup is repeated.
 const RETRY_DELAY: Duration = Duration::from_secs(3600);
 /// How long a registry may take.
 const REGISTRY_TIMEOUT: Duration = Duration::from_secs(10);
 const MAX_IMAGES: usize = 2000;
 
-/// Answers of registries, by the name of the image.
+/// Cached digests, by image name.
 #[derive(Debug, Default)]
 pub(crate) struct NewestImages {
     known: Mutex<HashMap<String, Known>>,
@@ -28,7 +28,7 @@ pub(crate) struct NewestImages {
 
 #[derive(Debug, Clone)]
 struct Known {
-    /// Nothing where the registry did not say.
+    /// `None` if the lookup failed.
     digest: Option<String>,
     until: Instant,
 }
@@ -55,7 +55,7 @@ impl NewestImages {
             return known.digest;
         }
         let _guard = self.lookup_lock.lock().await;
-        // Somebody else may have asked meanwhile.
+        // Another request may have filled the cache meanwhile.
         if let Some(known) = self.known(image) {
             return known.digest;
         }

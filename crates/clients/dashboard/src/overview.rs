@@ -1,5 +1,5 @@
-//! The swarm of an engine that tells no changes of tasks, in the form in which skep's managers tell them: the
-//! page asks for it again and again.
+//! `/overview`: tasks and problems in the format of `GET /swarm/tasks`, for engines without that stream. The page polls
+//! it.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -10,7 +10,7 @@ use skep_objects::TaskRow;
 use skep_objects::api::{decode, node::Node, service::Service, task::Task};
 use skep_objects::problems::{NodeFacts, ServiceFacts, problems};
 
-/// All tasks in a few words, and what is wrong.
+/// A summary of every task, and the list of problems.
 pub(crate) async fn overview(client: &Client) -> Result<Value, CliError> {
     let (tasks, services, nodes) = tokio::try_join!(
         client.get("/tasks"),

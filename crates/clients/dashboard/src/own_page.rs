@@ -1,4 +1,4 @@
-//! `skep dashboard`: the page of one person, on this machine alone.
+//! `skep dashboard`: a single-user dashboard on localhost.
 
 use std::io::{IsTerminal as _, Write as _};
 use std::net::Ipv4Addr;
@@ -19,7 +19,7 @@ use crate::keys::LinkKeys;
 /// Programs that open a page in the browser.
 const OPENERS: [&str; 3] = ["xdg-open", "wslview", "open"];
 
-/// The page of one person, on a loopback address.
+/// A single-user dashboard on a loopback address.
 #[derive(Debug)]
 pub struct OwnPage {
     listener: TcpListener,
@@ -29,7 +29,7 @@ pub struct OwnPage {
 }
 
 impl OwnPage {
-    /// Takes a port; 0 is any that is free. `config` is the directory of the person's settings.
+    /// Binds a port, or a free one for 0. `config` is the user's configuration directory.
     pub async fn bind(client: Client, config: PathBuf, port: u16) -> std::io::Result<Self> {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, port)).await?;
         let port = listener.local_addr()?.port();
@@ -43,7 +43,7 @@ impl OwnPage {
         })
     }
 
-    /// A link that lets one browser in. The one before does so no longer.
+    /// Creates a one-time link and invalidates the previous one.
     pub fn link(&self) -> String {
         let key = self.keys.renew_link();
         format!("http://127.0.0.1:{}/?key={key}", self.port)
@@ -65,7 +65,7 @@ impl OwnPage {
 }
 
 pub(crate) async fn run(context: &Context, matches: &Matches) -> Result<(), CliError> {
-    // Said here rather than in the page, where nobody would expect it.
+    // Report an unreachable daemon in the terminal, not later in the page.
     context.client.ping().await?;
     let port = match matches.text("port") {
         "" => 0,
@@ -103,7 +103,7 @@ pub(crate) async fn run(context: &Context, matches: &Matches) -> Result<(), CliE
     }
 }
 
-/// Prints a line. The page is there also when whoever read the link has gone.
+/// Prints a line. Errors are ignored: the dashboard keeps running after standard output is closed.
 fn print_line(line: &str) {
     let _ = writeln!(std::io::stdout(), "{line}");
 }

@@ -1,4 +1,4 @@
-//! A request of somebody who has signed in.
+//! An authenticated request.
 
 use std::net::IpAddr;
 
@@ -16,7 +16,7 @@ pub(crate) struct PageRequest {
 }
 
 impl PageRequest {
-    /// Refuses who has not the role that something needs.
+    /// Fails, and records the denial, unless the user has at least this role.
     pub(crate) fn require(&self, role: Role, what: &str) -> Result<(), Refusal> {
         if self.identity.role >= role {
             return Ok(());

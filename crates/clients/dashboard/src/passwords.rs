@@ -1,4 +1,4 @@
-//! Passwords are kept as hashes.
+//! Password hashing and verification.
 
 use argon2::Argon2;
 use argon2::password_hash::{PasswordHash, PasswordHasher as _, PasswordVerifier as _, SaltString};
@@ -6,7 +6,7 @@ use skep_client::CliError;
 
 const MIN_PASSWORD_LENGTH: usize = 8;
 
-/// What is kept of a password. Takes some 50 ms and 19 MiB, as it should.
+/// Hashes a password. Takes about 50 ms and 19 MiB, by design.
 pub fn hash(password: &str) -> Result<String, CliError> {
     if password.chars().count() < MIN_PASSWORD_LENGTH {
         return Err(CliError::new(format!(

@@ -1,5 +1,5 @@
-//! Programs that show with each request who they are: clients of registries do so by name and password (`Basic`), or
-//! by a machine's key (`Bearer`, or in the place of the password).
+//! Authenticates programs that send credentials with every request. Registry clients use a name and password (`Basic`),
+//! or an API key (`Bearer`, or as the password).
 
 use std::collections::HashMap;
 use std::net::IpAddr;
@@ -19,16 +19,16 @@ use crate::login::{SignIn, SignInError};
 use crate::team::Team;
 use crate::users::User;
 
-/// A push has hundreds of requests, and a password takes 50 ms to check: one that was right is for so long.
+/// A push has hundreds of requests, and a password takes 50 ms to check: a verified password is cached for this long.
 const PASSWORD_CACHE_LIFETIME: Duration = Duration::from_secs(10 * 60);
 const MAX_KNOWN: usize = 1000;
 
-/// Tells whom requests are from.
+/// Authenticates requests by their `Authorization` header.
 #[derive(Debug)]
 pub struct Programs {
     team: Arc<Team>,
     login: SignIn,
-    /// For what is remembered of passwords, while this process runs.
+    /// The key for the cache of verified passwords. It lasts as long as the process.
     key: hmac::Key,
     known: Mutex<HashMap<Vec<u8>, Instant>>,
 }
@@ -43,10 +43,10 @@ impl Programs {
         }
     }
 
-    /// The one who a request is from; nobody if it does not say.
+    /// The user who sent a request, or `None` if it has no credentials.
     ///
     /// # Errors
-    /// It says who, and that is not so, or cannot be found out.
+    /// The credentials are wrong, or could not be checked.
     pub async fn visitor(
         &self,
         headers: &HeaderMap,
@@ -86,7 +86,7 @@ impl Programs {
         Ok(user)
     }
 
-    /// What is remembered of a right password. With the hash that is kept of it, so that a new one ends the old.
+    /// The cache key of a verified password. It covers the stored hash, so a password change invalidates it.
     fn mark(&self, user: &User, password: &str) -> Vec<u8> {
         let hash = user.password.as_deref().unwrap_or_default();
         let text = format!("{}\n{hash}\n{password}", user.name);

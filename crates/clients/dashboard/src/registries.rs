@@ -12,7 +12,7 @@ pub(crate) fn is_credentials(secret: &Value) -> bool {
     secret.get("Spec").is_some_and(is_credentials_spec)
 }
 
-/// Whether a secret with this spec would. Keys count in any case, as the engine reads them.
+/// Whether a secret with this spec would. Keys are case-insensitive, as in the engine.
 pub(crate) fn is_credentials_spec(spec: &Value) -> bool {
     let has_label = |labels: &Value| {
         let mut labels = labels.as_object().into_iter().flatten();

@@ -1,4 +1,4 @@
-//! Credentials for registries, which the page never gets: it only says which image a request is about.
+//! Adds registry credentials to requests. The page never receives them: it only names the image.
 
 use http::{HeaderMap, HeaderValue};
 use skep_client::Client;
@@ -20,8 +20,7 @@ pub(crate) async fn add(config: &CallerConfig, client: &Client, headers: &mut He
     }
 }
 
-/// The credentials that the person who started the page has for an image's registry. A team's are known to the
-/// managers themselves.
+/// The local user's credentials for an image's registry. For a team, the managers add the credentials.
 pub(crate) async fn header(
     config: &CallerConfig,
     client: &Client,
@@ -29,7 +28,7 @@ pub(crate) async fn header(
 ) -> Option<HeaderValue> {
     let config = config.clone()?;
     let (client, image) = (client.another(), image.to_owned());
-    // A program may keep the credentials, and ask its owner first.
+    // A credential helper may block while it prompts the user.
     let found =
         tokio::task::spawn_blocking(move || skep_cli::registry_auth(client, &config, &image));
     let found = found.await.ok().flatten()?;

@@ -1,4 +1,4 @@
-//! The path of a request, decoded once. Rules see only its segments, and the engine gets them encoded anew, so no
+//! The path of a request, decoded once. Rules see only its segments, and the engine gets them re-encoded, so no
 //! spelling can mean one route here and another one there.
 
 use std::fmt;

@@ -1,4 +1,4 @@
-//! Bodies of requests, answers of the dashboard itself, and the headers that every answer has.
+//! Request bodies, the dashboard's own responses, and the security headers of every response.
 
 use axum::Json;
 use axum::body::Body;
@@ -9,18 +9,18 @@ use serde_json::json;
 use skep_client::CliError;
 use skep_objects::explain;
 
-/// What the page may load and do: its own files, and this server. Texts of users are never code.
+/// What the page may load and do: its own files, and this server. User input is never executed.
 const PAGE_POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' data:; \
     connect-src 'self'; manifest-src 'self'; base-uri 'none'; form-action 'self'; \
     frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types 'none'";
 
-/// Answers of the engine are data, even where they are a container's files.
+/// Engine responses are data, even where they are a container's files.
 const DATA_POLICY: &str = "default-src 'none'; sandbox; frame-ancestors 'none'";
 
 /// The largest body that is read whole: stack files.
 const MAX_BODY_BYTES: usize = 16 << 20;
 
-/// Why a visitor does not get what was asked for.
+/// An error response: its status and message.
 #[derive(Debug)]
 pub(crate) struct Refusal {
     status: StatusCode,
@@ -44,7 +44,7 @@ pub(crate) fn refusal(status: StatusCode, message: &str) -> Response {
     (status, Json(json!({ "message": message }))).into_response()
 }
 
-/// What a command said when it failed.
+/// The response for a failed engine request.
 pub(crate) fn failure(error: &CliError) -> Response {
     let status = error
         .status
@@ -84,7 +84,7 @@ fn guard(headers: &mut HeaderMap, policy: &'static str) {
     }
 }
 
-/// An answer with the headers of data.
+/// Adds the headers for data to a response.
 pub(crate) fn data(mut response: Response) -> Response {
     guard_data(response.headers_mut());
     response

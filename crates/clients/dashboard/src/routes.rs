@@ -1,4 +1,4 @@
-//! The routes of who has signed in: the engine, its streams, terminals, stacks, people.
+//! The routes for authenticated users: the engine, its streams, terminals, stacks and users.
 
 use axum::body::Body;
 use axum::extract::FromRequestParts as _;
@@ -24,7 +24,7 @@ use crate::{
     audit_events, audit_page, forward, info, registry_auth, responses, stream, terminal, users_page,
 };
 
-/// What a refusal to change them names, whichever way was tried.
+/// The subject of the audit event when such a change is denied, on any route.
 const USERS: &str = "users";
 const CREDENTIALS: &str = "registry credentials";
 /// The result of what has been begun and cannot be refused any more.
@@ -41,7 +41,7 @@ fn result_of(status: StatusCode) -> String {
     }
 }
 
-/// A refusal on the way is an answer too.
+/// An error is sent as a response too.
 pub(crate) type RouteResult = Result<Response, Refusal>;
 
 #[derive(Debug, Clone, Copy)]
@@ -131,7 +131,7 @@ impl PageRequest {
         ))
     }
 
-    /// The route of a request and the target to send to the engine, if the visitor may use it.
+    /// The route of a request and the target to send to the engine, if the user may use it.
     fn allowed(
         &self,
         path: &RequestPath,
@@ -153,7 +153,7 @@ impl PageRequest {
         Ok((route, target))
     }
 
-    /// What must be removed from an answer before the visitor gets it.
+    /// What must be removed from a response before the user gets it.
     fn filter(&self, route: &EngineRoute) -> Option<fn(&mut Value)> {
         match route.name {
             "GET configs" => Some(remove_own_configs),
@@ -201,15 +201,15 @@ impl PageRequest {
         let query = target.split_once('?').map_or("", |(_, query)| query);
         let audit_event = audit_events::describe(&method, path, query, &before, &sent);
         let response = forward::forward(client, &target, request).await;
-        // Making the command was noted, which says what it is.
+        // Creating the exec was already recorded.
         if route.kind() != "exec" {
             self.audit(&audit_event, &result_of(response.status()));
         }
         Ok(response)
     }
 
-    /// A request with what it sends, if that is the description of an object that the visitor may have.
-    /// What goes on to the engine is what was looked at.
+    /// Parses the spec in a request and checks that the user may write it. The engine receives the spec that was
+    /// checked, re-serialised.
     async fn inspect_spec(
         &self,
         route: &EngineRoute,

@@ -1,11 +1,11 @@
-//! Tells requests of the page from those that other sites make a browser send.
+//! Protects against cross-site request forgery and DNS rebinding.
 
 use http::{HeaderMap, Method, Uri, header};
 
 /// Why a request is not the page's.
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
 pub(crate) enum ForeignRequest {
-    /// Somebody's name leads to this address (DNS rebinding), or there is none.
+    /// The `Host` header is missing, or is a foreign name that resolves to this address (DNS rebinding).
     #[error("the dashboard is not served under the host name {0:?}")]
     Host(String),
     /// It was made by another site.
@@ -99,7 +99,7 @@ mod tests {
             &[host, ("sec-fetch-site", "cross-site")],
             true
         ));
-        // A link that somebody clicked on, which the session's cookie does not go along with.
+        // A link from another site. The browser does not send the session cookie with it.
         let opened = [
             host,
             ("sec-fetch-site", "cross-site"),

@@ -1,6 +1,6 @@
-//! The dashboard's server: who may come in, and where a request goes.
+//! The dashboard's HTTP server: authenticates and routes requests.
 //!
-//! `/` and its files are for everybody: there is nothing in them. All that asks the engine needs a
+//! `/` and the static files are public, because they contain no data. Everything that reaches the engine needs a
 //! session, and the role that `routes` lists.
 
 use std::net::IpAddr;
@@ -71,6 +71,7 @@ impl Dashboard {
         }
         if let Some(route) = PageRoute::find(request.method(), &path) {
             let Some(identity) = self.0.access.identity(request.headers()).await else {
+                // The page matches this text, and so do pages of earlier releases that are still open.
                 return responses::refusal(StatusCode::UNAUTHORIZED, "sign in first");
             };
             let page_request = PageRequest {
@@ -99,7 +100,7 @@ impl Dashboard {
         let Access::Link(keys) = &self.0.access else {
             return assets::file("");
         };
-        // Used up already: the page tells whether this browser was the one that did it.
+        // If the key was already used, the page finds out whether this browser has the session.
         let cookie = keys.exchange(key);
         let mut response = StatusCode::SEE_OTHER.into_response();
         let headers = response.headers_mut();

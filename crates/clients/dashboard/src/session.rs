@@ -1,4 +1,4 @@
-//! `/session`: who is here, signing in with a password, and out. `/oidc`: signing in at a provider.
+//! `/session`: the current user, password login and logout. `/oidc`: single sign-on.
 
 use std::net::IpAddr;
 
@@ -24,7 +24,7 @@ struct Credentials {
     password: String,
 }
 
-/// The cookie that carries a sign-in at a provider until the browser is back.
+/// The cookie that holds the state of a single sign-on until the callback.
 const PROVIDER_COOKIE: &str = "skep-oidc";
 /// How long that may take, in seconds.
 const PROVIDER_COOKIE_SECONDS: u64 = 600;
@@ -146,7 +146,7 @@ fn return_address(login: &SignIn, request: &Parts) -> String {
     format!("{scheme}://{host}/oidc/end")
 }
 
-/// Takes somebody in whom the provider vouches for, and who is known here.
+/// The callback: logs in a user whom the provider has authenticated and who exists here.
 async fn end_at_provider(
     dashboard: &Dashboard,
     team: &Team,
@@ -175,12 +175,12 @@ async fn end_at_provider(
         }
     };
     for name in &names {
-        // A machine has its key, and nothing else.
+        // An API key's user cannot log in.
         let user = team.user(name).await;
         if let Some(user) = user.filter(|user| user.key.is_none()) {
             dashboard.audit(&user.name, from, "logged in with single sign-on", "done");
             return match session(dashboard, team, &user).await {
-                // A page of our own leads on: the cookie does not go along with a redirect that began elsewhere.
+                // Refresh from our own page: a strict cookie is not sent with a redirect that began on another site.
                 Ok(cookie) => {
                     let headers = [
                         (header::SET_COOKIE, cookie),

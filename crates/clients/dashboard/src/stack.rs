@@ -34,8 +34,7 @@ pub(crate) struct StackRequest {
     prune: bool,
 }
 
-/// Whose files and credentials a stack file may use: those of the person who started the page, or
-/// nobody's where it is served to a team.
+/// Whose files and credentials a stack file may use: those of the local user, or none when a team is served.
 pub(crate) type CallerConfig = Option<PathBuf>;
 
 impl StackRequest {
@@ -55,7 +54,7 @@ pub(crate) async fn check(request: &StackRequest, config: &CallerConfig) -> Resp
     answer(request.text(config).check().await)
 }
 
-/// Whether a deployment would make or change people of the dashboard, or credentials for registries.
+/// Whether a deployment would create or change dashboard users, or credentials for registries.
 pub(crate) async fn deploy_needs_administrator(
     client: &Client,
     request: &StackRequest,
@@ -82,14 +81,14 @@ pub(crate) async fn remove(
     }
 }
 
-/// Keeps the file and its variables with the stack, so that everybody finds them.
+/// Keeps the file and its variables with the stack, so that every user can edit them.
 async fn save_file(client: &Client, request: &StackRequest) -> Result<(), CliError> {
     let StackRequest { name, text, .. } = request;
     keep(client, name, STACK_FILE_LABEL, text).await?;
     keep(client, name, VARIABLES_LABEL, &request.variables).await
 }
 
-/// Keeps a text with the stack, in place of the one before. It goes with the stack, whoever removes it.
+/// Keeps a text with the stack, in place of the one before. It is removed with the stack, by any client.
 async fn keep(client: &Client, stack: &str, label: &str, text: &str) -> Result<(), CliError> {
     let filter = filters(&[format!("label={label}={stack}")])?;
     let before = client
@@ -124,7 +123,7 @@ async fn keep(client: &Client, stack: &str, label: &str, text: &str) -> Result<(
 fn answer(result: Result<serde_json::Value, CliError>) -> Response {
     let mut response = match result {
         Ok(value) => axum::Json(value).into_response(),
-        // A mistake in the file is what was asked for.
+        // An error in the file is a normal result of the check.
         Err(error) => {
             axum::Json(json!({ "Error": explain::refusal(&error.message) })).into_response()
         }

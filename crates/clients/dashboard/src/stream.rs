@@ -1,4 +1,4 @@
-//! Answers of the engine that go on and on (events, logs, figures), as websockets: a browser keeps only
+//! Forwards the engine's streaming responses (events, logs, stats) as websockets: a browser keeps only
 //! six plain connections to a server, however many pages are open.
 
 use std::time::Duration;
@@ -12,9 +12,9 @@ use tokio::time::Instant;
 
 use crate::dashboard::Session;
 
-/// So often a silent browser is asked whether it is there.
+/// How often the browser is pinged.
 const PING_INTERVAL: Duration = Duration::from_secs(30);
-/// Messages are so far apart at least. A page that hears of each line by itself does little else.
+/// The minimum time between messages. One message per line would overload the page.
 const MESSAGE_INTERVAL: Duration = Duration::from_millis(40);
 /// More than this does not wait to become one message.
 const MAX_MESSAGE_BYTES: usize = 256 << 10;
@@ -55,7 +55,7 @@ pub(crate) async fn forward_stream(
             }
             heard = from_page.next() => match heard {
                 Some(Ok(Message::Close(_)) | Err(_)) | None => return,
-                // What a page says here means nothing.
+                // Messages from the page are ignored.
                 Some(Ok(_)) => continue,
             },
             _ = alive.tick() => Message::Ping(bytes::Bytes::new()),
@@ -74,7 +74,7 @@ pub(crate) async fn forward_stream(
     let _ = page.send(last).await;
 }
 
-/// Tells the page to look who it is for: its rights have changed.
+/// Makes the page reload its session, because the user's permissions have changed.
 pub(crate) fn session_ended() -> Message {
     let mut error = CliError::new("Your permissions have changed.");
     error.status = Some(StatusCode::UNAUTHORIZED.as_u16());

@@ -1,7 +1,7 @@
-//! People of a team, as a dashboard on a manager knows them, and their sign-ins.
+//! The users of a dashboard on a manager, and their sessions.
 //!
-//! A sign-in is a signed cookie. Its key is an object of the swarm, as people are. It ends with its time, the
-//! person, or the password.
+//! A session is a signed cookie. Like the users, the signing key is stored in the swarm. A session ends when it
+//! expires, the user is removed, or the password changes.
 
 use std::time::{Duration, Instant};
 
@@ -23,10 +23,10 @@ use crate::users::{self, NAME_PREFIX, RECORD_LABEL, User, unix_seconds};
 
 pub(crate) const SESSION_COOKIE: &str = "skep-session";
 pub(crate) const SESSION_LIFETIME: Duration = Duration::from_secs(12 * 60 * 60);
-/// How long people are remembered without asking the managers again.
+/// How long the list of users is cached.
 const USER_CACHE_LIFETIME: Duration = Duration::from_secs(2);
 
-/// Everybody of a swarm, as a dashboard on a manager knows them.
+/// A manager's cached view of the swarm's dashboard users.
 #[derive(Debug)]
 pub struct Team {
     pub(crate) client: Client,
@@ -50,7 +50,7 @@ struct SessionClaim {
 }
 
 impl Team {
-    /// People as the managers behind `client` know them.
+    /// Reads the users from the managers behind `client`.
     pub fn new(client: Client) -> Self {
         Self {
             client,
@@ -60,13 +60,12 @@ impl Team {
         }
     }
 
-    /// Hears of changes of people.
+    /// Subscribes to changes of users.
     pub(crate) fn changes(&self) -> watch::Receiver<()> {
         self.changed.subscribe()
     }
 
-    /// Follows what all managers change, so that rights end at once wherever they were taken away. Ends
-    /// never.
+    /// Watches user changes made on any manager, so that revoked permissions apply at once. Never returns.
     pub async fn follow_changes(&self) {
         let follow = async || {
             let filter = filters(&["type=dashboard".to_owned()])?;
@@ -87,8 +86,7 @@ impl Team {
         }
     }
 
-    /// Everybody, no older than two seconds. While the managers cannot agree on anything, nobody can have
-    /// changed either.
+    /// All users, cached for two seconds. Without quorum the cached list is used, since it cannot have changed.
     pub async fn people(&self) -> Result<Vec<User>, CliError> {
         if let Some(known) = &*self.known.lock()
             && known
@@ -112,7 +110,7 @@ impl Team {
         }
     }
 
-    /// Has people asked for anew, after a change.
+    /// Invalidates the cache after a change.
     pub(crate) fn forget(&self) {
         if let Some(known) = &mut *self.known.lock() {
             known.asked = None;
@@ -127,7 +125,7 @@ impl Team {
             .find(|user| user.name.eq_ignore_ascii_case(name))
     }
 
-    /// The swarm's key for sign-ins, made by whoever needs it first.
+    /// The session signing key, created by the first manager that needs it.
     async fn key(&self) -> Result<hmac::Key, CliError> {
         if let Some(key) = &*self.key.lock() {
             return Ok(key.clone());
@@ -153,7 +151,7 @@ impl Team {
         Ok(key)
     }
 
-    /// The cookie's value for somebody who has shown who they are.
+    /// The session cookie's value for an authenticated user.
     pub(crate) async fn sign(&self, user: &User) -> Result<String, CliError> {
         let key = self.key().await?;
         let claim = SessionClaim {
@@ -166,7 +164,7 @@ impl Team {
         Ok(format!("{claim}.{}", URL_SAFE_NO_PAD.encode(tag.as_ref())))
     }
 
-    /// The one whose cookie a request carries, or the machine whose key it has.
+    /// The user whose session cookie or API key a request carries.
     pub(crate) async fn identity(&self, headers: &HeaderMap) -> Option<Visitor> {
         if let Some(key) = bearer(headers) {
             let hash = api_keys::hash(key);
@@ -193,7 +191,7 @@ impl Team {
     }
 }
 
-/// With the password's hash, so that a new password ends the sign-ins of the old one.
+/// Includes the password hash, so that a password change ends existing sessions.
 fn signed(claim: &str, user: &User) -> Vec<u8> {
     let password = user.password.as_deref().unwrap_or_default();
     format!("{claim}\n{password}").into_bytes()

@@ -1,5 +1,5 @@
 //! A terminal in a container: an exec of the engine's, as a websocket. Binary messages are what is typed
-//! and printed; a text message `{"w":80,"h":24}` tells the window's size.
+//! and printed; a text message `{"w":80,"h":24}` sets the window size.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -17,7 +17,7 @@ use crate::stream::{closing_message, session_ended};
 #[derive(Debug, Clone, Deserialize)]
 pub(crate) struct TerminalRequest {
     container: String,
-    /// The node that has it; none is the one that is asked.
+    /// The container's node. Empty for the node that the dashboard is connected to.
     #[serde(default)]
     node: String,
     /// The command; by default the best shell that the container has.
@@ -73,8 +73,8 @@ struct Size {
 
 const SHELL: &str = "command -v bash >/dev/null && exec bash; exec sh";
 
-/// Has the first process tell its number before anything else, in words that a terminal does not show. The
-/// engine leaves a process alone whose client is gone: it is hung up by this number.
+/// Makes the shell print its PID first, in an escape sequence that terminals do not show. The engine does not stop an
+/// exec whose client has gone, so the PID is needed to send it SIGHUP.
 const PRINT_PID: &str = r"printf '\033]777;%s\007' $$; ";
 
 /// Runs the command until it ends or the page closes.
@@ -144,7 +144,7 @@ pub(crate) async fn run(
     }
 }
 
-/// Ends what still runs in a terminal that was closed, as the end of a line does.
+/// Stops what still runs in a closed terminal, as a hangup does.
 async fn hang_up(client: &Client, request: &TerminalRequest, number: u32) {
     let engine = request.engine();
     let exec = json!({
@@ -165,7 +165,7 @@ async fn hang_up(client: &Client, request: &TerminalRequest, number: u32) {
     }
 }
 
-/// The number that the first process tells.
+/// The PID that the shell prints.
 #[derive(Debug, PartialEq)]
 pub(crate) enum ShellPid {
     Awaited(Vec<u8>),

@@ -1,4 +1,4 @@
-//! `skep dashboard user`: who may sign in at the dashboards of a swarm's managers.
+//! `skep dashboard user`: manages the users of the dashboard on a swarm's managers.
 
 use std::io::Read as _;
 

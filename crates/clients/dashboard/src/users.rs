@@ -1,9 +1,8 @@
-//! People who may sign in.
+//! Stores the dashboard's users.
 //!
-//! A person is an object of the swarm: a config whose label [`KIND_LABEL`] says so, with the record in another
-//! label, since labels of configs can be changed and their contents cannot. So every manager knows
-//! everybody, a dockerd keeps them too, and a backup has them. skep's engine keeps these configs out of `/configs`,
-//! and serves them at `/dashboard/configs`.
+//! A user is a swarm config marked with [`KIND_LABEL`]. The record is in a second label, because a config's labels can
+//! be updated and its data cannot. So every manager has all users, a dockerd can store them, and backups include them.
+//! skep's engine hides these configs from `/configs` and serves them at `/dashboard/configs`.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -14,7 +13,7 @@ use skep_client::{CliError, Client, filters};
 
 use crate::roles::Role;
 
-/// The label that tells the dashboard's objects: `person` or `key`.
+/// The label that marks the dashboard's configs: `"person"` for a user, `"key"` for the session signing key.
 pub const KIND_LABEL: &str = "skep.dashboard";
 pub(crate) const RECORD_LABEL: &str = "skep.dashboard.record";
 /// What names of the dashboard's objects begin with.
@@ -25,15 +24,15 @@ const OWN_ROUTE: &str = "/dashboard/configs";
 pub struct User {
     pub name: String,
     pub role: Role,
-    /// The hash of the password, as argon2 writes it; none for who comes by an OpenID provider only.
+    /// The argon2 hash of the password. `None` for users who only use single sign-on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub password: Option<String>,
-    /// The hash of the key, of a machine: it has no password, and cannot sign in.
+    /// The hash of an API key. Such a user has no password and cannot log in.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub key: Option<String>,
 }
 
-/// A person with the object that holds the record.
+/// A user, with the config that stores the record.
 #[derive(Debug, Clone)]
 struct Stored {
     /// Where the API has the object.
@@ -50,7 +49,7 @@ pub(crate) fn is_own(object: &Value) -> bool {
 }
 
 /// Whether a config with this spec would be taken for one of the dashboard's own, or would change one.
-/// Keys count in any case, as the engine reads them.
+/// Keys are case-insensitive, as in the engine.
 pub(crate) fn is_own_spec(spec: &Value) -> bool {
     let is_named = |name: &Value| {
         name.as_str()
@@ -88,7 +87,7 @@ pub(crate) async fn objects(
     }
 }
 
-/// Names of objects are short and plain, those of people are not.
+/// Hashes the user name, which may not be a valid config name.
 fn object_name(user: &str) -> String {
     let hash = digest::digest(&digest::SHA256, user.to_lowercase().as_bytes());
     format!("{NAME_PREFIX}person-{}", hex::encode(&hash.as_ref()[..12]))
@@ -102,7 +101,7 @@ fn path_of(route: &str, object: &Value) -> String {
     format!("{route}/{}", object["ID"].as_str().unwrap_or_default())
 }
 
-/// The names and paths of objects whose record cannot be decoded. They let nobody in, and lock nobody else out.
+/// The names and paths of objects whose record cannot be decoded. They grant no access, and do not affect other users.
 pub(crate) async fn unreadable(client: &Client) -> Result<Vec<(String, String)>, CliError> {
     let (route, objects) = objects(client, "person").await?;
     let unreadable = objects.iter().filter(|object| decode(object).is_none());
@@ -127,7 +126,7 @@ async fn stored(client: &Client) -> Result<Vec<Stored>, CliError> {
     Ok(all)
 }
 
-/// Everybody, by name.
+/// All users, sorted by name.
 pub async fn list(client: &Client) -> Result<Vec<User>, CliError> {
     Ok(stored(client).await?.into_iter().map(|s| s.user).collect())
 }
@@ -148,7 +147,7 @@ pub(crate) fn spec(name: &str, kind: &str, record: &str) -> Value {
     })
 }
 
-/// Adds somebody. The password is hashed already.
+/// Adds a user, whose password is already hashed.
 pub async fn add(client: &Client, user: &User) -> Result<(), CliError> {
     let name = user.name.trim();
     if name.is_empty() || name.len() > 200 || name.chars().any(char::is_control) {
@@ -179,7 +178,7 @@ pub async fn change(
     client.post(&path, &body).await.map(drop)
 }
 
-/// Removes somebody, whose sign-ins end with it. An unreadable record goes by the name of its object.
+/// Removes a user, which ends their sessions. An unreadable record is removed by the name of its config.
 pub async fn remove(client: &Client, name: &str) -> Result<(), CliError> {
     let mut unreadable = unreadable(client).await?.into_iter();
     let path = match unreadable.find(|(object, _)| object == name) {

@@ -1,4 +1,4 @@
-//! `/people`: an administrator's view of who may sign in, and of machines with a key.
+//! `/people`: lets admins manage users and API keys.
 
 use axum::body::Body;
 use axum::response::{IntoResponse as _, Response};
@@ -14,7 +14,7 @@ use crate::roles::Role;
 use crate::users::{self, User};
 use crate::{api_keys, passwords};
 
-/// What is to be so of somebody.
+/// The body of a request that creates, updates or removes a user.
 #[derive(Deserialize)]
 struct Change {
     name: String,
@@ -22,7 +22,7 @@ struct Change {
     password: Option<String>,
     #[serde(default)]
     is_new: bool,
-    /// A machine gets a key, which is told once.
+    /// Creates an API key, which is returned only once.
     #[serde(default)]
     is_machine: bool,
 }
@@ -130,7 +130,7 @@ async fn remove(page_request: &PageRequest, name: &str) -> Result<Value, CliErro
     Ok(json!({}))
 }
 
-/// Refuses to go on without `name`, if nobody else could let people in and out.
+/// Refuses to remove or demote `name` if no other admin would be left to manage users.
 async fn keep_an_administrator(page_request: &PageRequest, name: &str) -> Result<(), CliError> {
     let users = users::list(&page_request.dashboard.0.client).await?;
     match is_last_administrator(&users, name) {

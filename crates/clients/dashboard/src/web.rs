@@ -1,9 +1,9 @@
-//! A client for other servers on the web: OpenID providers, and where messages go.
+//! An HTTP client for OpenID providers and alert webhooks.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-/// A client that goes by way of a proxy where there is one. Certificates are checked by the system's authorities.
+/// Uses `proxy` if there is one, and verifies certificates against the system's CAs.
 pub(crate) fn client(
     proxy: Option<reqwest::Proxy>,
     timeout: Duration,

@@ -1,4 +1,4 @@
-//! The page by keys, on a phone, with long things, and for people who see little: `axe-core` checks each view in
+//! Keyboard use, phones, long content and low vision: `axe-core` checks each view in
 //! light and dark by the rules of WCAG 2.2, level AA.
 
 use std::path::Path;
@@ -10,7 +10,7 @@ use crate::browser::{Browser, WINDOW};
 const PHONE: (u32, u32) = (375, 760);
 const ESCAPE: &str = "\u{e00c}";
 
-/// The text of what has the keys.
+/// Waits until the focused element has this text.
 #[track_caller]
 fn has_focus(browser: &Browser, wanted: &str) {
     let focused = "const at = document.activeElement; return (at.value || at.textContent).trim()";
@@ -19,7 +19,7 @@ fn has_focus(browser: &Browser, wanted: &str) {
 
 /// Where the stack `shop` and another node are.
 pub fn keyboard_navigation(browser: &Browser, other: &Host) {
-    // A search leads to a page, and the keys go along.
+    // A search leads to a page, and the focus moves with it.
     browser.click("Services");
     browser.see("New service");
     browser.keys("/");
@@ -29,7 +29,7 @@ pub fn keyboard_navigation(browser: &Browser, other: &Host) {
     let heading = "return document.activeElement.tagName";
     browser.until("the heading has the focus", heading, "H1");
 
-    // The button of a question has them, unless something would be lost.
+    // A dialog focuses its submit button, unless the action is destructive.
     browser.click("Drain");
     has_focus(browser, "Drain");
     browser.keys(ESCAPE);
@@ -37,7 +37,7 @@ pub fn keyboard_navigation(browser: &Browser, other: &Host) {
     browser.click("shop");
     browser.click("Remove");
     has_focus(browser, "Cancel");
-    // Back takes the question along.
+    // Going back closes the dialog.
     browser.run("history.back()", &[]);
     let open = "return String(document.querySelectorAll('dialog').length)";
     browser.until("the dialog is closed", open, "0");
@@ -56,7 +56,7 @@ pub fn keyboard_navigation(browser: &Browser, other: &Host) {
     browser.until("the search stays", rows, "2 sho");
 }
 
-/// A button beside which another appears stays itself, and one that says something else keeps the keys.
+/// A button beside which another appears stays itself, and one that says something else keeps the focus.
 pub fn buttons_stay(browser: &Browser) {
     let draw = "
         const { h, render } = await import('/dom.js');
@@ -174,7 +174,7 @@ fn views(manager: &Host) -> Vec<String> {
     views
 }
 
-/// Checks all views, as whoever sees them.
+/// Checks every view with `axe-core`.
 pub fn all_views_are_accessible(browser: &Browser, manager: &Host) {
     let mut found = Vec::new();
     for view in views(manager) {

@@ -1,5 +1,5 @@
-//! A real Chromium in a network namespace, driven as a person does: what is seen is clicked on, and
-//! typed into. Speaks WebDriver with Debian's `chromedriver`.
+//! A real Chromium in a network namespace, driven like a user would: it clicks and types into what is visible. Speaks
+//! WebDriver with Debian's `chromedriver`.
 //!
 //! `SKEP_LATENCY_MS=500` delays each answer and each frame: try a new test with it, and it shows what it should have
 //! waited for.
@@ -18,7 +18,7 @@ const PORT: u16 = 9515;
 pub const WINDOW: (u32, u32) = (1400, 900);
 const ELEMENT: &str = "element-6066-11e4-a52e-4f735466cecf";
 
-/// Finds what a person would: a control by its text, the innermost first.
+/// Finds what a user would: a control by its text, the innermost first.
 const FIND: &str = "
     const [wanted] = arguments;
     const root = document.querySelector('dialog[open]') ?? document;
@@ -34,7 +34,8 @@ pub struct Browser {
 }
 
 impl Browser {
-    /// Best not where containers start and stop: Chromium gives up its requests whenever a network interface comes or goes.
+    /// Best not where containers start and stop: Chromium gives up its requests whenever a network interface comes or
+    /// goes.
     pub fn start(namespace: &Path) -> Self {
         Self::start_with(namespace, &[])
     }
@@ -152,7 +153,7 @@ impl Browser {
             let Some(id) = found[ELEMENT].as_str() else {
                 return Err(self.text());
             };
-            // It may have been drawn anew since.
+            // It may have been redrawn since.
             let path = format!("/session/{}/element/{id}/click", self.session);
             self.try_ask("POST", &path, Some(&json!({})))
         });
@@ -187,7 +188,7 @@ impl Browser {
         self.ask("POST", "/actions", &json!({ "actions": [keyboard] }));
     }
 
-    /// Pictures for people, where `SKEP_PICTURES` names a folder: wide and narrow, light and dark.
+    /// Saves screenshots if `SKEP_PICTURES` names a folder: wide and narrow, light and dark.
     pub fn screenshot(&self, name: &str) {
         let Some(folder) = std::env::var_os("SKEP_PICTURES").map(PathBuf::from) else {
             return;
@@ -230,7 +231,7 @@ impl Browser {
         self.command("Emulation.setDeviceMetricsOverride", &size);
     }
 
-    /// As somebody who wants all pages `light` or `dark`.
+    /// Sets the preferred colour scheme: `light` or `dark`.
     pub fn prefer(&self, scheme: &str) {
         let media = json!({"features": [{"name": "prefers-color-scheme", "value": scheme}]});
         self.command("Emulation.setEmulatedMedia", &media);

@@ -5,7 +5,7 @@ use skep_testkit::{Site, eventually};
 use crate::browser::Browser;
 use crate::forms::set;
 
-/// Makes what is looked at: an umlaut, an emoji, Windows' line ends, and more than anybody reads.
+/// Makes what is looked at: an umlaut, an emoji, Windows' line ends, and a very long file.
 const SCRIPT: &str = "cd /tmp; echo seen > 'Übersicht 😀.txt'; printf 'a\\r\\nb\\r\\n' > windows.txt; chmod 640 windows.txt; \
     i=0; while [ $i -lt 70000 ]; do i=$((i+1)); echo line $i; done > long.log; touch done; \
     trap exit TERM; while :; do sleep 1; done";

@@ -1,4 +1,4 @@
-//! Forms of services change only what somebody touched, and give services what the swarm has: secrets, configs,
+//! Forms of services change only the edited fields, and give services what the swarm has: secrets, configs,
 //! networks, private images.
 
 use base64::Engine as _;
@@ -66,7 +66,7 @@ pub fn untouched_fields_are_preserved(browser: &Browser, site: &Site) {
     browser.click("Edit settings");
     browser.see("No changes.");
     let shown = "return document.querySelector('.differences')?.innerText";
-    // Who forgets the unit sees it.
+    // A forgotten unit is visible in the preview.
     browser.fill("memory", "80");
     browser.until("bytes are shown", shown, "Memory limit\n64M\n80B");
     browser.keys("M");
@@ -103,7 +103,7 @@ pub fn a_service_gets_a_secret(browser: &Browser, site: &Site) {
     browser.click("Create");
     browser.see("pem created.");
 
-    // Who has signed in on the command line needs no other credentials here.
+    // The credentials of `docker login` are used.
     let dir = manager.dir.parent().unwrap();
     let (private, account) = site.registry.with_account(&site.client, dir).unwrap();
     let auth = base64::engine::general_purpose::STANDARD.encode(account.join(":"));

@@ -1,5 +1,5 @@
-//! The dashboard as a person has it, in a real Chromium: a service from its creation to its rollback, a
-//! terminal on another node, a stack, a drained node, and somebody who may only look.
+//! The dashboard as a user sees it, in a real Chromium: a service from its creation to its rollback, a
+//! terminal on another node, a stack, a drained node, and a viewer.
 
 #![allow(clippy::unwrap_used)] // helpers of tests panic as tests do
 
@@ -41,7 +41,7 @@ impl OwnPage {
         let mut link = String::new();
         let mut output = BufReader::new(child.stdout.take().unwrap());
         output.read_line(&mut link).unwrap();
-        // Nobody reads on, and it must not mind.
+        // The pipe is closed here, which the dashboard must survive.
         Self {
             child,
             link: link.trim().to_owned(),

@@ -1,5 +1,5 @@
-//! What is wrong, in the page's words: services that fail, in which order and for how long that is said, who hears
-//! of it, and what is said where there is no swarm to see.
+//! How problems are shown: failing services, their order and duration, webhook alerts, and hosts that cannot show the
+//! swarm.
 
 use std::fs::File;
 use std::process::Stdio;
@@ -93,7 +93,7 @@ fn create(site: &Site, name: &str, flags: &[&str], script: &str) {
     assert_eq!(made.code, 0, "{}", made.stderr);
 }
 
-/// The webhook has heard of each problem once, and of its end.
+/// The webhook receives one alert for each problem, and one when it is resolved.
 fn alerts(said: &std::path::Path) {
     let count = |text: &str, what: &str| text.matches(what).count();
     let text = eventually("the webhook hears that all is over", || {
@@ -122,7 +122,7 @@ pub fn load(browser: &Browser, site: &Site) {
     let worker = &site.cluster.hosts[1];
     let web = site.cluster.hosts[0].api("GET", "/services/web", None);
     let web = web.unwrap().json()["ID"].as_str().unwrap().to_owned();
-    // A node takes a reading every half minute, and two make the first figure.
+    // A node takes a reading every half minute, and two make the first data point.
     let timeout = Duration::from_secs(90);
     eventually_within(timeout, "a node knows the load of the service", || {
         let metrics = |host: &Host| {

@@ -55,7 +55,7 @@ pub fn stack(browser: &Browser, site: &Site) {
     let marks = "return [document.querySelector('.is-wrong')?.textContent.trim(), String(Boolean(document.querySelector('.is-old')))].join()";
     browser.until("the line is marked", marks, "5,true");
 
-    // What was written stays while somebody looks for a name elsewhere.
+    // The draft is kept while the user visits other views.
     let image = site.image.replace(":1", ":${TAG}");
     let text = format!(
         "services:\n  db:\n    image: {image}\n    command: [sleep, '1000']\n    stop_grace_period: 1s\n    ports: ['8765:80']\n    deploy: {{replicas: 2}}\n  \
@@ -71,7 +71,8 @@ pub fn stack(browser: &Browser, site: &Site) {
     await_file(browser, &text);
     browser.screenshot("stack");
 
-    // Somebody has the port. The network is made, so there is a stack. Without the other, it goes on.
+    // Another service has the port. The network is created, so the stack exists. Without that service, the deployment
+    // succeeds.
     let taken = ["service", "create", "--quiet", "--name", "taken"];
     let run = ["--publish", "8765:80", &site.image, "sleep", "1000"];
     manager.docker(&[&taken[..], &run].concat()).ok();
@@ -147,7 +148,7 @@ fn an_unresponsive_registry(browser: &Browser, site: &Site) {
     assert!(took < Duration::from_secs(10), "{took:?}");
     browser.click("Remove");
     browser.see("3 services will stop");
-    // The question follows the stack while it is open.
+    // The dialog follows the stack while it is open.
     manager.docker(&["service", "rm", "slow_c"]).ok();
     browser.see("2 services will stop");
     browser.click("Remove");

@@ -1,4 +1,4 @@
-//! A team's page: who may do what, registries, machines with keys, and the audit log.
+//! A team's dashboard: roles, registries, API keys and the audit log.
 
 use std::io::Write as _;
 use std::process::Stdio;
@@ -12,7 +12,7 @@ use crate::{PROGRAM, accessibility};
 /// A password of the test.
 pub const PASSWORD: &str = "correct horse";
 
-/// Adds somebody who may sign in.
+/// Adds a dashboard user.
 pub fn add_user(manager: &Host, name: &str, role: &str) {
     let mut add = manager
         .inside(PROGRAM)
@@ -43,7 +43,7 @@ fn asked(browser: &Browser, path: &str, body: &Value) -> (Value, String) {
     (answer[0].clone(), answer[1].to_string())
 }
 
-/// The page of a team, by HTTPS: it is there once there is somebody, and keeps to what each may do.
+/// The page of a team, by HTTPS: it is served once a user exists, and enforces the roles.
 pub fn a_team(browser: &Browser, site: &Site) {
     let manager = &site.cluster.hosts[0];
     // One role by its current name, and one by the name of earlier releases.
@@ -59,7 +59,7 @@ pub fn a_team(browser: &Browser, site: &Site) {
         let log = std::fs::read_to_string(manager.dir.join("daemon.log")).unwrap();
         log.contains("dashboard is served").then_some(()).ok_or(log)
     });
-    // Who forgets the `s` is led to the same page.
+    // HTTP is redirected to HTTPS.
     browser.open(&address.replace("https", "http"));
     browser.see("Password");
     let violations = accessibility::violations(browser, "login");
@@ -127,7 +127,7 @@ fn as_a_viewer(browser: &Browser) {
     }
 }
 
-/// Runs what there is to run, and cannot become an administrator by the configs that people are.
+/// Runs what there is to run, and cannot become an administrator through the configs that store users.
 fn as_an_operator(browser: &Browser) {
     browser.click("Services");
     browser.click("web");
@@ -206,7 +206,7 @@ fn registries(browser: &Browser, site: &Site) {
     manager.docker(&["service", "rm", "private"]).ok();
 }
 
-/// A program with a key does what its role allows, by Docker's own command line, and is in the audit log.
+/// A program with an API key does what its role allows, by Docker's own command line, and is in the audit log.
 fn an_api_key(browser: &Browser, manager: &Host) {
     browser.click("Users");
     browser.see("bob created the config greeting");

@@ -1,6 +1,6 @@
-//! What comes from whoever calls the program: variables of the environment, and files.
+//! Access to the caller's environment variables and files.
 //!
-//! A stack file that people write in a daemon's dashboard gets neither: it would read what is the manager's.
+//! A stack file from a daemon's dashboard gets neither, because it would read those of the manager.
 //! So `compose` and `opts` reach files and variables only through this module, which a test checks.
 
 use std::cell::Cell;
@@ -43,7 +43,7 @@ pub(crate) fn variable(name: &str) -> Option<String> {
     }
 }
 
-/// Whether this is the loading of a stack file that somebody has sent to a daemon.
+/// Whether this is the loading of a stack file that was sent to a daemon.
 pub(crate) fn is_hidden() -> bool {
     CALLER_IS_HIDDEN.get()
 }

@@ -107,14 +107,14 @@ async fn backup(context: &Context, matches: &Matches) -> Result<(), CliError> {
     Ok(())
 }
 
-/// Volumes that somebody named and that were never backed up, with their nodes.
+/// Named volumes that were never backed up, with their nodes.
 async fn volumes_without_backup(context: &Context) -> Result<Vec<String>, CliError> {
     let nodes = context.client.get("/nodes").await?;
     let mut missing = Vec::new();
     for node in nodes.as_array().into_iter().flatten() {
         let host = text(node, "/Description/Hostname");
         let path = format!("/nodes/{}/engine/volumes", escape(text(node, "/ID")));
-        // A node that is down, or runs dockerd, does not tell.
+        // A node that is down, or runs dockerd, is skipped.
         let Ok(answer) = context.client.get(&path).await else {
             continue;
         };

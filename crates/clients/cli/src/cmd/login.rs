@@ -80,7 +80,7 @@ async fn login(context: &Context, matches: &Matches) -> Result<(), CliError> {
             eprintln!(
                 " Info -> To login with a different account, run '{name} logout' followed by '{name} login'\n\n"
             );
-            match sign_in(context, known).await {
+            match authenticate(context, known).await {
                 Err(error) if std::io::stdin().is_terminal() => {
                     eprintln!("Login did not succeed, error: {}", error.message)
                 }
@@ -100,11 +100,11 @@ async fn login(context: &Context, matches: &Matches) -> Result<(), CliError> {
         server,
         ..Credentials::default()
     };
-    sign_in(context, asked).await
+    authenticate(context, asked).await
 }
 
 /// Lets the daemon check the credentials, and stores them.
-async fn sign_in(context: &Context, mut asked: Credentials) -> Result<(), CliError> {
+async fn authenticate(context: &Context, mut asked: Credentials) -> Result<(), CliError> {
     let answer = context.client.post("/auth", &asked.to_json()).await?;
     let token = text(&answer, "/IdentityToken");
     if !token.is_empty() {

@@ -35,7 +35,7 @@ pub struct FlagNotes {
     pub hidden: bool,
     /// The flag for which this is another name.
     pub same_as: Option<&'static str>,
-    /// The flag that replaces it. Users are told to use that.
+    /// The flag that replaces it. A deprecation warning names it.
     pub replaced_by: Option<&'static str>,
 }
 

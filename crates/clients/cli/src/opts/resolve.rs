@@ -29,7 +29,7 @@ pub fn service_auth_header(
     })
 }
 
-/// The same for an image that somebody names in a page, with the credentials of that person's `config.json`. `None`
+/// The same for an image named in the dashboard, with the credentials in the local user's `config.json`. `None`
 /// without any.
 pub fn registry_auth(client: Client, config_dir: &Path, image: &str) -> Option<String> {
     let context = Context::for_listener(client, Some(config_dir), unbounded_channel().0);

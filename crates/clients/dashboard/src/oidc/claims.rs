@@ -1,4 +1,4 @@
-//! What a provider says of somebody, and the check that it is the provider who says it.
+//! The claims of an ID token, and their verification.
 
 use jsonwebtoken::jwk::JwkSet;
 use jsonwebtoken::{DecodingKey, Validation, decode, decode_header};
@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use super::{OidcError, signature};
 
-/// What the provider says of somebody, in a token or when it is asked.
+/// The claims about a user, from an ID token or the userinfo endpoint.
 #[derive(Debug, Deserialize)]
 pub(super) struct Claims {
     pub(super) sub: String,
@@ -20,7 +20,7 @@ pub(super) struct Claims {
 }
 
 impl Claims {
-    /// The address, where the provider has confirmed it.
+    /// The email address, if the provider has verified it.
     pub(super) fn address(self) -> Option<String> {
         let is_verified = self.email_verified == true || self.email_verified == "true";
         self.email.filter(|_| is_verified)
@@ -42,7 +42,7 @@ impl Keys {
     }
 }
 
-/// The claims of a token that the issuer signed for this client, and that has not ended.
+/// The claims of a token that the issuer signed for this client, and that has not expired.
 pub(super) fn verified_claims(
     token: &str,
     keys: &JwkSet,

@@ -1,5 +1,5 @@
-//! Signing in at an OpenID provider: the code flow with PKCE. What the provider says of somebody counts
-//! only with its signature, for this client, and for the sign-in that began here.
+//! Single sign-on with OpenID Connect: the authorization code flow with PKCE. Claims are accepted only if the provider
+//! signed them, for this client and for a login that started here.
 
 mod claims;
 mod signature;
@@ -27,10 +27,10 @@ pub enum OidcError {
     Settings(String, String),
     #[error("request to the OpenID provider failed: {0}")]
     Unreachable(String),
-    /// It refused, or somebody did at its page.
+    /// The provider refused, or the user cancelled at its page.
     #[error("the OpenID provider refused the login: {0}")]
     Refused(String),
-    /// The browser came back without having gone from here, or too late.
+    /// The callback belongs to no login that started here, or came too late.
     #[error("the login has expired or was not started here: try again")]
     UnknownLogin,
     #[error("invalid response from the OpenID provider: {0}")]
@@ -62,7 +62,7 @@ struct Discovery {
     token_endpoint: String,
     jwks_uri: String,
     userinfo_endpoint: Option<String>,
-    /// How clients may show their secret; the header is meant where nothing is said.
+    /// How clients may send their secret. The default is the header.
     token_endpoint_auth_methods_supported: Option<Vec<String>>,
 }
 
@@ -74,8 +74,8 @@ struct Tokens {
 }
 
 impl Provider {
-    /// A provider by its address, reached by way of a proxy where there is one. Its certificate is checked
-    /// by the system's authorities.
+    /// A provider by its issuer URL, reached through `proxy` if there is one. Its certificate is verified against the
+    /// system's CAs.
     pub fn new(
         issuer: &str,
         client: &str,
@@ -110,7 +110,7 @@ impl Provider {
         }
     }
 
-    /// Where the browser goes, and what it keeps until it is back.
+    /// Returns the authorization URL, and the state that the browser keeps until the callback.
     pub(crate) async fn begin(&self, back: &str) -> Result<(String, String), OidcError> {
         let found = self.discover().await?;
         let [state, nonce, verifier] = [random_key(), random_key(), random_key()];
@@ -127,7 +127,7 @@ impl Provider {
         Ok((address, format!("{state}.{nonce}.{verifier}")))
     }
 
-    /// The names that the provider has for who came back: a confirmed address, and its own id.
+    /// Completes a login. Returns the user's names at the provider: a verified email address, and the subject.
     pub(crate) async fn end(
         &self,
         query: &str,
@@ -199,14 +199,14 @@ impl Provider {
         fetch_json(request(form)).await
     }
 
-    /// The confirmed address that the provider has for somebody where it does not say it in the token.
+    /// The verified email address from the userinfo endpoint, for tokens that have none.
     async fn address(&self, found: &Discovery, tokens: &Tokens, user: &str) -> Option<String> {
         let endpoint = found.userinfo_endpoint.as_ref()?;
         let request = self.web.get(endpoint).bearer_auth(&tokens.access_token);
         match fetch_json::<Claims>(request).await {
             Ok(claims) if claims.sub == user => claims.address(),
             Ok(_) => None,
-            // Who is known by the id can sign in all the same.
+            // A user who is registered by subject can still log in.
             Err(error) => {
                 tracing::warn!(%error, "OpenID userinfo request failed; matching the user by subject only");
                 None

@@ -15,7 +15,7 @@ static RING: CryptoProvider = CryptoProvider {
         })),
         None => Err(ErrorKind::InvalidAlgorithm.into()),
     },
-    // For keys that are written, which nobody does here.
+    // Only needed to export keys, which never happens here.
     key_utils: KeyUtils::new_unimplemented(),
 };
 
@@ -31,7 +31,7 @@ enum Method {
     Curve(&'static dyn signature::VerificationAlgorithm),
 }
 
-/// Only signatures that somebody without the provider's private key cannot make.
+/// Only asymmetric algorithms, whose signatures need the provider's private key.
 fn method(algorithm: Algorithm) -> Option<Method> {
     Some(match algorithm {
         Algorithm::RS256 => Method::Rsa(&signature::RSA_PKCS1_2048_8192_SHA256),

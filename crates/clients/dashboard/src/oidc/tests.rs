@@ -1,4 +1,4 @@
-//! A sign-in at a provider of our own, and answers that prove nothing.
+//! Logins through a fake provider, and responses that must be rejected.
 
 use std::sync::Arc;
 
@@ -19,11 +19,11 @@ use crate::users::unix_seconds;
 const CLIENT: &str = "skep";
 const BACK: &str = "https://manager:8443/oidc/end";
 
-/// A provider that knows one person.
+/// A provider that knows one user.
 struct Fake {
     issuer: String,
     key: EcdsaKeyPair,
-    /// What it says of the person in tokens and when it is asked, and what it was last asked with.
+    /// The claims of its tokens, its userinfo response, and the last token request.
     claims: Mutex<Value>,
     user: Mutex<Value>,
     form: Mutex<String>,
@@ -85,7 +85,7 @@ async fn keys(State(fake): State<Arc<Fake>>) -> Json<Value> {
     let point = fake.key.public_key().as_ref();
     let part = |range: std::ops::Range<usize>| URL_SAFE_NO_PAD.encode(&point[range]);
     let key = json!({"kty": "EC", "crv": "P-256", "kid": "1", "x": part(1..33), "y": part(33..65)});
-    // Kinds of keys that nobody knew when this was written.
+    // Key types that are not supported.
     let others = [
         json!({"kty": "EC", "alg": "ES512", "crv": "P-521", "kid": "2", "x": "AA", "y": "AA"}),
         json!({"kty": "AKP", "alg": "ML-DSA-44", "kid": "3", "pub": "AA"}),
@@ -146,7 +146,7 @@ async fn a_user_logs_in_through_a_provider() {
     let query = format!("code=abc&state={}", value(&address, "state"));
     let names = provider.end(&query, &kept, BACK).await.unwrap();
     assert_eq!(names, ["ann@example.com", "4711"]);
-    // The proof that it was this browser that went there.
+    // PKCE ties the code to this browser.
     let form = fake.form.lock().clone();
     let verifier = value(&form, "code_verifier");
     let challenge = digest::digest(&digest::SHA256, verifier.as_bytes());

@@ -21,7 +21,7 @@ use crate::{Dashboard, SignIn, Team, TrustedProxies, api_keys, engine_routes};
 
 const ROLES: [Role; 3] = [Looks, Operates, Administers];
 
-/// A dashboard with a machine for each role, whose key is the name of the role.
+/// A dashboard with an API key for each role. The key is the name of the role.
 struct Fixture {
     dashboard: Dashboard,
     /// The requests that had the query `probe`, as `METHOD path`.

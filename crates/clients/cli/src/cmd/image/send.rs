@@ -1,5 +1,5 @@
 //! `image push ENDPOINT NAME`: an image goes from one daemon to another, without a registry. Layers that the other
-//! side has are not sent, and one that broke off goes on.
+//! side has are not sent, and an interrupted one is resumed.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};

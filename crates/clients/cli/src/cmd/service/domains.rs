@@ -1,4 +1,4 @@
-//! The names that a service answers by, and their certificates, for `service inspect --pretty`.
+//! A service's domains and their certificates, for `service inspect --pretty`.
 
 use serde_json::Value;
 use skep_client::escape;
@@ -6,7 +6,7 @@ use skep_client::escape;
 use crate::cmd::objects::text;
 use crate::context::Context;
 
-/// Lines for people; none for a service without names, and at engines that have none.
+/// The lines to print. Empty for a service without domains, and for engines without the reverse proxy.
 pub(super) async fn lines(context: &Context, service: &Value) -> String {
     let labels = service["Spec"]["Labels"].as_object();
     let starts = ["skep.http", "skep.tls", "traefik", "caddy"];

@@ -87,7 +87,7 @@ fn set_single_values(container: &mut Value, matches: &Matches) -> Result<(), Cli
     Ok(())
 }
 
-/// Writes the names that a service answers by into its labels. The managers say what is wrong with them.
+/// Writes a service's domains into its labels. The managers validate them.
 fn set_names(labels: &mut Value, names: &str) {
     if !names.is_empty() {
         labels[HTTP_LABEL] = names.into();

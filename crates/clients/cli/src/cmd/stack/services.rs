@@ -15,7 +15,7 @@ use crate::context::Context;
 use crate::error::CliError;
 use crate::opts::{pinned_image, service_auth_header};
 
-/// The managers' error if somebody else has changed the service meanwhile.
+/// The managers' error if another client has changed the service meanwhile.
 const OUT_OF_SEQUENCE: &str = "update out of sequence";
 
 /// `--resolve-image`: when to ask the registry for the digest of an image.
@@ -164,7 +164,7 @@ impl Deployment<'_> {
                 Err(error) => return Err(error),
             };
             // The end of an earlier update changes the version, but not the spec. Then this update can be tried
-            // again. If somebody else has changed the spec, their change must not be overwritten.
+            // again. If another client has changed the spec, that change must not be overwritten.
             let path = format!("/services/{id}");
             let current = self.context.client.get(&path).await?;
             let now = current["Version"]["Index"].to_string();

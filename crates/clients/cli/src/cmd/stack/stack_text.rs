@@ -17,7 +17,7 @@ use crate::compose::{LoadOptions, Stack, convert, load};
 use crate::context::Context;
 use crate::error::CliError;
 
-/// How long registries may take, all together, while somebody looks on.
+/// How long registries may take, all together, while the user waits.
 const REGISTRY_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Limits the threads and the memory that the loading of stack files takes from a daemon.
@@ -84,7 +84,7 @@ impl StackText {
         }
     }
 
-    /// The services that the file describes, as the API takes them, and what to tell who wrote it.
+    /// The services that the file describes, as the API takes them, and warnings for its author.
     pub async fn check(&self) -> Result<Value, CliError> {
         let (warnings, stack) = self.load().await?;
         Ok(json!({"Warnings": warnings, "Services": stack.services}))

@@ -42,7 +42,7 @@ pub(super) fn apply(spec: &mut Value, matches: &Matches) -> Result<(), CliError>
     Ok(())
 }
 
-/// Flags about names of services, and the swarm's labels that they write.
+/// The reverse proxy's flags, and the swarm's labels that they write.
 const FRONT_LABELS: [(&str, &str); 9] = [
     ("acme-dns", ACME_DNS_LABEL),
     ("acme-email", ACME_EMAIL_LABEL),
@@ -55,7 +55,7 @@ const FRONT_LABELS: [(&str, &str); 9] = [
     ("http-trust", HTTP_TRUST_LABEL),
 ];
 
-/// Sets how services are served by name. An empty value takes a setting away; the managers refuse wrong ones.
+/// Applies the reverse proxy's flags. An empty value removes a setting; the managers reject invalid ones.
 pub(super) fn set_front(spec: &mut Value, matches: &Matches) -> Result<(), CliError> {
     let is_address = |value: &str| value.starts_with("https://") || value.starts_with("http://");
     for (flag, label) in FRONT_LABELS {
@@ -89,7 +89,7 @@ pub(super) fn set_front(spec: &mut Value, matches: &Matches) -> Result<(), CliEr
     Ok(())
 }
 
-/// Sets the address that is told what is wrong with the swarm. An empty one takes it away.
+/// Sets the webhook URL for alerts. An empty URL removes it.
 pub(super) fn set_webhook(spec: &mut Value, address: &str) -> Result<(), CliError> {
     if !spec["Labels"].is_object() {
         spec["Labels"] = json!({});

@@ -20,7 +20,7 @@ use crate::prompt::{Echo, prompt};
 
 const CREDENTIALS_HEADER: &str = "x-skep-backup-credentials";
 const PASSWORD: &str = "RESTIC_PASSWORD";
-/// What the place for backups needs, by the names of its own clients.
+/// The repository's credentials, in the variables that restic and the AWS tools use.
 const VARIABLES: [&str; 8] = [
     PASSWORD,
     "AWS_ACCESS_KEY_ID",
@@ -70,10 +70,11 @@ pub(in crate::cmd) const COMMANDS: &[Command] = &[
     ),
 ];
 
-/// What opens the place: from the environment, a file, or the terminal. What is missing is for the daemon to know.
+/// The repository's credentials, from the environment, a file or the terminal. The daemon supplies any that are
+/// missing.
 struct Credentials {
     found: Map<String, Value>,
-    /// Somebody typed the password, and may have mistyped it.
+    /// The password was typed, and may have a typo.
     is_typed: bool,
 }
 
@@ -98,7 +99,7 @@ impl Credentials {
         Ok(Self { found, is_typed })
     }
 
-    /// Asks again for the password of a place that has no backups yet: there is none to compare it with.
+    /// Asks to confirm the password of a new repository, where a typo would go unnoticed.
     async fn confirm(&self, context: &Context, repository: &str) -> Result<(), CliError> {
         let is_new = |error: &CliError| error.to_string().contains("there are no backups in ");
         let is_new = self.is_typed
@@ -230,7 +231,7 @@ async fn ls(context: &Context, matches: &Matches) -> Result<(), CliError> {
     .await?;
     let volume = matches.text("volume");
     let all = answer.as_array().into_iter().flatten();
-    // The newest is what people look for.
+    // Newest first.
     let all = all.filter(|one| volume.is_empty() || text(one, "/Volume") == volume);
     let all: Vec<&Value> = all.rev().collect();
     let full = matches.flag("no-trunc");

@@ -1,5 +1,5 @@
-//! Why the tasks of a service do not run, in words. Docker's text stays beside them; who calls the program `docker`
-//! sees that alone.
+//! Explains why a service's tasks are not running, in addition to Docker's text. Invoked as `docker`, the program
+//! prints only Docker's text.
 
 use serde_json::Value;
 use skep_objects::TaskRow;
@@ -8,7 +8,7 @@ use skep_objects::api::{decode, task::Task};
 use crate::cmd::objects::text;
 use crate::program;
 
-/// The reason of the last failure, for whoever did not call Docker.
+/// The reason of the last failure, unless the program is invoked as `docker`.
 pub(super) fn why(tasks: &[Value]) -> Option<String> {
     match program::name() {
         "docker" => None,

@@ -64,7 +64,7 @@ fn wrong_values_are_named() {
     assert_eq!(error, expected);
 }
 
-/// The place of a number below zero is told with names of Docker's own structures.
+/// The error for a negative number uses the names of Docker's own structures.
 #[test]
 fn a_number_below_zero_is_told_by_its_place_in_the_service() {
     for (name, part, place) in [
