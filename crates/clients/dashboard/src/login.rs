@@ -13,7 +13,6 @@ use crate::passwords;
 use crate::team::Team;
 use crate::users::User;
 
-/// Why a login failed.
 #[derive(Debug, thiserror::Error)]
 pub enum SignInError {
     #[error("too many failed logins: try again in {} minutes", .0.as_secs() / 60 + 1)]

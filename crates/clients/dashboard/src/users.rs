@@ -126,7 +126,7 @@ async fn stored(client: &Client) -> Result<Vec<Stored>, CliError> {
     Ok(all)
 }
 
-/// All users, sorted by name.
+/// All users whose record can be decoded, sorted by name.
 pub async fn list(client: &Client) -> Result<Vec<User>, CliError> {
     Ok(stored(client).await?.into_iter().map(|s| s.user).collect())
 }
