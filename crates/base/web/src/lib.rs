@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-/// A client that goes by way of a proxy where there is one. Certificates are checked by the system's CAs.
+/// Uses `proxy` if there is one, and verifies certificates against the system's CAs.
 pub fn client(proxy: Option<reqwest::Proxy>, timeout: Duration) -> Result<reqwest::Client, String> {
     let mut roots = rustls::RootCertStore::empty();
     let (_, _) = roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);

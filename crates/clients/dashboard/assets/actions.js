@@ -1,14 +1,13 @@
 /**
- * What can be done to objects of every kind. What will happen is said before it does, with the same as a
- * command.
+ * Actions common to all object kinds. Each shows its effects and the equivalent command before it runs.
  * @module
  */
 
-import { invalidate } from "./answers.js";
 import { filtersQuery, post, remove } from "./api.js";
+import { invalidate } from "./cache.js";
 import { attempt, openDialog } from "./dialog.js";
 import { h } from "./dom.js";
-import { byteSize } from "./words.js";
+import { byteSize } from "./format.js";
 
 /**
  * What will happen, as a list.
@@ -29,7 +28,7 @@ export const changeContainer = (engine, id, verb, name) =>
   attempt(() => post(`${engine}/containers/${id}/${verb}`), `${name}: ${verb} done.`);
 
 /**
- * Removes an object after a question.
+ * Removes an object after confirmation.
  * @param {string} kind @param {string} name @param {string} path @param {string} back @param {string} [what]
  */
 export function removeObject(kind, name, path, back, what) {
@@ -37,12 +36,12 @@ export function removeObject(kind, name, path, back, what) {
     title: `Remove ${kind} ${name}`,
     verb: "Remove",
     kind: "bad",
-    content: () => effects(what ?? "It is gone for good."),
+    content: () => effects(what ?? "This cannot be undone."),
     act: async () => {
       await remove(path);
       invalidate();
       if (back) location.hash = back;
-      return `${name} is removed.`;
+      return `${name} removed.`;
     },
   });
 }
@@ -54,21 +53,21 @@ export function removeObject(kind, name, path, back, what) {
 export function prune(engine, what) {
   const filters = what === "images" ? "?" + filtersQuery({ dangling: ["false"] }) : "";
   openDialog({
-    title: what === "images" ? "Remove images that nobody uses" : "Remove containers that have ended",
+    title: what === "images" ? "Remove unused images" : "Remove stopped containers",
     verb: "Remove",
     kind: "bad",
     content: () =>
       what === "images"
         ? effects(
-            "Images of running and stopped containers stay.",
-            "Others are got from their registry again when they are needed.",
+            "Images used by running or stopped containers are kept.",
+            "Other images are pulled again when they are needed.",
           )
-        : effects("What they wrote outside of volumes goes with them."),
+        : effects("Data they wrote outside volumes is deleted."),
     command: () => (what === "images" ? "skep image prune -a" : "skep container prune"),
     act: async () => {
       const done = await post(`${engine}/${what}/prune${filters}`);
       invalidate();
-      return `${byteSize(done.SpaceReclaimed ?? 0)} are free again.`;
+      return `${byteSize(done.SpaceReclaimed ?? 0)} reclaimed.`;
     },
   });
 }

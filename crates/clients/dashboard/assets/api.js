@@ -1,9 +1,9 @@
 /**
- * Asks the engine through the dashboard's server.
+ * Requests to the engine, through the dashboard's server.
  * @module
  */
 
-/** A refusal, with the engine's words and status. */
+/** An error response, with the engine's message and status. */
 export class Refusal extends Error {
   /** @param {string} message @param {number} status */
   constructor(message, status) {
@@ -13,24 +13,24 @@ export class Refusal extends Error {
 }
 
 /** @type {() => void} */
-let handleSignedOut = () => {};
+let handleLoggedOut = () => {};
 
 /** @param {() => void} then */
-export function onSignedOut(then) {
-  handleSignedOut = then;
+export function onLoggedOut(then) {
+  handleLoggedOut = then;
 }
 
-let silence = "skep dashboard does not answer. Has it ended?";
+let unreachable = "skep dashboard is not responding. Is it still running?";
 
-/** What is said when this page's server does not answer. */
-export const silenceText = () => silence;
+/** The message for an unreachable dashboard server. */
+export const unreachableText = () => unreachable;
 
 /**
- * Sets what is said when this page's server does not answer.
+ * Sets the message for an unreachable dashboard server.
  * @param {string} text
  */
-export function setSilence(text) {
-  silence = text;
+export function setUnreachableText(text) {
+  unreachable = text;
 }
 
 /**
@@ -50,7 +50,7 @@ export async function request(method, path, body, headers = {}) {
   try {
     answer = await fetch(path, options);
   } catch {
-    throw new Refusal(silence, 0);
+    throw new Refusal(unreachable, 0);
   }
   if (answer.ok) return answer;
   const text = await answer.text();
@@ -60,8 +60,8 @@ export async function request(method, path, body, headers = {}) {
   } catch {
     // It was no JSON: then the text is the message.
   }
-  // Registries refuse people too, and the engine passes that on.
-  if (answer.status === 401 && message === "sign in first") handleSignedOut();
+  // The engine also passes on a registry's 401.
+  if (answer.status === 401 && message === "sign in first") handleLoggedOut();
   throw new Refusal(message, answer.status);
 }
 
@@ -93,7 +93,7 @@ export function filtersQuery(filters) {
 }
 
 /**
- * Follows an answer that goes on. `onEnd` hears the reason, or nothing where the engine had no more.
+ * Follows a streaming response. `onEnd` receives the reason, which is empty at a normal end.
  * @param {string} path
  * @param {(bytes: Uint8Array) => void} onBytes
  * @param {(why: string, status: number) => void} [onEnd]
@@ -124,7 +124,7 @@ export function openSocket(path, onBytes, onEnd, onText) {
     if (!isOpen) return;
     isOpen = false;
     const status = close.code >= 4000 ? close.code - 4000 : close.code === 1006 ? 0 : 200;
-    if (status === 401) handleSignedOut();
+    if (status === 401) handleLoggedOut();
     onEnd?.(close.reason, status);
   };
   return {

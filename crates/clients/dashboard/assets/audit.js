@@ -1,13 +1,13 @@
 /**
- * Who changed what, at all managers.
+ * The audit log of all managers.
  * @module
  */
 
 import { requestJson } from "./api.js";
 import { h } from "./dom.js";
+import { listText } from "./format.js";
 import { redraw } from "./redraw.js";
 import { button, card, setUi, timeElement, ui } from "./ui.js";
-import { listText } from "./words.js";
 
 /** @typedef {{ time: number, who: string, from: string, what: string, result: string, manager: string }} AuditEntry */
 
@@ -20,7 +20,7 @@ export async function loadAudit() {
 }
 
 /**
- * How it went, where that is worth a word.
+ * The outcome, unless it is plain success.
  * @param {AuditEntry} entry
  */
 const outcome = (entry) => (entry.result === "done" ? "" : entry.result);
@@ -32,9 +32,9 @@ export function auditCard() {
   const { entries, missing } = audit;
   const shown = ui.allAudit ? entries : entries.slice(0, SHORT);
   return card(
-    "Who changed what",
+    "Audit log",
     missing.length > 0 &&
-      h("p", { class: "quiet" }, `${listText(missing)} did not answer: what was done there is missing here.`),
+      h("p", { class: "quiet" }, `${listText(missing)} did not respond: entries recorded there are missing.`),
     h(
       "ul",
       { class: "audit" },
@@ -46,8 +46,8 @@ export function auditCard() {
           h(
             "span",
             { title: `from ${entry.from}, at ${entry.manager}` },
-            h("b", null, entry.who || "somebody"),
-            entry.result === "refused" ? " was refused: " : " ",
+            h("b", null, entry.who || "unknown user"),
+            entry.result === "refused" ? " was denied: " : " ",
             entry.what,
           ),
           entry.result !== "refused" && outcome(entry) && h("span", { class: "quiet" }, outcome(entry)),
@@ -55,6 +55,6 @@ export function auditCard() {
       ),
     ),
     entries.length > shown.length &&
-      button(`All ${entries.length}`, () => setUi({ allAudit: true }), { kind: "small" }),
+      button(`Show all ${entries.length}`, () => setUi({ allAudit: true }), { kind: "small" }),
   );
 }

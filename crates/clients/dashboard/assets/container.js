@@ -1,19 +1,20 @@
 /**
- * One container: its logs, terminal, figures, files and settings.
+ * One container: its logs, terminal, metrics, files and settings.
  * @module
  */
 
 import { changeContainer, removeObject } from "./actions.js";
-import { cachedGet } from "./answers.js";
 import { openStream, splitJsonLines } from "./api.js";
+import { cachedGet } from "./cache.js";
 import { containerName, stateBadge } from "./containers.js";
 import { envVariable } from "./diff.js";
 import { h } from "./dom.js";
 import { fileBrowser } from "./files.js";
+import { byteSize, imageName, parseTime, shortId } from "./format.js";
 import { graph } from "./graph.js";
 import { canReach, enginePath, swarm } from "./live.js";
-import { containerLines } from "./load.js";
 import { logView } from "./logs.js";
+import { containerCharts } from "./metrics.js";
 import { redraw } from "./redraw.js";
 import { hostNameById } from "./swarm.js";
 import { openTerminal } from "./terminal.js";
@@ -31,7 +32,6 @@ import {
   timeElement,
   ui,
 } from "./ui.js";
-import { byteSize, imageName, parseTime, shortId } from "./words.js";
 
 /** @param {string} place @param {string} id @param {string} part */
 export function containerView(place, id, part) {
@@ -46,7 +46,7 @@ export function containerView(place, id, part) {
     const why = error
       ? canReach(node)
         ? error
-        : `${hostNameById(node)} runs an engine that cannot be asked through this one.`
+        : `${hostNameById(node)} runs an engine that cannot be reached through this node.`
       : "…";
     return [h("header", { class: "title" }, h("h1", null, "Container")), emptyMessage(why, back)];
   }
@@ -65,8 +65,9 @@ export function containerView(place, id, part) {
     terminal: () =>
       !isAllowed("operates")
         ? refusal("terminals", "operates")
-        : !ui.hasTerminal && emptyMessage("A container that does not run has no terminal."),
-    figures: () => (runs ? figuresTab(engine, id) : emptyMessage("A container that does not run has no figures.")),
+        : !ui.hasTerminal && emptyMessage("The container is not running, so it has no terminal."),
+    figures: () =>
+      runs ? metricsTab(engine, id) : emptyMessage("The container is not running, so it has no metrics."),
     files: () => (isAllowed("operates") ? fileBrowser(engine, node, id, runs) : refusal("files", "operates")),
     settings: () => settingsTab(data),
   });
@@ -90,7 +91,7 @@ export function containerView(place, id, part) {
           " · ",
           runs
             ? ["started ", timeElement(parseTime(state.StartedAt))]
-            : state.FinishedAt && [`ended with exit code ${state.ExitCode} `, timeElement(parseTime(state.FinishedAt))],
+            : state.FinishedAt && [`exited with code ${state.ExitCode} `, timeElement(parseTime(state.FinishedAt))],
         ),
       ),
       containerButtons(node, data),
@@ -99,7 +100,7 @@ export function containerView(place, id, part) {
     tabs(base, part, [
       ["", "Logs"],
       ...inside("terminal", "Terminal"),
-      ["figures", "Figures"],
+      ["figures", "Metrics"],
       ...inside("files", "Files"),
       ["settings", "Settings"],
     ]),
@@ -126,7 +127,7 @@ function containerButtons(node, data) {
         name,
         `${engine}/containers/${id}?v=0`,
         back,
-        "What it wrote outside of volumes goes with it.",
+        "Data it wrote outside volumes is deleted.",
       );
     return h(
       "div",
@@ -140,7 +141,7 @@ function containerButtons(node, data) {
     { class: "buttons" },
     operatorButton("Restart", change("restart")),
     operatorButton("Stop", change("stop")),
-    state.Paused ? operatorButton("Go on", change("unpause")) : operatorButton("Pause", change("pause")),
+    state.Paused ? operatorButton("Unpause", change("unpause")) : operatorButton("Pause", change("pause")),
   );
 }
 
@@ -164,27 +165,27 @@ function terminalTab(node, id, isShown) {
         "p",
         { class: "terminal-end" },
         ui.ended,
-        button("Open another one", () => setUi({ ended: "", round: round + 1 }), { kind: "small" }),
+        button("New terminal", () => setUi({ ended: "", round: round + 1 }), { kind: "small" }),
       ),
   );
 }
 
 /**
- * Figures that the engine tells each second.
- * @type {Figures & { id: string, limit: number }}
+ * The stats that the engine streams every second.
+ * @type {Metrics & { id: string, limit: number }}
  */
-let liveFigures = { id: "", at: [], cpu: [], memory: [], received: [], sent: [], read: [], written: [], limit: 0 };
+let liveMetrics = { id: "", at: [], cpu: [], memory: [], received: [], sent: [], read: [], written: [], limit: 0 };
 
 /** @param {string} engine @param {string} id */
-function figuresTab(engine, id) {
+function metricsTab(engine, id) {
   const listen = () => {
-    liveFigures = { id, at: [], cpu: [], memory: [], received: [], sent: [], read: [], written: [], limit: 0 };
+    liveMetrics = { id, at: [], cpu: [], memory: [], received: [], sent: [], read: [], written: [], limit: 0 };
     /** @type {any} */
     let last = null;
     const end = openStream(
       `${engine}/containers/${id}/stats`,
       splitJsonLines((now) => {
-        if (last) addFigures(last, now);
+        if (last) addMetrics(last, now);
         last = now;
         redraw();
       }),
@@ -194,27 +195,27 @@ function figuresTab(engine, id) {
   const rate = (/** @type {number} */ value) => `${byteSize(value)}/s`;
   return h(
     "div",
-    { key: `figures-${id}`, class: "cards" },
+    { key: `metrics-${id}`, class: "cards" },
     h("i", { key: "listen", hidden: true, mount: listen }),
     card(
       "Now",
       h(
         "div",
         { class: "graphs" },
-        graph("CPU", liveFigures.cpu, (value) => `${value.toFixed(value < 10 ? 1 : 0)} %`, 10, liveFigures.at),
-        graph("Memory", liveFigures.memory, byteSize, liveFigures.limit, liveFigures.at),
-        graph("Received", liveFigures.received, rate, 1000, liveFigures.at),
-        graph("Sent", liveFigures.sent, rate, 1000, liveFigures.at),
-        graph("Read from disk", liveFigures.read, rate, 1000, liveFigures.at),
-        graph("Written to disk", liveFigures.written, rate, 1000, liveFigures.at),
+        graph("CPU", liveMetrics.cpu, (value) => `${value.toFixed(value < 10 ? 1 : 0)} %`, 10, liveMetrics.at),
+        graph("Memory", liveMetrics.memory, byteSize, liveMetrics.limit, liveMetrics.at),
+        graph("Network in", liveMetrics.received, rate, 1000, liveMetrics.at),
+        graph("Network out", liveMetrics.sent, rate, 1000, liveMetrics.at),
+        graph("Disk read", liveMetrics.read, rate, 1000, liveMetrics.at),
+        graph("Disk write", liveMetrics.written, rate, 1000, liveMetrics.at),
       ),
     ),
-    containerLines(engine, id),
+    containerCharts(engine, id),
   );
 }
 
 /** @param {any} last @param {any} now */
-function addFigures(last, now) {
+function addMetrics(last, now) {
   const seconds = (parseTime(now.read) - parseTime(last.read)) / 1000 || 1;
   const cpu = (now.cpu_stats.cpu_usage.total_usage - last.cpu_stats.cpu_usage.total_usage) / 1e7 / seconds;
   const cache = now.memory_stats.stats?.inactive_file ?? now.memory_stats.stats?.total_inactive_file ?? 0;
@@ -227,7 +228,7 @@ function addFigures(last, now) {
   const per = (/** @type {(from: any, what: string) => number} */ of, /** @type {string} */ what) =>
     Math.max(0, (of(now, what) - of(last, what)) / seconds);
   const most = now.memory_stats.limit ?? 0;
-  liveFigures.limit = most < (swarm.info?.MemTotal ?? 0) ? most : 0;
+  liveMetrics.limit = most < (swarm.info?.MemTotal ?? 0) ? most : 0;
   const row = {
     at: parseTime(now.read),
     cpu: Math.max(0, cpu),
@@ -238,7 +239,7 @@ function addFigures(last, now) {
     written: per(disk, "write"),
   };
   for (const [name, value] of Object.entries(row)) {
-    const series = /** @type {any} */ (liveFigures)[name];
+    const series = /** @type {any} */ (liveMetrics)[name];
     series.push(value);
     if (series.length > 600) series.shift();
   }
@@ -265,14 +266,14 @@ function settingsTab(data) {
     card(
       "Container",
       facts([
-        ["Id", h("code", null, shortId(data.Id))],
+        ["ID", h("code", null, shortId(data.Id))],
         ["Image", h("code", null, config.Image)],
         ["Command", h("code", null, [data.Path, ...(data.Args ?? [])].join(" "))],
-        ["Folder", config.WorkingDir],
+        ["Working directory", config.WorkingDir],
         ["User", config.User],
-        ["Restarts", host.RestartPolicy?.Name && host.RestartPolicy.Name !== "no" ? host.RestartPolicy.Name : ""],
-        ["Restarted", data.RestartCount || ""],
-        ["Memory", host.Memory ? `${byteSize(host.Memory)} at most` : ""],
+        ["Restart policy", host.RestartPolicy?.Name && host.RestartPolicy.Name !== "no" ? host.RestartPolicy.Name : ""],
+        ["Restart count", data.RestartCount || ""],
+        ["Memory limit", host.Memory ? byteSize(host.Memory) : ""],
       ]),
     ),
     card("Environment", list((config.Env ?? []).map(envVariable)) ?? h("p", { class: "quiet" }, "None.")),

@@ -4,18 +4,18 @@
  */
 
 import { prune, removeObject } from "./actions.js";
-import { cachedGet } from "./answers.js";
+import { cachedGet } from "./cache.js";
 import { runContainer } from "./container-form.js";
 import { h } from "./dom.js";
+import { byteSize, imageName, plural, shortId } from "./format.js";
 import { canReach, enginePath, swarm } from "./live.js";
-import { containerLoad, loadColumns } from "./load.js";
+import { containerLoad, loadColumns } from "./metrics.js";
 import { hostNameById, taskName } from "./swarm.js";
 import { table } from "./table.js";
 import { badge, emptyMessage, link, matchesSearch, operatorButton, searchField, setUi, timeElement, ui } from "./ui.js";
-import { byteSize, imageName, plural, shortId } from "./words.js";
 
 /**
- * A container's name for people: tasks are called as in the swarm.
+ * A container's display name. Task containers use the task's name.
  * @param {any} container
  */
 export function containerName(container) {
@@ -104,7 +104,7 @@ export function imagesTable(node) {
       "div",
       { key: "bar", class: "bar" },
       h("p", { class: "way" }, `${plural(rows.length, "image")}, ${byteSize(total)}`),
-      operatorButton("Remove unused ones", () => prune(engine, "images"), { kind: "small" }),
+      operatorButton("Remove unused", () => prune(engine, "images"), { kind: "small" }),
     ),
     table({
       name: `images-${node}`,
@@ -115,7 +115,7 @@ export function imagesTable(node) {
         { name: "Image", width: "minmax(9rem, 3fr)", by: name, cell: (row) => h("code", null, name(row)) },
         { name: "Size", width: "6rem", by: (row) => row.Size, cell: (row) => byteSize(row.Size) },
         {
-          name: "Made",
+          name: "Created",
           width: "8rem",
           wide: true,
           by: (row) => row.Created,
@@ -134,7 +134,7 @@ export function imagesTable(node) {
                   name(row),
                   `${engine}/images/${encodeURIComponent(row.RepoTags?.[0] ?? row.Id)}`,
                   "",
-                  "Nodes get it again when a task needs it.",
+                  "Nodes pull it again when a task needs it.",
                 ),
               { kind: "small plain" },
             ),
@@ -144,7 +144,7 @@ export function imagesTable(node) {
   ];
 }
 
-/** All containers that there are to see: of the swarm's nodes that can be asked. */
+/** The containers of one node, chosen among the reachable ones. */
 export function containersView() {
   const nodes = [...swarm.nodes.values()].filter((node) => canReach(node.ID) && node.Status.State === "ready");
   const chosen = ui.node ?? swarm.info?.Swarm?.NodeID ?? "";

@@ -1,5 +1,5 @@
 /**
- * What differs between two versions of a spec, for people. Values that look like secrets are not shown.
+ * Shows the differences between two versions of a spec. Values that look like secrets are not shown.
  * @module
  */
 
@@ -39,7 +39,7 @@ export function envVariable(entry) {
   );
 }
 
-/** Between the path of a list and what tells its entry from others. */
+/** Separates the path of a list from the identity of an entry. */
 const OF_LIST = "\0";
 
 /**
@@ -64,7 +64,7 @@ function flatten(value, path, into) {
 }
 
 /**
- * What entries of a list are in few words.
+ * Short descriptions of list entries.
  * @type {[RegExp, (item: any) => (string | false | undefined)[]][]}
  */
 const ENTRY_TEXTS = [
@@ -73,7 +73,7 @@ const ENTRY_TEXTS = [
     (port) => [
       `${port.PublishedPort || "any port"} → ${port.TargetPort}`,
       port.Protocol !== "tcp" && `/${port.Protocol}`,
-      port.PublishMode === "host" && " where the task is",
+      port.PublishMode === "host" && " (host mode)",
     ],
   ],
   [
@@ -93,7 +93,7 @@ const ENTRY_TEXTS = [
 
 /** @param {any} file */
 const fileText = ({ Name: name, UID: user, GID: group, Mode: mode }) =>
-  [name, (user !== "0" || group !== "0") && ` of ${user}:${group}`, mode !== 0o444 && ` 0${mode.toString(8)}`]
+  [name, (user !== "0" || group !== "0") && ` owner ${user}:${group}`, mode !== 0o444 && ` 0${mode.toString(8)}`]
     .filter(Boolean)
     .join("");
 
@@ -108,7 +108,7 @@ function entryText(path, item) {
 }
 
 /**
- * Paths that people have shorter words for.
+ * Display names of spec paths.
  * @type {[RegExp, string][]}
  */
 const SETTING_NAMES = [
@@ -116,14 +116,14 @@ const SETTING_NAMES = [
   [/^Labels\./, "Label "],
   [/^TaskTemplate\.ContainerSpec\./, ""],
   [/^TaskTemplate\.ForceUpdate$/, "Restarts"],
-  [/^TaskTemplate\.Resources\.Limits\.MemoryBytes$/, "Memory at most"],
-  [/^TaskTemplate\.Resources\.Limits\.NanoCPUs$/, "Processors at most"],
+  [/^TaskTemplate\.Resources\.Limits\.MemoryBytes$/, "Memory limit"],
+  [/^TaskTemplate\.Resources\.Limits\.NanoCPUs$/, "CPU limit"],
   [/^TaskTemplate\.Placement\.Constraints$/, "Placement"],
   [/^TaskTemplate\./, ""],
-  [/^Mode\.Replicated\.Replicas$/, "Tasks"],
-  [/^UpdateConfig\.Parallelism$/, "Replaced at a time"],
-  [/^UpdateConfig\.Order$/, "Order"],
-  [/^UpdateConfig\.FailureAction$/, "If new tasks fail"],
+  [/^Mode\.Replicated\.Replicas$/, "Replicas"],
+  [/^UpdateConfig\.Parallelism$/, "Update parallelism"],
+  [/^UpdateConfig\.Order$/, "Update order"],
+  [/^UpdateConfig\.FailureAction$/, "On update failure"],
   [/^EndpointSpec\./, ""],
 ];
 
@@ -135,7 +135,7 @@ function settingName(path) {
 }
 
 /**
- * What the managers take where a spec says nothing. For all others it is nothing, zero or `false`.
+ * The managers' defaults for unset fields. All other fields default to empty, zero or `false`.
  * @type {[RegExp, string][]}
  */
 const DEFAULTS = [
@@ -190,7 +190,7 @@ export function differences(before, after) {
     const [olds, nows] = rows.get(name) ?? [[], []];
     rows.set(name, [olds.concat(old || []), nows.concat(now || [])]);
   }
-  if (!rows.size) return h("p", { class: "quiet" }, "Both versions are the same.");
+  if (!rows.size) return h("p", { class: "quiet" }, "No differences.");
   const shown = (/** @type {string} */ name, /** @type {string} */ value) =>
     SECRET.test(name) && !ui.isShowing ? "••••••" : value.replace(/@sha256:([0-9a-f]{12})[0-9a-f]+/, " ($1…)");
   return h(

@@ -5,12 +5,12 @@
 
 import { request, splitFrames } from "./api.js";
 import { h } from "./dom.js";
+import { plural } from "./format.js";
 import { isWanted, tasksOf } from "./live.js";
 import { hasProblem, withCode } from "./problems.js";
 import { redraw } from "./redraw.js";
 import { hostNameById, taskName } from "./swarm.js";
 import { link, timeElement } from "./ui.js";
-import { plural } from "./words.js";
 
 const MAX_LINES = 12;
 const ESCAPES = /\x1b\[[\d;?]*[ -/]*[@-~]/g;
@@ -37,14 +37,14 @@ export function lastFailure(service) {
       count > 1 && (waiting.length ? `, and ${plural(count - 1, "other task")}` : `, the last of ${count} failures`),
     ),
     lines.length > 0 && [
-      h("h3", null, "Its last lines"),
-      h("pre", { class: "said", tabindex: 0, "aria-label": "Its last lines" }, lines.join("\n")),
+      h("h3", null, "Last log lines"),
+      h("pre", { class: "said", tabindex: 0, "aria-label": "Last log lines" }, lines.join("\n")),
     ],
   );
 }
 
 /**
- * What the tasks that were looked at wrote at their end.
+ * The last log lines of the tasks that were shown.
  * @type {Map<string, { lines: string[], asked: number }>}
  */
 const written = new Map();

@@ -5,8 +5,8 @@
  */
 
 import { get, request } from "./api.js";
+import { shellQuote } from "./format.js";
 import { runCommand } from "./terminal.js";
-import { shellQuote } from "./words.js";
 
 /** @typedef {{ engine: string, node: string, id: string, runs: boolean }} Container */
 /** `kind` is a letter as `ls` has it, `to` is where a link leads. */
@@ -56,10 +56,10 @@ export async function listFolder(container, path) {
     const found = await get(`${engine}/containers/${id}/files?path=${encodeURIComponent(path)}`);
     return found.map(entryOfStat);
   } catch (/** @type {any} */ error) {
-    // So a Docker says that it does not know this.
+    // A dockerd does not have this route.
     if (error.status !== 404 || !/page not found/.test(error.message)) throw error;
   }
-  if (!runs) throw new Error("Docker lists no files of containers that do not run.");
+  if (!runs) throw new Error("Docker cannot list the files of a stopped container.");
   const folder = `${path.replace(/\/$/, "")}/`;
   const command = `find ${shellQuote(folder)} -mindepth 1 -maxdepth 1 -exec stat -c '%f %s %n' {} + 2>&1 | cat`;
   const { text } = await runCommand({ container: id, node: engine ? node : "", command });

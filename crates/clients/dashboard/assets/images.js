@@ -1,27 +1,27 @@
 /**
- * Images of all nodes: who has which.
+ * The images of all nodes.
  * @module
  */
 
 import { effects } from "./actions.js";
-import { invalidate, recentGet } from "./answers.js";
 import { remove } from "./api.js";
+import { invalidate, recentGet } from "./cache.js";
 import { imagesTable } from "./containers.js";
 import { openDialog } from "./dialog.js";
 import { h } from "./dom.js";
+import { byteSize, shortId } from "./format.js";
 import { canReach, enginePath, ownNodeId, swarm } from "./live.js";
 import { pageTitle } from "./objects.js";
 import { hostNameById } from "./swarm.js";
 import { table } from "./table.js";
 import { emptyMessage, matchesSearch, operatorButton, setUi, timeElement, ui } from "./ui.js";
-import { byteSize, shortId } from "./words.js";
 
 /**
  * An image by one of its names. Without a tag its name would mean another image: then it has an `id`.
  * @typedef {{ key: string, name: string, id: string, size: number, created: number, nodes: string[] }} SharedImage
  */
 
-/** Each node is asked again after so many seconds at least; of many nodes one a second. */
+/** The minimum refresh interval of a node. With many nodes, one is refreshed per second. */
 const MIN_AGE_SECONDS = 10;
 
 /**
@@ -69,8 +69,8 @@ function removeEverywhere(image) {
     kind: "bad",
     content: () =>
       effects(
-        `It goes from ${image.nodes.map(hostNameById).join(", ")}.`,
-        "Nodes whose containers need it keep it, and say so.",
+        `The image is removed from ${image.nodes.map(hostNameById).join(", ")}.`,
+        "Nodes where a container uses it keep it and report an error.",
       ),
     command: () => `skep image rm --swarm ${target}`,
     act: async () => {
@@ -80,7 +80,7 @@ function removeEverywhere(image) {
         result.status === "rejected" ? [`${hostNameById(image.nodes[i])}: ${result.reason.message}`] : [],
       );
       if (refused.length) throw new Error(refused.join("\n"));
-      return `${image.name} is removed.`;
+      return `${image.name} removed.`;
     },
   });
 }
@@ -123,7 +123,7 @@ export function imagesView() {
           },
         },
         {
-          name: "Made",
+          name: "Created",
           width: "8rem",
           wide: true,
           by: (row) => row.created,

@@ -1,24 +1,24 @@
 /**
- * The part of a log that is looked at: its newest lines as they come, older ones bit by bit, or what was
+ * The loaded part of a log: its newest lines as they come, older ones bit by bit, or what was
  * written from a time on.
  * @module
  */
 
+import { parseTime } from "./format.js";
 import { indexAfter, insertLines, keepKnown, withoutKnown } from "./log-lines.js";
 import { apiTime, followLog, linesAfter, linesBefore, logTime, wholeSince } from "./log-source.js";
-import { parseTime } from "./words.js";
 
 /** @typedef {import("./log-lines.js").LogLine} LogLine */
 /** @typedef {import("./log-source.js").Wanted} Wanted */
 
 /** Lines that are kept. Beyond, those go that are furthest from the reader, and can be had again. */
 const MAX_LINES = 100000;
-/** New lines are handed on so often, in milliseconds: nobody reads faster, and each time costs. */
-const HAND_ON_INTERVAL = 150;
-/** After a break lines are asked for from so long before the last one, in milliseconds: some come late. */
+/** How often new lines are passed to the view, in milliseconds. More often costs CPU and is not readable. */
+const FLUSH_INTERVAL = 150;
+/** After a reconnect, lines are requested from this many milliseconds before the last one, since some arrive late. */
 const OVERLAP = 5000;
 const RETRY_DELAY = 2000;
-/** So many lines are meant to come at once where the engine is asked for a span of time. */
+/** The target number of lines in a request for a time span. */
 const LINES_OF_SPAN = 3000;
 
 export class LogReader {
@@ -43,14 +43,14 @@ export class LogReader {
   repeatedUntil = "";
   isLive = false;
   /**
-   * What is asked for at the moment, beside the lines that are followed.
+   * The request in flight, other than the followed stream.
    * @type {{} | undefined}
    */
-  question;
+  pending;
   problem = "";
-  /** Counts how often lines were followed: what ends one stream says nothing of the next. */
-  turn = 0;
-  handedOn = 0;
+  /** Identifies the current stream, so that the end of an earlier one is ignored. */
+  generation = 0;
+  flushedAt = 0;
   /** @type {ReturnType<typeof setTimeout> | undefined} */
   timer;
   endStream = () => {};
@@ -72,11 +72,11 @@ export class LogReader {
     this.fresh = [];
     this.since = undefined;
     this.until = this.repeatedUntil = this.problem = "";
-    this.question = undefined;
+    this.pending = undefined;
   }
 
   end() {
-    this.turn++;
+    this.generation++;
     this.isLive = false;
     this.endStream();
     clearTimeout(this.timer);
@@ -101,28 +101,28 @@ export class LogReader {
 
   /** @param {Wanted} wanted */
   follow(wanted) {
-    const turn = this.turn;
+    const generation = this.generation;
     this.isLive = true;
     this.problem = "";
     const add = (/** @type {LogLine} */ line) => {
       this.fresh.push(line);
-      // A page that nobody looks at has no timers to count on.
+      // Browsers throttle the timers of a hidden page.
       if (this.fresh.length > MAX_LINES / 10) this.takeFresh();
       this.timer ??= setTimeout(
         () => {
           this.timer = undefined;
-          this.handedOn = Date.now();
+          this.flushedAt = Date.now();
           this.takeFresh();
           this.view.onChange();
         },
-        Math.max(0, this.handedOn + HAND_ON_INTERVAL - Date.now()),
+        Math.max(0, this.flushedAt + FLUSH_INTERVAL - Date.now()),
       );
     };
     this.endStream = followLog(this.source, wanted, add, (why, status) => {
-      if (turn !== this.turn) return;
+      if (generation !== this.generation) return;
       const isLost = status === 0 || status === 401;
-      this.problem = isLost || status >= 400 ? why || "The connection was lost." : "These logs have ended.";
-      if (isLost) setTimeout(() => turn === this.turn && this.resume(), RETRY_DELAY);
+      this.problem = isLost || status >= 400 ? why || "The connection was lost." : "The log stream has ended.";
+      if (isLost) setTimeout(() => generation === this.generation && this.resume(), RETRY_DELAY);
       this.view.onChange();
     });
   }
@@ -218,13 +218,13 @@ export class LogReader {
   }
 
   /**
-   * Asks for lines, one time after the other, and takes them if they are still wanted.
+   * Runs one request at a time, and applies its result unless it was cancelled.
    * @param {(isOver: () => boolean) => Promise<() => void>} ask
    */
   async load(ask) {
-    if (this.question) return;
-    const question = (this.question = {});
-    const isOver = () => this.question !== question;
+    if (this.pending) return;
+    const pending = (this.pending = {});
+    const isOver = () => this.pending !== pending;
     this.view.onChange();
     try {
       const take = await ask(isOver);
@@ -233,7 +233,7 @@ export class LogReader {
       if (!isOver()) this.problem = error instanceof Error ? error.message : String(error);
     }
     if (isOver()) return;
-    this.question = undefined;
+    this.pending = undefined;
     this.view.onChange();
   }
 }

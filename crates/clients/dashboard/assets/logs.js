@@ -4,12 +4,12 @@
  */
 
 import { h } from "./dom.js";
+import { plural } from "./format.js";
 import { hue, swarm } from "./live.js";
 import { DEBUG, ERROR, INFO, insertLines, levelOf, searchFilter, WARNING } from "./log-lines.js";
 import { createLogList } from "./log-list.js";
 import { LogReader } from "./log-reader.js";
 import { apiTime, logTime, readLog } from "./log-source.js";
-import { plural } from "./words.js";
 
 /** @typedef {import("./log-lines.js").LogLine} LogLine */
 /** @typedef {import("./log-source.js").Source} Source */
@@ -32,7 +32,7 @@ export const logView = (source) =>
 
 /**
  * @template {keyof HTMLElementTagNameMap} T
- * @param {T} tag @param {Partial<HTMLElementTagNameMap[T]>} [values] @param {string} [label] for who hears the page
+ * @param {T} tag @param {Partial<HTMLElementTagNameMap[T]>} [values] @param {string} [label] for screen readers
  */
 function create(tag, values = {}, label = "") {
   const element = Object.assign(document.createElement(tag), values);
@@ -51,7 +51,7 @@ function logElements(element) {
     { type: "search", className: "search", placeholder: "Search: words, or /expression/" },
     "Search these logs",
   );
-  const level = create("select", { title: "Lines whose level cannot be told stay." }, "Levels");
+  const level = create("select", { title: "Lines without a recognised level are always shown." }, "Levels");
   level.append(...LEVEL_OPTIONS.map(([value, text]) => create("option", { value: String(value), textContent: text })));
   const from = create("input", { type: "datetime-local", step: "1", title: "Show logs from this time on" });
   const fromLabel = create("label", { className: "quiet", textContent: "From " });
@@ -61,7 +61,7 @@ function logElements(element) {
     type: "button",
     className: "button small",
     textContent: "Save",
-    title: "All lines that there are, as they are searched for",
+    title: "Download all lines that match the filters",
   });
   const body = create("div", { className: "logs-lines", tabIndex: 0 }, "Logs");
   body.setAttribute("role", "log");
@@ -83,10 +83,10 @@ function mountLogs(element, source) {
   const isWanted = (/** @type {LogLine} */ line) =>
     matches(`${line.from} ${line.text}`) && (level.value === "0" || hasLevel(line));
   const tell = () => {
-    older.hidden = !list.isNearTop() || Boolean(reader.question) || !reader.hasOlder();
+    older.hidden = !list.isNearTop() || Boolean(reader.pending) || !reader.hasOlder();
     newest.hidden = reader.isLive && list.isFollowing();
     state.textContent =
-      reader.problem || (reader.question ? "Reading …" : shown.length ? plural(shown.length, "line") : "No lines yet");
+      reader.problem || (reader.pending ? "Loading …" : shown.length ? plural(shown.length, "line") : "No lines yet");
   };
   /** @type {LogLine[]} */
   let shown = [];

@@ -1,22 +1,22 @@
 /**
- * The page: who is here, which view is shown, and what leads from one to the other.
+ * The page's entry point: session, routing and navigation.
  * @module
  */
 
-import { dropUnusedAnswers } from "./answers.js";
-import { onSignedOut, requestJson, setSilence, silenceText } from "./api.js";
+import { onLoggedOut, requestJson, setUnreachableText, unreachableText } from "./api.js";
+import { dropUnusedResponses } from "./cache.js";
 import { containerView } from "./container.js";
 import { containersView } from "./containers.js";
 import { closeDialog, notificationList } from "./dialog.js";
 import { announce, h, render } from "./dom.js";
-import { lostMessage, noManagerView } from "./elsewhere.js";
 import { eventsView } from "./events.js";
+import { plural } from "./format.js";
 import { imagesView } from "./images.js";
 import { isManager, swarm } from "./live.js";
 import { networksView, networkView } from "./networks.js";
+import { lostMessage, noManagerView } from "./no-manager.js";
 import { hostView, nodesView, nodeView } from "./nodes.js";
 import { overview } from "./overview.js";
-import { peopleView, signInPage } from "./people.js";
 import { onRedraw, redraw } from "./redraw.js";
 import { hasRegistries, registriesView } from "./registries.js";
 import { route, VIEWS } from "./route.js";
@@ -27,6 +27,7 @@ import { serviceView } from "./service.js";
 import { servicesView } from "./services.js";
 import { stacksView, stackView } from "./stacks.js";
 import { button, emptyMessage, isAllowed, resetUi, setRole, ui } from "./ui.js";
+import { usersView, loginPage } from "./users.js";
 import { volumesView } from "./volumes.js";
 import { start } from "./watch.js";
 
@@ -63,41 +64,41 @@ function view() {
     case "registries":
       return registriesView();
     case "people":
-      return session ? peopleView(session) : null;
+      return session ? usersView(session) : null;
     case "":
       return isManager() ? overview() : hostView();
     default:
-      return emptyMessage("There is no such page.", h("a", { href: "#/" }, "To the beginning"));
+      return emptyMessage("Page not found.", h("a", { href: "#/" }, "Go to the overview"));
   }
 }
 
-/** A view that breaks must not take the way to the others with it. */
+/** An error in a view must not break the navigation. */
 function shownView() {
   try {
     return view();
   } catch (error) {
     console.error(error);
-    return emptyMessage(`This view cannot be shown: ${error instanceof Error ? error.message : error}`);
+    return emptyMessage(`Failed to show this view: ${error instanceof Error ? error.message : error}`);
   }
 }
 
 function draw() {
-  if (!session?.role) return render(page, signInPage(session, loadSession));
+  if (!session?.role) return render(page, loginPage(session, loadSession));
   const [place] = route();
   const shown = VIEWS.filter(([, , isSwarms]) => isManager() || !isSwarms);
   if (!isManager()) shown.unshift(["", "Host", false]);
   if (hasRegistries()) shown.push(["registries", "Registries", true]);
-  if (session.role === "administers" && isManager() && session.team) shown.push(["people", "People", true]);
+  if (session.role === "administers" && isManager() && session.team) shown.push(["people", "Users", true]);
   const wrong = isManager() ? (swarm.problems ?? []).filter((problem) => problem.level === "bad").length : 0;
   render(
     page,
-    h("a", { class: "skip", href: "#content", onclick: skipToContent }, "To the content"),
+    h("a", { class: "skip", href: "#content", onclick: skipToContent }, "Skip to content"),
     h(
       "header",
       { class: "top" },
       h(
         "a",
-        { class: "brand", href: "#/", "aria-label": "skep: to the beginning" },
+        { class: "brand", href: "#/", "aria-label": "skep: overview" },
         h("img", { src: "/icon.svg", alt: "", width: 26, height: 26 }),
         h("span", null, "skep"),
       ),
@@ -113,22 +114,22 @@ function draw() {
           type: "button",
           class: "toggle-theme",
           onclick: toggleTheme,
-          title: "Light or dark",
-          "aria-label": "Light or dark",
+          title: "Toggle dark mode",
+          "aria-label": "Toggle dark mode",
         },
         "◐",
       ),
-      session.team && button(`${session.name} · leave`, signOut, { kind: "plain small" }),
+      session.team && button(`${session.name} · Log out`, logOut, { kind: "plain small" }),
     ),
     h(
       "nav",
-      { class: "views", "aria-label": "Places" },
+      { class: "views", "aria-label": "Main navigation" },
       shown.map(([name, text]) =>
         h(
           "a",
           { key: name + text, href: `#/${name}`, "aria-current": place === name ? "page" : undefined },
           text,
-          name === "" && wrong > 0 && h("span", { class: "wrong-count", title: `${wrong} things are wrong` }, wrong),
+          name === "" && wrong > 0 && h("span", { class: "wrong-count", title: plural(wrong, "problem") }, wrong),
         ),
       ),
     ),
@@ -143,17 +144,17 @@ function draw() {
   const title = [titleOf(), "skep"].filter(Boolean).join(" · ");
   if (title !== document.title) {
     document.title = title;
-    // Who hears the page is told that it is another one.
+    // Announce the new page to screen readers.
     announce(titleOf());
   }
   if (isNewView) focusView();
-  dropUnusedAnswers();
+  dropUnusedResponses();
 }
 
-/** Whether the keys are still where they were in the view before. */
+/** Whether the focus has yet to move to the new view. */
 let isNewView = false;
 
-/** Whoever goes to a view has the keys at its beginning. */
+/** Moves the focus to the top of a new view. */
 function focusView() {
   isNewView = false;
   if (document.querySelector("dialog[open]")) return;
@@ -185,30 +186,30 @@ function toggleTheme() {
   localStorage.setItem("theme", root.dataset.theme);
 }
 
-async function signOut() {
+async function logOut() {
   await requestJson("DELETE", "/session");
   location.reload();
 }
 
-/** How often the session was asked for. */
+/** The number of session requests so far. */
 let sessionLoads = 0;
 
-/** Rights may change again while this waits: the last one to ask counts. */
+/** Permissions may change again during the request, so only the latest call takes effect. */
 async function loadSession() {
-  const turn = ++sessionLoads;
-  // Who has no session is refused, and told how to get one.
+  const generation = ++sessionLoads;
+  // Without a session the status is 401, and the body lists the login methods.
   const answer = await fetch("/session", { cache: "no-store" })
     .then((answer) => answer.json())
     .catch(() => null);
-  if (turn !== sessionLoads) return;
+  if (generation !== sessionLoads) return;
   if (session?.role && answer?.role !== session.role) closeDialog();
   session = answer;
-  if (!session) ui.refused = silenceText();
+  if (!session) ui.refused = unreachableText();
   setRole(session?.role ?? "looks");
   redraw();
   if (!session?.role) return;
   await start();
-  if (session?.team && swarm.info) setSilence(`The manager ${swarm.info.Name} does not answer.`);
+  if (session?.team && swarm.info) setUnreachableText(`The manager ${swarm.info.Name} is not responding.`);
   openLinkedForm();
 }
 
@@ -220,7 +221,7 @@ function showNewView() {
   redraw();
 }
 
-/** A link can lead to a question too. */
+/** A link can also open a dialog. */
 function openLinkedForm() {
   if (location.hash !== "#/services/new") return;
   history.replaceState(null, "", "#/services");
@@ -250,10 +251,10 @@ addEventListener("keydown", (event) => {
   event.preventDefault();
   openSearch();
 });
-onSignedOut(() => session?.role && loadSession());
+onLoggedOut(() => session?.role && loadSession());
 onRedraw(draw);
 const theme = localStorage.getItem("theme");
 if (theme) document.documentElement.dataset.theme = theme;
-// Words like "a minute ago" grow old.
+// Relative times such as "a minute ago" go stale.
 setInterval(() => document.hidden || redraw(), 20000);
 loadSession();

@@ -10,12 +10,12 @@ import { updateImage } from "./service-actions.js";
 import { operatorButton } from "./ui.js";
 
 /**
- * The digest that each name has at its registry; nothing until that is known. The server asks rarely.
+ * The digest that each name has at its registry; nothing until that is known. The server caches lookups.
  * @type {Map<string, string | null>}
  */
 const digests = new Map();
-/** Names are asked for one after the other: a slow registry must not hold up the page. */
-let lastQuestion = Promise.resolve();
+/** Lookups run one at a time: a slow registry must not hold up the page. */
+let lastRequest = Promise.resolve();
 
 /** @param {any} service */
 export function hasNewerImage(service) {
@@ -23,7 +23,7 @@ export function hasNewerImage(service) {
   if (!digest || !name) return false;
   if (!digests.has(name)) {
     digests.set(name, null);
-    lastQuestion = lastQuestion.then(async () => {
+    lastRequest = lastRequest.then(async () => {
       const answer = await requestJson("GET", `/newest/${name}`).catch(() => null);
       digests.set(name, answer?.digest ?? null);
       if (answer?.digest) redraw();
@@ -39,7 +39,7 @@ export function newerImage(service) {
   return h(
     "p",
     { key: "newer", class: "newer" },
-    "There is a newer image.",
+    "A newer image is available.",
     operatorButton("Update", () => updateImage(service), { kind: "small" }),
   );
 }

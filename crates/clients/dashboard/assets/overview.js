@@ -1,12 +1,13 @@
 /**
- * The swarm at a glance: what is wrong, the nodes side by side, and tasks in them as boxes.
+ * The swarm at a glance: problems, the nodes side by side, and tasks in them as boxes.
  * @module
  */
 
 import { h } from "./dom.js";
+import { byteSize, listText, plural } from "./format.js";
 import { isActive, swarm } from "./live.js";
-import { setNames } from "./names-form.js";
 import { problemList } from "./problems.js";
+import { editProxySettings } from "./proxy-form.js";
 import { redraw } from "./redraw.js";
 import { unreservedResources } from "./service-actions.js";
 import { runDoctor, setWebhook } from "./swarm-forms.js";
@@ -22,7 +23,6 @@ import {
   taskTone,
 } from "./swarm.js";
 import { adminButton, button, emptyMessage, isAllowed, meter, serviceColour, serviceDot } from "./ui.js";
-import { byteSize, listText, plural } from "./words.js";
 
 /** The service that the pointer is on. */
 let highlighted = "";
@@ -75,13 +75,13 @@ export function overview() {
           plural(running, "running task"),
         ]),
       ),
-      swarm.isTold && adminButton("Names", setNames),
-      swarm.isTold && adminButton("Messages", setWebhook),
-      button("Examine", runDoctor),
+      swarm.hasTaskStream && adminButton("Domains", editProxySettings),
+      swarm.hasTaskStream && adminButton("Alerts", setWebhook),
+      button("Run diagnostics", runDoctor),
     ),
     h(
       "section",
-      { class: "wrong", "aria-label": "What is wrong" },
+      { class: "wrong", "aria-label": "Problems" },
       swarm.problems?.length
         ? problemList()
         : swarm.problems &&
@@ -89,13 +89,13 @@ export function overview() {
               "p",
               { key: "well", class: "well" },
               h("span", { "aria-hidden": "true" }, "✓"),
-              services.length ? "All is well." : "The swarm is ready.",
+              services.length ? "No problems detected." : "The swarm is ready.",
             ),
     ),
     services.length
       ? h("ul", { class: "legend", "aria-label": "Services" }, services.slice(0, 60).map(legendItem))
       : emptyMessage(
-          "No service runs yet.",
+          "No services yet.",
           isAllowed("operates") && h("a", { class: "button main", href: "#/services/new" }, "New service"),
         ),
     waitingTasks(),
@@ -138,17 +138,17 @@ function legendItem(service) {
   );
 }
 
-/** Boxes that are shown of tasks without a place. */
+/** Boxes that are shown of pending tasks. */
 const MAX_WAITING_SHOWN = 200;
 
-/** Tasks that wait for a place. */
+/** Tasks that are not scheduled yet. */
 function waitingTasks() {
   const tasks = [...(swarm.tasksByNode.get("") ?? [])].filter(isActive);
   if (!tasks.length) return null;
   return h(
     "section",
     { key: "waiting", class: "waiting" },
-    h("h2", null, "Waiting for a place"),
+    h("h2", null, "Pending tasks"),
     taskBoxes(tasks.slice(0, MAX_WAITING_SHOWN)),
     tasks.length > MAX_WAITING_SHOWN &&
       h("p", { class: "quiet" }, `and ${plural(tasks.length - MAX_WAITING_SHOWN, "more task")}`),
@@ -181,7 +181,7 @@ function taskBoxes(tasks) {
 }
 
 /**
- * Whether a task has a box: it goes on, or failed a moment ago.
+ * Whether a task has a box: it is active, or has just failed.
  * @param {Task} task
  */
 const hasBox = (task) => isActive(task) || (taskTone(task) === "bad" && Date.now() - task.at < 15000);
@@ -222,14 +222,14 @@ function nodeCard(node) {
     h(
       "div",
       { class: "node-boxes", style: { "--rows": Math.ceil(tasks.length / 10) }, key: "boxes" },
-      isSeen ? (tasks.length ? taskBoxes(tasks) : h("p", { class: "quiet" }, state ? "No tasks" : "Free")) : null,
+      isSeen ? (tasks.length ? taskBoxes(tasks) : h("p", { class: "quiet" }, state ? "No tasks" : "Idle")) : null,
     ),
     isSeen && node.Status.State === "ready" && nodeLoad(node),
   );
 }
 
 /**
- * What a node has to do: as it tells it, or by what its tasks have reserved.
+ * A node's load: its reported metrics, or else the reservations of its tasks.
  * @param {any} node
  */
 export function nodeLoad(node) {
@@ -240,7 +240,7 @@ export function nodeLoad(node) {
     return h(
       "div",
       { class: "load" },
-      meter(told.cpu / (has.NanoCPUs / 1e9), "CPU", `${told.cpu.toFixed(1)} of ${has.NanoCPUs / 1e9} processors`, true),
+      meter(told.cpu / (has.NanoCPUs / 1e9), "CPU", `${told.cpu.toFixed(1)} of ${has.NanoCPUs / 1e9} CPUs`, true),
       meter(told.memory / has.MemoryBytes, "Memory", `${byteSize(told.memory)} of ${byteSize(has.MemoryBytes)}`),
       told.disk > 0 && meter(told.diskUsed / told.disk, "Disk", `${byteSize(told.diskUsed)} of ${byteSize(told.disk)}`),
     );

@@ -1,5 +1,5 @@
 /**
- * What a form changes in a service's spec: only what somebody touched. All else stays as it is, byte for byte.
+ * What a form changes in a service's spec: only the edited fields. All else stays as it is, byte for byte.
  * @module
  */
 
@@ -28,19 +28,19 @@ export const LISTS = {
   labels: { path: "Labels", kind: LABELS },
 };
 
-/** The label with the names that a service answers by. */
+/** The label with a service's domains. */
 const NAMES = "skep.http";
 
 /** @param {string} text @param {string} what */
 function wholeNumber(text, what) {
-  if (!/^\d+$/.test(text.trim())) throw new Error(`${text || "Nothing"} is no number of ${what}`);
+  if (!/^\d+$/.test(text.trim())) throw new Error(`Invalid number of ${what}: "${text}"`);
   return Number(text);
 }
 
 /** @param {string} text */
 function processors(text) {
   const count = Number(text || 0);
-  if (!Number.isFinite(count) || count < 0) throw new Error(`${text} is no number of processors`);
+  if (!Number.isFinite(count) || count < 0) throw new Error(`Invalid number of CPUs: "${text}"`);
   return Math.round(count * 1e9);
 }
 
@@ -114,14 +114,14 @@ export function changesIn(spec, values) {
     const entries = entriesOf(kind, values[name]);
     changes.push({ path, value: kind === LABELS ? Object.fromEntries(entries) : entries });
   }
-  return withNames(spec, values, changes);
+  return withDomains(spec, values, changes);
 }
 
 /**
- * Names are a label with a field of its own.
+ * The domains are a label with a field of its own.
  * @param {any} spec @param {Values} values @param {Change[]} changes
  */
-function withNames(spec, { names }, changes) {
+function withDomains(spec, { names }, changes) {
   if (names === undefined || names.trim() === (spec.Labels?.[NAMES] ?? "")) return changes;
   const others = changes.filter(({ path }) => path !== "Labels");
   const { [NAMES]: _, ...labels } = changes.find(({ path }) => path === "Labels")?.value ?? spec.Labels ?? {};
@@ -139,15 +139,15 @@ export function withChanges(spec, changes) {
 }
 
 /**
- * Makes changes to a spec that may be newer than the one they were meant for. What somebody else has changed
- * meanwhile is not overwritten.
+ * Makes changes to a spec that may be newer than the one they were meant for. What another user has changed meanwhile
+ * is not overwritten.
  * @param {any} newest @param {any} meant @param {Change[]} changes
  */
 export function applyChanges(newest, meant, changes) {
   for (const change of changes) {
     if (exactText(valueAt(newest, change.path)) !== exactText(valueAt(meant, change.path)))
       throw new Error(
-        `Somebody else has changed ${change.path.split(".").pop()} meanwhile. Open the settings again to see it.`,
+        `${change.path.split(".").pop()} was changed by another user. Reopen the settings to see the change.`,
       );
     setAt(newest, change);
   }

@@ -4,8 +4,9 @@
  */
 
 import { h } from "./dom.js";
+import { imageName } from "./format.js";
 import { swarm } from "./live.js";
-import { loadColumns, serviceLoad } from "./load.js";
+import { loadColumns, serviceLoad } from "./metrics.js";
 import { hasNewerImage } from "./newer-image.js";
 import { createService } from "./service-forms.js";
 import { changedAt, isUpdating, serviceName, taskCounts } from "./swarm.js";
@@ -20,7 +21,6 @@ import {
   serviceDot,
   timeElement,
 } from "./ui.js";
-import { imageName } from "./words.js";
 
 /** @param {any} service */
 export function taskCountBadge(service) {
@@ -70,7 +70,7 @@ export function servicesTable(rows, name, none) {
       },
       ...loadColumns(serviceLoad),
       { name: "Ports", width: "minmax(5rem, 1fr)", wide: true, cell: publishedPorts },
-      { name: "Changed", width: "8rem", wide: true, by: changedAt, cell: (service) => timeElement(changedAt(service)) },
+      { name: "Updated", width: "8rem", wide: true, by: changedAt, cell: (service) => timeElement(changedAt(service)) },
     ],
   });
 }
@@ -81,8 +81,8 @@ export function servicesView() {
     matchesSearch(serviceName(service), imageName(service.Spec.TaskTemplate.ContainerSpec?.Image)),
   );
   const none = all.length
-    ? emptyMessage("No service is called so.")
-    : emptyMessage("No service runs yet.", operatorButton("New service", createService, { kind: "main" }));
+    ? emptyMessage("No matching services.")
+    : emptyMessage("No services yet.", operatorButton("New service", createService, { kind: "main" }));
   return [
     h(
       "header",

@@ -1,15 +1,15 @@
 /**
  * The file of a stack: checked while it is typed, with what it would do, and deployed. What was typed stays until it
- * is deployed or thrown away, wherever somebody looks meanwhile.
+ * is deployed or discarded, even while other views are shown.
  * @module
  */
 
-import { invalidate } from "./answers.js";
 import { filtersQuery, get, request, requestJson, splitJsonLines } from "./api.js";
+import { invalidate } from "./cache.js";
 import { notify } from "./dialog.js";
 import { h } from "./dom.js";
 import { redraw } from "./redraw.js";
-import { mistakeLine, mistakeText, nameMistake } from "./stack-mistakes.js";
+import { errorLine, errorText, nameError } from "./stack-errors.js";
 import { changesOf, planPicture } from "./stack-plan.js";
 import { servicesByStack } from "./swarm.js";
 import { button, operatorButton } from "./ui.js";
@@ -53,7 +53,7 @@ async function keptText(what, name) {
 }
 
 /**
- * Checks what is typed, and asks what it would do, once the typing rests.
+ * Checks what is typed, and requests its plan, once typing pauses.
  * @param {Editor} editor
  */
 function checkLater(editor) {
@@ -62,11 +62,11 @@ function checkLater(editor) {
     const { file: text, stack, variables, prune } = editor;
     const isOld = () => editor.file !== text || editor.stack !== stack || editor.variables !== variables;
     try {
-      const name = nameMistake(stack, []) ? "new" : stack || "new";
+      const name = nameError(stack, []) ? "new" : stack || "new";
       const plan = text.trim() ? await requestJson("POST", "/stack/plan", { name, text, variables, prune }) : null;
       if (isOld()) return;
       if (!plan?.Error) editor.plan = plan;
-      editor.mistake = mistakeText(plan?.Error ?? "");
+      editor.mistake = errorText(plan?.Error ?? "");
     } catch (error) {
       editor.mistake = error instanceof Error ? error.message : String(error);
     }
@@ -109,7 +109,7 @@ function openEditor(name) {
 /** @param {string} name */
 export function stackEditor(name) {
   const editor = editors.get(name) ?? openEditor(name);
-  // What nobody has touched is read anew the next time.
+  // An unedited file is reloaded the next time.
   const attach = () => ({
     end: () => {
       if (!editor.isChanged && !editor.isDeploying && editors.get(name) === editor) editors.delete(name);
@@ -129,13 +129,13 @@ export function stackEditor(name) {
         h(
           "p",
           { class: "hint" },
-          "This stack was deployed elsewhere, and its file is not known here. Paste it to change the stack.",
+          "This stack was not deployed from the dashboard, so its file is not stored. Paste it to update the stack.",
         ),
       fileField(editor),
       h(
         "p",
         { id: "mistake", class: editor.mistake ? "error" : "quiet", role: "status" },
-        editor.mistake || (editor.plan ? "The file is in order." : ""),
+        editor.mistake || (editor.plan ? "The file is valid." : ""),
       ),
       warnings.map((warning, i) => h("p", { key: i, class: "hint" }, warning)),
       variablesField(editor),
@@ -146,7 +146,7 @@ export function stackEditor(name) {
 
 /** @param {Editor} editor */
 function nameField(editor) {
-  const mistake = nameMistake(editor.stack, editor.plan?.Services ?? []);
+  const mistake = nameError(editor.stack, editor.plan?.Services ?? []);
   const isTaken = !editor.isDeploying && servicesByStack().has(editor.stack);
   return h(
     "div",
@@ -166,7 +166,7 @@ function nameField(editor) {
     h(
       "p",
       { id: "name-mistake", class: mistake ? "error" : "hint" },
-      mistake || (isTaken && "There is a stack of that name. It will be changed."),
+      mistake || (isTaken && "A stack with this name exists. It will be updated."),
     ),
   );
 }
@@ -177,7 +177,7 @@ function nameField(editor) {
  */
 function fileField(editor) {
   const count = editor.file.split("\n").length;
-  const wrong = editor.mistake ? mistakeLine(editor.file, editor.mistake) : 0;
+  const wrong = editor.mistake ? errorLine(editor.file, editor.mistake) : 0;
   const scrollNumbers = (/** @type {any} */ event) => {
     const numbers = event.target.previousElementSibling;
     if (numbers) numbers.scrollTop = event.target.scrollTop;
@@ -227,7 +227,7 @@ const variablesField = (editor) =>
       value: editor.variables,
       oninput: (/** @type {any} */ event) => change(editor, { variables: event.target.value }),
     }),
-    h("p", { class: "hint" }, "As in an .env file. The stack file has them as ${TAG}. They are kept with it."),
+    h("p", { class: "hint" }, "Same format as an .env file. Refer to them as ${TAG}. They are stored with the stack."),
   );
 
 /**
@@ -239,7 +239,7 @@ function planPanel(editor) {
   const changes = changesOf(plan);
   const isChanging = changes.some((change) => change.verb !== "keep");
   const deployText = isDeploying ? "Deploying …" : isChanging || !changes.length ? "Deploy" : "Deploy again";
-  const isDisabled = Boolean(mistake || !stack || nameMistake(stack, plan?.Services ?? []) || !plan || isDeploying);
+  const isDisabled = Boolean(mistake || !stack || nameError(stack, plan?.Services ?? []) || !plan || isDeploying);
   const throwAway = () => {
     editors.delete(editor.name);
     redraw();
@@ -247,7 +247,7 @@ function planPanel(editor) {
   return h(
     "div",
     { class: "editor-plan" },
-    h("h2", null, "What it would do"),
+    h("h2", null, "Planned changes"),
     plan
       ? h("div", { class: mistake ? "is-old" : "" }, planPicture(plan, stack || "new"))
       : h("p", { class: "quiet" }, "…"),
@@ -259,7 +259,7 @@ function planPanel(editor) {
         checked: editor.prune,
         onchange: (/** @type {any} */ event) => change(editor, { prune: event.target.checked }),
       }),
-      "Remove what the file does not have",
+      "Prune objects that are not in the file",
     ),
     editor.output.length > 0 && h("pre", { class: "said", role: "log" }, editor.output.join("\n")),
     editor.refusal && h("p", { class: "error", role: "alert" }, editor.refusal),
@@ -267,7 +267,7 @@ function planPanel(editor) {
       "div",
       { class: "buttons" },
       operatorButton(deployText, () => deployStack(editor), { kind: "main", disabled: isDisabled }),
-      editor.isChanged && !isDeploying && button("Throw away", throwAway, { kind: "plain" }),
+      editor.isChanged && !isDeploying && button("Discard changes", throwAway, { kind: "plain" }),
     ),
   );
 }
@@ -303,7 +303,7 @@ async function deployStack(editor) {
     const reader = answer.body?.getReader();
     for (let part = await reader?.read(); part && !part.done; part = await reader?.read()) onBytes(part.value);
     if (error) throw new Error(error);
-    notify(`${stack} is deployed.`);
+    notify(`${stack} deployed.`);
     Object.assign(editor, { kept: text, isChanged: editor.file !== text || editor.variables !== variables });
     if (!name) {
       editors.delete(name);
@@ -319,7 +319,7 @@ async function deployStack(editor) {
 }
 
 /**
- * Does not replace a file that somebody else has deployed since this one was opened, the first time.
+ * Fails once if another user has deployed a different file since this one was opened.
  * @param {Editor} editor
  */
 async function refuseOthersChanges(editor) {
@@ -327,6 +327,6 @@ async function refuseOthersChanges(editor) {
   if (kept === editor.kept || kept === editor.file) return;
   editor.kept = kept;
   throw new Error(
-    "Somebody else has deployed another file since you opened this one. Throw yours away to see it, or deploy yours all the same.",
+    "Another user has deployed this stack since you opened it. Discard your changes to see their file, or deploy again to overwrite it.",
   );
 }

@@ -1,14 +1,14 @@
 /**
  * Stops all services of a stack, and starts them again with as many tasks as before. What they had is in a label of
- * each service meanwhile, so that everybody can start them.
+ * each service meanwhile, so that any user can start them.
  * @module
  */
 
 import { effects } from "./actions.js";
 import { openDialog } from "./dialog.js";
+import { plural, shellQuote } from "./format.js";
 import { updateService } from "./service-actions.js";
 import { modeOf, serviceName, servicesByStack } from "./swarm.js";
-import { plural, shellQuote } from "./words.js";
 
 const STOPPED_LABEL = "skep.dashboard.stopped";
 /** No node has this id, so services that run on every node run on none. */
@@ -32,7 +32,7 @@ function stop(spec) {
     labels[STOPPED_LABEL] = "{}";
     return;
   }
-  // Who scales by load would start tasks again.
+  // The autoscaler would start tasks again.
   const scaling = Object.entries(labels).filter(([name]) => name.startsWith("skep.autoscale."));
   for (const [name] of scaling) delete labels[name];
   const replicas = spec.Mode.Replicated?.Replicas ?? 1;
@@ -48,7 +48,7 @@ function start(spec) {
   const placement = spec.TaskTemplate.Placement;
   if (spec.Mode.Global)
     placement.Constraints = placement.Constraints.filter((/** @type {string} */ one) => one !== NO_NODE);
-  // Somebody may have scaled it since.
+  // It may have been scaled since.
   else if (!spec.Mode.Replicated?.Replicas) spec.Mode.Replicated = { Replicas: replicas };
 }
 
@@ -56,7 +56,7 @@ function start(spec) {
 function tasksText(service) {
   const { kind, replicas } = modeOf(service);
   const kept = isStopped(service) ? JSON.parse(service.Spec.Labels[STOPPED_LABEL]).replicas : replicas;
-  return `${serviceName(service)}: ${kind === "global" ? "its tasks on every node" : plural(kept ?? 1, "task")}`;
+  return `${serviceName(service)}: ${kind === "global" ? "one task per node" : plural(kept ?? 1, "task")}`;
 }
 
 /**
@@ -85,14 +85,14 @@ export function stackSwitch(name) {
         effects(...meant().map(tasksText)),
         effects(
           isStart
-            ? "They start where there is room."
-            : "They stop. Start brings as many back. Networks, volumes, secrets and configs stay.",
+            ? "They start on nodes with enough resources."
+            : "These tasks stop. Start restores the replica counts. Networks, volumes, secrets and configs are kept.",
         ),
       ],
       command: () => (replicated().length ? `skep service scale ${replicated().map(scale).join(" ")}` : ""),
       act: async () => {
         await Promise.all(meant().map((service) => updateService(service, isStart ? start : stop)));
-        return `${name} ${isStart ? "starts" : "stops"}.`;
+        return `${name} is ${isStart ? "starting" : "stopping"}.`;
       },
     });
   return { verb, open };

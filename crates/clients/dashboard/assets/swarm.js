@@ -1,10 +1,10 @@
 /**
- * What services, nodes and tasks are, in words.
+ * Names, counts and state texts of services, nodes and tasks.
  * @module
  */
 
+import { parseTime } from "./format.js";
 import { findOnce, isActive, isWanted, swarm, tasksOf } from "./live.js";
-import { parseTime } from "./words.js";
 
 /** @param {any} service @returns {string} */
 export const serviceName = (service) => service?.Spec?.Name ?? "";
@@ -16,7 +16,7 @@ export const hostName = (node) => node?.Spec?.Name || node?.Description?.Hostnam
 export const hostNameById = (id) => (id ? hostName(swarm.nodes.get(id)) || id.slice(0, 12) : "");
 
 /**
- * The name that people know a task by.
+ * A task's display name.
  * @param {Task} task
  */
 export function taskName(task) {
@@ -77,30 +77,30 @@ export function isUpdating(service) {
 }
 
 /**
- * Why a task ended or has not begun, for people.
+ * Why a task ended or has not started.
  * @param {Task} task
  */
 export function taskReason(task) {
-  if (task.state === "pending" && !task.node) return task.why || "waiting for a place";
+  if (task.state === "pending" && !task.node) return task.why || "pending";
   return task.why;
 }
 
 /** @type {{ [state: string]: string }} */
 const STATE_TEXTS = {
   new: "new",
-  pending: "waiting for a place",
-  assigned: "on its way to a node",
-  accepted: "taken by its node",
-  preparing: "getting its image",
-  ready: "ready to start",
+  pending: "pending",
+  assigned: "assigned",
+  accepted: "accepted",
+  preparing: "preparing",
+  ready: "ready",
   starting: "starting",
   running: "running",
-  complete: "done",
+  complete: "complete",
   shutdown: "stopped",
   failed: "failed",
-  rejected: "refused by its node",
-  remove: "being removed",
-  orphaned: "lost with its node",
+  rejected: "rejected",
+  remove: "removing",
+  orphaned: "orphaned",
 };
 
 /** @param {string} state */

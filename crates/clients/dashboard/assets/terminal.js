@@ -8,7 +8,7 @@ import { Emulator } from "./emulator.js";
 
 /** @typedef {import("./screen.js").Line} Line */
 /** @typedef {import("./terminal-style.js").Style} Style */
-/** @typedef {{ container: string, node?: string, command?: string, user?: string }} Place */
+/** @typedef {{ container: string, node?: string, command?: string, user?: string }} Target */
 
 /**
  * Keys that are no text. The second is for applications that ask for it.
@@ -69,9 +69,9 @@ export function keySequence(event, isApplication) {
 
 /**
  * Opens a terminal in an element.
- * @param {HTMLElement} element @param {Place} place @param {(text: string) => void} onEnd
+ * @param {HTMLElement} element @param {Target} target @param {(text: string) => void} onEnd
  */
-export function openTerminal(element, place, onEnd) {
+export function openTerminal(element, target, onEnd) {
   const [rows, keys, ruler] = [
     document.createElement("div"),
     document.createElement("textarea"),
@@ -82,7 +82,7 @@ export function openTerminal(element, place, onEnd) {
   ruler.textContent = "M".repeat(50);
   Object.assign(keys, { className: "terminal-keys", autocapitalize: "off", autocomplete: "off", spellcheck: false });
   keys.setAttribute("autocorrect", "off");
-  keys.setAttribute("aria-label", "Terminal. Shift and Escape lead out of it.");
+  keys.setAttribute("aria-label", "Terminal. Press Shift+Escape to move the focus out.");
   keys.tabIndex = -1;
   element.tabIndex = 0;
   element.setAttribute("role", "group");
@@ -104,10 +104,10 @@ export function openTerminal(element, place, onEnd) {
   const send = (/** @type {string} */ text) => connection.send(encoder.encode(text));
   const screen = new Emulator(w, h, send);
   const draw = createRenderer(element, rows, screen);
-  const query = new URLSearchParams({ container: place.container, w: String(w), h: String(h) });
-  if (place.node) query.set("node", place.node);
-  if (place.command) query.set("command", place.command);
-  if (place.user) query.set("user", place.user);
+  const query = new URLSearchParams({ container: target.container, w: String(w), h: String(h) });
+  if (target.node) query.set("node", target.node);
+  if (target.command) query.set("command", target.command);
+  if (target.user) query.set("user", target.user);
   let code = /** @type {number | null} */ (null);
   const connection = openSocket(
     `/terminal?${query}`,
@@ -115,12 +115,12 @@ export function openTerminal(element, place, onEnd) {
       screen.write(decoder.decode(bytes, { stream: true }));
       draw();
     },
-    (why) => onEnd(why || (code === null ? "The connection was lost." : `Ended with exit code ${code}.`)),
+    (why) => onEnd(why || (code === null ? "The connection was lost." : `Exited with code ${code}.`)),
     (text) => (code = JSON.parse(text).exit ?? 0),
   );
   let isHidden = false;
   const watch = new ResizeObserver(() => {
-    // Another part of the page is shown: the shell goes on as it is.
+    // Another part of the page is shown: the shell keeps its size.
     if (!element.clientWidth) {
       isHidden = true;
       return;
@@ -174,7 +174,7 @@ function listenToKeys(element, keys, screen, send) {
     if (isWayOut(event)) element.focus();
     else press(event);
   });
-  // The frame has the keys when text was selected, and for who comes by Tab: typing goes to the shell all the same.
+  // The frame has the focus after a selection or Tab. Typing still goes to the shell.
   element.addEventListener("keydown", (event) => {
     const isOther = event.metaKey || /^(Tab|Shift|Control|Alt|Meta)$/.test(event.key) || isWayOut(event);
     if (event.target !== element || isOther || isCopy(event)) return;
@@ -197,7 +197,7 @@ function listenToKeys(element, keys, screen, send) {
   element.addEventListener("mouseup", () => {
     if (!String(getSelection())) keys.focus({ preventScroll: true });
   });
-  // Whoever has selected something goes on typing where it was. Keys that copy it are for the browser.
+  // After a selection, typing continues in the shell. Copy shortcuts are left to the browser.
   element.addEventListener("keydown", (event) => {
     const isAlone = /^(Shift|Control|Alt|AltGraph|Meta|Escape|Tab)$/.test(event.key);
     if (event.target === keys || isAlone || event.ctrlKey || event.metaKey) return;
@@ -313,12 +313,12 @@ function textSpan(text, style, isCursor, isWide) {
 
 /**
  * Runs a command in a container and answers with what it printed.
- * @param {Place & { command: string }} place @returns {Promise<{ text: string, code: number }>}
+ * @param {Target & { command: string }} target @returns {Promise<{ text: string, code: number }>}
  */
-export function runCommand(place) {
+export function runCommand(target) {
   return new Promise((done, failed) => {
-    const query = new URLSearchParams({ container: place.container, command: place.command, w: "500", h: "50" });
-    if (place.node) query.set("node", place.node);
+    const query = new URLSearchParams({ container: target.container, command: target.command, w: "500", h: "50" });
+    if (target.node) query.set("node", target.node);
     const decoder = new TextDecoder();
     let text = "";
     let code = 0;

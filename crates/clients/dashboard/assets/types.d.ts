@@ -23,7 +23,7 @@ interface Task {
 }
 
 /** The last hour of a container or a host: a row every so many seconds, the newest last. */
-interface Figures {
+interface Metrics {
   at: number[];
   cpu: number[];
   memory: number[];
@@ -34,7 +34,7 @@ interface Figures {
 }
 
 interface Problem {
-  /** `bad` needs somebody, `odd` may mend itself. */
+  /** `bad` needs an operator; `odd` may resolve itself. */
   level: "bad" | "odd";
   text: string;
   why: string;

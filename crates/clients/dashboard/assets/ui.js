@@ -4,9 +4,9 @@
  */
 
 import { h } from "./dom.js";
+import { dateText, timeAgo } from "./format.js";
 import { hue } from "./live.js";
 import { redraw } from "./redraw.js";
-import { dateText, timeAgo } from "./words.js";
 
 /** @typedef {import("./dom.js").VNode} VNode */
 
@@ -42,8 +42,13 @@ export function button(text, onclick, more = {}) {
   return h("button", { type: "button", class: `button ${kind}`, onclick, ...rest }, text);
 }
 
-const ROLES = ["looks", "operates", "administers"];
-/** What the person in front of the page may do. */
+/**
+ * The API value of each role and its display name, from least to most privileged.
+ * @type {{ [role: string]: string }}
+ */
+export const ROLE_NAMES = { looks: "viewer", operates: "operator", administers: "admin" };
+const ROLES = Object.keys(ROLE_NAMES);
+/** The role of the current user. */
 let role = "looks";
 
 /** @param {string} given */
@@ -55,7 +60,7 @@ export function setRole(given) {
 export const isAllowed = (needed) => ROLES.indexOf(role) >= ROLES.indexOf(needed);
 
 /**
- * A button for what needs a role. Whoever has it not sees none.
+ * A button that is hidden from users without the role.
  * @param {"operates" | "administers"} needed @param {Parameters<typeof button>} given
  */
 const buttonFor = (needed, ...given) => isAllowed(needed) && button(...given);
@@ -77,7 +82,7 @@ export const serviceDot = (name) => h("span", { class: "dot", style: serviceColo
 export const badge = (tone, ...text) => h("span", { class: `badge ${tone}` }, ...text);
 
 /**
- * A moment that is told from today's view.
+ * A time, shown relative to now.
  * @param {number} at
  */
 export function timeElement(at) {
@@ -131,16 +136,16 @@ export function card(title, ...content) {
 }
 
 /**
- * What is said where there is nothing.
+ * The message of an empty view.
  * @param {string} text @param {...Child} more
  */
 export const emptyMessage = (text, ...more) => h("div", { class: "empty" }, h("p", null, text), ...more);
 
 /**
- * What is said in place of what somebody may not see.
+ * The message in place of content that the user's role does not allow.
  * @param {string} what @param {"operates" | "administers"} needed
  */
-export const refusal = (what, needed) => emptyMessage(`You may not see ${what}: that needs somebody who ${needed}.`);
+export const refusal = (what, needed) => emptyMessage(`Access to ${what} requires the ${ROLE_NAMES[needed]} role.`);
 
 /**
  * Tabs, each with a link of its own.
@@ -149,7 +154,7 @@ export const refusal = (what, needed) => emptyMessage(`You may not see ${what}: 
 export function tabs(base, active, tabs) {
   return h(
     "nav",
-    { class: "tabs", "aria-label": "Parts of this page" },
+    { class: "tabs", "aria-label": "Sections" },
     tabs.map(([name, text]) =>
       h(
         "a",

@@ -1,14 +1,14 @@
 /**
- * Backups of a volume: when the last one was made, and the way to a new one and back to an old one.
+ * Backups of a volume: the time of the last one, and dialogs to back up and restore.
  * @module
  */
 
-import { invalidate } from "./answers.js";
 import { get, request, splitJsonLines } from "./api.js";
+import { invalidate } from "./cache.js";
 import { openDialog } from "./dialog.js";
 import { h } from "./dom.js";
+import { dateText, parseTime, shellQuote } from "./format.js";
 import { formField, operatorButton, setUi, timeElement, ui } from "./ui.js";
-import { dateText, parseTime, shellQuote } from "./words.js";
 
 /** @param {any} volume */
 const statusOf = (volume) => volume.Status?.Backup;
@@ -52,48 +52,48 @@ function openBackup(volume, engine) {
   openDialog({
     title: `Back up ${volume.Name}`,
     verb: "Back up",
-    content: () => [h("p", {}, `It goes to ${statusOf(volume).To}, and stays in use meanwhile.`), progress()],
+    content: () => [h("p", {}, `The backup is stored in ${statusOf(volume).To}. The volume stays in use.`), progress()],
     command: () => `skep volume backup ${volume.Name}`,
     act: async () => {
       await follow(`${engine}/volumes/${encodeURIComponent(volume.Name)}/backup`);
-      return `${volume.Name} is backed up.`;
+      return `${volume.Name} backed up.`;
     },
   });
 }
 
 /** @param {any} volume @param {string} engine */
 async function openRestore(volume, engine) {
-  const place = encodeURIComponent(statusOf(volume).To);
+  const repository = encodeURIComponent(statusOf(volume).To);
   /** @type {any[]} */
-  const all = await get(`${engine}/backups?from=${place}`);
+  const all = await get(`${engine}/backups?from=${repository}`);
   const own = all.filter((backup) => backup.Volume === volume.Name).reverse();
   const options = own.map((backup) => [backup.ID, `${dateText(parseTime(backup.Time))} on ${backup.Host}`]);
   setUi({ progress: "", path: "", moment: own[0]?.ID ?? "" });
-  const query = () => `from=${place}&moment=${ui.moment}&path=${encodeURIComponent(ui.path)}`;
+  const query = () => `from=${repository}&moment=${ui.moment}&path=${encodeURIComponent(ui.path)}`;
   openDialog({
     title: `Restore ${volume.Name}`,
     verb: "Restore",
     kind: "bad",
     isReady: () => Boolean(ui.moment),
     content: () => [
-      h("p", {}, "It becomes as it was. What was changed since then is lost."),
+      h("p", {}, "The data is replaced with the backup. Changes made since then are lost."),
       formField("Backup", "moment", { tag: "select", options }),
       formField("File or folder", "path", { placeholder: "all" }),
       progress(),
     ],
     command: () => {
       const part = ui.path ? ` --path ${shellQuote(ui.path)}` : "";
-      return `skep volume restore --to ${ui.moment.slice(0, 8)}${part} ${volume.Name}`;
+      return `skep volume restore --at ${ui.moment.slice(0, 8)}${part} ${volume.Name}`;
     },
     act: async () => {
       await follow(`${engine}/volumes/${encodeURIComponent(volume.Name)}/restore?${query()}`);
-      return `${volume.Name} is restored.`;
+      return `${volume.Name} restored.`;
     },
   });
 }
 
 /**
- * What can be done where the daemon knows the place for backups.
+ * What can be done if the daemon has a backup destination.
  * @param {any} volume @param {string} engine
  */
 export function backupButtons(volume, engine) {

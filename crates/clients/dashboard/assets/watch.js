@@ -3,11 +3,11 @@
  * @module
  */
 
-import { invalidate, markStale } from "./answers.js";
 import { get, openStream, Refusal, request, requestJson, splitJsonLines } from "./api.js";
+import { invalidate, markStale } from "./cache.js";
+import { parseTime } from "./format.js";
 import { dropTask, forgetFound, isActive, isManager, ownNodeId, setTask, swarm } from "./live.js";
 import { redraw } from "./redraw.js";
-import { parseTime } from "./words.js";
 
 /** @type {(() => void)[]} */
 let subscriptions = [];
@@ -20,21 +20,21 @@ let starts = 0;
  */
 let reading = Promise.resolve();
 
-/** Begins anew with all that is known. A later start takes the place of one that still waits. */
+/** Reloads all state and resubscribes. A later call supersedes one that is still waiting. */
 export async function start() {
-  const turn = ++starts;
+  const generation = ++starts;
   subscriptions.forEach((end) => end());
   subscriptions = [];
   isConnectionLost = false;
   try {
     const info = await get("/info");
-    if (turn !== starts) return;
+    if (generation !== starts) return;
     swarm.info = info;
     swarm.connectionError = "";
     const events = watchEvents();
     subscriptions.push(events);
     if (isManager()) await (reading = loadSwarm());
-    if (turn !== starts) return;
+    if (generation !== starts) return;
     if (isManager()) await watchTasks();
     swarm.isReady = true;
     invalidate();
@@ -48,7 +48,7 @@ let retryDelay = 500;
 let isConnectionLost = false;
 
 /**
- * Says that the engine cannot be heard, and tries again.
+ * Reports the lost connection, and retries with backoff.
  * @param {unknown} error
  */
 function connectionLost(error) {
@@ -75,7 +75,7 @@ async function loadSwarm() {
   }
 }
 
-/** Hears of each change of a task; a dockerd does not tell, and is asked. */
+/** Subscribes to task changes. A dockerd has no such stream, and is polled. */
 function watchTasks() {
   return new Promise((done) => {
     let isFirst = true;
@@ -94,7 +94,7 @@ function watchTasks() {
       for (const load of part.load ?? []) swarm.loads.set(load.node, load);
       if (part.problems) {
         swarm.problems = part.problems;
-        swarm.isTold = true;
+        swarm.hasTaskStream = true;
       }
       if (part.whole) {
         stale?.forEach(dropTask);
@@ -108,9 +108,9 @@ function watchTasks() {
       if (isFirst && status >= 400 && status !== 401) done(pollTasks());
       else connectionLost(new Refusal(why || "The connection to the engine was lost.", status));
     });
-    // Older managers do not tell what is wrong.
+    // Older managers do not report problems.
     const late = setTimeout(() => {
-      if (swarm.isTold || isFirst) return;
+      if (swarm.hasTaskStream || isFirst) return;
       end();
       pollTasks().catch(connectionLost);
     }, 5000);
@@ -122,7 +122,7 @@ function watchTasks() {
 let nextPoll;
 let isPolling = false;
 
-/** Asks again soon while something moves, and seldom else; never while nobody looks. */
+/** Polls often while tasks are changing, otherwise rarely, and not at all while the page is hidden. */
 async function pollTasks() {
   isPolling = true;
   clearTimeout(nextPoll);
@@ -201,6 +201,6 @@ function watchEvents() {
   });
   const hour = Math.floor(Date.now() / 1000) - 3600;
   return openStream(`/events?since=${hour}`, onBytes, (why, status) =>
-    connectionLost(new Refusal(why || "The engine has ended.", status)),
+    connectionLost(new Refusal(why || "The engine has stopped.", status)),
   );
 }

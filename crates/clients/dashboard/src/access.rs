@@ -1,31 +1,31 @@
-//! Who a request is from.
+//! Authenticates requests, by a one-time link or by a user's session.
 
 use std::sync::Arc;
 
 use http::HeaderMap;
 
+use crate::identity::Visitor;
 use crate::keys::LinkKeys;
 use crate::roles::Role;
 use crate::team::Team;
-use crate::visitor::Visitor;
 
 #[derive(Debug, Clone)]
 pub enum Access {
-    /// By a link with a key that counts once. Rights are those of the one who started it.
+    /// By a one-time link, with the permissions of the user who started the dashboard.
     Link(Arc<LinkKeys>),
     /// By name and password.
     Team(Arc<Team>),
 }
 
 impl Access {
-    /// The one whose session the request carries.
-    pub(crate) async fn visitor(&self, headers: &HeaderMap) -> Option<Visitor> {
+    /// The user whose session the request carries.
+    pub(crate) async fn identity(&self, headers: &HeaderMap) -> Option<Visitor> {
         match self {
             Self::Link(keys) => keys.is_known(headers).then(|| Visitor {
                 name: String::new(),
                 role: Role::Administers,
             }),
-            Self::Team(team) => team.visitor(headers).await,
+            Self::Team(team) => team.identity(headers).await,
         }
     }
 }

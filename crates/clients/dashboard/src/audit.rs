@@ -1,4 +1,4 @@
-//! The audit log: who changed what. A line of JSON each, in a file of this manager and in its log.
+//! The audit log: who changed what. Each entry is a JSON line in a file on this manager, and is also logged.
 
 use std::fs::File;
 use std::io::{Read as _, Seek as _, SeekFrom, Write as _};
@@ -8,9 +8,9 @@ use std::path::{Path, PathBuf};
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 
-use crate::people::unix_seconds;
+use crate::users::unix_seconds;
 
-/// A file larger than this is put aside; one older is kept.
+/// The file is rotated at this size. One older file is kept.
 const MAX_FILE_BYTES: u64 = 8 << 20;
 /// How much of its end the page shows.
 const SHOWN_BYTES: u64 = 64 << 10;
@@ -33,9 +33,9 @@ impl Audit {
         })
     }
 
-    /// Notes what somebody did and what became of it. Contents are left out: they may be secret.
-    pub(crate) fn note(&self, who: &str, from: &str, what: &str, result: &str) {
-        tracing::info!(person = who, peer = from, what, result, "dashboard request");
+    /// Records an action and its outcome. Request bodies are left out because they may contain secrets.
+    pub(crate) fn record(&self, who: &str, from: &str, what: &str, result: &str) {
+        tracing::info!(user = who, peer = from, what, result, "dashboard request");
         let line = json!({"time": unix_seconds(), "who": who, "from": from, "what": what, "result": result});
         let mut file = self.file.lock();
         if file
@@ -47,7 +47,7 @@ impl Audit {
             *file = next;
         }
         if let Err(error) = writeln!(file, "{line}") {
-            tracing::error!(%error, "dashboard's audit log cannot be written");
+            tracing::error!(%error, "writing the dashboard audit log failed");
         }
     }
 
@@ -86,8 +86,8 @@ mod tests {
     fn changes_are_kept_in_order() {
         let path = std::env::temp_dir().join(format!("skep-audit-{}", std::process::id()));
         let audit = Audit::open(&path).unwrap();
-        audit.note("ann", "192.0.2.1", "scaled web from 1 to 2", "done");
-        audit.note("bob\nx", "192.0.2.2", "DELETE nodes/n", "refused");
+        audit.record("ann", "192.0.2.1", "scaled web from 1 to 2", "done");
+        audit.record("bob\nx", "192.0.2.2", "DELETE nodes/n", "refused");
         let last = Audit::last(&path);
         std::fs::remove_file(&path).unwrap();
         assert_eq!(last.len(), 2);

@@ -2,7 +2,7 @@
 
 use skep_cli::{Arity, Command};
 
-use crate::{own_page, people_commands};
+use crate::{own_page, user_commands};
 
 /// What the command line has for the dashboard.
 pub const COMMANDS: &[Command] = &[
@@ -10,7 +10,7 @@ pub const COMMANDS: &[Command] = &[
         path: "dashboard",
         aliases: &[],
         usage: "[OPTIONS]",
-        about: "See and run the swarm, or this host, in a browser",
+        about: "Manage the swarm or this host in a browser",
         arity: Arity::None,
         stops_at_argument: false,
         flags: "--no-open\n-p, --port uint",
@@ -20,40 +20,40 @@ pub const COMMANDS: &[Command] = &[
         path: "dashboard user add",
         aliases: &[],
         usage: "[OPTIONS] NAME",
-        about: "Let somebody sign in at the dashboards of this swarm's managers",
+        about: "Create a dashboard user",
         arity: Arity::Exactly(1),
         stops_at_argument: false,
-        flags: "--no-password\n--password-stdin\n--role string=looks",
-        run: |context, matches| Box::pin(people_commands::add(context, matches)),
+        flags: "--no-password\n--password-stdin\n--role string=viewer",
+        run: |context, matches| Box::pin(user_commands::add(context, matches)),
     },
     Command {
         path: "dashboard user ls",
         aliases: &["dashboard user list"],
         usage: "",
-        about: "List who may sign in, and what each may do",
+        about: "List dashboard users and their roles",
         arity: Arity::None,
         stops_at_argument: false,
         flags: "",
-        run: |context, matches| Box::pin(people_commands::ls(context, matches)),
+        run: |context, matches| Box::pin(user_commands::ls(context, matches)),
     },
     Command {
         path: "dashboard user passwd",
         aliases: &[],
         usage: "[OPTIONS] NAME",
-        about: "Give somebody a new password, which ends the sign-ins of the old one",
+        about: "Change a user's password and end their sessions",
         arity: Arity::Exactly(1),
         stops_at_argument: false,
         flags: "--password-stdin",
-        run: |context, matches| Box::pin(people_commands::passwd(context, matches)),
+        run: |context, matches| Box::pin(user_commands::passwd(context, matches)),
     },
     Command {
         path: "dashboard user rm",
         aliases: &["dashboard user remove"],
         usage: "NAME [NAME...]",
-        about: "Remove people, whose sign-ins end with it",
+        about: "Remove dashboard users and end their sessions",
         arity: Arity::AtLeast(1),
         stops_at_argument: false,
         flags: "",
-        run: |context, matches| Box::pin(people_commands::rm(context, matches)),
+        run: |context, matches| Box::pin(user_commands::rm(context, matches)),
     },
 ];

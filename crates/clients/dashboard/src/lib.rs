@@ -1,63 +1,63 @@
-//! The dashboard: one page that shows the whole swarm, or one host, and can do everything.
+//! The dashboard: a single-page web interface to manage a swarm or one host.
 //!
 //! It is a client of the Docker Engine API, like the command line, so that it works with a dockerd too.
-//! The page (`assets/`) asks the API through this server, which decides who may ask what.
+//! The page (`assets/`) calls the API through this server, which authorizes every request.
 //!
-//! - [`command`]: `skep dashboard`, the page of one person on this machine, and its users' commands.
-//! - [`Dashboard`]: what is served, whoever accepts the connections. `server` says where a request goes.
-//! - [`access`]: who a request is from: the holder of a link, or one of a team's people.
+//! - [`command`]: `skep dashboard`, the local single-user dashboard, and the commands that manage users.
+//! - [`Dashboard`]: serves connections that the caller accepts. `server` routes the requests.
+//! - [`access`]: authenticates a request, by a one-time link or as a user of a team.
 //! - [`roles`]: what a user may do. `routes` and `engine_routes` have the role of every route.
 
 pub mod access;
-mod answers;
+mod api_keys;
 mod assets;
 mod audit;
+mod audit_events;
 mod audit_page;
 mod client_address;
 pub mod command;
 mod dashboard;
-mod deeds;
 mod engine_routes;
 mod failed_passwords;
 mod forward;
 #[doc(hidden)]
 pub mod fuzz;
+mod identity;
 mod info;
 mod keys;
-mod machine_keys;
+mod login;
 mod newest_images;
 pub mod oidc;
 mod overview;
 mod own_page;
 mod page_request;
 mod passwords;
-pub mod people;
-mod people_commands;
-mod people_page;
 mod programs;
 mod registries;
 mod registry_auth;
 mod request_path;
+mod responses;
 pub mod roles;
 mod routes;
 mod same_site;
 mod server;
 mod session;
-mod sign_in;
 mod stack;
 mod stream;
 mod team;
 mod terminal;
 #[cfg(test)]
 mod tests;
-mod visitor;
+mod user_commands;
+pub mod users;
+mod users_page;
 
 pub use audit::{AUDIT_FILE, Audit};
 pub use client_address::TrustedProxies;
 pub use command::COMMANDS;
 pub use dashboard::Dashboard;
+pub use identity::Visitor;
+pub use login::{SignIn, SignInError};
 pub use own_page::OwnPage;
 pub use programs::Programs;
-pub use sign_in::{SignIn, SignInError};
 pub use team::Team;
-pub use visitor::Visitor;

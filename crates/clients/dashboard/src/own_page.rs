@@ -1,4 +1,4 @@
-//! `skep dashboard`: the page of one person, on this machine alone.
+//! `skep dashboard`: a single-user dashboard on localhost.
 
 use std::io::{IsTerminal as _, Write as _};
 use std::net::Ipv4Addr;
@@ -19,7 +19,7 @@ use crate::keys::LinkKeys;
 /// Programs that open a page in the browser.
 const OPENERS: [&str; 3] = ["xdg-open", "wslview", "open"];
 
-/// The page of one person, on a loopback address.
+/// A single-user dashboard on a loopback address.
 #[derive(Debug)]
 pub struct OwnPage {
     listener: TcpListener,
@@ -29,7 +29,7 @@ pub struct OwnPage {
 }
 
 impl OwnPage {
-    /// Takes a port; 0 is any that is free. `config` is the directory of the person's settings.
+    /// Binds a port, or a free one for 0. `config` is the user's configuration directory.
     pub async fn bind(client: Client, config: PathBuf, port: u16) -> std::io::Result<Self> {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, port)).await?;
         let port = listener.local_addr()?.port();
@@ -43,7 +43,7 @@ impl OwnPage {
         })
     }
 
-    /// A link that lets one browser in. The one before does so no longer.
+    /// Creates a one-time link and invalidates the previous one.
     pub fn link(&self) -> String {
         let key = self.keys.renew_link();
         format!("http://127.0.0.1:{}/?key={key}", self.port)
@@ -65,13 +65,13 @@ impl OwnPage {
 }
 
 pub(crate) async fn run(context: &Context, matches: &Matches) -> Result<(), CliError> {
-    // Said here rather than in the page, where nobody would expect it.
+    // Report an unreachable daemon in the terminal, not later in the page.
     context.client.ping().await?;
     let port = match matches.text("port") {
         "" => 0,
         port => port
             .parse()
-            .map_err(|_| CliError::bad_flag(port, "-p, --port", "want a port"))?,
+            .map_err(|_| CliError::bad_flag(port, "-p, --port", "invalid port number"))?,
     };
     let page = OwnPage::bind(context.client.another(), context.config_dir.clone(), port)
         .await
@@ -80,8 +80,8 @@ pub(crate) async fn run(context: &Context, matches: &Matches) -> Result<(), CliE
     print_line(&format!("{first}\n"));
     let mut is_asking = std::io::stdin().is_terminal();
     print_line(match is_asking {
-        true => "The link opens one browser. Enter prints another one, Ctrl-C ends.",
-        false => "The link opens one browser. Ctrl-C ends.",
+        true => "The link works once. Press Enter for a new link, or Ctrl-C to stop.",
+        false => "The link works once. Press Ctrl-C to stop.",
     });
     if !matches.flag("no-open") && has_screen() {
         open_browser(&first);
@@ -103,7 +103,7 @@ pub(crate) async fn run(context: &Context, matches: &Matches) -> Result<(), CliE
     }
 }
 
-/// Prints a line. The page is there also when whoever read the link has gone.
+/// Prints a line. Errors are ignored: the dashboard keeps running after standard output is closed.
 fn print_line(line: &str) {
     let _ = writeln!(std::io::stdout(), "{line}");
 }

@@ -1,4 +1,4 @@
-//! Passwords are kept as hashes.
+//! Password hashing and verification.
 
 use argon2::Argon2;
 use argon2::password_hash::{PasswordHash, PasswordHasher as _, PasswordVerifier as _, SaltString};
@@ -6,11 +6,11 @@ use skep_client::CliError;
 
 const MIN_PASSWORD_LENGTH: usize = 8;
 
-/// What is kept of a password. Takes some 50 ms and 19 MiB, as it should.
+/// Hashes a password. Takes about 50 ms and 19 MiB, by design.
 pub fn hash(password: &str) -> Result<String, CliError> {
     if password.chars().count() < MIN_PASSWORD_LENGTH {
         return Err(CliError::new(format!(
-            "a password has {MIN_PASSWORD_LENGTH} characters at least"
+            "the password must have at least {MIN_PASSWORD_LENGTH} characters"
         )));
     }
     let failed = |error: argon2::password_hash::Error| CliError::new(error.to_string());

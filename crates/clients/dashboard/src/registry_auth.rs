@@ -1,16 +1,16 @@
-//! Credentials for registries, which the page never gets: it only says which image a request is about.
+//! Adds registry credentials to requests. The page never receives them: it only names the image.
 
 use http::{HeaderMap, HeaderValue};
 use skep_client::Client;
 
-use crate::stack::CallersConfig;
+use crate::stack::CallerConfig;
 
 /// The header in which the page names the image.
 const IMAGE: &str = "x-skep-image";
 pub(crate) const AUTH: &str = "x-registry-auth";
 
 /// Adds the credentials for the registry of the image that the page names.
-pub(crate) async fn add(config: &CallersConfig, client: &Client, headers: &mut HeaderMap) {
+pub(crate) async fn add(config: &CallerConfig, client: &Client, headers: &mut HeaderMap) {
     let image = headers.remove(IMAGE);
     let Some(image) = image.as_ref().and_then(|image| image.to_str().ok()) else {
         return;
@@ -20,16 +20,15 @@ pub(crate) async fn add(config: &CallersConfig, client: &Client, headers: &mut H
     }
 }
 
-/// The credentials that the person who started the page has for an image's registry. A team's are known to the
-/// managers themselves.
+/// The local user's credentials for an image's registry. For a team, the managers add the credentials.
 pub(crate) async fn header(
-    config: &CallersConfig,
+    config: &CallerConfig,
     client: &Client,
     image: &str,
 ) -> Option<HeaderValue> {
     let config = config.clone()?;
     let (client, image) = (client.another(), image.to_owned());
-    // A program may keep the credentials, and ask its owner first.
+    // A credential helper may block while it prompts the user.
     let found =
         tokio::task::spawn_blocking(move || skep_cli::registry_auth(client, &config, &image));
     let found = found.await.ok().flatten()?;

@@ -15,9 +15,9 @@ use skep_client::{CliError, Client, filters, url};
 use skep_objects::explain;
 use tokio::sync::mpsc::unbounded_channel;
 
-use crate::answers;
-use crate::people::is_own_spec;
 use crate::registries::{self, is_credentials_spec};
+use crate::responses;
+use crate::users::is_own_spec;
 
 /// The labels of configs that hold a stack's file, and the variables beside it.
 const STACK_FILE_LABEL: &str = "skep.dashboard.stack";
@@ -34,12 +34,11 @@ pub(crate) struct StackRequest {
     prune: bool,
 }
 
-/// Whose files and credentials a stack file may use: those of the person who started the page, or
-/// nobody's where it is served to a team.
-pub(crate) type CallersConfig = Option<PathBuf>;
+/// Whose files and credentials a stack file may use: those of the local user, or none when a team is served.
+pub(crate) type CallerConfig = Option<PathBuf>;
 
 impl StackRequest {
-    fn text(&self, config: &CallersConfig) -> StackText {
+    fn text(&self, config: &CallerConfig) -> StackText {
         StackText {
             name: self.name.clone(),
             text: self.text.clone(),
@@ -51,15 +50,15 @@ impl StackRequest {
 }
 
 /// What is wrong with the file, or what it describes.
-pub(crate) async fn check(request: &StackRequest, config: &CallersConfig) -> Response {
+pub(crate) async fn check(request: &StackRequest, config: &CallerConfig) -> Response {
     answer(request.text(config).check().await)
 }
 
-/// Whether a deployment would make or change people of the dashboard, or credentials for registries.
+/// Whether a deployment would create or change dashboard users, or credentials for registries.
 pub(crate) async fn deploy_needs_administrator(
     client: &Client,
     request: &StackRequest,
-    config: &CallersConfig,
+    config: &CallerConfig,
 ) -> Result<bool, CliError> {
     let (configs, secrets) = request.text(config).files().await?;
     Ok(configs.iter().any(is_own_spec)
@@ -67,29 +66,29 @@ pub(crate) async fn deploy_needs_administrator(
         || registries::belong_to_stack(client, &request.name, &secrets).await?)
 }
 
-pub(crate) async fn plan(client: Client, request: StackRequest, config: CallersConfig) -> Response {
+pub(crate) async fn plan(client: Client, request: StackRequest, config: CallerConfig) -> Response {
     answer(request.text(&config).plan(client).await)
 }
 
 pub(crate) async fn remove(
     client: Client,
     request: StackRequest,
-    config: CallersConfig,
+    config: CallerConfig,
 ) -> Response {
     match request.text(&config).remove(client).await {
         Ok(()) => answer(Ok(json!({}))),
-        Err(error) => answers::failure(&error),
+        Err(error) => responses::failure(&error),
     }
 }
 
-/// Keeps the file and its variables with the stack, so that everybody finds them.
+/// Keeps the file and its variables with the stack, so that every user can edit them.
 async fn save_file(client: &Client, request: &StackRequest) -> Result<(), CliError> {
     let StackRequest { name, text, .. } = request;
     keep(client, name, STACK_FILE_LABEL, text).await?;
     keep(client, name, VARIABLES_LABEL, &request.variables).await
 }
 
-/// Keeps a text with the stack, in place of the one before. It goes with the stack, whoever removes it.
+/// Keeps a text with the stack, in place of the one before. It is removed with the stack, by any client.
 async fn keep(client: &Client, stack: &str, label: &str, text: &str) -> Result<(), CliError> {
     let filter = filters(&[format!("label={label}={stack}")])?;
     let before = client
@@ -124,17 +123,17 @@ async fn keep(client: &Client, stack: &str, label: &str, text: &str) -> Result<(
 fn answer(result: Result<serde_json::Value, CliError>) -> Response {
     let mut response = match result {
         Ok(value) => axum::Json(value).into_response(),
-        // A mistake in the file is what was asked for.
+        // An error in the file is a normal result of the check.
         Err(error) => {
             axum::Json(json!({ "Error": explain::refusal(&error.message) })).into_response()
         }
     };
-    answers::guard_data(response.headers_mut());
+    responses::guard_data(response.headers_mut());
     response
 }
 
 /// Deploys it; each line of the answer is a JSON object: `say`, at the end `done` or `error`.
-pub(crate) fn deploy(client: Client, request: StackRequest, config: CallersConfig) -> Response {
+pub(crate) fn deploy(client: Client, request: StackRequest, config: CallerConfig) -> Response {
     let (sender, receiver) = unbounded_channel();
     let text = request.text(&config);
     // It is done to its end, also when the page is closed meanwhile.
@@ -170,6 +169,6 @@ fn json_lines(lines: impl Stream<Item = serde_json::Value> + Send + 'static) -> 
     let headers = response.headers_mut();
     let kind = HeaderValue::from_static("application/x-ndjson");
     headers.insert(header::CONTENT_TYPE, kind);
-    answers::guard_data(headers);
+    responses::guard_data(headers);
     response
 }

@@ -5,7 +5,7 @@ use skep_testkit::{Site, eventually};
 use crate::browser::Browser;
 use crate::forms::set;
 
-/// Makes what is looked at: an umlaut, an emoji, Windows' line ends, and more than anybody reads.
+/// Makes what is looked at: an umlaut, an emoji, Windows' line ends, and a very long file.
 const SCRIPT: &str = "cd /tmp; echo seen > 'Übersicht 😀.txt'; printf 'a\\r\\nb\\r\\n' > windows.txt; chmod 640 windows.txt; \
     i=0; while [ $i -lt 70000 ]; do i=$((i+1)); echo line $i; done > long.log; touch done; \
     trap exit TERM; while :; do sleep 1; done";
@@ -35,14 +35,14 @@ pub fn files_of_a_container(browser: &Browser, site: &Site) {
     browser.click("Übersicht 😀.txt");
     let shown = "return document.querySelector('[name=file-text]')?.value";
     browser.until("the file is shown", shown, "seen\n");
-    browser.picture("file");
+    browser.screenshot("file");
     browser.click("Cancel");
 
     browser.click("windows.txt");
     browser.until("the next file is shown", shown, "a\nb\n");
     set(browser, "[name=file-text]", "a\nc\n");
     browser.click("Save");
-    browser.see("/tmp/windows.txt is saved.");
+    browser.see("/tmp/windows.txt saved.");
     let now = "od -c /tmp/windows.txt | head -n 1; stat -c %a /tmp/windows.txt";
     let now = manager.docker(&["exec", "writer", "sh", "-c", now]).ok();
     let words: Vec<&str> = now.split_whitespace().collect();
@@ -52,7 +52,7 @@ pub fn files_of_a_container(browser: &Browser, site: &Site) {
     );
 
     browser.click("long.log");
-    browser.see("The first 524 kB of");
+    browser.see("Showing the first 524 kB of");
     browser.click("Close");
     manager.docker(&["stop", "writer"]).ok();
     browser.see("exited");

@@ -1,4 +1,4 @@
-//! Forms of services change only what somebody touched, and give services what the swarm has: secrets, configs,
+//! Forms of services change only the edited fields, and give services what the swarm has: secrets, configs,
 //! networks, private images.
 
 use base64::Engine as _;
@@ -53,7 +53,7 @@ fn full_service(site: &Site) -> Value {
 }
 
 /// One field is changed, and then a port: all else is as it was.
-pub fn what_nobody_touches_stays(browser: &Browser, site: &Site) {
+pub fn untouched_fields_are_preserved(browser: &Browser, site: &Site) {
     let manager = &site.cluster.hosts[0];
     make(manager, "/services/create", &full_service(site));
     let mut wanted = spec(manager, "full");
@@ -63,23 +63,23 @@ pub fn what_nobody_touches_stays(browser: &Browser, site: &Site) {
     browser.click("Services");
     browser.click("full");
     browser.click("Settings");
-    browser.click("Change settings");
-    browser.see("Nothing.");
+    browser.click("Edit settings");
+    browser.see("No changes.");
     let shown = "return document.querySelector('.differences')?.innerText";
-    // Who forgets the unit sees it.
+    // A forgotten unit is visible in the preview.
     browser.fill("memory", "80");
-    browser.until("bytes are shown", shown, "Memory at most\n64M\n80B");
+    browser.until("bytes are shown", shown, "Memory limit\n64M\n80B");
     browser.keys("M");
-    browser.until("only what changes", shown, "Memory at most\n64M\n80M");
-    browser.picture("settings");
+    browser.until("only what changes", shown, "Memory limit\n64M\n80M");
+    browser.screenshot("settings");
     browser.click("Save");
-    browser.see("full has new settings.");
+    browser.see("full updated.");
     wanted["TaskTemplate"]["Resources"]["Limits"]["MemoryBytes"] = (80 << 20).into();
     assert_eq!(spec(manager, "full"), wanted);
 
-    browser.click("Change settings");
+    browser.click("Edit settings");
     browser.fill("ports-0-published", "8093");
-    browser.see("8093 → 80 where the task is");
+    browser.see("8093 → 80 (host mode)");
     browser.fill("env-1-value", "b");
     browser.click("Save");
     eventually("the port has changed", || {
@@ -101,9 +101,9 @@ pub fn a_service_gets_a_secret(browser: &Browser, site: &Site) {
     browser.fill("name", "pem");
     browser.fill("content", "BEGIN\nsecond line\nEND");
     browser.click("Create");
-    browser.see("pem is created.");
+    browser.see("pem created.");
 
-    // Who has signed in on the command line needs no other credentials here.
+    // The credentials of `docker login` are used.
     let dir = manager.dir.parent().unwrap();
     let (private, account) = site.registry.with_account(&site.client, dir).unwrap();
     let auth = base64::engine::general_purpose::STANDARD.encode(account.join(":"));
@@ -130,7 +130,7 @@ pub fn a_service_gets_a_secret(browser: &Browser, site: &Site) {
     browser.click("Add mount");
     browser.fill("mounts-0-source", "books");
     browser.fill("mounts-0-target", "/books");
-    browser.picture("new-service");
+    browser.screenshot("new-service");
     browser.click("Create");
     browser.see("1/1");
     browser.click("Logs");

@@ -37,9 +37,9 @@ pub fn stack(browser: &Browser, site: &Site) {
     browser.click("Stacks");
     browser.click("New stack");
     browser.fill("stack", "shop.x");
-    browser.see("A stack's name has letters, digits, - and _ only.");
+    browser.see("A stack name may only contain letters, digits, - and _.");
     browser.fill("stack", "shop");
-    browser.see("The file is in order.");
+    browser.see("The file is valid.");
     set(
         browser,
         FILE,
@@ -55,7 +55,7 @@ pub fn stack(browser: &Browser, site: &Site) {
     let marks = "return [document.querySelector('.is-wrong')?.textContent.trim(), String(Boolean(document.querySelector('.is-old')))].join()";
     browser.until("the line is marked", marks, "5,true");
 
-    // What was written stays while somebody looks for a name elsewhere.
+    // The draft is kept while the user visits other views.
     let image = site.image.replace(":1", ":${TAG}");
     let text = format!(
         "services:\n  db:\n    image: {image}\n    command: [sleep, '1000']\n    stop_grace_period: 1s\n    ports: ['8765:80']\n    deploy: {{replicas: 2}}\n  \
@@ -63,26 +63,27 @@ pub fn stack(browser: &Browser, site: &Site) {
     );
     set(browser, FILE, &text);
     browser.fill("variables", "TAG=1");
-    browser.see("The file is in order.");
+    browser.see("The file is valid.");
     browser.click("Services");
     browser.see("New service");
     browser.click("Stacks");
     browser.click("New stack");
     await_file(browser, &text);
-    browser.picture("stack");
+    browser.screenshot("stack");
 
-    // Somebody has the port. The network is made, so there is a stack. Without the other, it goes on.
+    // Another service has the port. The network is created, so the stack exists. Without that service, the deployment
+    // succeeds.
     let taken = ["service", "create", "--quiet", "--name", "taken"];
     let run = ["--publish", "8765:80", &site.image, "sleep", "1000"];
     manager.docker(&[&taken[..], &run].concat()).ok();
     browser.click("Deploy");
     browser.see("taken publishes port 8765 already.");
     browser.click("Stacks");
-    browser.see("has no services");
+    browser.see("no services");
     manager.docker(&["service", "rm", "taken"]).ok();
     browser.click("New stack");
     browser.click("Deploy");
-    browser.see("shop is deployed.");
+    browser.see("shop deployed.");
     browser.see("2/2");
 
     // The file and its variables are kept with the stack.
@@ -91,7 +92,7 @@ pub fn stack(browser: &Browser, site: &Site) {
     let variables = "return document.querySelector('[name=variables]').value";
     browser.until("the variables are shown", variables, "TAG=1");
     stop_and_start(browser, site);
-    a_registry_that_says_nothing(browser, site);
+    an_unresponsive_registry(browser, site);
 }
 
 fn stop_and_start(browser: &Browser, site: &Site) {
@@ -113,7 +114,7 @@ fn stop_and_start(browser: &Browser, site: &Site) {
     ] {
         browser.click(verb);
         browser.see("shop_db: 2 tasks");
-        browser.see("shop_cache: its tasks on every node");
+        browser.see("shop_cache: one task per node");
         browser.click(verb);
         eventually(verb, || {
             let now = replicas();
@@ -123,7 +124,7 @@ fn stop_and_start(browser: &Browser, site: &Site) {
 }
 
 /// All registries are asked at once, and not for long.
-fn a_registry_that_says_nothing(browser: &Browser, site: &Site) {
+fn an_unresponsive_registry(browser: &Browser, site: &Site) {
     let manager = &site.cluster.hosts[0];
     let silent = manager
         .inside("python3")
@@ -138,18 +139,18 @@ fn a_registry_that_says_nothing(browser: &Browser, site: &Site) {
     browser.click("New stack");
     browser.fill("stack", "slow");
     set(browser, FILE, &format!("services:\n{services}"));
-    browser.see("The file is in order.");
+    browser.see("The file is valid.");
     let begun = Instant::now();
     browser.click("Deploy");
-    browser.see("slow is deployed.");
+    browser.see("slow deployed.");
     // One after the other, each would take ten seconds.
     let took = begun.elapsed();
     assert!(took < Duration::from_secs(10), "{took:?}");
     browser.click("Remove");
     browser.see("3 services will stop");
-    // The question follows the stack while it is open.
+    // The dialog follows the stack while it is open.
     manager.docker(&["service", "rm", "slow_c"]).ok();
     browser.see("2 services will stop");
     browser.click("Remove");
-    browser.see("slow is removed.");
+    browser.see("slow removed.");
 }

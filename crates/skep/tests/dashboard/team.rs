@@ -1,4 +1,4 @@
-//! A team's page: who may do what, registries, machines with keys, and the audit log.
+//! A team's dashboard: roles, registries, API keys and the audit log.
 
 use std::io::Write as _;
 use std::process::Stdio;
@@ -7,13 +7,13 @@ use serde_json::{Value, json};
 use skep_testkit::{Host, Site, eventually};
 
 use crate::browser::Browser;
-use crate::{PROGRAM, hands};
+use crate::{PROGRAM, accessibility};
 
 /// A password of the test.
 pub const PASSWORD: &str = "correct horse";
 
-/// Adds somebody who may sign in.
-pub fn add_person(manager: &Host, name: &str, role: &str) {
+/// Adds a dashboard user.
+pub fn add_user(manager: &Host, name: &str, role: &str) {
     let mut add = manager
         .inside(PROGRAM)
         .env("DOCKER_HOST", manager.docker_host())
@@ -29,10 +29,10 @@ pub fn add_person(manager: &Host, name: &str, role: &str) {
     assert!(add.wait().unwrap().success());
 }
 
-pub fn sign_in(browser: &Browser, name: &str, password: &str) {
+pub fn log_in(browser: &Browser, name: &str, password: &str) {
     browser.fill("name", name);
     browser.fill("password", password);
-    browser.click("Sign in");
+    browser.click("Log in");
 }
 
 /// The status and the message of what the page's server answers to a request of the page.
@@ -43,41 +43,45 @@ fn asked(browser: &Browser, path: &str, body: &Value) -> (Value, String) {
     (answer[0].clone(), answer[1].to_string())
 }
 
-/// The page of a team, by HTTPS: it is there once there is somebody, and keeps to what each may do.
+/// The page of a team, by HTTPS: it is served once a user exists, and enforces the roles.
 pub fn a_team(browser: &Browser, site: &Site) {
     let manager = &site.cluster.hosts[0];
-    add_person(manager, "ann", "looks");
-    add_person(manager, "bob", "operates");
-    let people = manager.skep(&["dashboard", "user", "ls"]).ok();
-    assert!(people.contains("looks"), "{people}");
+    // One role by its current name, and one by the name of earlier releases.
+    add_user(manager, "ann", "viewer");
+    add_user(manager, "bob", "operates");
+    let users = manager.skep(&["dashboard", "user", "ls"]).ok();
+    assert!(
+        users.contains("viewer") && users.contains("operator"),
+        "{users}"
+    );
     let address = format!("https://{}:8443/", manager.address);
     eventually("the dashboard is served", || {
         let log = std::fs::read_to_string(manager.dir.join("daemon.log")).unwrap();
         log.contains("dashboard is served").then_some(()).ok_or(log)
     });
-    // Who forgets the `s` is led to the same page.
+    // HTTP is redirected to HTTPS.
     browser.open(&address.replace("https", "http"));
     browser.see("Password");
-    let mistakes = hands::mistakes(browser, "sign-in");
-    assert!(mistakes.is_empty(), "{}", mistakes.join("\n"));
-    sign_in(browser, "ann", "wrong horse");
-    browser.see("wrong name or password");
-    sign_in(browser, "ann", PASSWORD);
+    let violations = accessibility::violations(browser, "login");
+    assert!(violations.is_empty(), "{}", violations.join("\n"));
+    log_in(browser, "ann", "wrong horse");
+    browser.see("invalid user name or password");
+    log_in(browser, "ann", PASSWORD);
     browser.see("ann");
-    somebody_who_looks(browser);
-    browser.click("ann · leave");
+    as_a_viewer(browser);
+    browser.click("ann · Log out");
     browser.see("Password");
-    sign_in(browser, "bob", PASSWORD);
-    browser.see("bob · leave");
-    somebody_who_operates(browser);
-    browser.click("bob · leave");
+    log_in(browser, "bob", PASSWORD);
+    browser.see("bob · Log out");
+    as_an_operator(browser);
+    browser.click("bob · Log out");
     browser.see("Password");
-    add_person(manager, "carl", "administers");
-    sign_in(browser, "carl", PASSWORD);
-    browser.see("carl · leave");
+    add_user(manager, "carl", "administers");
+    log_in(browser, "carl", PASSWORD);
+    browser.see("carl · Log out");
     registries(browser, site);
-    a_machine(browser, manager);
-    rights_end(browser, manager);
+    an_api_key(browser, manager);
+    role_changes_apply_at_once(browser, manager);
 
     let log = std::fs::read_to_string(manager.data_root().join("dashboard-audit.log")).unwrap();
     let entries: Vec<Value> = log
@@ -89,13 +93,13 @@ pub fn a_team(browser: &Browser, site: &Site) {
         assert_eq!(entries.iter().filter(refused).count(), count, "{log}");
     }
     assert!(
-        !log.contains(PASSWORD) && log.contains("wrong name or password"),
+        !log.contains(PASSWORD) && log.contains("invalid user name or password"),
         "{log}"
     );
 }
 
 /// Sees no button for what is not allowed, and is refused all the same.
-fn somebody_who_looks(browser: &Browser) {
+fn as_a_viewer(browser: &Browser) {
     browser.click("Services");
     browser.click("web");
     browser.see("Settings");
@@ -107,24 +111,24 @@ fn somebody_who_looks(browser: &Browser) {
     let (status, message) = asked(browser, "/api/containers/prune", &json!({}));
     assert_eq!(status, 403, "{message}");
     assert!(
-        message.contains("ann looks, and this needs somebody who operates"),
+        message.contains("ann has the viewer role, and this requires the operator role"),
         "{message}"
     );
     // Links of others lead to refusals, not to empty pages.
     go(browser, "#/people");
-    browser.see("You may not see people");
+    browser.see("Access to users requires the admin role.");
     browser.click("Containers");
     browser.click("web.");
-    browser.see("Figures");
+    browser.see("Metrics");
     let place = browser.run("return location.hash", &[]);
     for (part, refusal) in [("files", "files"), ("terminal", "terminals")] {
         go(browser, &format!("{}/{part}", place.as_str().unwrap()));
-        browser.see(&format!("You may not see {refusal}"));
+        browser.see(&format!("Access to {refusal} requires the operator role."));
     }
 }
 
-/// Runs what there is to run, and cannot become an administrator by the configs that people are.
-fn somebody_who_operates(browser: &Browser) {
+/// Runs what there is to run, and cannot become an administrator through the configs that store users.
+fn as_an_operator(browser: &Browser) {
     browser.click("Services");
     browser.click("web");
     browser.see("Restart");
@@ -174,7 +178,7 @@ fn registries(browser: &Browser, site: &Site) {
     browser.see("unauthorized");
     browser.fill("password", password);
     browser.click("Save");
-    browser.see("can be used");
+    browser.see(&format!("Credentials for {} saved.", private.name));
 
     let run = [
         "service", "create", "--quiet", "--name", "private", "--mode", "global",
@@ -202,14 +206,14 @@ fn registries(browser: &Browser, site: &Site) {
     manager.docker(&["service", "rm", "private"]).ok();
 }
 
-/// A program with a key does what its role allows, by Docker's own command line, and is in the audit log.
-fn a_machine(browser: &Browser, manager: &Host) {
-    browser.click("People");
+/// A program with an API key does what its role allows, by Docker's own command line, and is in the audit log.
+fn an_api_key(browser: &Browser, manager: &Host) {
+    browser.click("Users");
     browser.see("bob created the config greeting");
-    browser.click("New key for a machine");
+    browser.click("New API key");
     browser.fill("name", "ci");
-    browser.click("Make the key");
-    browser.see("It is shown only now.");
+    browser.click("Create key");
+    browser.see("Copy the key now. It will not be shown again.");
     let key = browser.run(
         "return document.querySelector('dialog .copyable code').textContent",
         &[],
@@ -235,29 +239,34 @@ fn a_machine(browser: &Browser, manager: &Host) {
     let (is_done, text) = docker(&["service", "scale", "--detach", "web=3"]);
     assert!(is_done, "{text}");
     let (is_done, text) = docker(&["node", "update", "--availability", "drain", &manager.name]);
-    assert!(!is_done && text.contains("ci operates"), "{text}");
+    assert!(
+        !is_done && text.contains("ci has the operator role"),
+        "{text}"
+    );
     browser.click("Swarm");
-    browser.click("People");
+    browser.click("Users");
     browser.see("ci scaled web from 4 to 3");
-    browser.see("ci was refused");
+    browser.see("ci was denied");
 }
 
 /// A lower role takes buttons and terminals away at once, and a removal the page.
-fn rights_end(browser: &Browser, manager: &Host) {
+fn role_changes_apply_at_once(browser: &Browser, manager: &Host) {
     let set =
         |name: &str, role: &str| asked(browser, "/people", &json!({"name": name, "role": role}));
     let (status, message) = set("carl", "looks");
     assert!(
-        status == 400 && message.contains("carl is the last who administers"),
+        status == 400 && message.contains("carl is the last admin"),
         "{message}"
     );
-    assert_eq!(set("bob", "administers").0, 200);
+    assert_eq!(set("bob", "admin").0, 200);
+    let role = "return fetch('/people').then((answer) => answer.json()).then((all) => all.find((user) => user.name === 'bob').role)";
+    browser.until("the API returns the released name", role, "administers");
     crate::terminal(browser, manager);
     browser.click("Terminal");
     assert_eq!(set("carl", "looks").0, 200);
-    browser.see("You may not see terminals");
+    browser.see("Access to terminals requires the operator role.");
     manager.skep(&["dashboard", "user", "rm", "carl"]).ok();
-    browser.see("Sign in");
-    sign_in(browser, "bob", PASSWORD);
-    browser.see("bob · leave");
+    browser.see("Log in");
+    log_in(browser, "bob", PASSWORD);
+    browser.see("bob · Log out");
 }

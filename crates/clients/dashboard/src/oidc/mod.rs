@@ -1,5 +1,5 @@
-//! Signing in at an OpenID provider: the code flow with PKCE. What the provider says of somebody counts
-//! only with its signature, for this client, and for the sign-in that began here.
+//! Single sign-on with OpenID Connect: the authorization code flow with PKCE. Claims are accepted only if the provider
+//! signed them, for this client and for a login that started here.
 
 mod claims;
 mod signature;
@@ -22,17 +22,17 @@ const MAX_ANSWER_BYTES: usize = 1 << 20;
 
 #[derive(Debug, thiserror::Error)]
 pub enum OidcError {
-    #[error("the OpenID provider {0}: {1}")]
+    #[error("invalid OpenID provider {0}: {1}")]
     Settings(String, String),
-    #[error("the OpenID provider cannot be asked: {0}")]
+    #[error("request to the OpenID provider failed: {0}")]
     Unreachable(String),
-    /// It refused, or somebody did at its page.
-    #[error("the OpenID provider refuses: {0}")]
+    /// The provider refused, or the user cancelled at its page.
+    #[error("the OpenID provider refused the login: {0}")]
     Refused(String),
-    /// The browser came back without having gone from here, or too late.
-    #[error("this sign-in did not begin here, or too long ago: try again")]
-    UnknownSignIn,
-    #[error("the OpenID provider's answer is not accepted: {0}")]
+    /// The callback belongs to no login that started here, or came too late.
+    #[error("the login has expired or was not started here: try again")]
+    UnknownLogin,
+    #[error("invalid response from the OpenID provider: {0}")]
     NotAccepted(String),
 }
 
@@ -61,7 +61,7 @@ struct Discovery {
     token_endpoint: String,
     jwks_uri: String,
     userinfo_endpoint: Option<String>,
-    /// How clients may show their secret; the header is meant where nothing is said.
+    /// How clients may send their secret. The default is the header.
     token_endpoint_auth_methods_supported: Option<Vec<String>>,
 }
 
@@ -73,8 +73,8 @@ struct Tokens {
 }
 
 impl Provider {
-    /// A provider by its address, reached by way of a proxy where there is one. Its certificate is checked
-    /// by the system's authorities.
+    /// A provider by its issuer URL, reached through `proxy` if there is one. Its certificate is verified against the
+    /// system's CAs.
     pub fn new(
         issuer: &str,
         client: &str,
@@ -86,7 +86,7 @@ impl Provider {
             .iter()
             .any(|start| issuer.starts_with(start));
         if !issuer.starts_with("https://") && !is_local {
-            return Err(bad("want an address that begins with https://".to_owned()));
+            return Err(bad("the URL must begin with https://".to_owned()));
         }
         let web = skep_web::client(proxy, PROVIDER_TIMEOUT).map_err(bad)?;
         Ok(Self {
@@ -103,13 +103,13 @@ impl Provider {
         match found.issuer.trim_end_matches('/') == self.issuer {
             true => Ok(found),
             false => Err(OidcError::NotAccepted(format!(
-                "it calls itself {}",
+                "unexpected issuer {}",
                 found.issuer
             ))),
         }
     }
 
-    /// Where the browser goes, and what it keeps until it is back.
+    /// Returns the authorization URL, and the state that the browser keeps until the callback.
     pub(crate) async fn begin(&self, back: &str) -> Result<(String, String), OidcError> {
         let found = self.discover().await?;
         let [state, nonce, verifier] = [random_key(), random_key(), random_key()];
@@ -126,7 +126,7 @@ impl Provider {
         Ok((address, format!("{state}.{nonce}.{verifier}")))
     }
 
-    /// The names that the provider has for who came back: a confirmed address, and its own id.
+    /// Completes a login. Returns the user's names at the provider: a verified email address, and the subject.
     pub(crate) async fn end(
         &self,
         query: &str,
@@ -142,13 +142,13 @@ impl Provider {
         let [state, nonce, verifier] =
             [(); 3].map(|()| kept.next().filter(|part| !part.is_empty()));
         let (Some(state), Some(nonce), Some(verifier)) = (state, nonce, verifier) else {
-            return Err(OidcError::UnknownSignIn);
+            return Err(OidcError::UnknownLogin);
         };
         if !equal_in_constant_time(state, value("state").unwrap_or_default()) {
-            return Err(OidcError::UnknownSignIn);
+            return Err(OidcError::UnknownLogin);
         }
         let Some(code) = value("code") else {
-            let why = value("error").unwrap_or("it sent no code");
+            let why = value("error").unwrap_or("no authorization code");
             return Err(OidcError::Refused(why.to_owned()));
         };
         let found = self.discover().await?;
@@ -162,15 +162,15 @@ impl Provider {
         let claims = verified_claims(&tokens.id_token, &keys.known(), &found.issuer, &self.client)?;
         if !equal_in_constant_time(nonce, &claims.nonce) {
             return Err(OidcError::NotAccepted(
-                "it is for another sign-in".to_owned(),
+                "the token belongs to another login".to_owned(),
             ));
         }
-        let person = claims.sub.clone();
+        let user = claims.sub.clone();
         let address = match claims.address() {
             Some(address) => Some(address),
-            None => self.address(&found, &tokens, &person).await,
+            None => self.address(&found, &tokens, &user).await,
         };
-        Ok(address.into_iter().chain([person]).collect())
+        Ok(address.into_iter().chain([user]).collect())
     }
 
     /// Exchanges a code. The secret goes into a header, as every provider has to take it; into the form only
@@ -198,16 +198,16 @@ impl Provider {
         fetch_json(request(form)).await
     }
 
-    /// The confirmed address that the provider has for somebody where it does not say it in the token.
-    async fn address(&self, found: &Discovery, tokens: &Tokens, person: &str) -> Option<String> {
+    /// The verified email address from the userinfo endpoint, for tokens that have none.
+    async fn address(&self, found: &Discovery, tokens: &Tokens, user: &str) -> Option<String> {
         let endpoint = found.userinfo_endpoint.as_ref()?;
         let request = self.web.get(endpoint).bearer_auth(&tokens.access_token);
         match fetch_json::<Claims>(request).await {
-            Ok(claims) if claims.sub == person => claims.address(),
+            Ok(claims) if claims.sub == user => claims.address(),
             Ok(_) => None,
-            // Who is known by the id can sign in all the same.
+            // A user who is registered by subject can still log in.
             Err(error) => {
-                tracing::warn!(%error, "OpenID provider gives no address of this person; the id alone counts");
+                tracing::warn!(%error, "OpenID userinfo request failed; matching the user by subject only");
                 None
             }
         }
@@ -222,7 +222,9 @@ async fn fetch_json<T: DeserializeOwned>(request: reqwest::RequestBuilder) -> Re
     while let Some(part) = answer.chunk().await.map_err(lost)? {
         bytes.extend_from_slice(&part);
         if bytes.len() > MAX_ANSWER_BYTES {
-            return Err(OidcError::NotAccepted("it has no end".to_owned()));
+            return Err(OidcError::NotAccepted(
+                "the response is too large".to_owned(),
+            ));
         }
     }
     if !status.is_success() {

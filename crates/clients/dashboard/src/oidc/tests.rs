@@ -1,4 +1,4 @@
-//! A sign-in at a provider of our own, and answers that prove nothing.
+//! Logins through a fake provider, and responses that must be rejected.
 
 use std::sync::Arc;
 
@@ -14,18 +14,18 @@ use ring::signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair, KeyPair as 
 use serde_json::{Value, json};
 
 use super::*;
-use crate::people::unix_seconds;
+use crate::users::unix_seconds;
 
 const CLIENT: &str = "skep";
 const BACK: &str = "https://manager:8443/oidc/end";
 
-/// A provider that knows one person.
+/// A provider that knows one user.
 struct Fake {
     issuer: String,
     key: EcdsaKeyPair,
-    /// What it says of the person in tokens and when it is asked, and what it was last asked with.
+    /// The claims of its tokens, its userinfo response, and the last token request.
     claims: Mutex<Value>,
-    person: Mutex<Value>,
+    user: Mutex<Value>,
     form: Mutex<String>,
     /// Where it takes the secret, and where it says so.
     way: Mutex<&'static str>,
@@ -43,7 +43,7 @@ impl Fake {
             issuer,
             key: EcdsaKeyPair::from_pkcs8(algorithm, pkcs8.as_ref(), &random).unwrap(),
             claims: Mutex::default(),
-            person: Mutex::default(),
+            user: Mutex::default(),
             form: Mutex::default(),
             way: Mutex::new("client_secret_basic"),
             ways: Mutex::default(),
@@ -52,7 +52,7 @@ impl Fake {
             .route("/.well-known/openid-configuration", get(discovery))
             .route("/keys", get(keys))
             .route("/token", post(token))
-            .route("/person", get(person))
+            .route("/userinfo", get(user))
             .with_state(fake.clone());
         tokio::spawn(async move { axum::serve(listener, routes).await });
         fake
@@ -76,7 +76,7 @@ async fn discovery(State(fake): State<Arc<Fake>>) -> Json<Value> {
         "authorization_endpoint": format!("{issuer}/authorize"),
         "token_endpoint": format!("{issuer}/token"),
         "jwks_uri": format!("{issuer}/keys"),
-        "userinfo_endpoint": format!("{issuer}/person"),
+        "userinfo_endpoint": format!("{issuer}/userinfo"),
         "token_endpoint_auth_methods_supported": *fake.ways.lock(),
     }))
 }
@@ -85,7 +85,7 @@ async fn keys(State(fake): State<Arc<Fake>>) -> Json<Value> {
     let point = fake.key.public_key().as_ref();
     let part = |range: std::ops::Range<usize>| URL_SAFE_NO_PAD.encode(&point[range]);
     let key = json!({"kty": "EC", "crv": "P-256", "kid": "1", "x": part(1..33), "y": part(33..65)});
-    // Kinds of keys that nobody knew when this was written.
+    // Key types that are not supported.
     let others = [
         json!({"kty": "EC", "alg": "ES512", "crv": "P-521", "kid": "2", "x": "AA", "y": "AA"}),
         json!({"kty": "AKP", "alg": "ML-DSA-44", "kid": "3", "pub": "AA"}),
@@ -111,13 +111,13 @@ async fn token(State(fake): State<Arc<Fake>>, headers: HeaderMap, form: String) 
     }
     *fake.form.lock() = form;
     let token = fake.sign(&json!({"alg": "ES256", "kid": "1"}), &fake.claims.lock());
-    Json(json!({ "id_token": token, "access_token": "for the person" })).into_response()
+    Json(json!({ "id_token": token, "access_token": "access-token" })).into_response()
 }
 
-async fn person(State(fake): State<Arc<Fake>>, headers: HeaderMap) -> Response {
+async fn user(State(fake): State<Arc<Fake>>, headers: HeaderMap) -> Response {
     match headers.get(header::AUTHORIZATION) {
-        Some(header) if header == "Bearer for the person" => {
-            Json(fake.person.lock().clone()).into_response()
+        Some(header) if header == "Bearer access-token" => {
+            Json(fake.user.lock().clone()).into_response()
         }
         _ => StatusCode::UNAUTHORIZED.into_response(),
     }
@@ -131,7 +131,7 @@ fn value<'a>(query: &'a str, name: &str) -> &'a str {
 }
 
 #[tokio::test]
-async fn somebody_signs_in_at_a_provider() {
+async fn a_user_logs_in_through_a_provider() {
     let fake = Fake::start().await;
     let provider = Provider::new(&fake.issuer, CLIENT, Some("a secret".into()), None).unwrap();
     let (address, kept) = provider.begin(BACK).await.unwrap();
@@ -146,7 +146,7 @@ async fn somebody_signs_in_at_a_provider() {
     let query = format!("code=abc&state={}", value(&address, "state"));
     let names = provider.end(&query, &kept, BACK).await.unwrap();
     assert_eq!(names, ["ann@example.com", "4711"]);
-    // The proof that it was this browser that went there.
+    // PKCE ties the code to this browser.
     let form = fake.form.lock().clone();
     let verifier = value(&form, "code_verifier");
     let challenge = digest::digest(&digest::SHA256, verifier.as_bytes());
@@ -169,7 +169,7 @@ async fn somebody_signs_in_at_a_provider() {
     *fake.way.lock() = "client_secret_basic";
 
     fake.claims.lock()["email_verified"] = false.into();
-    for (person, expected) in [
+    for (user, expected) in [
         (Value::Null, &["4711"][..]),
         (
             json!({"sub": "4711", "email": "ann@example.com"}),
@@ -188,25 +188,25 @@ async fn somebody_signs_in_at_a_provider() {
             &["ann@example.com", "4711"],
         ),
     ] {
-        *fake.person.lock() = person;
+        *fake.user.lock() = user;
         let names = provider.end(&query, &kept, BACK).await.unwrap();
         assert_eq!(names, expected);
     }
-    *fake.claims.lock() = claims("of another sign-in");
+    *fake.claims.lock() = claims("of another login");
     let refused = provider.end(&query, &kept, BACK).await.unwrap_err();
-    assert!(refused.to_string().contains("another sign-in"), "{refused}");
+    assert!(refused.to_string().contains("another login"), "{refused}");
     for (query, kept) in [
         ("code=abc&state=x", kept.as_str()),
         (&query, ""),
         ("", &kept),
     ] {
         let refused = provider.end(query, kept, BACK).await.unwrap_err();
-        assert!(matches!(refused, OidcError::UnknownSignIn), "{refused}");
+        assert!(matches!(refused, OidcError::UnknownLogin), "{refused}");
     }
 }
 
 #[tokio::test]
-async fn a_token_counts_for_this_client_and_its_time() {
+async fn a_token_is_valid_only_for_this_client_until_it_expires() {
     let (fake, stranger) = (Fake::start().await, Fake::start().await);
     let Json(known) = keys(State(fake.clone())).await;
     let known = serde_json::from_value::<Keys>(known).unwrap().known();
@@ -238,7 +238,7 @@ async fn a_token_counts_for_this_client_and_its_time() {
 }
 
 #[test]
-fn a_provider_is_asked_by_tls() {
+fn a_provider_requires_tls() {
     assert!(Provider::new("http://example.com", CLIENT, None, None).is_err());
     assert!(Provider::new("https://example.com", CLIENT, None, None).is_ok());
 }

@@ -1,5 +1,5 @@
 //! `image push ENDPOINT NAME`: an image goes from one daemon to another, without a registry. Layers that the other
-//! side has are not sent, and one that broke off goes on.
+//! side has are not sent, and an interrupted one is resumed.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -58,7 +58,7 @@ pub(super) async fn push_to(
     // One of the two is dockerd.
     let image = image.familiar();
     out.print(&format!(
-        "Sending all of {image}: only skep tells which layers it has\n"
+        "Sending all layers of {image}: only skep daemons report which layers they have\n"
     ));
     whole(context, &there, &image, quiet).await
 }

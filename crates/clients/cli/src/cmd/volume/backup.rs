@@ -20,7 +20,7 @@ use crate::prompt::{Echo, prompt};
 
 const CREDENTIALS_HEADER: &str = "x-skep-backup-credentials";
 const PASSWORD: &str = "RESTIC_PASSWORD";
-/// What the place for backups needs, by the names of its own clients.
+/// The repository's credentials, in the variables that restic and the AWS tools use.
 const VARIABLES: [&str; 8] = [
     PASSWORD,
     "AWS_ACCESS_KEY_ID",
@@ -36,16 +36,16 @@ pub(in crate::cmd) const COMMANDS: &[Command] = &[
     command(
         "volume backup",
         &[],
-        "[OPTIONS] VOLUME [PLACE]",
+        "[OPTIONS] VOLUME [REPOSITORY]",
         "Back up a volume",
         Arity::Between(1, 2),
         "--password-file string\n-q, --quiet",
-        |c, m| Box::pin(make(c, m)),
+        |c, m| Box::pin(back_up(c, m)),
     ),
     command(
         "volume backups",
         &[],
-        "[OPTIONS] [PLACE]",
+        "[OPTIONS] [REPOSITORY]",
         "List backups of volumes",
         Arity::AtMost(1),
         "--format string\n--no-trunc\n--password-file string\n-q, --quiet\n--volume string",
@@ -54,30 +54,32 @@ pub(in crate::cmd) const COMMANDS: &[Command] = &[
     command(
         "volume restore",
         &[],
-        "[OPTIONS] VOLUME [PLACE]",
-        "Restore a volume, or a part of it, from a backup",
+        "[OPTIONS] VOLUME [REPOSITORY]",
+        "Restore a volume, or part of it, from a backup",
         Arity::Between(1, 2),
         "
+--at string
 -f, --force
 --from string
 --host string
 --password-file string
 --path string
 -q, --quiet
---to string",
+--to string @as:at",
         |c, m| Box::pin(restore(c, m)),
     ),
 ];
 
-/// What opens the place: from the environment, a file, or the terminal. What is missing is for the daemon to know.
-struct Given {
+/// The repository's credentials, from the environment, a file or the terminal. The daemon supplies any that are
+/// missing.
+struct Credentials {
     found: Map<String, Value>,
-    /// Somebody typed the password, and may have mistyped it.
+    /// The password was typed, and may have a typo.
     is_typed: bool,
 }
 
-impl Given {
-    fn read(matches: &Matches, place: &str) -> Result<Self, CliError> {
+impl Credentials {
+    fn read(matches: &Matches, repository: &str) -> Result<Self, CliError> {
         let mut found = Map::new();
         for name in VARIABLES {
             if let Some(value) = env::var(name).ok().filter(|value| !value.is_empty()) {
@@ -88,24 +90,24 @@ impl Given {
         if let Some(path) = file.or_else(|| env::var("RESTIC_PASSWORD_FILE").ok()) {
             found.insert(PASSWORD.to_owned(), read_password(&path)?.into());
         }
-        let is_asked = !found.contains_key(PASSWORD) && !place.is_empty();
+        let is_asked = !found.contains_key(PASSWORD) && !repository.is_empty();
         let is_typed = is_asked && std::io::stdin().is_terminal();
         if is_typed {
-            let password = prompt("Password of the backups: ", Echo::Off)?;
+            let password = prompt("Repository password: ", Echo::Off)?;
             found.insert(PASSWORD.to_owned(), password.into());
         }
         Ok(Self { found, is_typed })
     }
 
-    /// Asks again for the password of a place that has no backups yet: there is none to compare it with.
-    async fn confirm(&self, context: &Context, place: &str) -> Result<(), CliError> {
+    /// Asks to confirm the password of a new repository, where a typo would go unnoticed.
+    async fn confirm(&self, context: &Context, repository: &str) -> Result<(), CliError> {
         let is_new = |error: &CliError| error.to_string().contains("there are no backups in ");
         let is_new = self.is_typed
-            && list(context, place, self)
+            && list(context, repository, self)
                 .await
                 .is_err_and(|it| is_new(&it));
-        if is_new && self.found[PASSWORD] != prompt("The same again: ", Echo::Off)? {
-            return Err(CliError::new("these are different passwords"));
+        if is_new && self.found[PASSWORD] != prompt("Confirm password: ", Echo::Off)? {
+            return Err(CliError::new("the passwords do not match"));
         }
         Ok(())
     }
@@ -123,7 +125,7 @@ fn read_password(path: &str) -> Result<String, CliError> {
     };
     read.map_err(|error| CliError::new(format!("read {path}: {error}")))?;
     match text.trim_end_matches(['\r', '\n']) {
-        "" => Err(CliError::new(format!("{path} has no password"))),
+        "" => Err(CliError::new(format!("password file {path} is empty"))),
         password => Ok(password.to_owned()),
     }
 }
@@ -149,14 +151,14 @@ async fn follow(
     Ok(backup)
 }
 
-async fn make(context: &Context, matches: &Matches) -> Result<(), CliError> {
-    let (volume, place) = (matches.arg(0), matches.arg(1));
-    let given = Given::read(matches, place)?;
-    given.confirm(context, place).await?;
+async fn back_up(context: &Context, matches: &Matches) -> Result<(), CliError> {
+    let (volume, repository) = (matches.arg(0), matches.arg(1));
+    let given = Credentials::read(matches, repository)?;
+    given.confirm(context, repository).await?;
     let credentials = given.header();
     let path = url(
         &format!("/volumes/{}/backup", escape(volume)),
-        &[("to", place)],
+        &[("to", repository)],
     );
     let quiet = matches.flag("quiet");
     let backup = follow(context, &path, &credentials, quiet).await?;
@@ -165,16 +167,16 @@ async fn make(context: &Context, matches: &Matches) -> Result<(), CliError> {
 }
 
 async fn restore(context: &Context, matches: &Matches) -> Result<(), CliError> {
-    let (volume, place) = (matches.arg(0), matches.arg(1));
-    let moment = match matches.text("to") {
+    let (volume, repository) = (matches.arg(0), matches.arg(1));
+    let moment = match matches.text("at") {
         "" => String::new(),
         // An id, or a time.
         text => moment(text).unwrap_or_else(|| text.to_owned()),
     };
-    let credentials = Given::read(matches, place)?.header();
+    let credentials = Credentials::read(matches, repository)?.header();
     let force = if matches.flag("force") { "1" } else { "" };
     let query = [
-        ("from", place),
+        ("from", repository),
         ("volume", matches.text("from")),
         ("host", matches.text("host")),
         ("moment", &moment),
@@ -211,8 +213,8 @@ const LIST: List<'_> = List {
     raw: &[("id", "ID"), ("volume", "Volume"), ("created", "CreatedAt")],
 };
 
-async fn list(context: &Context, place: &str, given: &Given) -> Result<Value, CliError> {
-    let path = url("/backups", &[("from", place)]);
+async fn list(context: &Context, repository: &str, given: &Credentials) -> Result<Value, CliError> {
+    let path = url("/backups", &[("from", repository)]);
     let credentials = given.header();
     let headers = [(CREDENTIALS_HEADER, credentials.as_str())];
     let answer = context.client.json_with(Method::GET, &path, None, &headers);
@@ -220,11 +222,16 @@ async fn list(context: &Context, place: &str, given: &Given) -> Result<Value, Cl
 }
 
 async fn ls(context: &Context, matches: &Matches) -> Result<(), CliError> {
-    let place = matches.arg(0);
-    let answer = list(context, place, &Given::read(matches, place)?).await?;
+    let repository = matches.arg(0);
+    let answer = list(
+        context,
+        repository,
+        &Credentials::read(matches, repository)?,
+    )
+    .await?;
     let volume = matches.text("volume");
     let all = answer.as_array().into_iter().flatten();
-    // The newest is what people look for.
+    // Newest first.
     let all = all.filter(|one| volume.is_empty() || text(one, "/Volume") == volume);
     let all: Vec<&Value> = all.rev().collect();
     let full = matches.flag("no-trunc");

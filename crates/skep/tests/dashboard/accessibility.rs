@@ -1,4 +1,4 @@
-//! The page by keys, on a phone, with long things, and for people who see little: `axe-core` checks each view in
+//! Keyboard use, phones, long content and low vision: `axe-core` checks each view in
 //! light and dark by the rules of WCAG 2.2, level AA.
 
 use std::path::Path;
@@ -10,16 +10,16 @@ use crate::browser::{Browser, WINDOW};
 const PHONE: (u32, u32) = (375, 760);
 const ESCAPE: &str = "\u{e00c}";
 
-/// The text of what has the keys.
+/// Waits until the focused element has this text.
 #[track_caller]
-fn has_keys(browser: &Browser, wanted: &str) {
+fn has_focus(browser: &Browser, wanted: &str) {
     let focused = "const at = document.activeElement; return (at.value || at.textContent).trim()";
-    browser.until(&format!("{wanted} has the keys"), focused, wanted);
+    browser.until(&format!("{wanted} has the focus"), focused, wanted);
 }
 
 /// Where the stack `shop` and another node are.
-pub fn by_keys(browser: &Browser, other: &Host) {
-    // A search leads to a page, and the keys go along.
+pub fn keyboard_navigation(browser: &Browser, other: &Host) {
+    // A search leads to a page, and the focus moves with it.
     browser.click("Services");
     browser.see("New service");
     browser.keys("/");
@@ -27,20 +27,20 @@ pub fn by_keys(browser: &Browser, other: &Host) {
     browser.keys(&other.name);
     browser.keys("\n");
     let heading = "return document.activeElement.tagName";
-    browser.until("the heading has the keys", heading, "H1");
+    browser.until("the heading has the focus", heading, "H1");
 
-    // The button of a question has them, unless something would be lost.
+    // A dialog focuses its submit button, unless the action is destructive.
     browser.click("Drain");
-    has_keys(browser, "Drain");
+    has_focus(browser, "Drain");
     browser.keys(ESCAPE);
     browser.click("Stacks");
     browser.click("shop");
     browser.click("Remove");
-    has_keys(browser, "Cancel");
-    // Back takes the question along.
+    has_focus(browser, "Cancel");
+    // Going back closes the dialog.
     browser.run("history.back()", &[]);
     let open = "return String(document.querySelectorAll('dialog').length)";
-    browser.until("the question is gone", open, "0");
+    browser.until("the dialog is closed", open, "0");
 
     // What was searched for is still there.
     browser.click("Services");
@@ -56,7 +56,7 @@ pub fn by_keys(browser: &Browser, other: &Host) {
     browser.until("the search stays", rows, "2 sho");
 }
 
-/// A button beside which another appears stays itself, and one that says something else keeps the keys.
+/// A button beside which another appears stays itself, and one that says something else keeps the focus.
 pub fn buttons_stay(browser: &Browser) {
     let draw = "
         const { h, render } = await import('/dom.js');
@@ -92,7 +92,7 @@ pub fn in_a_terminal(browser: &Browser) {
     browser.see("81st avenue");
 }
 
-pub fn long_things(browser: &Browser) {
+pub fn long_content(browser: &Browser) {
     browser.click("Stacks");
     browser.click("New stack");
     let long = "
@@ -110,7 +110,7 @@ pub fn long_things(browser: &Browser) {
     browser.click("Services");
     browser.click("web");
     browser.click("Settings");
-    browser.click("Change settings");
+    browser.click("Edit settings");
     let is_seen = "
         const box = document.querySelector('dialog [type=submit]')?.getBoundingClientRect();
         const content = document.querySelector('.dialog-content');
@@ -174,21 +174,21 @@ fn views(manager: &Host) -> Vec<String> {
     views
 }
 
-/// Checks all views, as whoever sees them.
-pub fn for_everybody(browser: &Browser, manager: &Host) {
+/// Checks every view with `axe-core`.
+pub fn all_views_are_accessible(browser: &Browser, manager: &Host) {
     let mut found = Vec::new();
     for view in views(manager) {
         browser.run("location.hash = '/' + arguments[0]", &[&view]);
         // Until it was drawn, and its data came.
         let drawn = "return String(Boolean(document.querySelector('main h1')) && document.querySelector('main .empty')?.textContent !== '…')";
         browser.until(&format!("{view} is drawn"), drawn, "true");
-        found.extend(mistakes(browser, &view));
+        found.extend(violations(browser, &view));
     }
     assert!(found.is_empty(), "{}", found.join("\n"));
 }
 
 /// What `axe-core` finds in the page as it is.
-pub fn mistakes(browser: &Browser, place: &str) -> Vec<String> {
+pub fn violations(browser: &Browser, place: &str) -> Vec<String> {
     let axe = Path::new(env!("CARGO_MANIFEST_DIR"))
         .join("../../target/clients/axe/axe_playwright_python/axe.min.js");
     let axe = std::fs::read_to_string(axe).expect("cargo xtask install brings axe-core");
@@ -209,10 +209,10 @@ pub fn mistakes(browser: &Browser, place: &str) -> Vec<String> {
     let mut found = Vec::new();
     for scheme in ["light", "dark"] {
         browser.prefer(scheme);
-        for mistake in browser.run(check, &[]).as_array().unwrap() {
+        for violation in browser.run(check, &[]).as_array().unwrap() {
             found.push(format!(
                 "/{place} ({scheme}): {}",
-                mistake.as_str().unwrap()
+                violation.as_str().unwrap()
             ));
         }
     }

@@ -1,5 +1,5 @@
 /**
- * What is said where the swarm cannot be shown: on a worker, on a host without a swarm, and while a manager does
+ * Messages for when the swarm cannot be shown: on a worker, on a host without a swarm, and while a manager does
  * not answer.
  * @module
  */
@@ -21,8 +21,8 @@ export function noManagerView(name) {
     return [
       title,
       emptyMessage(
-        `${swarm.info?.Name ?? "This host"} is in no swarm.`,
-        own.LocalNodeState === "inactive" && adminButton("Make a swarm", initSwarm, { kind: "main" }),
+        `${swarm.info?.Name ?? "This host"} is not part of a swarm.`,
+        own.LocalNodeState === "inactive" && adminButton("Create a swarm", initSwarm, { kind: "main" }),
         link("#/", "This host"),
       ),
     ];
@@ -31,7 +31,7 @@ export function noManagerView(name) {
   return [
     title,
     emptyMessage(
-      "This node is a worker. The swarm is shown by its managers.",
+      "This node is a worker. Open the dashboard on a manager to see the swarm.",
       managers.length > 0 && h("p", null, h("code", null, `skep -H ssh://${managers[0]} dashboard`)),
       link("#/", "This host"),
     ),
@@ -39,22 +39,22 @@ export function noManagerView(name) {
 }
 
 /**
- * Who does not answer, and who else may.
+ * Names the unreachable host, and links to the other managers.
  * @param {boolean} isTeam whether managers serve this page themselves
  */
 export function lostMessage(isTeam) {
   const name = swarm.info?.Name;
   if (!isTeam || !name) {
-    const who = name && !/^skep dashboard/.test(swarm.connectionError) ? `${name} does not answer.` : "";
-    return h("p", { key: "lost", class: "lost", role: "alert" }, `${who || swarm.connectionError} Trying again …`);
+    const who = name && !/^skep dashboard/.test(swarm.connectionError) ? `${name} is not responding.` : "";
+    return h("p", { key: "lost", class: "lost", role: "alert" }, `${who || swarm.connectionError} Retrying …`);
   }
   const others = [...swarm.nodes.values()].filter((node) => node.ManagerStatus?.Addr && node.ID !== ownNodeId());
   const port = location.port ? `:${location.port}` : "";
   return h(
     "p",
     { key: "lost", class: "lost", role: "alert" },
-    `The manager ${name} does not answer. Trying again … `,
-    others.length > 0 && "The page is also at ",
+    `The manager ${name} is not responding. Retrying … `,
+    others.length > 0 && "The dashboard is also available at ",
     others.map((node, i) => [
       i > 0 && ", ",
       h(

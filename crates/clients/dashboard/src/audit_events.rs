@@ -1,11 +1,11 @@
-//! What a request to the engine does, in words for the audit log: "changed the image of site to nginx:2".
+//! Describes engine requests for the audit log: "changed the image of site to nginx:2".
 
 use http::Method;
 use serde_json::Value;
 
 use crate::roles::engine_path;
 
-/// Kinds of objects, as paths and as people name them.
+/// Object kinds: the path segment, and the noun for the log.
 const KINDS: &[(&str, &str)] = &[
     ("services", "service"),
     ("containers", "container"),
@@ -26,11 +26,11 @@ const VERBS: &[(&str, &str)] = &[
     ("pause", "paused"),
     ("unpause", "resumed"),
     ("rename", "renamed"),
-    ("archive", "put files into"),
+    ("archive", "copied files into"),
     ("exec", "ran a command in"),
     ("attach", "attached to"),
-    ("connect", "connected somebody to"),
-    ("disconnect", "disconnected somebody from"),
+    ("connect", "connected a container to"),
+    ("disconnect", "disconnected a container from"),
     ("rebalance", "rebalanced"),
     ("push", "pushed"),
     ("tag", "tagged"),
@@ -40,7 +40,7 @@ const VERBS: &[(&str, &str)] = &[
 const IMAGE: &str = "/TaskTemplate/ContainerSpec/Image";
 const REPLICAS: &str = "/Mode/Replicated/Replicas";
 
-/// Other parts of a service's spec, and what people call them.
+/// Other parts of a service's spec, and their names in the log.
 const SETTINGS: &[(&str, &str)] = &[
     ("/TaskTemplate/ContainerSpec/Env", "variables"),
     ("/TaskTemplate/ContainerSpec/Command", "command"),
@@ -71,7 +71,7 @@ pub(crate) fn object_path(path: &str) -> Option<String> {
     (is_known && !is_named).then(|| format!("/{engine}{kind}/{id}{json}"))
 }
 
-/// What was done, in the past. `before` is the object as it was, `body` what was sent.
+/// Describes a request in the past tense. `before` is the object before the change, `body` the request body.
 pub(crate) fn describe(
     method: &Method,
     path: &str,
@@ -98,7 +98,7 @@ pub(crate) fn describe(
             let name = name.unwrap_or_else(|| field("name"));
             format!("created the {noun} {name}").trim_end().to_owned()
         }
-        ["prune"] => format!("removed {noun}s that nobody uses"),
+        ["prune"] => format!("pruned unused {noun}s"),
         ["load"] => "loaded images".to_owned(),
         [_, "update"] if *kind == "services" => {
             service_change(&name_of(before, rest), &before["Spec"], body, query)
@@ -124,12 +124,12 @@ fn parameter(query: &str, name: &str) -> String {
 /// Requests that are about no object.
 fn other(method: &Method, path: &str) -> String {
     match path {
-        "swarm/init" => "made a swarm".to_owned(),
-        "swarm/leave" => "had the node leave its swarm".to_owned(),
+        "swarm/init" => "created a swarm".to_owned(),
+        "swarm/leave" => "made the node leave its swarm".to_owned(),
         "swarm/update" => "changed the settings of the swarm".to_owned(),
-        "auth" => "tried credentials for a registry".to_owned(),
+        "auth" => "tested registry credentials".to_owned(),
         _ if path.starts_with("exec/") => "ran a command in a container".to_owned(),
-        _ => format!("asked for {method} {path}"),
+        _ => format!("requested {method} {path}"),
     }
 }
 
@@ -236,7 +236,7 @@ mod tests {
     }
 
     #[test]
-    fn requests_are_told_as_people_would() {
+    fn requests_are_described_in_plain_words() {
         let site = |image: &str, replicas: u64, force: u64| {
             json!({
                 "Name": "site",
@@ -281,13 +281,9 @@ mod tests {
                 Value::Null,
                 "pulled the image a/b:1",
             ),
-            (
-                "containers/prune",
-                Value::Null,
-                "removed containers that nobody uses",
-            ),
-            ("swarm/init", Value::Null, "made a swarm"),
-            ("somewhere/new", Value::Null, "asked for POST somewhere/new"),
+            ("containers/prune", Value::Null, "pruned unused containers"),
+            ("swarm/init", Value::Null, "created a swarm"),
+            ("somewhere/new", Value::Null, "requested POST somewhere/new"),
         ] {
             assert_eq!(said(Method::POST, target, &before, &body), expect);
         }

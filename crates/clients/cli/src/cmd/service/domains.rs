@@ -1,4 +1,4 @@
-//! The names that a service answers by, and their certificates, for `service inspect --pretty`.
+//! A service's domains and their certificates, for `service inspect --pretty`.
 
 use serde_json::Value;
 use skep_client::escape;
@@ -6,7 +6,7 @@ use skep_client::escape;
 use crate::cmd::objects::text;
 use crate::context::Context;
 
-/// Lines for people; none for a service without names, and at engines that have none.
+/// The lines to print. Empty for a service without domains, and for engines without the reverse proxy.
 pub(super) async fn lines(context: &Context, service: &Value) -> String {
     let labels = service["Spec"]["Labels"].as_object();
     let starts = ["skep.http", "skep.tls", "traefik", "caddy"];
@@ -23,20 +23,20 @@ pub(super) async fn lines(context: &Context, service: &Value) -> String {
 
 fn describe(names: &Value) -> String {
     let mut out = String::new();
-    for place in names["Places"].as_array().into_iter().flatten() {
-        let certificate = match (text(place, "/Certificate"), text(place, "/Expires")) {
+    for route in names["Places"].as_array().into_iter().flatten() {
+        let certificate = match (text(route, "/Certificate"), text(route, "/Expires")) {
             ("", _) => String::new(),
-            ("skep", "") => " (certificate made by the swarm)".to_owned(),
-            (issuer, end) => format!(" (certificate of {issuer} until {end})"),
+            ("skep", "") => " (self-signed certificate)".to_owned(),
+            (issuer, end) => format!(" (certificate issued by {issuer}, expires {end})"),
         };
-        out.push_str(&format!(" {}{certificate}\n", text(place, "/Address")));
+        out.push_str(&format!(" {}{certificate}\n", text(route, "/Address")));
     }
     if !out.is_empty() {
-        out.insert_str(0, "Names:\n");
+        out.insert_str(0, "Domains:\n");
     }
     match text(names, "/Trouble") {
         "" => out,
-        trouble => format!("{out}Names are not served as asked:\n {trouble}\n"),
+        error => format!("{out}Routing error:\n {error}\n"),
     }
 }
 
@@ -47,7 +47,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_name_is_told_with_who_certifies_it() {
+    fn each_domain_is_listed_with_its_issuer() {
         let names = json!({
             "Places": [
                 {"Address": "https://a.test", "Certificate": "skep", "Expires": ""},
@@ -56,9 +56,9 @@ mod tests {
             ],
             "Trouble": "no certificate",
         });
-        let expected = "Names:\n https://a.test (certificate made by the swarm)\n \
-            https://a.example.com (certificate of X until 2027-01-01T00:00:00Z)\n http://b.test\n\
-            Names are not served as asked:\n no certificate\n";
+        let expected = "Domains:\n https://a.test (self-signed certificate)\n \
+            https://a.example.com (certificate issued by X, expires 2027-01-01T00:00:00Z)\n http://b.test\n\
+            Routing error:\n no certificate\n";
         assert_eq!(describe(&names), expected);
     }
 }

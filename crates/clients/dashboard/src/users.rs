@@ -1,9 +1,8 @@
-//! People who may sign in.
+//! Stores the dashboard's users.
 //!
-//! A person is an object of the swarm: a config whose label [`KIND_LABEL`] says so, with the record in another
-//! label, since labels of configs can be changed and their contents cannot. So every manager knows
-//! everybody, a dockerd keeps them too, and a backup has them. skep's engine keeps these configs out of `/configs`,
-//! and serves them at `/dashboard/configs`.
+//! A user is a swarm config marked with [`KIND_LABEL`]. The record is in a second label, because a config's labels can
+//! be updated and its data cannot. So every manager has all users, a dockerd can store them, and backups include them.
+//! skep's engine hides these configs from `/configs` and serves them at `/dashboard/configs`.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -14,7 +13,7 @@ use skep_client::{CliError, Client, filters};
 
 use crate::roles::Role;
 
-/// The label that tells the dashboard's objects: `person` or `key`.
+/// The label that marks the dashboard's configs: `"person"` for a user, `"key"` for the session signing key.
 pub const KIND_LABEL: &str = "skep.dashboard";
 pub(crate) const RECORD_LABEL: &str = "skep.dashboard.record";
 /// What names of the dashboard's objects begin with.
@@ -22,24 +21,24 @@ pub(crate) const NAME_PREFIX: &str = "skep-dashboard-";
 const OWN_ROUTE: &str = "/dashboard/configs";
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Person {
+pub struct User {
     pub name: String,
     pub role: Role,
-    /// The hash of the password, as argon2 writes it; none for who comes by an OpenID provider only.
+    /// The argon2 hash of the password. `None` for users who only use single sign-on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub password: Option<String>,
-    /// The hash of the key, of a machine: it has no password, and cannot sign in.
+    /// The hash of an API key. Such a user has no password and cannot log in.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub key: Option<String>,
 }
 
-/// A person with the object that holds the record.
+/// A user, with the config that stores the record.
 #[derive(Debug, Clone)]
 struct Stored {
     /// Where the API has the object.
     path: String,
     version: String,
-    person: Person,
+    user: User,
 }
 
 /// Whether an object of the swarm is the dashboard's own.
@@ -50,7 +49,7 @@ pub(crate) fn is_own(object: &Value) -> bool {
 }
 
 /// Whether a config with this spec would be taken for one of the dashboard's own, or would change one.
-/// Keys count in any case, as the engine reads them.
+/// Keys are case-insensitive, as in the engine.
 pub(crate) fn is_own_spec(spec: &Value) -> bool {
     let is_named = |name: &Value| {
         name.as_str()
@@ -83,18 +82,18 @@ pub(crate) async fn objects(
     match answer {
         Value::Array(objects) => Ok((route, objects)),
         _ => Err(CliError::new(format!(
-            "the answer to GET {route} is not a list"
+            "the response to GET {route} is not a list"
         ))),
     }
 }
 
-/// Names of objects are short and plain, those of people are not.
-fn object_name(person: &str) -> String {
-    let hash = digest::digest(&digest::SHA256, person.to_lowercase().as_bytes());
+/// Hashes the user name, which may not be a valid config name.
+fn object_name(user: &str) -> String {
+    let hash = digest::digest(&digest::SHA256, user.to_lowercase().as_bytes());
     format!("{NAME_PREFIX}person-{}", hex::encode(&hash.as_ref()[..12]))
 }
 
-fn decode(object: &Value) -> Option<Person> {
+fn decode(object: &Value) -> Option<User> {
     serde_json::from_str(object["Spec"]["Labels"][RECORD_LABEL].as_str()?).ok()
 }
 
@@ -102,7 +101,7 @@ fn path_of(route: &str, object: &Value) -> String {
     format!("{route}/{}", object["ID"].as_str().unwrap_or_default())
 }
 
-/// The names and paths of objects whose record cannot be decoded. They let nobody in, and lock nobody else out.
+/// The names and paths of objects whose record cannot be decoded. They grant no access, and do not affect other users.
 pub(crate) async fn unreadable(client: &Client) -> Result<Vec<(String, String)>, CliError> {
     let (route, objects) = objects(client, "person").await?;
     let unreadable = objects.iter().filter(|object| decode(object).is_none());
@@ -119,28 +118,24 @@ async fn stored(client: &Client) -> Result<Vec<Stored>, CliError> {
         Some(Stored {
             path: path_of(route, object),
             version: object["Version"]["Index"].to_string(),
-            person: decode(object)?,
+            user: decode(object)?,
         })
     };
     let mut all: Vec<Stored> = objects.iter().filter_map(stored).collect();
-    all.sort_by(|a, b| a.person.name.cmp(&b.person.name));
+    all.sort_by(|a, b| a.user.name.cmp(&b.user.name));
     Ok(all)
 }
 
-/// Everybody, by name.
-pub async fn list(client: &Client) -> Result<Vec<Person>, CliError> {
-    Ok(stored(client)
-        .await?
-        .into_iter()
-        .map(|s| s.person)
-        .collect())
+/// All users whose record can be decoded, sorted by name.
+pub async fn list(client: &Client) -> Result<Vec<User>, CliError> {
+    Ok(stored(client).await?.into_iter().map(|s| s.user).collect())
 }
 
 async fn find(client: &Client, name: &str) -> Result<Stored, CliError> {
     let all = stored(client).await?;
     all.into_iter()
-        .find(|stored| stored.person.name.eq_ignore_ascii_case(name))
-        .ok_or_else(|| CliError::new(format!("no such person: {name}")))
+        .find(|stored| stored.user.name.eq_ignore_ascii_case(name))
+        .ok_or_else(|| CliError::new(format!("no such user: {name}")))
 }
 
 pub(crate) fn spec(name: &str, kind: &str, record: &str) -> Value {
@@ -152,19 +147,19 @@ pub(crate) fn spec(name: &str, kind: &str, record: &str) -> Value {
     })
 }
 
-/// Adds somebody. The password is hashed already.
-pub async fn add(client: &Client, person: &Person) -> Result<(), CliError> {
-    let name = person.name.trim();
+/// Adds a user, whose password is already hashed.
+pub async fn add(client: &Client, user: &User) -> Result<(), CliError> {
+    let name = user.name.trim();
     if name.is_empty() || name.len() > 200 || name.chars().any(char::is_control) {
-        return Err(CliError::new(format!("{name:?} is no name for a person")));
+        return Err(CliError::new(format!("invalid user name {name:?}")));
     }
-    let record = encode(person)?;
+    let record = encode(user)?;
     let body = spec(&object_name(name), "person", &record);
     let (route, _) = objects(client, "person").await?;
     match client.post(&format!("{route}/create"), &body).await {
         Ok(_) => Ok(()),
         Err(error) if error.status == Some(409) => {
-            Err(CliError::new(format!("{name} is there already")))
+            Err(CliError::new(format!("user {name} already exists")))
         }
         Err(error) => Err(error),
     }
@@ -173,17 +168,17 @@ pub async fn add(client: &Client, person: &Person) -> Result<(), CliError> {
 pub async fn change(
     client: &Client,
     name: &str,
-    change: impl FnOnce(&mut Person),
+    change: impl FnOnce(&mut User),
 ) -> Result<(), CliError> {
     let mut stored = find(client, name).await?;
-    change(&mut stored.person);
-    let record = encode(&stored.person)?;
-    let body = spec(&object_name(&stored.person.name), "person", &record);
+    change(&mut stored.user);
+    let record = encode(&stored.user)?;
+    let body = spec(&object_name(&stored.user.name), "person", &record);
     let path = format!("{}/update?version={}", stored.path, stored.version);
     client.post(&path, &body).await.map(drop)
 }
 
-/// Removes somebody, whose sign-ins end with it. An unreadable record goes by the name of its object.
+/// Removes a user, which ends their sessions. An unreadable record is removed by the name of its config.
 pub async fn remove(client: &Client, name: &str) -> Result<(), CliError> {
     let mut unreadable = unreadable(client).await?.into_iter();
     let path = match unreadable.find(|(object, _)| object == name) {
@@ -194,8 +189,8 @@ pub async fn remove(client: &Client, name: &str) -> Result<(), CliError> {
     Ok(())
 }
 
-fn encode(person: &Person) -> Result<String, CliError> {
-    serde_json::to_string(person).map_err(|error| CliError::new(error.to_string()))
+fn encode(user: &User) -> Result<String, CliError> {
+    serde_json::to_string(user).map_err(|error| CliError::new(error.to_string()))
 }
 
 pub(crate) fn unix_seconds() -> u64 {
@@ -209,7 +204,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_dashboards_own_configs_are_told_by_name_and_label() {
+    fn dashboard_configs_are_recognised_by_name_and_label() {
         for spec in [
             spec(&object_name("Ann"), "person", "{}"),
             json!({"Name": "x", "Labels": {KIND_LABEL: "person"}}),

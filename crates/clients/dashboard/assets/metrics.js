@@ -1,19 +1,19 @@
 /**
- * What containers, services and nodes use: now, in lists, and as lines over the last hour or day. Each node's
- * engine keeps its own figures, and those of a service are added up here.
+ * CPU, memory, network and disk metrics: current values for lists, and charts of the last hour or day. Each node stores
+ * its own metrics, and those of a service are summed here.
  * @module
  */
 
-import { recentGet } from "./answers.js";
+import { recentGet } from "./cache.js";
 import { h } from "./dom.js";
+import { byteSize } from "./format.js";
 import { graph } from "./graph.js";
 import { canReach, enginePath, isActive, swarm, tasksOf } from "./live.js";
 import { card, setUi, ui } from "./ui.js";
-import { byteSize } from "./words.js";
 
 /** @typedef {{ cpu: number, memory: number }} Load */
 
-/** So often engines take a reading. */
+/** The sampling interval of engines. */
 const PERIOD_SECONDS = 30;
 const STEP_SECONDS = 900;
 
@@ -24,7 +24,7 @@ const newest = (engine) => recentGet("/system/figures?now=1", engine, PERIOD_SEC
 export const containerLoad = (engine, container) => newest(engine)?.containers?.[container];
 
 /**
- * What a service uses on all nodes; nothing where one of them does not tell.
+ * What a service uses on all nodes; undefined if one of them does not report it.
  * @param {any} service @returns {Load | undefined}
  */
 export function serviceLoad(service) {
@@ -70,16 +70,16 @@ const percent = (value) => (value === undefined ? "" : `${value.toFixed(value < 
 const size = (value) => (value === undefined ? "" : byteSize(value));
 
 /**
- * The lines of a host.
+ * The charts of a host.
  * @param {string} engine
  */
-export const hostLines = (engine) => lines([engine], "host=1");
+export const hostCharts = (engine) => lines([engine], "host=1");
 
 /** @param {string} engine @param {string} container */
-export const containerLines = (engine, container) => lines([engine], `container=${container}`);
+export const containerCharts = (engine, container) => lines([engine], `container=${container}`);
 
 /** @param {any} service */
-export function serviceLines(service) {
+export function serviceCharts(service) {
   const ready = [...swarm.nodes.values()].filter((node) => node.Status.State === "ready" && canReach(node.ID));
   return lines(
     ready.map((node) => enginePath(node.ID)),
@@ -96,7 +96,7 @@ function lines(engines, query) {
   );
   // A dockerd keeps none.
   if (answers.every((answer) => answer.error)) return null;
-  const figures = addUp(
+  const metrics = addUp(
     answers.map((answer) => answer.data).filter((data) => data?.at?.length),
     period * 1000,
   );
@@ -113,53 +113,53 @@ function lines(engines, query) {
       text,
     );
   return card(
-    "Load",
-    h("div", { class: "buttons" }, choice("hour", "Last hour"), choice("day", "Last day")),
-    figures.at.length < 2
+    "Metrics",
+    h("div", { class: "buttons" }, choice("hour", "Last hour"), choice("day", "Last 24 hours")),
+    metrics.at.length < 2
       ? h(
           "p",
           { class: "quiet" },
           answers.some((answer) => !answer.loaded)
             ? "…"
             : isDay
-              ? "The first lines come after half an hour."
-              : "The first figures come after a minute.",
+              ? "The first data points appear after 30 minutes."
+              : "The first data points appear after a minute.",
         )
       : h(
           "div",
           { class: "graphs" },
-          graph("CPU", figures.cpu, percent, 10, figures.at),
-          graph("Memory", figures.memory, byteSize, 0, figures.at),
-          graph("Received", figures.received, rate, 1000, figures.at),
-          graph("Sent", figures.sent, rate, 1000, figures.at),
-          graph("Read from disk", figures.read, rate, 1000, figures.at),
-          graph("Written to disk", figures.written, rate, 1000, figures.at),
+          graph("CPU", metrics.cpu, percent, 10, metrics.at),
+          graph("Memory", metrics.memory, byteSize, 0, metrics.at),
+          graph("Network in", metrics.received, rate, 1000, metrics.at),
+          graph("Network out", metrics.sent, rate, 1000, metrics.at),
+          graph("Disk read", metrics.read, rate, 1000, metrics.at),
+          graph("Disk write", metrics.written, rate, 1000, metrics.at),
         ),
   );
 }
 
 /**
- * The sum of what several nodes tell of the same times.
- * @param {Figures[]} all @param {number} period @returns {Figures}
+ * Sums the samples of several nodes by time.
+ * @param {Metrics[]} all @param {number} period @returns {Metrics}
  */
 function addUp(all, period) {
-  /** @type {Figures} */
+  /** @type {Metrics} */
   const sum = { at: [], cpu: [], memory: [], received: [], sent: [], read: [], written: [] };
   if (all.length < 2) return all[0] ?? sum;
-  /** @type {Map<number, { count: number, values: Figures[keyof Figures] }>} */
+  /** @type {Map<number, { count: number, values: Metrics[keyof Metrics] }>} */
   const rows = new Map();
-  const names = /** @type {(keyof Figures)[]} */ (Object.keys(sum)).slice(1);
-  for (const figures of all) {
-    figures.at.forEach((at, i) => {
+  const names = /** @type {(keyof Metrics)[]} */ (Object.keys(sum)).slice(1);
+  for (const metrics of all) {
+    metrics.at.forEach((at, i) => {
       const time = Math.round(at / period) * period;
       const row = rows.get(time) ?? { count: 0, values: names.map(() => 0) };
       row.count++;
-      names.forEach((name, n) => (row.values[n] += figures[name][i]));
+      names.forEach((name, n) => (row.values[n] += metrics[name][i]));
       rows.set(time, row);
     });
   }
   const times = [...rows.keys()].sort((a, b) => a - b);
-  // Of the last moment not every node has told yet.
+  // Not every node has reported the last sample yet.
   const [before, last] = times.slice(-2).map((time) => rows.get(time)?.count ?? 0);
   if (last < before) times.pop();
   for (const time of times) {

@@ -1,5 +1,5 @@
-//! What is wrong, in the page's words: services that fail, in which order and for how long that is said, who hears
-//! of it, and what is said where there is no swarm to see.
+//! How problems are shown: failing services, their order and duration, webhook alerts, and hosts that cannot show the
+//! swarm.
 
 use std::fs::File;
 use std::process::Stdio;
@@ -11,7 +11,7 @@ use skep_testkit::{ChildGuard, Host, Site, eventually, eventually_within};
 
 use crate::OwnPage;
 use crate::browser::Browser;
-use crate::team::{PASSWORD, add_person, sign_in};
+use crate::team::{PASSWORD, add_user, log_in};
 
 /// Keeps what it is sent, a line each.
 const RECEIVER: &str = "
@@ -35,10 +35,10 @@ pub fn services_that_fail(browser: &Browser, site: &Site) {
         .spawn();
     let _receiver = ChildGuard(receiver.unwrap());
     browser.click("Swarm");
-    browser.click("Messages");
+    browser.click("Alerts");
     browser.fill("webhook", &format!("http://{}:9000/", manager.address));
     browser.click("Save");
-    browser.see("Messages go there from now on.");
+    browser.see("Alerts enabled.");
 
     // Its load is looked at later.
     create(site, "web", &[], "sleep 1000");
@@ -61,7 +61,7 @@ pub fn services_that_fail(browser: &Browser, site: &Site) {
     }
     browser.see("10 services do not run");
     browser.see("no node has node.labels.ssd==yes");
-    browser.picture("wrong");
+    browser.screenshot("wrong");
     browser.click("10 services do not run");
     browser.click("placeless7");
     browser.see("placeless7.1 no node has node.labels.ssd==yes");
@@ -69,9 +69,9 @@ pub fn services_that_fail(browser: &Browser, site: &Site) {
     browser.click("Services");
     browser.click("short");
     browser.see("short.1 ended with exit code 3");
-    browser.see("Its last lines");
+    browser.see("Last log lines");
     browser.see("no room left");
-    browser.picture("failure");
+    browser.screenshot("failure");
     let hungry = ["--limit-memory", "8M", "--restart-condition", "none"];
     create(site, "hungry", &hungry, "exec tail /dev/zero");
     browser.click("Swarm");
@@ -82,8 +82,8 @@ pub fn services_that_fail(browser: &Browser, site: &Site) {
     let mut remove = vec!["service", "rm", "short", "hungry"];
     remove.extend(names.iter().map(String::as_str));
     manager.docker(&remove).ok();
-    browser.see("All is well.");
-    messages(&said);
+    browser.see("No problems detected.");
+    alerts(&said);
 }
 
 fn create(site: &Site, name: &str, flags: &[&str], script: &str) {
@@ -93,8 +93,8 @@ fn create(site: &Site, name: &str, flags: &[&str], script: &str) {
     assert_eq!(made.code, 0, "{}", made.stderr);
 }
 
-/// The webhook has heard of each problem once, and of its end.
-fn messages(said: &std::path::Path) {
+/// The webhook receives one alert for each problem, and one when it is resolved.
+fn alerts(said: &std::path::Path) {
     let count = |text: &str, what: &str| text.matches(what).count();
     let text = eventually("the webhook hears that all is over", || {
         let text = std::fs::read_to_string(said).unwrap();
@@ -122,18 +122,18 @@ pub fn load(browser: &Browser, site: &Site) {
     let worker = &site.cluster.hosts[1];
     let web = site.cluster.hosts[0].api("GET", "/services/web", None);
     let web = web.unwrap().json()["ID"].as_str().unwrap().to_owned();
-    // A node takes a reading every half minute, and two make the first figure.
-    let patience = Duration::from_secs(90);
-    eventually_within(patience, "a node knows the load of the service", || {
-        let figures = |host: &Host| {
+    // A node takes a reading every half minute, and two make the first data point.
+    let timeout = Duration::from_secs(90);
+    eventually_within(timeout, "a node knows the load of the service", || {
+        let metrics = |host: &Host| {
             host.api("GET", "/system/figures?now=1", None)
                 .unwrap()
                 .json()
         };
-        let all: Vec<Value> = site.cluster.hosts.iter().map(figures).collect();
+        let all: Vec<Value> = site.cluster.hosts.iter().map(metrics).collect();
         let is_known = all
             .iter()
-            .any(|figures| figures["services"].get(&web).is_some());
+            .any(|metrics| metrics["services"].get(&web).is_some());
         is_known.then_some(()).ok_or(format!("{all:?}"))
     });
     browser.click("Services");
@@ -149,7 +149,7 @@ pub fn load(browser: &Browser, site: &Site) {
     browser.click("Nodes");
     browser.click(&worker.name);
     browser.click("Host");
-    browser.see("Last day");
+    browser.see("Last 24 hours");
     eventually("there are lines", || {
         let count = browser.run(
             "return document.querySelectorAll('.graph .line').length",
@@ -157,7 +157,7 @@ pub fn load(browser: &Browser, site: &Site) {
         );
         (count == 6).then_some(()).ok_or_else(|| browser.text())
     });
-    browser.picture("load");
+    browser.screenshot("load");
 }
 
 /// An image that its registry has got another one for.
@@ -178,13 +178,13 @@ pub fn newer_image(browser: &Browser, site: &Site) {
     docker(&["push", &image]);
     browser.click("Services");
     browser.click("moving");
-    browser.see("There is a newer image.");
+    browser.see("A newer image is available.");
     browser.click("Update");
     browser.click("Update");
     browser.see("is being updated");
     eventually("the newest image is used", || {
         let text = browser.text();
-        (!text.contains("There is a newer image."))
+        (!text.contains("A newer image is available."))
             .then_some(())
             .ok_or(text)
     });
@@ -210,8 +210,8 @@ pub fn a_late_answer(browser: &Browser, manager: &Host) {
 }
 
 /// The page of a team says which manager does not answer, and leads to the others.
-pub fn a_manager_that_ends(browser: &Browser, manager: &Host, worker: &Host) {
-    add_person(manager, "eve", "administers");
+pub fn a_manager_that_stops(browser: &Browser, manager: &Host, worker: &Host) {
+    add_user(manager, "eve", "administers");
     manager.docker(&["node", "promote", &worker.name]).ok();
     eventually("there is a second manager", || {
         let path = format!("/nodes/{}", worker.name);
@@ -227,12 +227,12 @@ pub fn a_manager_that_ends(browser: &Browser, manager: &Host, worker: &Host) {
         log.contains("dashboard is served").then_some(()).ok_or(log)
     });
     browser.open(&address);
-    sign_in(browser, "eve", PASSWORD);
+    log_in(browser, "eve", PASSWORD);
     // The page can name only the managers that it has heard of.
     browser.click("Nodes");
     browser.see(&worker.name);
     manager.signal(Signal::SIGKILL);
-    browser.see(&format!("The manager {} does not answer.", manager.name));
+    browser.see(&format!("The manager {} is not responding.", manager.name));
     let link = "return [...document.querySelectorAll('.lost a')].map((one) => one.textContent + ' ' + one.href)[0]";
     let link = browser.run(link, &[]);
     let wanted = format!("{} https://{}:8443/", worker.name, worker.address);
@@ -247,5 +247,5 @@ pub fn a_worker_shows_no_swarm(browser: &Browser, worker: &Host) {
     let page = OwnPage::start(worker, browser);
     browser.open(&page.link);
     browser.run("location.hash = '#/services'", &[]);
-    browser.see("This node is a worker. The swarm is shown by its managers.");
+    browser.see("This node is a worker. Open the dashboard on a manager to see the swarm.");
 }
