@@ -1,5 +1,5 @@
 //! Tests a swarm of skep and dockerd, each as worker and as manager: Debian's dockerd and, where there are two, a newer one.
-//! `docs/manual/coming-from-docker.md` lists the differences.
+//! `docs/manual/migrating-from-docker.md` lists the differences.
 
 #![allow(clippy::unwrap_used)] // helpers of tests panic as tests do
 

@@ -58,7 +58,7 @@ fn tables() -> Vec<String> {
 fn documented_labels() -> Vec<String> {
     let pages = [
         include_str!("../../../../docs/manual/labels.md"),
-        include_str!("../../../../docs/manual/names.md"),
+        include_str!("../../../../docs/manual/reverse-proxy.md"),
     ];
     let quoted = pages.into_iter().flat_map(|page| page.split('`'));
     let names = quoted.filter_map(|text| text.split('=').next());

@@ -100,14 +100,14 @@ fn the_page_says_of_each_key_what_becomes_of_it() {
             .remove(key)
             .unwrap_or_else(|| panic!("{key} is not on the page"));
         let is_told = match flag.effect {
-            Effect::Applied => row.starts_with("heeded"),
-            Effect::Ignored => row == "without effect",
+            Effect::Applied => row.starts_with("supported"),
+            Effect::Ignored => row == "ignored",
             Effect::Refused(_, reason) => row.starts_with("refused") && row.ends_with(reason),
         };
         assert!(is_told, "{key}: {row}");
     }
     for key in FILE_ONLY {
-        assert_eq!(rows.remove(key), Some("without effect"), "{key}");
+        assert_eq!(rows.remove(key), Some("ignored"), "{key}");
     }
     let left: Vec<&str> = rows.into_keys().collect();
     assert_eq!(left, ["host-gateway-ip", "proxies", "storage-opt"]);

@@ -124,7 +124,7 @@ fn versions(nodes: &[Node]) -> Vec<Finding> {
         "versions",
         "swarm",
         format!("engines differ ({})", each.collect::<Vec<_>>().join("; ")),
-        "fine while nodes are upgraded or moved over one by one; see docs/manual/coming-from-docker.md \
+        "fine while nodes are upgraded or moved over one by one; see docs/manual/migrating-from-docker.md \
          for what dockerd and skep do differently",
     )]
 }
