@@ -3,22 +3,26 @@
  * @module
  */
 
+import { PROXY_SETTINGS } from "./label-table.js";
 import { effects } from "./actions.js";
 import { get, post } from "./api.js";
 import { attempt, openDialog } from "./dialog.js";
 import { shellQuote } from "./format.js";
 import { formField, setUi, ui } from "./ui.js";
 
-/** Labels of the swarm, by their fields; the flag of each is called as its field. */
-const LABELS = {
-  "acme-email": "skep.acme.email",
-  "acme-server": "skep.acme.server",
-  "acme-dns": "skep.acme.dns",
-  "http-labels": "skep.http.labels",
-  "http-log": "skep.http.log",
-};
+/** The labels by their fields, which are named after their flags. */
+const LABELS = Object.fromEntries(PROXY_SETTINGS.map(({ flag, label }) => [flag, label]));
+const FIELDS = Object.keys(LABELS);
 
-const FIELDS = /** @type {(keyof typeof LABELS)[]} */ (Object.keys(LABELS));
+/**
+ * The choices of the settings that have few.
+ * @type {{ [flag: string]: string[][] | undefined }}
+ */
+const OPTIONS = {
+  "http-labels": [["", "none"], ["traefik", "Traefik"], ["caddy", "Caddy"], ["traefik,caddy", "Traefik and Caddy"]],
+  "http-log": [["", "off"], ["combined", "combined (nginx, Apache)"], ["json", "JSON"]],
+  "http-proxy-protocol": [["", "false"], ["true", "true"]],
+};
 
 export const editProxySettings = () =>
   attempt(async () => {
@@ -31,31 +35,8 @@ export const editProxySettings = () =>
       verb: "Save",
       content: () => [
         effects("The reverse proxy on every node routes HTTPS requests to services by domain."),
-        formField("ACME account email", "acme-email", { type: "email" }),
-        formField("ACME server", "acme-server", { placeholder: "Let's Encrypt" }, "The CA's directory URL, or off."),
-        formField(
-          "DNS-01 challenge provider",
-          "acme-dns",
-          { placeholder: "none" },
-          "A URL, or the path of a program on the managers. Required for wildcard domains such as *.example.com.",
-        ),
-        formField("Also route by the labels of", "http-labels", {
-          tag: "select",
-          options: [
-            ["", "none"],
-            ["traefik", "Traefik"],
-            ["caddy", "Caddy"],
-            ["traefik,caddy", "Traefik and Caddy"],
-          ],
-        }),
-        formField("Access log on each node", "http-log", {
-          tag: "select",
-          options: [
-            ["", "none"],
-            ["combined", "combined (nginx, Apache)"],
-            ["json", "JSON"],
-          ],
-        }),
+        PROXY_SETTINGS.map(({ flag, help }) => 
+formField(help, flag, OPTIONS[flag] ? { tag: "select", options: OPTIONS[flag] } : {})),
       ],
       isReady: () => changed().length > 0,
       command: () =>

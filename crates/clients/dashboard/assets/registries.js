@@ -3,6 +3,7 @@
  * @module
  */
 
+import { REGISTRY_LABEL, REGISTRY_USER_LABEL } from "./label-table.js";
 import { effects } from "./actions.js";
 import { post, remove } from "./api.js";
 import { cachedGet, invalidate } from "./cache.js";
@@ -13,8 +14,6 @@ import { isManager } from "./live.js";
 import { table } from "./table.js";
 import { button, emptyMessage, formField, isAllowed, refusal, setUi, timeElement, ui } from "./ui.js";
 
-export const REGISTRY_LABEL = "skep.registry";
-const USER_LABEL = "skep.registry.user";
 
 /** Docker's managers do not know such secrets. */
 export const hasRegistries = () =>
@@ -26,7 +25,7 @@ const secretsFor = (address, known) => known.filter((secret) => secret.Spec.Labe
 /** @param {any[]} known @param {any} [before] */
 function editRegistry(known, before) {
   const labels = before?.Spec.Labels ?? {};
-  setUi({ address: labels[REGISTRY_LABEL] ?? "", user: labels[USER_LABEL] ?? "", password: "" });
+  setUi({ address: labels[REGISTRY_LABEL] ?? "", user: labels[REGISTRY_USER_LABEL] ?? "", password: "" });
   const address = () =>
     ui.address
       .trim()
@@ -56,7 +55,7 @@ function editRegistry(known, before) {
       ),
     ],
     command: () =>
-      `skep secret create --label ${REGISTRY_LABEL}=${address() || "ADDRESS"} --label ${USER_LABEL}=${ui.user || "USER"} NAME FILE`,
+      `skep secret create --label ${REGISTRY_LABEL}=${address() || "ADDRESS"} --label ${REGISTRY_USER_LABEL}=${ui.user || "USER"} NAME FILE`,
     isReady: () => Boolean(address() && ui.user.trim() && ui.password),
     act: async () => {
       const [username, password] = [ui.user.trim(), ui.password];
@@ -64,7 +63,7 @@ function editRegistry(known, before) {
       const bytes = new TextEncoder().encode(password);
       await post("/secrets/create", {
         Name: secretName(),
-        Labels: { [REGISTRY_LABEL]: address(), [USER_LABEL]: username },
+        Labels: { [REGISTRY_LABEL]: address(), [REGISTRY_USER_LABEL]: username },
         Data: btoa(Array.from(bytes, (byte) => String.fromCharCode(byte)).join("")),
       });
       ui.password = "";
@@ -119,8 +118,8 @@ export function registriesView() {
         {
           name: "User",
           width: "minmax(6rem, 1fr)",
-          by: (row) => row.Spec.Labels[USER_LABEL] ?? "",
-          cell: (row) => row.Spec.Labels[USER_LABEL],
+          by: (row) => row.Spec.Labels[REGISTRY_USER_LABEL] ?? "",
+          cell: (row) => row.Spec.Labels[REGISTRY_USER_LABEL],
         },
         {
           name: "Added",

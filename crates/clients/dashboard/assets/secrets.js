@@ -3,6 +3,7 @@
  * @module
  */
 
+import { REGISTRY_LABEL } from "./label-table.js";
 import { removeObject } from "./actions.js";
 import { get, post } from "./api.js";
 import { cachedGet, invalidate } from "./cache.js";
@@ -25,7 +26,7 @@ export function secretsOrConfigsView(kind) {
     (/** @type {any} */ item) =>
       matchesSearch(item.Spec.Name) &&
       !item.Spec.Name.startsWith("skep-stack-file-") &&
-      !item.Spec.Labels?.["skep.registry"],
+      !item.Spec.Labels?.[REGISTRY_LABEL],
   );
   const of = (/** @type {any} */ item) =>
     servicesUsing(

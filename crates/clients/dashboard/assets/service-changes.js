@@ -3,6 +3,7 @@
  * @module
  */
 
+import { HTTP_LABEL } from "./label-table.js";
 import { areUntouched, entriesOf, rowsOf } from "./entry-rows.js";
 import { exactText } from "./exact-json.js";
 import { memoryText, nonEmptyLines, parseBytes } from "./form-values.js";
@@ -28,8 +29,6 @@ export const LISTS = {
   labels: { path: "Labels", kind: LABELS },
 };
 
-/** The label with a service's domains. */
-const NAMES = "skep.http";
 
 /** @param {string} text @param {string} what */
 function wholeNumber(text, what) {
@@ -85,7 +84,7 @@ export function formValues(spec) {
   const values = /** @type {Values} */ ({});
   for (const [name, { path, show }] of Object.entries(SETTINGS)) values[name] = show(valueAt(spec, path));
   for (const [name, { path, kind }] of Object.entries(LISTS)) values[name] = rowsOf(kind, entriesAt(spec, path));
-  values.names = spec.Labels?.[NAMES] ?? "";
+  values.names = spec.Labels?.[HTTP_LABEL] ?? "";
   return values;
 }
 
@@ -122,10 +121,10 @@ export function changesIn(spec, values) {
  * @param {any} spec @param {Values} values @param {Change[]} changes
  */
 function withDomains(spec, { names }, changes) {
-  if (names === undefined || names.trim() === (spec.Labels?.[NAMES] ?? "")) return changes;
+  if (names === undefined || names.trim() === (spec.Labels?.[HTTP_LABEL] ?? "")) return changes;
   const others = changes.filter(({ path }) => path !== "Labels");
-  const { [NAMES]: _, ...labels } = changes.find(({ path }) => path === "Labels")?.value ?? spec.Labels ?? {};
-  return [...others, { path: "Labels", value: names.trim() ? { ...labels, [NAMES]: names.trim() } : labels }];
+  const { [HTTP_LABEL]: _, ...labels } = changes.find(({ path }) => path === "Labels")?.value ?? spec.Labels ?? {};
+  return [...others, { path: "Labels", value: names.trim() ? { ...labels, [HTTP_LABEL]: names.trim() } : labels }];
 }
 
 /**

@@ -4,6 +4,7 @@
  * @module
  */
 
+import { DASHBOARD_LABEL } from "./label-table.js";
 import { filtersQuery, get, request, requestJson, splitJsonLines } from "./api.js";
 import { invalidate } from "./cache.js";
 import { notify } from "./dialog.js";
@@ -45,7 +46,7 @@ addEventListener("beforeunload", (event) => {
  * @param {"stack" | "variables"} what @param {string} name
  */
 async function keptText(what, name) {
-  const found = await get("/configs?" + filtersQuery({ label: [`skep.dashboard.${what}=${name}`] }));
+  const found = await get("/configs?" + filtersQuery({ label: [`${DASHBOARD_LABEL}.${what}=${name}`] }));
   const newest = found.sort((/** @type {any} */ a, /** @type {any} */ b) => b.CreatedAt.localeCompare(a.CreatedAt))[0];
   if (!newest) return "";
   const bytes = Uint8Array.from(atob(newest.Spec.Data ?? ""), (char) => char.charCodeAt(0));

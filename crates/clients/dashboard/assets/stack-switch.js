@@ -4,13 +4,13 @@
  * @module
  */
 
+import { DASHBOARD_STOPPED_LABEL as STOPPED_LABEL } from "./label-table.js";
 import { effects } from "./actions.js";
 import { openDialog } from "./dialog.js";
 import { plural, shellQuote } from "./format.js";
 import { updateService } from "./service-actions.js";
 import { modeOf, serviceName, servicesByStack } from "./swarm.js";
 
-const STOPPED_LABEL = "skep.dashboard.stopped";
 /** No node has this id, so services that run on every node run on none. */
 const NO_NODE = "node.id==none";
 

@@ -3,6 +3,7 @@
  * @module
  */
 
+import { WEBHOOK_LABEL } from "./label-table.js";
 import { effects } from "./actions.js";
 import { get, post } from "./api.js";
 import { attempt, openDialog } from "./dialog.js";
@@ -28,7 +29,6 @@ export function initSwarm() {
   });
 }
 
-const WEBHOOK_LABEL = "skep.webhook";
 
 /** Sets the webhook for alerts. */
 export const setWebhook = () =>

@@ -39,6 +39,7 @@ files!(
     "icon.svg",
     "images.js",
     "index.html",
+    "label-table.js",
     "live.js",
     "log-lines.js",
     "log-list.js",

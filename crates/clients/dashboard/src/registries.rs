@@ -3,9 +3,7 @@
 
 use serde_json::Value;
 use skep_client::{CliError, Client, filters, url};
-
-/// The label with the registry's address. Others begin with it too.
-const LABEL: &str = "skep.registry";
+use skep_objects::REGISTRY_LABEL as LABEL;
 
 /// Whether a secret holds them.
 pub(crate) fn is_credentials(secret: &Value) -> bool {
@@ -35,7 +33,10 @@ pub(crate) async fn belong_to_stack(
         .await?;
     Ok(all.as_array().into_iter().flatten().any(|credentials| {
         let spec = &credentials["Spec"];
-        let names = [&spec["Name"], &spec["Labels"]["skep.version.of"]];
+        let names = [
+            &spec["Name"],
+            &spec["Labels"][skep_objects::VERSION_OF_LABEL],
+        ];
         // Filters for the label of a stack ignore spaces at the end of its name.
         let owner = spec["Labels"]["com.docker.stack.namespace"].as_str();
         owner.is_some_and(|owner| owner.trim() == stack.trim())

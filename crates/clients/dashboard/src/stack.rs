@@ -12,16 +12,14 @@ use serde::Deserialize;
 use serde_json::json;
 use skep_cli::StackText;
 use skep_client::{CliError, Client, filters, url};
+use skep_objects::DASHBOARD_STACK_LABEL as STACK_FILE_LABEL;
+use skep_objects::DASHBOARD_VARIABLES_LABEL as VARIABLES_LABEL;
 use skep_objects::explain;
 use tokio::sync::mpsc::unbounded_channel;
 
 use crate::registries::{self, is_credentials_spec};
 use crate::responses;
 use crate::users::is_own_spec;
-
-/// The labels of configs that hold a stack's file, and the variables beside it.
-const STACK_FILE_LABEL: &str = "skep.dashboard.stack";
-const VARIABLES_LABEL: &str = "skep.dashboard.variables";
 
 #[derive(Debug, Deserialize)]
 pub(crate) struct StackRequest {

@@ -10,12 +10,11 @@ use ring::digest;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use skep_client::{CliError, Client, filters};
+pub use skep_objects::DASHBOARD_LABEL as KIND_LABEL;
+pub(crate) use skep_objects::DASHBOARD_RECORD_LABEL as RECORD_LABEL;
 
 use crate::roles::Role;
 
-/// The label that marks the dashboard's configs: `"person"` for a user, `"key"` for the session signing key.
-pub const KIND_LABEL: &str = "skep.dashboard";
-pub(crate) const RECORD_LABEL: &str = "skep.dashboard.record";
 /// What names of the dashboard's objects begin with.
 pub(crate) const NAME_PREFIX: &str = "skep-dashboard-";
 const OWN_ROUTE: &str = "/dashboard/configs";

@@ -219,7 +219,7 @@ impl Access for Rights<'_> {
         match *role >= needed {
             true => Ok(()),
             false => Err(RegistryError::denied(format!(
-                "{name} has the role '{role}' and may pull: pushing takes 'operates'"
+                "{name} has the {role} role, and pushing requires the operator role"
             ))),
         }
     }

@@ -8,6 +8,7 @@ mod container;
 pub(crate) mod context;
 mod doctor;
 mod image;
+mod label_warnings;
 mod listing;
 mod login;
 mod network;

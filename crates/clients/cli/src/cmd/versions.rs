@@ -9,15 +9,13 @@ use std::collections::BTreeSet;
 
 use serde_json::{Value, json};
 use skep_client::url;
+pub(crate) use skep_objects::VERSION_LABEL;
+pub(crate) use skep_objects::VERSION_OF_LABEL;
 
 use super::objects::text;
 use crate::context::Context;
 use crate::error::CliError;
 
-/// The label with the name that all versions have in common.
-pub(crate) const VERSION_OF_LABEL: &str = "skep.version.of";
-/// The label with the number of a version. The first version has none.
-pub(crate) const VERSION_LABEL: &str = "skep.version";
 /// Longest name of a secret or config.
 const MAX_NAME_LENGTH: usize = 64;
 

@@ -22,7 +22,6 @@ mod merge;
 mod ports;
 mod print;
 mod schema;
-mod similar_word;
 mod source;
 mod spec_forms;
 mod substitute;

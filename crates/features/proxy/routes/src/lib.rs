@@ -32,7 +32,11 @@ pub use addresses::Address;
 pub use settings::Settings;
 
 /// The labels of services that are skep's own.
-pub const OWN_LABELS: [&str; 3] = [own::LABEL, streams::ENDED, streams::PASSED_ON];
+pub const OWN_LABELS: [&str; 3] = [
+    own::LABEL,
+    streams::TLS_LABEL,
+    streams::TLS_PASSTHROUGH_LABEL,
+];
 
 /// The parts of a service that routing depends on.
 #[derive(Clone, Debug, Default)]
@@ -164,7 +168,7 @@ pub fn ports(labels: &BTreeMap<String, String>, settings: &Settings) -> BTreeSet
     if let Some(value) = labels.get(own::LABEL) {
         ports.extend(own::ports(value));
     }
-    for label in [streams::ENDED, streams::PASSED_ON] {
+    for label in [streams::TLS_LABEL, streams::TLS_PASSTHROUGH_LABEL] {
         if let Some(value) = labels.get(label) {
             ports.extend(streams::ports(value));
         }

@@ -2,16 +2,13 @@
 
 use std::collections::BTreeSet;
 
+pub(crate) use skep_objects::TLS_LABEL;
+pub(crate) use skep_objects::TLS_PASSTHROUGH_LABEL;
 use skep_proxy::table::{Service, Stream, Target};
 
 use crate::builder::{Builder, HTTPS};
 use crate::domains::{check_domain, issuer, read_port};
 use crate::{Backend, Labelled};
-
-/// The proxy terminates TLS.
-pub(crate) const ENDED: &str = "skep.tls";
-/// TLS passthrough: the service has its own certificate.
-pub(crate) const PASSED_ON: &str = "skep.tls-passthrough";
 
 #[derive(Debug, PartialEq, Eq)]
 struct TcpRoute {
@@ -31,7 +28,7 @@ pub(crate) fn ports(value: &str) -> BTreeSet<u16> {
 }
 
 pub(crate) fn read(service: &Labelled, builder: &mut Builder) {
-    for label in [ENDED, PASSED_ON] {
+    for label in [TLS_LABEL, TLS_PASSTHROUGH_LABEL] {
         let Some(value) = service.labels.get(label) else {
             continue;
         };
@@ -50,14 +47,14 @@ pub(crate) fn read(service: &Labelled, builder: &mut Builder) {
                 port: named.port.or(service.exposed_port),
             };
             builder.backend(&target, backend, Service::default());
-            if label == ENDED {
+            if label == TLS_LABEL {
                 builder.certificate(&[&named.name], issuer(&named.name));
             }
             builder.stream(Stream {
                 name: service.name.clone(),
                 port: named.outer,
                 host: Some(named.name),
-                ends_tls: label == ENDED,
+                ends_tls: label == TLS_LABEL,
                 target: Target::Service(target),
             });
         }

@@ -14,6 +14,7 @@ use self::pretty::pretty;
 use super::objects::{TemplateRules, each, inspect, text};
 use super::rollout::Rollout;
 use super::versions;
+use crate::cmd::label_warnings;
 use crate::context::Context;
 use crate::error::{CliError, io_text, join};
 use crate::grammar::{Arity, Command, Matches, command};
@@ -167,6 +168,7 @@ async fn create(context: &Context, matches: &Matches, kind: &ObjectKind) -> Resu
         .client
         .post(&format!("{}/create", kind.path), &body)
         .await?;
+    label_warnings::print(context, &answer);
     println!("{}", text(&answer, "/ID"));
     Ok(())
 }

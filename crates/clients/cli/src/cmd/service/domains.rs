@@ -9,7 +9,12 @@ use crate::context::Context;
 /// The lines to print. Empty for a service without domains, and for engines without the reverse proxy.
 pub(super) async fn lines(context: &Context, service: &Value) -> String {
     let labels = service["Spec"]["Labels"].as_object();
-    let starts = ["skep.http", "skep.tls", "traefik", "caddy"];
+    let starts = [
+        skep_objects::HTTP_LABEL,
+        skep_objects::TLS_LABEL,
+        "traefik",
+        "caddy",
+    ];
     let is_named = |label: &String| starts.iter().any(|start| label.starts_with(start));
     if !labels.is_some_and(|labels| labels.keys().any(is_named)) {
         return String::new();

@@ -9,6 +9,7 @@ use super::digests::Digests;
 use super::remove::list;
 use super::services::{Deployment, ImageResolution};
 use super::{checked_name, digests, files, load_options, of_stack, plan, prune, volumes};
+use crate::cmd::label_warnings;
 use crate::cmd::objects::text;
 use crate::cmd::service::wait;
 use crate::compose::{LoadOptions, Stack, convert, load};
@@ -39,6 +40,9 @@ pub(super) async fn run(context: &Context, matches: &Matches) -> Result<(), CliE
     manager_only(context).await?;
     external_networks(context, &stack).await?;
     if is_dry {
+        label_warnings::of_stack(&stack)
+            .iter()
+            .for_each(|warning| eprintln!("{warning}"));
         let changes = plan::changes(context, name, &stack, matches.flag("prune")).await?;
         changes.iter().for_each(|change| println!("{change}"));
         return Ok(());
@@ -168,5 +172,7 @@ async fn create_networks(context: &Context, name: &str, stack: &Stack) -> Result
 }
 
 async fn create_network(context: &Context, body: &Value) -> Result<Value, CliError> {
-    context.client.post("/networks/create", body).await
+    let answer = context.client.post("/networks/create", body).await?;
+    label_warnings::print(context, &answer);
+    Ok(answer)
 }

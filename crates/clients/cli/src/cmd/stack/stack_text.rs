@@ -13,6 +13,7 @@ use super::deploy::{DeployOptions, SERVICES_TIMEOUT, deploy, external_networks, 
 use super::services::ImageResolution;
 use super::{checked_name, plan};
 use crate::caller::without_caller;
+use crate::cmd::label_warnings;
 use crate::compose::{LoadOptions, Stack, convert, load};
 use crate::context::Context;
 use crate::error::CliError;
@@ -76,7 +77,8 @@ impl StackText {
         let read = || {
             let loaded = load(&options)?;
             let stack = convert(&loaded, name)?;
-            Ok((loaded.warnings, stack))
+            let warnings = [loaded.warnings, label_warnings::of_stack(&stack)].concat();
+            Ok((warnings, stack))
         };
         match self.is_authors_process() {
             true => read(),

@@ -230,11 +230,7 @@ async fn update(context: &Context, matches: &Matches) -> Result<(), CliError> {
         if matches.given("autolock") {
             spec["EncryptionConfig"]["AutoLockManagers"] = matches.flag("autolock").into();
         }
-        spec::set_front(spec, matches)?;
-        match matches.given_text("webhook") {
-            Some(address) => spec::set_webhook(spec, address),
-            None => Ok(()),
-        }
+        spec::set_labels(spec, matches)
     })
     .await?;
     println!("Swarm updated.");

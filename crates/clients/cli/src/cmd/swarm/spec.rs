@@ -1,11 +1,7 @@
 //! Reads the swarm's settings from flags.
 
 use serde_json::{Value, json};
-use skep_objects::problems::WEBHOOK_LABEL;
-use skep_objects::{
-    ACME_DNS_LABEL, ACME_EMAIL_LABEL, ACME_SERVER_LABEL, HTTP_CONNECTIONS_LABEL, HTTP_LABELS_LABEL,
-    HTTP_LOG_LABEL, HTTP_PAGE_LABEL, HTTP_PROXY_PROTOCOL_LABEL, HTTP_TRUST_LABEL,
-};
+use skep_objects::labels::{self, Kind};
 
 use crate::cmd::service::set_strategy;
 use crate::error::{CliError, io_text};
@@ -42,70 +38,24 @@ pub(super) fn apply(spec: &mut Value, matches: &Matches) -> Result<(), CliError>
     Ok(())
 }
 
-/// The reverse proxy's flags, and the swarm's labels that they write.
-const FRONT_LABELS: [(&str, &str); 9] = [
-    ("acme-dns", ACME_DNS_LABEL),
-    ("acme-email", ACME_EMAIL_LABEL),
-    ("acme-server", ACME_SERVER_LABEL),
-    ("http-connections", HTTP_CONNECTIONS_LABEL),
-    ("http-labels", HTTP_LABELS_LABEL),
-    ("http-log", HTTP_LOG_LABEL),
-    ("http-page", HTTP_PAGE_LABEL),
-    ("http-proxy-protocol", HTTP_PROXY_PROTOCOL_LABEL),
-    ("http-trust", HTTP_TRUST_LABEL),
-];
-
-/// Applies the reverse proxy's flags. An empty value removes a setting; the managers reject invalid ones.
-pub(super) fn set_front(spec: &mut Value, matches: &Matches) -> Result<(), CliError> {
-    let is_address = |value: &str| value.starts_with("https://") || value.starts_with("http://");
-    for (flag, label) in FRONT_LABELS {
-        let Some(value) = matches.given_text(flag) else {
+/// Applies the flags that set labels of the swarm. An empty value removes a setting.
+pub(super) fn set_labels(spec: &mut Value, matches: &Matches) -> Result<(), CliError> {
+    // The strategy's flag is shared with services.
+    for label in labels::all().filter(|it| it.on == [Kind::Swarm]) {
+        let Some(value) = matches.given_text(label.flag) else {
             continue;
         };
-        let (is_right, wanted) = match flag {
-            "acme-server" => {
-                let wanted = "must be the URL of an ACME directory, or off";
-                (is_address(value) || value == "off", wanted)
-            }
-            "acme-dns" => {
-                let wanted = "must be a URL, or the absolute path of a program on the managers";
-                (is_address(value) || value.starts_with('/'), wanted)
-            }
-            _ => (true, ""),
-        };
-        if !is_right && !value.is_empty() {
-            return Err(refused(flag, value, wanted));
-        }
+        label
+            .check(value)
+            .map_err(|wanted| refused(label.flag, value, &wanted))?;
         if !spec["Labels"].is_object() {
             spec["Labels"] = json!({});
         }
         if let Some(labels) = spec["Labels"].as_object_mut() {
-            labels.remove(label);
+            labels.remove(label.name);
             if !value.is_empty() {
-                labels.insert(label.to_owned(), value.into());
+                labels.insert(label.name.to_owned(), value.into());
             }
-        }
-    }
-    Ok(())
-}
-
-/// Sets the webhook URL for alerts. An empty URL removes it.
-pub(super) fn set_webhook(spec: &mut Value, address: &str) -> Result<(), CliError> {
-    if !spec["Labels"].is_object() {
-        spec["Labels"] = json!({});
-    }
-    let is_address = ["https://", "http://"]
-        .iter()
-        .any(|start| address.starts_with(start));
-    match spec["Labels"].as_object_mut() {
-        Some(labels) if address.is_empty() => drop(labels.remove(WEBHOOK_LABEL)),
-        Some(labels) if is_address => drop(labels.insert(WEBHOOK_LABEL.to_owned(), address.into())),
-        _ => {
-            return Err(refused(
-                "webhook",
-                address,
-                "must be a URL that begins with https:// or http://",
-            ));
         }
     }
     Ok(())

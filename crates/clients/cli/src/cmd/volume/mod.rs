@@ -5,11 +5,13 @@ mod cluster;
 
 use serde_json::{Value, json};
 use skep_client::{escape, url};
+use skep_objects::SNAPSHOT_LABEL;
 
 pub(super) use self::backup::COMMANDS as BACKUP_COMMANDS;
 use self::cluster::{cluster_spec, cluster_status};
 use super::listing::{self, Listing};
 use super::objects::{TemplateRules, label_text, text};
+use crate::cmd::label_warnings;
 use crate::context::Context;
 use crate::error::CliError;
 use crate::grammar::{Arity, Command, Matches, command};
@@ -117,6 +119,7 @@ async fn create(context: &Context, matches: &Matches) -> Result<(), CliError> {
         body["ClusterVolumeSpec"] = spec;
     }
     let answer = context.client.post("/volumes/create", &body).await?;
+    label_warnings::print(context, &answer);
     println!("{}", text(&answer, "/Name"));
     Ok(())
 }
@@ -233,10 +236,10 @@ async fn update(context: &Context, matches: &Matches) -> Result<(), CliError> {
         // A snapshot is a label that the managers' driver follows.
         let mut labels = volume["Labels"].as_object().cloned().unwrap_or_default();
         for name in matches.list("snapshot-rm") {
-            labels.shift_remove(&format!("skep.snapshot.{name}"));
+            labels.shift_remove(&format!("{SNAPSHOT_LABEL}{name}"));
         }
         for name in matches.list("snapshot") {
-            labels.insert(format!("skep.snapshot.{name}"), "".into());
+            labels.insert(format!("{SNAPSHOT_LABEL}{name}"), "".into());
         }
         body["Labels"] = Value::Object(labels);
     }

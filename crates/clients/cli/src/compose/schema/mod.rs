@@ -2,12 +2,12 @@
 
 use serde_json::Value;
 use skep_objects::encoding;
+use skep_objects::similar_word::nearest;
 
 pub(super) use self::key_versions::minor;
 use self::key_versions::{SectionRules, too_new_error};
 use self::value::check_value;
 use super::dialect::Dialect;
-use super::similar_word::nearest;
 use crate::error::CliError;
 
 mod compose;

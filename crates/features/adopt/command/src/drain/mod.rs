@@ -12,6 +12,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::Value;
 use skep_client::Endpoint;
+use skep_objects::ADOPT_DRAINED_LABEL as LABEL;
 
 use self::colocated::colocated;
 use self::decision::{Leaving, short, short_but_for};
@@ -21,8 +22,6 @@ use crate::host::Api;
 
 pub(crate) use self::decision::each;
 
-/// Marks a node that was drained or paused for its migration.
-const LABEL: &str = "skep.adopt.drained";
 /// How long tasks may take to start elsewhere, or a node to return, before the command stops.
 const WAIT_TIMEOUT: Duration = Duration::from_secs(300);
 /// The same for tasks that may have no way to run elsewhere, such as an image that only this host has.
