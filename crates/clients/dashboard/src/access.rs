@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use http::HeaderMap;
 
-use crate::identity::Visitor;
+use crate::identity::Identity;
 use crate::keys::LinkKeys;
 use crate::roles::Role;
 use crate::team::Team;
@@ -19,11 +19,11 @@ pub enum Access {
 
 impl Access {
     /// The user whose session the request carries.
-    pub(crate) async fn identity(&self, headers: &HeaderMap) -> Option<Visitor> {
+    pub(crate) async fn identity(&self, headers: &HeaderMap) -> Option<Identity> {
         match self {
-            Self::Link(keys) => keys.is_known(headers).then(|| Visitor {
+            Self::Link(keys) => keys.is_known(headers).then(|| Identity {
                 name: String::new(),
-                role: Role::Administers,
+                role: Role::Admin,
             }),
             Self::Team(team) => team.identity(headers).await,
         }

@@ -10,9 +10,9 @@ use skep_client::Client;
 use crate::access::Access;
 use crate::audit::Audit;
 use crate::client_address::TrustedProxies;
-use crate::identity::Visitor;
+use crate::identity::Identity;
 use crate::keys::LinkKeys;
-use crate::login::SignIn;
+use crate::login::Login;
 use crate::newest_images::NewestImages;
 use crate::roles::Role;
 use crate::stack::CallerConfig;
@@ -29,7 +29,7 @@ pub struct Dashboard(pub(crate) Arc<State>);
 pub(crate) struct State {
     pub(crate) client: Client,
     pub(crate) access: Access,
-    pub(crate) login: SignIn,
+    pub(crate) login: Login,
     pub(crate) config: CallerConfig,
     pub(crate) audit: Option<Audit>,
     pub(crate) proxies: TrustedProxies,
@@ -41,7 +41,7 @@ pub(crate) struct State {
 pub(crate) struct Session {
     pub(crate) dashboard: Dashboard,
     pub(crate) headers: HeaderMap,
-    pub(crate) identity: Visitor,
+    pub(crate) identity: Identity,
     /// The role required to continue. With `None`, any change of the user ends it, which notifies the page.
     pub(crate) needed: Option<Role>,
 }
@@ -72,7 +72,7 @@ impl Dashboard {
         Self(Arc::new(State {
             client,
             access: Access::Link(keys),
-            login: SignIn::default(),
+            login: Login::default(),
             config: Some(config),
             audit: None,
             proxies: TrustedProxies::default(),
@@ -83,7 +83,7 @@ impl Dashboard {
     /// The page of a team on a manager.
     pub fn of_team(
         team: Arc<Team>,
-        login: SignIn,
+        login: Login,
         audit: Option<Audit>,
         proxies: TrustedProxies,
     ) -> Self {

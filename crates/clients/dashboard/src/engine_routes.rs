@@ -161,9 +161,9 @@ pub(crate) const OTHER_NODE: &str = "* nodes/*/engine/**";
 pub(crate) fn all() -> impl Iterator<Item = (&'static str, Option<Role>)> {
     let lists = [
         (FORBIDDEN, None),
-        (ADMINISTRATOR, Some(Role::Administers)),
-        (OPERATOR, Some(Role::Operates)),
-        (VIEWER, Some(Role::Looks)),
+        (ADMINISTRATOR, Some(Role::Admin)),
+        (OPERATOR, Some(Role::Operator)),
+        (VIEWER, Some(Role::Viewer)),
     ];
     let routes =
         |(routes, role): (&'static [&str], _)| routes.iter().map(move |route| (*route, role));
@@ -186,7 +186,7 @@ impl EngineRoute {
         let mut route = Self { name, role: role? };
         // The other node may run a version that shows the dashboard's users among its configs.
         if is_remote && matches!(route.kind(), "configs" | "secrets") {
-            route.role = Role::Administers;
+            route.role = Role::Admin;
         }
         Some(route)
     }
@@ -211,32 +211,32 @@ impl EngineRoute {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::roles::Role::{Administers, Looks, Operates};
+    use crate::roles::Role::{Admin, Operator, Viewer};
 
     #[test]
     fn each_role_may_do_what_its_name_says() {
         for (method, path, role) in [
-            (Method::GET, "services", Some(Looks)),
-            (Method::GET, "services/web/logs", Some(Looks)),
-            (Method::GET, "containers/c/json", Some(Looks)),
-            (Method::GET, "containers/c/archive", Some(Operates)),
-            (Method::GET, "containers/c/json/archive", Some(Operates)),
-            (Method::GET, "containers/c/attach/ws", Some(Operates)),
-            (Method::GET, "images/a/b:1/json", Some(Looks)),
-            (Method::GET, "images/x/get", Some(Administers)),
-            (Method::GET, "images/x/json/get", Some(Administers)),
-            (Method::GET, "swarm", Some(Administers)),
-            (Method::GET, "swarm/unlockkey", Some(Administers)),
-            (Method::POST, "swarm/backup", Some(Administers)),
-            (Method::POST, "services/web/update", Some(Operates)),
-            (Method::POST, "nodes/n/update", Some(Administers)),
-            (Method::DELETE, "nodes/n", Some(Administers)),
-            (Method::POST, "swarm/leave", Some(Administers)),
-            (Method::POST, "system/dump", Some(Administers)),
-            (Method::DELETE, "volumes/v", Some(Operates)),
-            (Method::POST, "//services//create", Some(Operates)),
-            (Method::GET, "nodes/n/engine/containers/json", Some(Looks)),
-            (Method::GET, "nodes/n/engine/%63onfigs", Some(Administers)),
+            (Method::GET, "services", Some(Viewer)),
+            (Method::GET, "services/web/logs", Some(Viewer)),
+            (Method::GET, "containers/c/json", Some(Viewer)),
+            (Method::GET, "containers/c/archive", Some(Operator)),
+            (Method::GET, "containers/c/json/archive", Some(Operator)),
+            (Method::GET, "containers/c/attach/ws", Some(Operator)),
+            (Method::GET, "images/a/b:1/json", Some(Viewer)),
+            (Method::GET, "images/x/get", Some(Admin)),
+            (Method::GET, "images/x/json/get", Some(Admin)),
+            (Method::GET, "swarm", Some(Admin)),
+            (Method::GET, "swarm/unlockkey", Some(Admin)),
+            (Method::POST, "swarm/backup", Some(Admin)),
+            (Method::POST, "services/web/update", Some(Operator)),
+            (Method::POST, "nodes/n/update", Some(Admin)),
+            (Method::DELETE, "nodes/n", Some(Admin)),
+            (Method::POST, "swarm/leave", Some(Admin)),
+            (Method::POST, "system/dump", Some(Admin)),
+            (Method::DELETE, "volumes/v", Some(Operator)),
+            (Method::POST, "//services//create", Some(Operator)),
+            (Method::GET, "nodes/n/engine/containers/json", Some(Viewer)),
+            (Method::GET, "nodes/n/engine/%63onfigs", Some(Admin)),
             (Method::GET, "nodes/n/engine/nodes/m/engine/configs", None),
             (Method::GET, "nodes/n/engine/v1.43/configs", None),
             (Method::GET, "nodes/n/engine/dashboard/configs", None),

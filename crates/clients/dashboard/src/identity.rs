@@ -5,7 +5,7 @@ use http::{HeaderMap, header};
 use crate::roles::Role;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Visitor {
+pub struct Identity {
     /// The user name. Empty for the user of a one-time link.
     pub name: String,
     pub role: Role,

@@ -14,7 +14,7 @@ use crate::team::Team;
 use crate::users::User;
 
 #[derive(Debug, thiserror::Error)]
-pub enum SignInError {
+pub enum LoginError {
     #[error("too many failed logins: try again in {} minutes", .0.as_secs() / 60 + 1)]
     TooManyTries(Duration),
     #[error("invalid user name or password")]
@@ -25,7 +25,7 @@ pub enum SignInError {
 }
 
 #[derive(Debug)]
-pub struct SignIn {
+pub struct Login {
     pub(crate) failed_passwords: FailedPasswords,
     /// Limits concurrent hashing, which takes a lot of memory.
     pub(crate) hashing: Semaphore,
@@ -34,13 +34,13 @@ pub struct SignIn {
     pub(crate) is_secure: bool,
 }
 
-impl Default for SignIn {
+impl Default for Login {
     fn default() -> Self {
         Self::new(None, false)
     }
 }
 
-impl SignIn {
+impl Login {
     /// With an OpenID provider or without, over HTTPS or not.
     pub fn new(provider: Option<Provider>, is_secure: bool) -> Self {
         Self {
@@ -73,14 +73,14 @@ impl SignIn {
         from: IpAddr,
         name: &str,
         password: String,
-    ) -> Result<User, SignInError> {
+    ) -> Result<User, LoginError> {
         if let Some(wait) = self.failed_passwords.wait(from, name, Instant::now()) {
-            return Err(SignInError::TooManyTries(wait));
+            return Err(LoginError::TooManyTries(wait));
         }
         // Counted before the check, so that concurrent attempts count too.
         self.failed_passwords
             .record_failure(from, name, Instant::now());
-        let users = team.people().await.map_err(SignInError::Managers)?;
+        let users = team.users().await.map_err(LoginError::Managers)?;
         let mut users = users.into_iter();
         let user = users.find(|user| user.name.to_lowercase() == name);
         if self.is_password_of(user.as_ref(), password).await
@@ -89,7 +89,7 @@ impl SignIn {
             self.failed_passwords.forget(from, name);
             return Ok(user);
         }
-        Err(SignInError::WrongPassword)
+        Err(LoginError::WrongPassword)
     }
 
     /// Takes the same time for an unknown user.

@@ -16,19 +16,19 @@ use tokio::signal::unix::{SignalKind, signal};
 use crate::dashboard::Dashboard;
 use crate::keys::LinkKeys;
 
-/// Programs that open a page in the browser.
+/// ApiAuth that open a page in the browser.
 const OPENERS: [&str; 3] = ["xdg-open", "wslview", "open"];
 
 /// A single-user dashboard on a loopback address.
 #[derive(Debug)]
-pub struct OwnPage {
+pub struct LocalDashboard {
     listener: TcpListener,
     port: u16,
     keys: Arc<LinkKeys>,
     dashboard: Dashboard,
 }
 
-impl OwnPage {
+impl LocalDashboard {
     /// Binds a port, or a free one for 0. `config` is the user's configuration directory.
     pub async fn bind(client: Client, config: PathBuf, port: u16) -> std::io::Result<Self> {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, port)).await?;
@@ -73,7 +73,7 @@ pub(crate) async fn run(context: &Context, matches: &Matches) -> Result<(), CliE
             .parse()
             .map_err(|_| CliError::bad_flag(port, "-p, --port", "invalid port number"))?,
     };
-    let page = OwnPage::bind(context.client.another(), context.config_dir.clone(), port)
+    let page = LocalDashboard::bind(context.client.another(), context.config_dir.clone(), port)
         .await
         .map_err(|error| CliError::new(format!("listen on 127.0.0.1:{port}: {error}")))?;
     let first = page.link();

@@ -5,14 +5,14 @@ use std::net::IpAddr;
 use http::StatusCode;
 
 use crate::dashboard::Dashboard;
-use crate::identity::Visitor;
+use crate::identity::Identity;
 use crate::responses::Refusal;
 use crate::roles::Role;
 
 pub(crate) struct PageRequest {
     pub(crate) dashboard: Dashboard,
     pub(crate) from: IpAddr,
-    pub(crate) identity: Visitor,
+    pub(crate) identity: Identity,
 }
 
 impl PageRequest {

@@ -13,9 +13,9 @@ use parking_lot::Mutex;
 use ring::hmac;
 
 use crate::api_keys;
-use crate::identity::Visitor;
+use crate::identity::Identity;
 use crate::keys::random_key;
-use crate::login::{SignIn, SignInError};
+use crate::login::{Login, LoginError};
 use crate::team::Team;
 use crate::users::User;
 
@@ -25,19 +25,19 @@ const MAX_KNOWN: usize = 1000;
 
 /// Authenticates requests by their `Authorization` header.
 #[derive(Debug)]
-pub struct Programs {
+pub struct ApiAuth {
     team: Arc<Team>,
-    login: SignIn,
+    login: Login,
     /// The key for the cache of verified passwords. It lasts as long as the process.
     key: hmac::Key,
     known: Mutex<HashMap<Vec<u8>, Instant>>,
 }
 
-impl Programs {
+impl ApiAuth {
     pub fn new(team: Arc<Team>) -> Self {
         Self {
             team,
-            login: SignIn::default(),
+            login: Login::default(),
             key: hmac::Key::new(hmac::HMAC_SHA256, random_key().as_bytes()),
             known: Mutex::default(),
         }
@@ -47,34 +47,34 @@ impl Programs {
     ///
     /// # Errors
     /// The credentials are wrong, or could not be checked.
-    pub async fn visitor(
+    pub async fn authenticate(
         &self,
         headers: &HeaderMap,
         from: IpAddr,
-    ) -> Result<Option<Visitor>, SignInError> {
+    ) -> Result<Option<Identity>, LoginError> {
         let Some((name, password)) = basic(headers) else {
             if !headers.contains_key(header::AUTHORIZATION) {
                 return Ok(None);
             }
             let identity = self.team.identity(headers).await;
-            return identity.map(Some).ok_or(SignInError::WrongPassword);
+            return identity.map(Some).ok_or(LoginError::WrongPassword);
         };
         if api_keys::is_key(&password) {
             let bearer = HeaderValue::from_str(&format!("Bearer {password}"));
-            let bearer = bearer.map_err(|_| SignInError::WrongPassword)?;
+            let bearer = bearer.map_err(|_| LoginError::WrongPassword)?;
             let headers = HeaderMap::from_iter([(header::AUTHORIZATION, bearer)]);
             let identity = self.team.identity(&headers).await;
-            return identity.map(Some).ok_or(SignInError::WrongPassword);
+            return identity.map(Some).ok_or(LoginError::WrongPassword);
         }
         let name = name.trim().to_lowercase();
         let user = self.user(from, &name, password).await?;
-        Ok(Some(Visitor {
+        Ok(Some(Identity {
             name: user.name,
             role: user.role,
         }))
     }
 
-    async fn user(&self, from: IpAddr, name: &str, password: String) -> Result<User, SignInError> {
+    async fn user(&self, from: IpAddr, name: &str, password: String) -> Result<User, LoginError> {
         if let Some(user) = self.team.user(name).await
             && self.is_known(&self.mark(&user, &password))
         {

@@ -13,14 +13,14 @@ use serde::{Deserialize, Serialize};
 pub enum Role {
     /// Has read-only access to everything except keys and files.
     #[serde(rename = "looks", alias = "viewer")]
-    Looks,
+    Viewer,
     /// Manages services, stacks, containers and their resources. As with Docker, running a container gives full
     /// control of its host.
     #[serde(rename = "operates", alias = "operator")]
-    Operates,
+    Operator,
     /// Has full access, including nodes, swarm settings and users.
     #[serde(rename = "administers", alias = "admin")]
-    Administers,
+    Admin,
 }
 
 impl FromStr for Role {
@@ -28,9 +28,9 @@ impl FromStr for Role {
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         match text {
-            "viewer" | "looks" => Ok(Self::Looks),
-            "operator" | "operates" => Ok(Self::Operates),
-            "admin" | "administers" => Ok(Self::Administers),
+            "viewer" | "looks" => Ok(Self::Viewer),
+            "operator" | "operates" => Ok(Self::Operator),
+            "admin" | "administers" => Ok(Self::Admin),
             other => Err(format!(
                 "invalid role {other:?}: must be viewer, operator or admin"
             )),
@@ -42,9 +42,9 @@ impl FromStr for Role {
 impl fmt::Display for Role {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Self::Looks => "viewer",
-            Self::Operates => "operator",
-            Self::Administers => "admin",
+            Self::Viewer => "viewer",
+            Self::Operator => "operator",
+            Self::Admin => "admin",
         })
     }
 }
@@ -59,7 +59,7 @@ pub(crate) fn engine_path(path: &str) -> &str {
 
 #[cfg(test)]
 mod tests {
-    use super::Role::{Administers, Looks, Operates};
+    use super::Role::{Admin, Operator, Viewer};
     use super::*;
 
     #[test]
@@ -77,19 +77,19 @@ mod tests {
 
     #[test]
     fn roles_have_names() {
-        for role in [Looks, Operates, Administers] {
+        for role in [Viewer, Operator, Admin] {
             assert_eq!(role.to_string().parse(), Ok(role));
         }
-        assert!(Looks < Operates && Operates < Administers);
+        assert!(Viewer < Operator && Operator < Admin);
         assert!("root".parse::<Role>().is_err());
     }
 
     #[test]
     fn both_spellings_are_accepted_and_the_released_one_is_stored() {
         for (role, shown, stored) in [
-            (Looks, "viewer", "looks"),
-            (Operates, "operator", "operates"),
-            (Administers, "admin", "administers"),
+            (Viewer, "viewer", "looks"),
+            (Operator, "operator", "operates"),
+            (Admin, "admin", "administers"),
         ] {
             assert_eq!(role.to_string(), shown);
             assert_eq!(serde_json::json!(role), stored);

@@ -65,19 +65,19 @@ pub(crate) struct PageRoute(pub(crate) &'static str, Role, Handler);
 
 /// The only way to a handler. Below `api` and `stream`, the route of the engine needs a role of its own.
 pub(crate) const PAGE_ROUTES: &[PageRoute] = &[
-    PageRoute("* api/**", Role::Looks, Handler::Engine),
-    PageRoute("GET stream/**", Role::Looks, Handler::Stream),
-    PageRoute("GET overview", Role::Looks, Handler::Overview),
-    PageRoute("GET newest/**", Role::Looks, Handler::Newest),
-    PageRoute("POST stack/check", Role::Looks, Handler::CheckStack),
-    PageRoute("POST stack/plan", Role::Looks, Handler::PlanStack),
-    PageRoute("POST stack/deploy", Role::Operates, Handler::DeployStack),
-    PageRoute("POST stack/remove", Role::Operates, Handler::RemoveStack),
-    PageRoute("GET terminal", Role::Operates, Handler::Terminal),
-    PageRoute("GET people", Role::Administers, Handler::Users),
-    PageRoute("POST people", Role::Administers, Handler::Users),
-    PageRoute("DELETE people", Role::Administers, Handler::Users),
-    PageRoute("GET audit", Role::Administers, Handler::Audit),
+    PageRoute("* api/**", Role::Viewer, Handler::Engine),
+    PageRoute("GET stream/**", Role::Viewer, Handler::Stream),
+    PageRoute("GET overview", Role::Viewer, Handler::Overview),
+    PageRoute("GET newest/**", Role::Viewer, Handler::Newest),
+    PageRoute("POST stack/check", Role::Viewer, Handler::CheckStack),
+    PageRoute("POST stack/plan", Role::Viewer, Handler::PlanStack),
+    PageRoute("POST stack/deploy", Role::Operator, Handler::DeployStack),
+    PageRoute("POST stack/remove", Role::Operator, Handler::RemoveStack),
+    PageRoute("GET terminal", Role::Operator, Handler::Terminal),
+    PageRoute("GET people", Role::Admin, Handler::Users),
+    PageRoute("POST people", Role::Admin, Handler::Users),
+    PageRoute("DELETE people", Role::Admin, Handler::Users),
+    PageRoute("GET audit", Role::Admin, Handler::Audit),
 ];
 
 impl PageRoute {
@@ -122,8 +122,8 @@ impl PageRequest {
             config,
             ..
         } = &*self.dashboard.0;
-        if self.identity.role < Role::Operates && !is_used(client, image).await {
-            self.require(Role::Operates, &format!("the registry of {image}"))?;
+        if self.identity.role < Role::Operator && !is_used(client, image).await {
+            self.require(Role::Operator, &format!("the registry of {image}"))?;
         }
         let digest = newest.digest(config, client, image).await;
         Ok(data(
@@ -157,7 +157,7 @@ impl PageRequest {
     fn filter(&self, route: &EngineRoute) -> Option<fn(&mut Value)> {
         match route.name {
             "GET configs" => Some(remove_own_configs),
-            "GET info" if self.identity.role < Role::Administers => Some(info::remove_credentials),
+            "GET info" if self.identity.role < Role::Admin => Some(info::remove_credentials),
             _ => None,
         }
     }
@@ -195,7 +195,7 @@ impl PageRequest {
             return Ok(forward::forward(client, &target, request).await);
         }
         if is_credentials(&before) {
-            self.require(Role::Administers, CREDENTIALS)?;
+            self.require(Role::Admin, CREDENTIALS)?;
         }
         let (request, sent) = self.inspect_spec(&route, parts, content).await?;
         let query = target.split_once('?').map_or("", |(_, query)| query);
@@ -221,10 +221,10 @@ impl PageRequest {
         }
         let spec: Value = body(Request::new(content)).await?;
         if route.kind() == "configs" && is_own_spec(&spec) {
-            self.require(Role::Administers, USERS)?;
+            self.require(Role::Admin, USERS)?;
         }
         if route.kind() == "secrets" && is_credentials_spec(&spec) {
-            self.require(Role::Administers, CREDENTIALS)?;
+            self.require(Role::Admin, CREDENTIALS)?;
         }
         let text = spec.to_string();
         parts.headers.remove(header::TRANSFER_ENCODING);
@@ -239,7 +239,7 @@ impl PageRequest {
         let (route, target) = self.allowed(path, &parts)?;
         // A stream passes the answer on unchanged.
         if route.kind() == "configs" || self.filter(&route).is_some() {
-            self.require(Role::Administers, &format!("a stream of {path}"))?;
+            self.require(Role::Admin, &format!("a stream of {path}"))?;
         }
         let upgrade = upgrade(&mut parts).await?;
         let session = self.session(&parts, None);
@@ -255,18 +255,16 @@ impl PageRequest {
             .0;
         let upgrade = upgrade(&mut parts).await?;
         self.audit(&asked.audit_event(&self.dashboard.0.client).await, DONE);
-        let session = self.session(&parts, Some(Role::Operates));
+        let session = self.session(&parts, Some(Role::Operator));
         let client = self.dashboard.0.client.another();
         Ok(upgrade.on_upgrade(move |socket| terminal::run(client, asked, socket, session)))
     }
 
     async fn deploy_stack(self, stack: StackRequest) -> RouteResult {
         let State { client, config, .. } = &*self.dashboard.0;
-        if self.identity.role < Role::Administers {
+        if self.identity.role < Role::Admin {
             match stack::deploy_needs_administrator(client, &stack, config).await {
-                Ok(true) => {
-                    self.require(Role::Administers, &format!("{USERS} or {CREDENTIALS}"))?
-                }
+                Ok(true) => self.require(Role::Admin, &format!("{USERS} or {CREDENTIALS}"))?,
                 Ok(false) => {}
                 Err(error) => return Ok(stack::failed_deployment(&error)),
             }
@@ -278,7 +276,7 @@ impl PageRequest {
     async fn remove_stack(self, stack: StackRequest) -> RouteResult {
         let State { client, config, .. } = &*self.dashboard.0;
         match registries::belong_to_stack(client, &stack.name, &[]).await {
-            Ok(true) => self.require(Role::Administers, CREDENTIALS)?,
+            Ok(true) => self.require(Role::Admin, CREDENTIALS)?,
             Ok(false) => {}
             Err(error) => return Ok(responses::failure(&error)),
         }

@@ -13,7 +13,7 @@ use skep_client::CliError;
 use crate::access::Access;
 use crate::dashboard::Dashboard;
 use crate::identity::cookie;
-use crate::login::{SignIn, SignInError};
+use crate::login::{Login, LoginError};
 use crate::responses::{self, body, data};
 use crate::team::{SESSION_COOKIE, SESSION_LIFETIME, Team};
 use crate::users::User;
@@ -59,7 +59,7 @@ async fn session_info(dashboard: &Dashboard, request: &Parts) -> Response {
         None => StatusCode::UNAUTHORIZED,
     };
     let has_users = match &dashboard.0.access {
-        Access::Team(team) => team.people().await.map_or(true, |users| !users.is_empty()),
+        Access::Team(team) => team.users().await.map_or(true, |users| !users.is_empty()),
         Access::Link(_) => true,
     };
     let said = json!({
@@ -87,13 +87,13 @@ async fn log_in_with_password(
         Err(error) => {
             dashboard.audit(&name, from, "tried to log in", &error.to_string());
             return match error {
-                SignInError::TooManyTries(_) => {
+                LoginError::TooManyTries(_) => {
                     responses::refusal(StatusCode::TOO_MANY_REQUESTS, &error.to_string())
                 }
-                SignInError::WrongPassword => {
+                LoginError::WrongPassword => {
                     responses::refusal(StatusCode::UNAUTHORIZED, &error.to_string())
                 }
-                SignInError::Managers(error) => responses::failure(&error),
+                LoginError::Managers(error) => responses::failure(&error),
             };
         }
     };
@@ -139,7 +139,7 @@ async fn begin_at_provider(dashboard: &Dashboard, request: &Parts) -> Response {
 }
 
 /// Where the provider sends the browser back to.
-fn return_address(login: &SignIn, request: &Parts) -> String {
+fn return_address(login: &Login, request: &Parts) -> String {
     let scheme = if login.is_secure { "https" } else { "http" };
     let host = request.headers.get(header::HOST);
     let host = host.and_then(|host| host.to_str().ok()).unwrap_or_default();

@@ -17,7 +17,7 @@ use skep_client::{CliError, Client, filters};
 use tokio::sync::watch;
 
 use crate::api_keys;
-use crate::identity::{Visitor, bearer, cookie};
+use crate::identity::{Identity, bearer, cookie};
 use crate::keys::random_key;
 use crate::users::{self, NAME_PREFIX, RECORD_LABEL, User, unix_seconds};
 
@@ -87,7 +87,7 @@ impl Team {
     }
 
     /// All users, cached for two seconds. Without quorum the cached list is used, since it cannot have changed.
-    pub async fn people(&self) -> Result<Vec<User>, CliError> {
+    pub async fn users(&self) -> Result<Vec<User>, CliError> {
         if let Some(known) = &*self.known.lock()
             && known
                 .asked
@@ -119,7 +119,7 @@ impl Team {
     }
 
     pub(crate) async fn user(&self, name: &str) -> Option<User> {
-        let users = self.people().await.ok()?;
+        let users = self.users().await.ok()?;
         users
             .into_iter()
             .find(|user| user.name.eq_ignore_ascii_case(name))
@@ -165,14 +165,14 @@ impl Team {
     }
 
     /// The user whose session cookie or API key a request carries.
-    pub(crate) async fn identity(&self, headers: &HeaderMap) -> Option<Visitor> {
+    pub(crate) async fn identity(&self, headers: &HeaderMap) -> Option<Identity> {
         if let Some(key) = bearer(headers) {
             let hash = api_keys::hash(key);
-            let users = self.people().await.ok()?;
+            let users = self.users().await.ok()?;
             let machine = users
                 .into_iter()
                 .find(|user| user.key.as_ref() == Some(&hash))?;
-            return Some(Visitor {
+            return Some(Identity {
                 name: machine.name,
                 role: machine.role,
             });
@@ -184,7 +184,7 @@ impl Team {
         let key = self.key().await.ok()?;
         let tag = URL_SAFE_NO_PAD.decode(tag).ok()?;
         hmac::verify(&key, &signed(claim, &user), &tag).ok()?;
-        (said.until > unix_seconds()).then_some(Visitor {
+        (said.until > unix_seconds()).then_some(Identity {
             name: user.name,
             role: user.role,
         })
@@ -208,7 +208,7 @@ mod tests {
         *team.key.lock() = Some(hmac::Key::new(hmac::HMAC_SHA256, b"key"));
         let user = |password: &str| User {
             name: "Ann".into(),
-            role: Role::Operates,
+            role: Role::Operator,
             password: Some(password.into()),
             key: None,
         };
@@ -228,7 +228,7 @@ mod tests {
         let identity = team.identity(&headers).await.unwrap();
         assert_eq!(
             (identity.name.as_str(), identity.role),
-            ("Ann", Role::Operates)
+            ("Ann", Role::Operator)
         );
         know(user("two"));
         assert_eq!(team.identity(&headers).await, None);
@@ -245,7 +245,7 @@ mod tests {
         let key = api_keys::create();
         know(User {
             name: "ci".into(),
-            role: Role::Operates,
+            role: Role::Operator,
             password: None,
             key: Some(api_keys::hash(&key)),
         });

@@ -104,14 +104,14 @@ async fn change(page_request: &PageRequest, asked: Change) -> Result<Value, CliE
         let key = asked.is_machine.then(api_keys::create);
         let user = User {
             name: asked.name.trim().to_owned(),
-            role: asked.role.unwrap_or(Role::Looks),
+            role: asked.role.unwrap_or(Role::Viewer),
             password,
             key: key.as_deref().map(api_keys::hash),
         };
         users::add(client, &user).await?;
         return Ok(json!({ "key": key }));
     }
-    if asked.role.is_some_and(|role| role < Role::Administers) {
+    if asked.role.is_some_and(|role| role < Role::Admin) {
         keep_an_administrator(page_request, &asked.name).await?;
     }
     users::change(client, &asked.name, |user| {
@@ -145,7 +145,7 @@ async fn keep_an_administrator(page_request: &PageRequest, name: &str) -> Result
 fn is_last_administrator(users: &[User], name: &str) -> bool {
     let mut administrators = users
         .iter()
-        .filter(|user| user.role == Role::Administers && user.key.is_none())
+        .filter(|user| user.role == Role::Admin && user.key.is_none())
         .map(|user| user.name.eq_ignore_ascii_case(name));
     administrators.next() == Some(true) && administrators.next().is_none()
 }
@@ -163,13 +163,13 @@ mod tests {
             key: key.map(str::to_owned),
         };
         let mut users = vec![
-            user("Ann", Role::Administers, None),
-            user("bob", Role::Operates, None),
-            user("ci", Role::Administers, Some("x")),
+            user("Ann", Role::Admin, None),
+            user("bob", Role::Operator, None),
+            user("ci", Role::Admin, Some("x")),
         ];
         assert!(is_last_administrator(&users, "ann"));
         assert!(!is_last_administrator(&users, "bob"));
-        users.push(user("eve", Role::Administers, None));
+        users.push(user("eve", Role::Admin, None));
         assert!(!is_last_administrator(&users, "ann"));
     }
 }

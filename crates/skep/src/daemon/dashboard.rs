@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use skep_dashboard::oidc::{OidcError, Provider};
-use skep_dashboard::{AUDIT_FILE, Audit, Dashboard, SignIn, Team, TrustedProxies};
+use skep_dashboard::{AUDIT_FILE, Audit, Dashboard, Login, Team, TrustedProxies};
 use skep_image::Proxies;
 use skep_node::SwarmNode;
 use tokio::net::TcpListener;
@@ -63,7 +63,7 @@ pub async fn spawn(
         .map_err(|error| DashboardError::File(path.display().to_string(), error))?;
     let client = server::client(api);
     let team = Arc::new(Team::new(client));
-    let sign_in = SignIn::new(provider, !matches!(security, Security::None));
+    let sign_in = Login::new(provider, !matches!(security, Security::None));
     let proxies = TrustedProxies::new(settings.proxies);
     let dashboard = Dashboard::of_team(team.clone(), sign_in, Some(audit), proxies);
     let api = api.clone();
@@ -135,7 +135,7 @@ async fn await_manager_and_users(api: &Api, team: &Team, address: SocketAddr) {
     let mut is_told = false;
     loop {
         if api.manager().is_ok() {
-            if address.ip().is_loopback() || team.people().await.is_ok_and(|all| !all.is_empty()) {
+            if address.ip().is_loopback() || team.users().await.is_ok_and(|all| !all.is_empty()) {
                 return;
             }
             if !is_told {

@@ -13,7 +13,7 @@ use hyper::body::Incoming;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use skep_dashboard::roles::Role;
-use skep_dashboard::{Programs, SignInError, Team, Visitor};
+use skep_dashboard::{ApiAuth, Identity, LoginError, Team};
 use skep_distribution::{RegistryReplicas, SwarmTags};
 use skep_node::SwarmNode;
 use skep_objects::reference::Reference;
@@ -44,7 +44,7 @@ pub enum OwnRegistryError {
 struct Service {
     node: SwarmNode,
     registry: Registry,
-    programs: Programs,
+    auth: ApiAuth,
     copies: RegistryReplicas,
 }
 
@@ -79,7 +79,7 @@ pub async fn spawn(
     let service = Arc::new(Service {
         node: node.clone(),
         registry: Registry::of_swarm(api.images().clone(), tags.clone()),
-        programs: Programs::new(team.clone()),
+        auth: ApiAuth::new(team.clone()),
         copies,
     });
     let (api, node) = (api.clone(), node.clone());
@@ -155,17 +155,17 @@ impl Service {
 
     async fn answer(&self, request: Request<Incoming>, client: &https::Client) -> Response {
         let from = client.address;
-        let visitor = match self.programs.visitor(request.headers(), from).await {
-            Ok(Some(visitor)) => Some(visitor),
+        let identity = match self.auth.authenticate(request.headers(), from).await {
+            Ok(Some(identity)) => Some(identity),
             // A node of the swarm needs no password to read.
             Ok(None) if self.is_of_swarm(client) => None,
             Ok(None) => return unauthorized("sign in first").response(),
-            Err(SignInError::Managers(error)) => {
+            Err(LoginError::Managers(error)) => {
                 return RegistryError::new(ErrorCode::Unknown, error.message)
                     .with_status(StatusCode::SERVICE_UNAVAILABLE)
                     .response();
             }
-            Err(error @ SignInError::TooManyTries(_)) => {
+            Err(error @ LoginError::TooManyTries(_)) => {
                 return RegistryError::new(ErrorCode::TooManyRequests, error.to_string())
                     .response();
             }
@@ -182,13 +182,13 @@ impl Service {
         let request = Request::from_parts(head, body);
         let response = self
             .registry
-            .answer(request, &Rights(visitor.as_ref()))
+            .answer(request, &Rights(identity.as_ref()))
             .await;
         if let Some(change) = change {
             self.copies.wake();
             let status = response.status().as_u16();
-            let person = visitor.map(|visitor| visitor.name).unwrap_or_default();
-            tracing::info!(person, peer = %from, what = change, http.status = status, "registry was changed");
+            let user = identity.map(|identity| identity.name).unwrap_or_default();
+            tracing::info!(user, peer = %from, what = change, http.status = status, "registry was changed");
         }
         response
     }
@@ -200,19 +200,19 @@ fn unauthorized(why: &str) -> RegistryError {
         .with_header(header::WWW_AUTHENTICATE, "Basic realm=\"skep\"")
 }
 
-/// What a person may do here by their role, or a node of the swarm, which is nobody.
-struct Rights<'a>(Option<&'a Visitor>);
+/// What a user may do here by their role, or a node of the swarm, which is nobody.
+struct Rights<'a>(Option<&'a Identity>);
 
 #[async_trait]
 impl Access for Rights<'_> {
     async fn check(&self, action: Action, _: Option<&Reference>) -> Result<(), RegistryError> {
         let needed = match action {
-            Action::Pull | Action::List => Role::Looks,
-            Action::Push | Action::Delete => Role::Operates,
+            Action::Pull | Action::List => Role::Viewer,
+            Action::Push | Action::Delete => Role::Operator,
         };
-        let Some(Visitor { name, role }) = self.0 else {
+        let Some(Identity { name, role }) = self.0 else {
             return match needed {
-                Role::Looks => Ok(()),
+                Role::Viewer => Ok(()),
                 _ => Err(unauthorized("sign in to push")),
             };
         };

@@ -14,12 +14,12 @@ use parking_lot::Mutex;
 use serde_json::{Value, json};
 use skep_client::{Client, Dialer, Endpoint};
 
-use crate::roles::Role::{self, Administers, Looks, Operates};
+use crate::roles::Role::{self, Admin, Operator, Viewer};
 use crate::routes::PAGE_ROUTES;
 use crate::users::{self, User};
-use crate::{Dashboard, SignIn, Team, TrustedProxies, api_keys, engine_routes};
+use crate::{Dashboard, Login, Team, TrustedProxies, api_keys, engine_routes};
 
-const ROLES: [Role; 3] = [Looks, Operates, Administers];
+const ROLES: [Role; 3] = [Viewer, Operator, Admin];
 
 /// A dashboard with an API key for each role. The key is the name of the role.
 struct Fixture {
@@ -79,8 +79,7 @@ impl Fixture {
             Vec::new(),
         );
         let team = Arc::new(Team::new(client));
-        let dashboard =
-            Dashboard::of_team(team, SignIn::default(), None, TrustedProxies::default());
+        let dashboard = Dashboard::of_team(team, Login::default(), None, TrustedProxies::default());
         Self {
             dashboard,
             received,
@@ -166,7 +165,7 @@ async fn a_request_reaches_the_engine_only_with_its_role_and_in_one_spelling() {
     for (route, needed) in engine_routes::all().chain(unknown) {
         let (method, path) = example(route);
         let is_guarded = path.starts_with("configs") || path.starts_with("secrets");
-        let remote = needed.map(|role| if is_guarded { Administers } else { role });
+        let remote = needed.map(|role| if is_guarded { Admin } else { role });
         for (prefix, path, needed) in [
             ("api", path.clone(), needed),
             ("v1.43", path.clone(), needed),
@@ -199,8 +198,7 @@ async fn a_stream_needs_the_role_of_its_route_and_skips_no_filter() {
         let is_filtered = path == "info" || path.starts_with("configs");
         for sent in spellings(&format!("/stream/{path}")) {
             for role in ROLES {
-                let expected = match needed.map(|role| if is_filtered { Administers } else { role })
-                {
+                let expected = match needed.map(|role| if is_filtered { Admin } else { role }) {
                     None => 404,
                     Some(needed) if role < needed => refusal(route),
                     // The request is allowed, but is no websocket.
@@ -218,18 +216,18 @@ async fn a_stream_needs_the_role_of_its_route_and_skips_no_filter() {
 #[tokio::test]
 async fn every_route_of_the_dashboard_needs_its_role() {
     let expected = [
-        ("GET overview", Looks),
+        ("GET overview", Viewer),
         // Viewers may ask only about the images of services.
-        ("GET newest/**", Operates),
-        ("POST stack/check", Looks),
-        ("POST stack/plan", Looks),
-        ("POST stack/deploy", Operates),
-        ("POST stack/remove", Operates),
-        ("GET terminal", Operates),
-        ("GET people", Administers),
-        ("POST people", Administers),
-        ("DELETE people", Administers),
-        ("GET audit", Administers),
+        ("GET newest/**", Operator),
+        ("POST stack/check", Viewer),
+        ("POST stack/plan", Viewer),
+        ("POST stack/deploy", Operator),
+        ("POST stack/remove", Operator),
+        ("GET terminal", Operator),
+        ("GET people", Admin),
+        ("POST people", Admin),
+        ("DELETE people", Admin),
+        ("GET audit", Admin),
     ];
     let walked = ["* api/**", "GET stream/**"]
         .into_iter()
