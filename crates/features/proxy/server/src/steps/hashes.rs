@@ -2,9 +2,7 @@
 
 use base64::Engine as _;
 use base64::alphabet::BCRYPT;
-use base64::engine::GeneralPurpose;
-use base64::engine::general_purpose::{NO_PAD, STANDARD};
-use blowfish::Blowfish;
+use base64::engine::general_purpose::STANDARD;
 use md5::{Digest as _, Md5};
 use sha1::Sha1;
 
@@ -18,10 +16,7 @@ pub(super) fn fits(password: &str, hash: &str) -> bool {
         let digest = Sha1::digest(password.as_bytes());
         format!("{{SHA}}{}", STANDARD.encode(digest))
     } else {
-        let Some(made) = bcrypt(password, hash) else {
-            return false;
-        };
-        made
+        return verify_bcrypt(password, hash).unwrap_or(false);
     };
     // How long this takes says something about a hash only, and a client cannot choose its own.
     made == hash
@@ -94,45 +89,19 @@ fn crypt_text(digest: &[u8]) -> String {
     text
 }
 
-/// The hash that this password has with the salt and cost of a given one.
-fn bcrypt(password: &str, hash: &str) -> Option<String> {
-    const TEXT: &[u8; 24] = b"OrpheanBeholderScryDoubt";
-    let letters = GeneralPurpose::new(&BCRYPT, NO_PAD);
-    let mut parts = hash.strip_prefix("$2")?.split('$');
-    let (kind, cost, rest) = (parts.next()?, parts.next()?, parts.next()?);
-    let rounds: u32 = cost.parse().ok().filter(|cost| *cost <= MAX_BCRYPT_COST)?;
-    let salt_text = rest.get(..22)?;
-    // The last letter has bits that count for nothing.
-    let lenient = base64::engine::GeneralPurposeConfig::new()
-        .with_encode_padding(false)
-        .with_decode_padding_mode(base64::engine::DecodePaddingMode::RequireNone)
-        .with_decode_allow_trailing_bits(true);
-    let salt = GeneralPurpose::new(&BCRYPT, lenient)
-        .decode(salt_text)
-        .ok()?;
-    let mut key = password.as_bytes().to_vec();
-    key.push(0);
-    key.truncate(72);
-    let mut state = Blowfish::bc_init_state();
-    state.salted_expand_key(&salt, &key);
-    for _ in 0..1_u32 << rounds {
-        state.bc_expand_key(&key);
-        state.bc_expand_key(&salt);
+/// None if the hash is malformed or its cost is too high.
+fn verify_bcrypt(password: &str, hash: &str) -> Option<bool> {
+    let (prefix, rest) = hash.rsplit_once('$')?;
+    let cost: u32 = prefix.rsplit_once('$')?.1.parse().ok()?;
+    if cost > MAX_BCRYPT_COST {
+        return None;
     }
-    let mut out = Vec::with_capacity(TEXT.len());
-    for pair in TEXT.chunks(8) {
-        let word = |from: usize| {
-            let bytes = pair[from..from + 4].iter();
-            bytes.fold(0_u32, |word, byte| word << 8 | u32::from(*byte))
-        };
-        let mut words = [word(0), word(4)];
-        for _ in 0..64 {
-            words = state.bc_encrypt(words);
-        }
-        out.extend(words.iter().flat_map(|word| word.to_be_bytes()));
-    }
-    let text = letters.encode(&out[..23]);
-    Some(format!("$2{kind}${cost}${salt_text}{text}"))
+    // Only two bits of the salt's last letter count. Some generators set the other four, which the crate refuses.
+    let (salt, digest) = (rest.get(..21)?, rest.get(22..)?);
+    let letters = BCRYPT.as_str();
+    let last = letters.find(rest.get(21..22)?)? & 0b11_0000;
+    let hash = format!("{prefix}${salt}{}{digest}", &letters[last..=last]);
+    bcrypt::verify(password, &hash).ok()
 }
 
 #[cfg(test)]
@@ -160,5 +129,23 @@ mod tests {
         for hash in ["", "plain", "$2y$99$abc", "$apr1$", "$2y$05$ä"] {
             assert!(!fits("plain", hash), "{hash}");
         }
+    }
+
+    #[test]
+    fn bcrypt_versions_and_salts_with_unused_bits_are_accepted() {
+        let hash = "$2y$05$HfGp7nG96Ju5tJJeMqQItuImcAdyxzf5qMXF6QopzD.hv5WPppxVe";
+        for (from, to) in [("$2y$", "$2a$"), ("$2y$", "$2b$"), ("QItu", "QItv")] {
+            let hash = hash.replace(from, to);
+            assert!(fits("test", &hash) && !fits("other", &hash), "{hash}");
+        }
+        let too_costly = hash.replace("$05$", "$17$");
+        assert_eq!(verify_bcrypt("test", &too_costly), None);
+    }
+
+    #[test]
+    fn bcrypt_ignores_a_password_after_72_bytes() {
+        let hash = "$2b$04$abcdefghijklmnopqrstuuBzzIgyKkz7xMWYSzkIjUSnxEQFQ0WNe";
+        assert!(fits(&"a".repeat(72), hash) && fits(&"a".repeat(100), hash));
+        assert!(!fits(&"a".repeat(71), hash));
     }
 }
