@@ -1,7 +1,12 @@
 //! The part of MessagePack that members use: maps from names to numbers, truth values and byte strings.
+//!
+//! Nested maps and arrays are refused, and strings borrow from the input, so no length in a message causes an allocation.
+
+use rmp::{Marker, decode, encode};
 
 /// More keys than any message has.
 const MAX_FIELDS: usize = 32;
+const INFALLIBLE: &str = "writing to a Vec cannot fail";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Value<'a> {
@@ -18,11 +23,7 @@ pub(crate) struct Fields<'a>(Vec<(&'a [u8], Value<'a>)>);
 impl<'a> Fields<'a> {
     /// Takes a map off the front of the bytes.
     pub fn read(bytes: &mut &'a [u8]) -> Option<Fields<'a>> {
-        let count = match take(bytes)? {
-            short @ 0x80..=0x8f => usize::from(short & 0x0f),
-            0xde => usize::try_from(number(bytes, 2)?).ok()?,
-            _ => return None,
-        };
+        let count = usize::try_from(decode::read_map_len(bytes).ok()?).ok()?;
         if count > MAX_FIELDS {
             return None;
         }
@@ -59,65 +60,45 @@ impl<'a> Fields<'a> {
     }
 }
 
-fn take(bytes: &mut &[u8]) -> Option<u8> {
-    let (first, rest) = bytes.split_first()?;
-    *bytes = rest;
-    Some(*first)
-}
-
-/// A number of so many bytes, the highest first.
-fn number(bytes: &mut &[u8], length: usize) -> Option<u64> {
-    let (digits, rest) = bytes.split_at_checked(length)?;
-    *bytes = rest;
-    let add = |sum, digit: &u8| (sum << 8) | u64::from(*digit);
-    Some(digits.iter().fold(0, add))
-}
-
 fn value<'a>(bytes: &mut &'a [u8]) -> Option<Value<'a>> {
-    let kind = take(bytes)?;
-    let length = match kind {
-        0x00..=0x7f => return Some(Value::Number(kind.into())),
-        0xc0 => return Some(Value::Nil),
-        0xc2 | 0xc3 => return Some(Value::Bool(kind == 0xc3)),
-        // Signed ones follow the unsigned; members send nothing below zero.
-        0xcc..=0xd3 => {
-            return number(bytes, 1 << (kind & 3)).map(Value::Number);
+    let length = match Marker::from_u8(*bytes.first()?) {
+        Marker::Null => return decode::read_nil(bytes).ok().map(|()| Value::Nil),
+        Marker::True | Marker::False => return decode::read_bool(bytes).ok().map(Value::Bool),
+        Marker::FixStr(_) | Marker::Str8 | Marker::Str16 | Marker::Str32 => {
+            decode::read_str_len(bytes).ok()?
         }
-        0xa0..=0xbf => u64::from(kind & 0x1f),
-        0xc4 | 0xd9 => number(bytes, 1)?,
-        0xc5 | 0xda => number(bytes, 2)?,
-        0xc6 | 0xdb => number(bytes, 4)?,
-        _ => return None,
+        Marker::Bin8 | Marker::Bin16 | Marker::Bin32 => decode::read_bin_len(bytes).ok()?,
+        // Refuses all other types, and negative numbers, which members never send.
+        _ => return decode::read_int(bytes).ok().map(Value::Number),
     };
     let (text, rest) = bytes.split_at_checked(usize::try_from(length).ok()?)?;
     *bytes = rest;
     Some(Value::Bytes(text))
 }
 
-/// Writes a map behind what is there.
+/// Appends a map to `out`.
 pub(crate) fn write(out: &mut Vec<u8>, fields: &[(&str, Value<'_>)]) {
-    let count = u8::try_from(fields.len()).unwrap_or_default();
-    out.push(0x80 | (count & 0x0f));
+    let count = u32::try_from(fields.len()).unwrap_or(u32::MAX);
+    encode::write_map_len(out, count).expect(INFALLIBLE);
     for (name, value) in fields {
         write_bytes(out, name.as_bytes());
         match value {
-            Value::Nil => out.push(0xc0),
-            Value::Bool(truth) => out.push(if *truth { 0xc3 } else { 0xc2 }),
-            Value::Number(number) => {
-                out.push(0xcf);
-                out.extend(number.to_be_bytes());
-            }
+            Value::Nil => encode::write_nil(out).expect(INFALLIBLE),
+            Value::Bool(truth) => encode::write_bool(out, *truth).expect(INFALLIBLE),
+            Value::Number(number) => encode::write_u64(out, *number).expect(INFALLIBLE),
             Value::Bytes(bytes) => write_bytes(out, bytes),
         }
     }
 }
 
+/// Writes a string in a form that the first specification of MessagePack has. `write_str_len` would choose `str 8`,
+/// which was added later.
 fn write_bytes(out: &mut Vec<u8>, bytes: &[u8]) {
     match u8::try_from(bytes.len()) {
-        Ok(length @ 0..=31) => out.push(0xa0 | length),
+        Ok(length @ 0..=31) => out.push(Marker::FixStr(length).to_u8()),
         _ => {
             let length = u32::try_from(bytes.len()).unwrap_or(u32::MAX);
-            out.push(0xdb);
+            out.push(Marker::Str32.to_u8());
             out.extend(length.to_be_bytes());
         }
     }
@@ -155,6 +136,20 @@ mod tests {
     }
 
     #[test]
+    fn the_wire_format_is_fixed() {
+        let fields = [
+            ("a", Value::Number(7)),
+            ("b", Value::Bool(true)),
+            ("c", Value::Nil),
+            ("d", Value::Bytes(&[9; 32])),
+        ];
+        let mut bytes = Vec::new();
+        write(&mut bytes, &fields);
+        let start = b"\x84\xa1a\xcf\0\0\0\0\0\0\0\x07\xa1b\xc3\xa1c\xc0\xa1d\xdb\0\0\0\x20";
+        assert_eq!(bytes, [&start[..], &[9; 32]].concat());
+    }
+
+    #[test]
     fn all_forms_of_numbers_are_read() {
         let map =
             b"\x85\xa1a\x07\xa1b\xcc\xff\xa1c\xcd\x1f\x0a\xa1d\xce\0\x01\0\0\xa1e\xd1\x01\x02";
@@ -172,6 +167,10 @@ mod tests {
             b"\x81\xa9a",
             b"\x90",
             b"\x81\x01\x01",
+            b"\x81\xa1a\x80",
+            b"\x81\xa1a\x91\x01",
+            b"\x81\xa1a\xdb\xff\xff\xff\xff",
+            b"\xdf\xff\xff\xff\xff",
         ] {
             assert!(Fields::read(&mut &*bytes).is_none(), "{bytes:?}");
         }
