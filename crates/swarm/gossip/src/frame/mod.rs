@@ -101,7 +101,7 @@ mod tests {
     #[test]
     fn compressed_texts_are_read_up_to_their_limit() {
         let mut plain = vec![COMPRESSED];
-        let text = lzw::tests::write_plain(b"long text");
+        let text = lzw::tests::compress(b"long text");
         let fields = [
             ("Algo", msgpack::Value::Number(0)),
             ("Buf", msgpack::Value::Bytes(&text)),
