@@ -2,31 +2,24 @@
 
 use std::str::FromStr;
 
-use time::{Date, Duration, OffsetDateTime, Time, UtcOffset, Weekday};
+use croner::Cron;
+use croner::parser::CronParser;
+use jiff::Timestamp;
+use jiff::tz::Offset;
+use time::{Duration, OffsetDateTime, Time, UtcOffset};
 
 use crate::error::BackupError;
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Schedule {
     /// So long after the last one.
     Every(Duration),
     At(Fields),
 }
 
-/// Those of cron, with a bit for each value that a field allows.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Fields {
-    minutes: u64,
-    hours: u64,
-    days: u64,
-    months: u64,
-    weekdays: u64,
-    /// Whether a day has to fit in both ways. If both are given, one is enough.
-    both_days: bool,
-}
-
-/// A leap day that is no Monday may be so far.
-const MOST_DAYS: u32 = 366 * 41;
+/// The five fields of a cron expression.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Fields(Box<Cron>);
 
 const NAMED: [(&str, &str); 7] = [
     ("@hourly", "0 * * * *"),
@@ -37,11 +30,6 @@ const NAMED: [(&str, &str); 7] = [
     ("@yearly", "0 0 1 1 *"),
     ("@annually", "0 0 1 1 *"),
 ];
-
-const MONTHS: [&str; 12] = [
-    "jan", "feb", "mar", "apr", "may", "jun", "jul", "aug", "sep", "oct", "nov", "dec",
-];
-const WEEKDAYS: [&str; 7] = ["sun", "mon", "tue", "wed", "thu", "fri", "sat"];
 
 impl FromStr for Schedule {
     type Err = BackupError;
@@ -80,107 +68,65 @@ fn parse_pause(text: &str) -> Option<Duration> {
 
 fn parse(text: &str) -> Option<Fields> {
     let fields: Vec<&str> = text.split_whitespace().collect();
-    let [minutes, hours, days, months, weekdays] = fields.as_slice() else {
+    let [_, _, days, _, weekdays] = fields.as_slice() else {
         return None;
     };
-    let mut on = field(weekdays, (0, 7), &WEEKDAYS, 0)?;
-    // Sunday is both.
-    if on & (1 << 7) != 0 {
-        on |= 1;
-    }
-    Some(Fields {
-        minutes: field(minutes, (0, 59), &[], 0)?,
-        hours: field(hours, (0, 23), &[], 0)?,
-        days: field(days, (1, 31), &[], 0)?,
-        months: field(months, (1, 12), &MONTHS, 1)?,
-        weekdays: on,
-        both_days: days.starts_with('*') || weekdays.starts_with('*'),
-    })
+    let parser = CronParser::builder()
+        // As in Vixie cron, a day has to match both fields if one begins with `*`, even `*/2`.
+        .dom_and_dow(days.starts_with('*') || weekdays.starts_with('*'))
+        // `5/10` means `5-59/10`.
+        .sloppy_ranges(true)
+        .build();
+    let fields: Option<Vec<String>> = fields.iter().map(|field| normalize(field)).collect();
+    let cron = parser.parse(&fields?.join(" ")).ok()?;
+    Some(Fields(Box::new(cron)))
 }
 
-/// `*`, `5`, `1-5`, `*/15`, `10-40/10`, and several of them with commas. Names begin at `first`.
-fn field(text: &str, (low, high): (u32, u32), names: &[&str], first: u32) -> Option<u64> {
-    let value = |text: &str| {
-        let text = text.to_ascii_lowercase();
-        let named = names.iter().position(|name| *name == text);
-        let number = match named {
-            Some(at) => first + u32::try_from(at).ok()?,
-            None if text.bytes().all(|byte| byte.is_ascii_digit()) => text.parse().ok()?,
-            None => return None,
-        };
-        (low..=high).contains(&number).then_some(number)
+/// Checks that a field has only numbers, names, `*`, ranges, steps and lists. The parser's extensions (`L`, `W`, `#`,
+/// `?`) are refused, because nodes of older releases cannot read them.
+fn normalize(field: &str) -> Option<String> {
+    let is_value = |text: &str| {
+        let is_name = text.len() == 3 && text.bytes().all(|byte| byte.is_ascii_alphabetic());
+        is_name || !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit())
     };
-    let mut bits = 0;
-    for part in text.split(',') {
-        let (range, step) = match part.split_once('/') {
-            Some((range, step)) => (range, Some(step.parse::<usize>().ok()?)),
-            None => (part, None),
+    let item = |item: &str| {
+        let (range, step) = match item.split_once('/') {
+            // All steps above a field's range mean the same, and the parser refuses very large ones.
+            Some((range, step)) => (range, format!("/{}", step.parse::<usize>().ok()?.min(60))),
+            None => (item, String::new()),
         };
-        let (from, to) = match range.split_once('-') {
-            _ if range == "*" => (low, high),
-            Some((from, to)) => (value(from)?, value(to)?),
-            None => {
-                let only = value(range)?;
-                (only, if step.is_some() { high } else { only })
-            }
-        };
-        let step = step.unwrap_or(1);
-        if step == 0 || from > to {
-            return None;
-        }
-        bits |= (from..=to).step_by(step).fold(0, |bits, at| bits | 1 << at);
-    }
-    Some(bits)
-}
-
-fn has(bits: u64, value: u8) -> bool {
-    bits & (1 << value) != 0
+        let is_standard = range == "*" || range.split('-').all(is_value);
+        // `sun` is always 0, so `sat-sun` is refused as by older releases. The parser would read it as 7 there.
+        is_standard.then(|| range.to_ascii_lowercase().replace("-sun", "-0") + &step)
+    };
+    let items: Option<Vec<String>> = field.split(',').map(item).collect();
+    Some(items?.join(","))
 }
 
 impl Fields {
-    /// The first moment after `after`. `zone` tells how far the host's time is from UTC at a moment.
+    /// The first time after `after`. `zone` returns the host's offset from UTC at a time.
+    ///
+    /// The search runs on wall clock time. So a time that a clock change repeats is due once, and one that it skips is
+    /// still due.
     fn next(
         &self,
         after: OffsetDateTime,
         zone: impl Fn(OffsetDateTime) -> UtcOffset,
     ) -> Option<OffsetDateTime> {
-        let mut date = after.to_offset(zone(after)).date();
-        for _ in 0..MOST_DAYS {
-            if self.has_day(date) {
-                for time in self.times() {
-                    let local = date.with_time(time);
-                    // The offset of a moment near by tells the moment, and that its own.
-                    let near = local.assume_offset(zone(local.assume_utc()));
-                    let moment = local.assume_offset(zone(near));
-                    if moment > after {
-                        return Some(moment);
-                    }
-                }
+        let midnight = after.to_offset(zone(after)).replace_time(Time::MIDNIGHT);
+        let start = midnight.replace_offset(UtcOffset::UTC).unix_timestamp() - 1;
+        let mut wall_clock = Offset::UTC.to_datetime(Timestamp::from_second(start).ok()?);
+        loop {
+            wall_clock = self.0.find_next_occurrence(&wall_clock, false).ok()?;
+            let seconds = Offset::UTC.to_timestamp(wall_clock).ok()?.as_second();
+            let local = OffsetDateTime::from_unix_timestamp(seconds).ok()?;
+            // The offset at a nearby time gives an estimate, and the offset at that estimate the exact time.
+            let near = local.replace_offset(zone(local));
+            let time = local.replace_offset(zone(near));
+            if time > after {
+                return Some(time);
             }
-            date = date.next_day()?;
         }
-        None
-    }
-
-    fn has_day(&self, date: Date) -> bool {
-        let weekday = match date.weekday() {
-            Weekday::Sunday => 0,
-            other => other.number_from_monday(),
-        };
-        let (by_date, by_weekday) = (has(self.days, date.day()), has(self.weekdays, weekday));
-        let is_on = match self.both_days {
-            true => by_date && by_weekday,
-            false => by_date || by_weekday,
-        };
-        is_on && has(self.months, date.month().into())
-    }
-
-    fn times(&self) -> impl Iterator<Item = Time> {
-        let hours = (0..24).filter(|hour| has(self.hours, *hour));
-        hours.flat_map(|hour| {
-            let minutes = (0..60).filter(|minute| has(self.minutes, *minute));
-            minutes.filter_map(move |minute| Time::from_hms(hour, minute, 0).ok())
-        })
     }
 }
 
@@ -266,8 +212,24 @@ mod tests {
         check("0 3 1,15 * 7", now, "2026-05-15T03:00:00Z");
         check("0 0 29 2 *", now, "2028-02-29T00:00:00Z");
         check("10-40/10 2 * jan *", now, "2027-01-01T02:10:00Z");
+        check("@midnight", now, "2026-05-14T00:00:00Z");
+        check("0 0 */2 * mon", now, "2026-05-25T00:00:00Z");
+        check("0 0 1-31/2 * mon", now, "2026-05-15T00:00:00Z");
+        check("0 0 * * sun-sun", now, "2026-05-17T00:00:00Z");
+        check(
+            "0 0 * * 5-7",
+            "2026-05-16T12:00:00Z",
+            "2026-05-17T00:00:00Z",
+        );
+        check("5/20 * * * *", now, "2026-05-13T18:45:00Z");
+        check("*/100000 007 * * *", now, "2026-05-14T07:00:00Z");
         for wrong in [
             "",
+            "0 0 L * *",
+            "0 0 ? * 1#2",
+            "0 0 0 * * *",
+            "1,,2 * * * *",
+            "jan * * * *",
             "daily",
             "* * * *",
             "60 * * * *",
@@ -303,6 +265,23 @@ mod tests {
             next(datetime!(2026-03-29 1:00 UTC)),
             datetime!(2026-03-30 1:00 UTC)
         );
+    }
+
+    #[test]
+    fn a_skipped_time_is_still_due_and_a_repeated_one_is_due_once() {
+        let summer = datetime!(2026-03-29 1:00 UTC)..datetime!(2026-10-25 1:00 UTC);
+        let zone = |at| match summer.contains(&at) {
+            true => offset!(+2),
+            false => offset!(+1),
+        };
+        let next = |after| fields("30 2 * * *").next(after, zone).unwrap();
+        assert_eq!(
+            next(datetime!(2026-03-28 12:00 UTC)),
+            datetime!(2026-03-29 1:30 UTC)
+        );
+        let once = next(datetime!(2026-10-24 12:00 UTC));
+        assert_eq!(once, datetime!(2026-10-25 1:30 UTC));
+        assert_eq!(next(once), datetime!(2026-10-26 1:30 UTC));
     }
 
     #[test]
