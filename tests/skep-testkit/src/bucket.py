@@ -1,5 +1,6 @@
 """A server that speaks S3, with one bucket in memory. It checks signatures, and ignores If-None-Match as some servers do."""
 
+import base64
 import hashlib
 import hmac
 import sys
@@ -49,23 +50,33 @@ class Handler(BaseHTTPRequestHandler):
         self.answer(status, text.encode(), [("Content-Type", "application/xml")])
 
     def is_signed(self, url, content):
-        """Version 4 of AWS's signatures."""
+        """Version 4 of AWS's signatures: in a header as restic sends it, or in the query as skep does."""
         given = self.headers.get("Authorization", "")
-        if not given.startswith("AWS4-HMAC-SHA256 "):
+        pairs = parse_qsl(url.query, True)
+        if given.startswith("AWS4-HMAC-SHA256 "):
+            parts = dict(part.strip().split("=", 1) for part in given.split(" ", 1)[1].split(","))
+            parts["Date"], digest = self.headers["x-amz-date"], self.headers["x-amz-content-sha256"]
+        elif ("X-Amz-Algorithm", "AWS4-HMAC-SHA256") in pairs:
+            parts, digest = {k.removeprefix("X-Amz-"): v for k, v in pairs}, "UNSIGNED-PAYLOAD"
+            # Only this header ties the body to the signature.
+            if content and "content-md5" not in parts["SignedHeaders"].split(";"):
+                return False
+        else:
             return False
-        parts = dict(part.strip().split("=", 1) for part in given.split(" ", 1)[1].split(","))
         _, day, region, service, end = parts["Credential"].split("/")
-        digest = self.headers["x-amz-content-sha256"]
         if digest != "UNSIGNED-PAYLOAD" and digest != hashlib.sha256(content).hexdigest():
             return False
-        pairs = sorted((quote(k, "-_.~"), quote(v, "-_.~")) for k, v in parse_qsl(url.query, True))
+        md5 = base64.b64encode(hashlib.md5(content).digest()).decode()
+        if self.headers.get("Content-MD5", md5) != md5:
+            return False
+        pairs = sorted((quote(k, "-_.~"), quote(v, "-_.~")) for k, v in pairs if k != "X-Amz-Signature")
         names = parts["SignedHeaders"].split(";")
         lines = "".join(f"{name}:{self.headers[name].strip()}\n" for name in names)
         query = "&".join(f"{k}={v}" for k, v in pairs)
         request = "\n".join([self.command, url.path, query, lines, parts["SignedHeaders"], digest])
         scope = "/".join([day, region, service, end])
         digest = hashlib.sha256(request.encode()).hexdigest()
-        text = "\n".join(["AWS4-HMAC-SHA256", self.headers["x-amz-date"], scope, digest])
+        text = "\n".join(["AWS4-HMAC-SHA256", parts["Date"], scope, digest])
         key = ("AWS4" + SECRET).encode()
         for part in (day, region, service, end):
             key = mac(key, part)

@@ -1,8 +1,11 @@
-//! What a bucket's server says, in XML of a few known elements.
+//! Parses an S3 server's XML responses: listings and errors.
+//!
+//! The parser of `rusty_s3` is too lenient for a prune: it takes a listing without `IsTruncated` for complete.
 
 use std::io;
 
 use http::StatusCode;
+use serde::Deserialize;
 
 /// A page of a list of files.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -12,46 +15,52 @@ pub(crate) struct Listing {
     pub next: Option<String>,
 }
 
-/// The text in the first `<name>` of a document, and what comes after it.
-fn element<'a>(text: &'a str, name: &str) -> Option<(&'a str, &'a str)> {
-    let (_, rest) = text.split_once(&format!("<{name}>"))?;
-    rest.split_once(&format!("</{name}>"))
+/// The variant is the name of the root element.
+#[derive(Deserialize)]
+enum Document {
+    ListBucketResult(ListBucketResult),
+    Error(ErrorResponse),
 }
 
-fn plain(text: &str) -> String {
-    let entities = [
-        ("&lt;", "<"),
-        ("&gt;", ">"),
-        ("&quot;", "\""),
-        ("&apos;", "'"),
-        ("&#34;", "\""),
-        ("&#39;", "'"),
-        ("&amp;", "&"),
-    ];
-    let entities = entities.iter();
-    entities.fold(text.to_owned(), |text, (entity, char)| {
-        text.replace(entity, char)
-    })
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct ListBucketResult {
+    #[serde(default)]
+    contents: Vec<Object>,
+    is_truncated: Option<String>,
+    next_continuation_token: Option<String>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct Object {
+    key: Option<String>,
+    size: Option<String>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "PascalCase")]
+struct ErrorResponse {
+    code: String,
+    message: String,
 }
 
 impl Listing {
     /// Refuses all but a complete page: a file that is missing from a listing is taken to be gone.
     pub(crate) fn read(text: &[u8]) -> io::Result<Self> {
         let text = String::from_utf8_lossy(text);
-        let body = text.trim_end().strip_suffix("</ListBucketResult>");
-        let body = body.and_then(|body| body.split_once("<ListBucketResult"));
-        let (_, body) = body.ok_or_else(|| bad_listing("it is not a ListBucketResult"))?;
-        let mut page = Self::default();
-        for entry in body.split("<Contents").skip(1) {
-            let file = entry.split_once("</Contents>").and_then(|(file, _)| {
-                let size = element(file, "Size")?.0.trim().parse().ok()?;
-                Some((plain(element(file, "Key")?.0), size))
-            });
-            let file = file.ok_or_else(|| bad_listing("an entry has no key or no size"))?;
-            page.files.push(file);
-        }
-        let token = element(body, "NextContinuationToken").map(|(token, _)| plain(token));
-        page.next = match element(body, "IsTruncated").map(|(is, _)| is.trim()) {
+        // The parser ignores whatever follows the root element.
+        let is_whole = text.trim_end().ends_with("</ListBucketResult>");
+        let page = match quick_xml::de::from_str(&text) {
+            Ok(Document::ListBucketResult(page)) if is_whole => page,
+            Err(error) if is_whole => return Err(bad_listing(&error.to_string())),
+            _ => return Err(bad_listing("it is not a ListBucketResult")),
+        };
+        let file = |object: Object| Some((object.key?, object.size?.trim().parse().ok()?));
+        let files: Option<Vec<_>> = page.contents.into_iter().map(file).collect();
+        let files = files.ok_or_else(|| bad_listing("an entry has no key or no size"))?;
+        let token = page.next_continuation_token;
+        let next = match page.is_truncated.as_deref().map(str::trim) {
             Some("false") => None,
             Some("true") if token.as_ref().is_some_and(|token| !token.is_empty()) => token,
             Some("true") => {
@@ -59,7 +68,7 @@ impl Listing {
             }
             _ => return Err(bad_listing("it does not say whether it is truncated")),
         };
-        Ok(page)
+        Ok(Self { files, next })
     }
 }
 
@@ -79,14 +88,15 @@ pub(super) struct Refusal {
 
 impl Refusal {
     pub(super) fn read(status: StatusCode, text: &[u8]) -> Self {
-        let text = String::from_utf8_lossy(text);
-        let part = |name| element(&text, name).map(|(part, _)| plain(part));
-        let code = part("Code").unwrap_or_default();
+        let ErrorResponse { code, message } =
+            match quick_xml::de::from_str(&String::from_utf8_lossy(text)) {
+                Ok(Document::Error(error)) => error,
+                _ => ErrorResponse::default(),
+            };
         let is_missing = status == StatusCode::NOT_FOUND && code != "NoSuchBucket";
-        let said = part("Message").unwrap_or_default();
         let text = match code.is_empty() {
             true => format!("the server answered {status}"),
-            false => format!("{said} ({code})"),
+            false => format!("{message} ({code})"),
         };
         Self {
             kind: match is_missing {

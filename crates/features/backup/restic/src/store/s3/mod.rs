@@ -10,9 +10,13 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
 use http::{Method, StatusCode};
+use md5::{Digest as _, Md5};
 use parking_lot::Mutex;
 use reqwest::{Client, Url};
+use rusty_s3::UrlStyle;
 use skep_backoff::Backoff;
 
 use self::answer::{Listing, Refusal, bad_listing};
@@ -31,18 +35,18 @@ const MAX_PAUSE: Duration = Duration::from_secs(30);
 pub(crate) struct S3 {
     runtime: tokio::runtime::Runtime,
     client: Client,
-    /// Of the bucket, with a slash at its end.
-    address: Url,
+    /// The server, with a slash at its end.
+    endpoint: Url,
     prefix: String,
     keys: Keys,
-    /// A server that has the bucket elsewhere says where.
-    region: Mutex<String>,
+    /// Replaced when the server says that the bucket is in another region.
+    bucket: Mutex<rusty_s3::Bucket>,
 }
 
 impl fmt::Debug for S3 {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("S3")
-            .field("address", &self.address.as_str())
+            .field("address", &self.bucket.lock().base_url().as_str())
             .finish_non_exhaustive()
     }
 }
@@ -69,7 +73,8 @@ impl S3 {
             None => format!("https://s3.{region}.amazonaws.com"),
         };
         let refuse = |why: &dyn ToString| BackupError::Place(place.to_owned(), why.to_string());
-        let address = Url::parse(&format!("{server}/{}/", bucket.name));
+        let endpoint = Url::parse(&format!("{server}/")).map_err(|error| refuse(&error))?;
+        let located = locate(&endpoint, &bucket.name, region).map_err(|why| refuse(&why))?;
         let runtime = tokio::runtime::Builder::new_multi_thread()
             .worker_threads(1)
             .enable_all()
@@ -77,13 +82,13 @@ impl S3 {
         Ok(Self {
             runtime: runtime.map_err(|error| refuse(&error))?,
             client: client().map_err(|why| refuse(&why))?,
-            address: address.map_err(|error| refuse(&error))?,
+            endpoint,
             prefix: match bucket.prefix.as_str() {
                 "" => String::new(),
                 prefix => format!("{prefix}/"),
             },
             keys: Keys::of(credentials)?,
-            region: Mutex::new(region.to_owned()),
+            bucket: Mutex::new(located),
         })
     }
 
@@ -109,15 +114,23 @@ impl S3 {
         &self,
         request: &Request<'_>,
     ) -> std::result::Result<(StatusCode, Vec<u8>), Failed> {
-        let mut url = self.address.clone();
-        url.set_path(&format!("{}{}", self.address.path(), request.path));
-        if !request.query.is_empty() {
-            url.set_query(Some(&sign::query(request.query)));
+        let mut headers = Vec::new();
+        // The signature does not cover the body, but it covers this digest, which the server checks.
+        let digest = STANDARD.encode(Md5::digest(request.content));
+        if request.method == Method::PUT {
+            headers.push(("content-md5", digest.as_str()));
         }
-        let region = self.region.lock().clone();
-        let headers = self
-            .keys
-            .sign(&request.method, &url, request.content, &region);
+        if request.is_create {
+            headers.push(("if-none-match", "*"));
+        }
+        let bucket = self.bucket.lock().clone();
+        let url = self.keys.sign(
+            &bucket,
+            &request.method,
+            request.path,
+            request.query,
+            &headers,
+        );
         let mut builder = self.client.request(request.method.clone(), url);
         for (name, value) in headers {
             builder = builder.header(name, value);
@@ -126,21 +139,20 @@ impl S3 {
             let last = part.end.saturating_sub(1);
             builder = builder.header("range", format!("bytes={}-{last}", part.start));
         }
-        if request.is_create {
-            builder = builder.header("if-none-match", "*");
-        }
         if request.method == Method::PUT {
             builder = builder.body(request.content.to_vec());
         }
-        let unreachable = |error: reqwest::Error| Failed::Unreachable(innermost(&error));
+        let unreachable =
+            |error: reqwest::Error| Failed::Unreachable(innermost(&error.without_url()));
         let answer = builder.send().await.map_err(unreachable)?;
         let status = answer.status();
         let is_elsewhere = answer.headers().get("x-amz-bucket-region");
         if let Some(elsewhere) = is_elsewhere.and_then(|region| region.to_str().ok())
             && !status.is_success()
-            && elsewhere != region
+            && elsewhere != bucket.region()
         {
-            elsewhere.clone_into(&mut self.region.lock());
+            let moved = locate(&self.endpoint, bucket.name(), elsewhere);
+            *self.bucket.lock() = moved.map_err(Failed::Unreachable)?;
             return Err(Failed::Moved);
         }
         let content = answer.bytes().await.map_err(unreachable)?;
@@ -156,6 +168,16 @@ impl S3 {
 enum Failed {
     Moved,
     Unreachable(String),
+}
+
+fn locate(
+    endpoint: &Url,
+    name: &str,
+    region: &str,
+) -> std::result::Result<rusty_s3::Bucket, String> {
+    let (name, region) = (name.to_owned(), region.to_owned());
+    let bucket = rusty_s3::Bucket::new(endpoint.clone(), UrlStyle::Path, name, region);
+    bucket.map_err(|error| format!("invalid endpoint: {error}"))
 }
 
 /// Trusts whom the system trusts, and goes through the proxies that the environment names.
