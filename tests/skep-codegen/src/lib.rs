@@ -4,6 +4,7 @@
 //! writes it; a test of this crate compares what is committed.
 
 mod buildkit;
+mod csi;
 mod messages;
 mod services;
 
@@ -23,6 +24,7 @@ pub fn generate(root: &Path) -> Result<Vec<GeneratedFile>> {
     let mut files = messages::generate(root)?;
     files.extend(services::generate(root)?);
     files.extend(buildkit::generate(root)?);
+    files.push(csi::generate(root)?);
     Ok(files)
 }
 
