@@ -112,7 +112,9 @@ fn install() -> Result<()> {
     packages::install()?;
     clients::install()?;
     // Tests of the move from Docker start it, and what it cannot do the installed one can.
-    peer::fetch()?;
+    peer::fetch()?.context(
+        "no dockerd of Debian sid or trixie runs here, and tests of the migration need one",
+    )?;
     plugins::install()
 }
 

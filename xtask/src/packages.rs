@@ -8,7 +8,7 @@ use anyhow::{Result, bail};
 use crate::run;
 
 /// A program that tests start, and the package that brings it.
-const NEEDED: [(&str, &str); 23] = [
+const NEEDED: [(&str, &str); 26] = [
     ("ip", "iproute2"),
     ("nft", "nftables"),
     ("curl", "curl"),
@@ -21,6 +21,9 @@ const NEEDED: [(&str, &str); 23] = [
     ("runc", "runc"),
     ("nsenter", "util-linux"),
     ("conntrack", "conntrack"),
+    ("iptables", "iptables"),
+    ("mkfs.ext4", "e2fsprogs"),
+    ("kill", "procps"),
     // A peer for the tests: it is started by them, in namespaces of their own.
     ("dockerd", "docker.io"),
     ("prometheus", "prometheus"),

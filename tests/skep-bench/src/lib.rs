@@ -38,8 +38,8 @@ pub fn program() -> Result<PathBuf> {
 /// Why there is no peer on this machine, if there is none.
 pub fn peer_is_missing() -> Option<&'static str> {
     match skep_testkit::dockerd() {
-        Some(_) => None,
-        None => Some("not installed (Debian: docker.io)"),
+        Ok(_) => None,
+        Err(_) => Some("not installed (Debian: docker.io)"),
     }
 }
 

@@ -15,21 +15,28 @@ const SCRIPT: &str = r#"echo "$0" > /proc/sys/kernel/hostname && mkdir -p /run/c
 && mount -t tmpfs tmpfs /run/containerd && exec "$@""#;
 
 /// The dockerd that hosts start: that of the folder `SKEP_PEER`, if it is set, else the installed one.
-pub fn dockerd() -> Option<PathBuf> {
+pub fn dockerd() -> Result<PathBuf> {
     let named = std::env::var_os("SKEP_PEER").map(PathBuf::from);
     let folders = named
         .into_iter()
         .chain(["/usr/sbin", "/usr/bin"].map(PathBuf::from));
     let mut programs = folders.map(|folder| folder.join("dockerd"));
-    programs.find(|program| program.exists())
+    let found = programs.find(|program| program.exists());
+    found.context("dockerd: install Debian's package docker.io (cargo xtask install does)")
 }
 
 /// The newest dockerd of this machine, which `cargo xtask install` fetches: it can use containerd's image store.
-pub fn newest_dockerd() -> Option<PathBuf> {
+pub fn newest_dockerd() -> Result<PathBuf> {
     let fetched = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../target/docker-engine");
     let named = std::env::var_os("SKEP_PEER").map(PathBuf::from);
     let program = named.unwrap_or(fetched).join("dockerd");
-    program.exists().then_some(program)
+    if !program.exists() {
+        bail!(
+            "{} is missing: run `cargo xtask install`",
+            program.display()
+        );
+    }
+    Ok(program)
 }
 
 /// Where dockerd finds its other programs: beside it first.
@@ -91,10 +98,7 @@ pub trait DockerdHost {
 
 impl DockerdHost for Host {
     fn start_dockerd(&mut self, flags: &[&str]) -> Result<()> {
-        let Some(program) = dockerd() else {
-            bail!("dockerd: install Debian's package docker.io (cargo xtask test does)");
-        };
-        self.start_dockerd_of(&program, flags)
+        self.start_dockerd_of(&dockerd()?, flags)
     }
 
     fn start_dockerd_of(&mut self, program: &Path, flags: &[&str]) -> Result<()> {

@@ -1,6 +1,6 @@
 //! Tests that have the kernel's network for themselves.
 
-use std::process::Command;
+use std::process::{Command, Stdio};
 
 /// Whether this process is in a namespace of its own; if not, the test was run in one instead: it starts
 /// itself again below `unshare --net`. `test` is its name with its module.
@@ -15,13 +15,17 @@ pub fn in_own_network(test: &str) -> bool {
         );
         return true;
     }
-    let status = Command::new("unshare")
+    let output = Command::new("unshare")
         .arg("--net")
         .arg(std::env::current_exe().unwrap())
         .args(["--exact", test, "--nocapture"])
         .env("SKEP_TEST_NETNS", "1")
-        .status()
-        .unwrap();
-    assert!(status.success());
+        .stderr(Stdio::inherit())
+        .output()
+        .expect("unshare (Debian: util-linux)");
+    let report = String::from_utf8_lossy(&output.stdout);
+    assert!(output.status.success(), "{report}");
+    // A name that matches no test is a success too.
+    assert!(report.contains("running 1 test"), "no test is named {test}");
     false
 }

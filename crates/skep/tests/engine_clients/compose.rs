@@ -38,12 +38,7 @@ fn registered(site: &Site) -> String {
 
 #[test]
 fn docker_compose_2_brings_a_project_up_and_down() {
-    let Some(plugin) = plugin() else {
-        eprintln!(
-            "left out: docker compose 2 is not on this machine (Debian: docker-compose 2 or newer)"
-        );
-        return;
-    };
+    let plugin = plugin().expect("docker compose 2: run `cargo xtask install`");
     let site = site();
     let plugins = site.lab.hosts[0].dir.join("docker/cli-plugins");
     std::fs::create_dir_all(&plugins).expect("a directory");

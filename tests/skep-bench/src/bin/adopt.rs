@@ -42,7 +42,7 @@ fn main() -> Result<()> {
         Some(_) => Load::of(2, 2_000_000)?,
         None => Load::of(50, gigabytes * 1_000_000_000)?,
     };
-    let Some(dockerd) = skep_testkit::dockerd() else {
+    let Ok(dockerd) = skep_testkit::dockerd() else {
         println!("dockerd: not installed (Debian: docker.io)");
         return Ok(());
     };

@@ -60,7 +60,7 @@ pub enum Maker {
 
 impl Maker {
     pub fn all() -> Vec<Maker> {
-        if skep_testkit::dockerd().is_some() {
+        if skep_testkit::dockerd().is_ok() {
             return vec![Maker::Dockerd, Maker::Skep];
         }
         println!("dockerd is not installed (Debian: docker.io): its figures are of an earlier run");
