@@ -16,10 +16,12 @@
 
 mod support;
 
+use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime};
 
-use support::cluster::Cluster;
-use support::plan::{Faults, LONG_FRAME, Plan};
+use support::cluster::{Cluster, Outcome};
+use support::plan::{Faults, Plan};
+use support::situations::Situation;
 
 /// CPU time for new seeds in a normal run.
 const NEW_SEEDS_CPU: Duration = Duration::from_secs(20);
@@ -28,7 +30,7 @@ fn number(name: &str) -> Option<u64> {
     std::env::var(name).ok().map(|text| text.parse().unwrap())
 }
 
-fn run(seed: u64, plan: impl Fn(u64) -> Plan + std::panic::RefUnwindSafe) -> usize {
+fn run(seed: u64, plan: impl Fn(u64) -> Plan + std::panic::RefUnwindSafe) -> Outcome {
     let result = std::panic::catch_unwind(|| Cluster::new(plan(seed)).run());
     result.unwrap_or_else(|panic| {
         eprintln!("failed with SKEP_SEED={seed}, {:?}", plan(seed));
@@ -50,7 +52,7 @@ fn seeds(count: u64, plan: impl Fn(u64) -> Plan + std::panic::RefUnwindSafe) {
 #[test]
 fn appends_are_linearizable_on_a_good_network() {
     for seed in 1..=3 {
-        let acknowledged = run(seed, |seed| Plan::calm(seed, 3, 1_000));
+        let acknowledged = run(seed, |seed| Plan::calm(seed, 3, 1_000)).acknowledged_appends;
         assert!(
             acknowledged > 100,
             "only {acknowledged} appends in 25 seconds"
@@ -86,54 +88,109 @@ fn nothing_is_lost_by_everything_at_once_while_members_come_and_go() {
     seeds(50, Plan::of);
 }
 
-/// The plans of seeds that were found when a write had only one frame.
-fn with_long_frames(seed: u64) -> Plan {
-    Plan {
-        frame_bytes: LONG_FRAME,
-        ..Plan::of(seed)
-    }
+/// Runs one seed, and checks that the run contains the situation. Any change in the order of random draws changes what
+/// a seed does.
+fn regression(
+    situation: Situation,
+    seed: u64,
+    plan: impl Fn(u64) -> Plan + std::panic::RefUnwindSafe,
+) {
+    let counts = run(seed, plan).situations;
+    assert!(
+        counts.contains_key(&situation),
+        "seed {seed} no longer leads to {situation:?}, only to {counts:?}: try other seeds, or one that `cargo xtask sim` prints for `Plan::of`"
+    );
 }
 
-/// In this run a member gets its first snapshot while the leader's disk is full.
+/// In this run a member gets a snapshot while the leader's disk is full.
 #[test]
 fn a_member_gets_more_than_a_snapshot_from_a_leader_whose_disk_was_full() {
-    run(1_797_757_578_001_121, with_long_frames);
+    regression(Situation::SnapshotReportedOnFullDisk, 1, |seed| Plan {
+        faults: Faults {
+            full_disk: 8,
+            membership: 15,
+            ..Faults::NONE
+        },
+        snapshot_interval: 5,
+        keep_entries: 0,
+        ..Plan::calm(seed, 2, 200)
+    });
 }
 
-/// In this run two members are left of five, without pre-vote. The one that cannot win is always a term ahead.
+/// In this run there are two members without pre-vote. The one that cannot win is a term ahead.
 #[test]
 fn a_member_that_cannot_win_keeps_no_other_from_winning() {
-    run(1_797_757_992_002_586, with_long_frames);
+    regression(Situation::CandidateBehindInTermOnly, 226, |seed| Plan {
+        faults: Faults {
+            network: 15,
+            crash: 40,
+            ..Faults::NONE
+        },
+        pre_vote: false,
+        ..Plan::calm(seed, 2, 300)
+    });
 }
 
 /// In this run a member with a fast clock and no pre-vote stands again and again, and asks only removed members.
 #[test]
 fn a_member_that_missed_changes_of_the_members_keeps_no_other_from_winning() {
-    run(1_798_260_685_000_039, Plan::of);
+    regression(
+        Situation::RefusedByOutdatedMember,
+        1_798_260_685_000_039,
+        Plan::of,
+    );
 }
 
 /// In this run a leader commits its own removal, hears of a later term, and crashes.
 #[test]
 fn a_leader_that_removed_itself_comes_back_to_tell_the_other() {
-    run(9_019_003, Plan::of);
+    regression(Situation::RestartAfterOwnRemoval, 9_019_003, Plan::of);
 }
 
-/// In this run the only voter wins a term and crashes before that is on disk. Then another wins the same term.
+/// In this run the only voter wins a term and crashes before that is on disk. Then the same term is won again.
 #[test]
 fn a_term_that_was_never_written_may_be_won_again() {
-    run(9_019_657, Plan::of);
+    regression(Situation::UnwrittenTermWonAgain, 40, |seed| Plan {
+        faults: Faults {
+            full_disk: 10,
+            crash: 10,
+            kill: 10,
+            ..Faults::NONE
+        },
+        frame_bytes: 500,
+        ..Plan::calm(seed, 1, 200)
+    });
 }
 
-/// In this run a disk fills in the middle of a frame, and the next segment begins before that is written again.
+/// In this run an append fails on a full disk, the next segment begins, and the member restarts. A partial frame
+/// that is still there at that point is covered by the tests of the log.
 #[test]
 fn a_member_whose_disk_was_full_starts_again() {
-    run(10_028_569, Plan::of);
+    regression(Situation::RestartAfterFailedAppendAndRoll, 6, |seed| Plan {
+        faults: Faults {
+            full_disk: 15,
+            crash: 40,
+            ..Faults::NONE
+        },
+        snapshot_interval: 5,
+        ..Plan::calm(seed, 3, 200)
+    });
 }
 
 /// In this run the leader of two removes the other, has no room to write that this is committed, and crashes.
 #[test]
 fn a_member_that_was_removed_is_not_missed_after_a_crash() {
-    run(20_064_843, Plan::of);
+    regression(Situation::CrashBeforeRemovalCommitWritten, 182, |seed| {
+        Plan {
+            faults: Faults {
+                full_disk: 4,
+                membership: 6,
+                crash: 30,
+                ..Faults::NONE
+            },
+            ..Plan::calm(seed, 2, 120)
+        }
+    });
 }
 
 /// Runs as many new seeds as `SKEP_SEEDS` says, or as fit into the time limit.
@@ -147,11 +204,14 @@ fn nothing_is_lost_with_seeds_never_tried_before() {
     let first = number("SKEP_FIRST_SEED").unwrap_or(since.unwrap().as_secs() * 1_000_000);
     let begun = cpu_time();
     let mut count = 0;
+    let mut examples = BTreeMap::new();
     while match wanted {
         Some(wanted) => count < wanted,
         None => cpu_time() - begun < NEW_SEEDS_CPU,
     } {
-        run(first + count, Plan::of);
+        for situation in run(first + count, Plan::of).situations.into_keys() {
+            examples.entry(situation).or_insert(first + count);
+        }
         count += 1;
     }
     let took = cpu_time() - begun;
@@ -159,6 +219,9 @@ fn nothing_is_lost_with_seeds_never_tried_before() {
         "seeds {first} to {}: {count} runs, {took:.1?} of CPU",
         first + count - 1
     );
+    for (situation, seed) in examples {
+        println!("{situation:?} occurs with seed {seed}");
+    }
 }
 
 /// CPU time of this thread.

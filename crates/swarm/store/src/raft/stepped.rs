@@ -195,6 +195,11 @@ impl SteppedMember {
         self.replica.applied()
     }
 
+    /// Index of the last entry that it knows to be committed.
+    pub fn commit(&self) -> u64 {
+        self.replica.commit()
+    }
+
     /// The durable entries of its log.
     pub fn log(&self) -> Vec<Entry> {
         self.replica.log_entries()

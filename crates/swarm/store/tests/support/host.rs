@@ -10,6 +10,7 @@ use skep_store::{ManualClock, View};
 
 use super::plan::Plan;
 use super::random::Random;
+use super::watched_disk::WatchedDisk;
 
 /// Steps between two ticks of a correct clock.
 pub const STEPS_PER_TICK: u64 = 4;
@@ -21,6 +22,8 @@ const GIVE_UP_STEPS: u64 = 8 * STEPS_PER_TICK;
 pub struct Host {
     pub id: u64,
     pub disk: SimDisk,
+    /// The disk as the current member uses it.
+    watched: Option<Arc<WatchedDisk>>,
     pub clock: Arc<ManualClock>,
     pub member: Option<SteppedMember>,
     /// How often its program was started.
@@ -56,6 +59,7 @@ impl Host {
         Host {
             id,
             disk: SimDisk::new(),
+            watched: None,
             clock: Arc::default(),
             member: None,
             lives: 0,
@@ -93,9 +97,12 @@ impl Host {
             salt.to_le_bytes()
         };
         let config = self.config(plan);
-        let disk = Arc::new(self.disk.clone());
-        match SteppedMember::open(config, disk, self.clock.clone(), salts) {
+        let disk = Arc::new(WatchedDisk::new(self.disk.clone()));
+        match SteppedMember::open(config, disk.clone(), self.clock.clone(), salts) {
             Ok(member) => {
+                // Recovery from a crash truncates too.
+                disk.reset();
+                self.watched = Some(disk);
                 self.member = Some(member);
                 self.lives += 1;
                 (self.shown, self.version) = (0, 0);
@@ -165,6 +172,13 @@ impl Host {
             | Health::Removed
             | Health::Stopped => false,
         }
+    }
+
+    /// Whether the current member has begun a new segment after a failed append, which truncates the old one.
+    pub fn has_rolled_after_failed_append(&self) -> bool {
+        self.watched
+            .iter()
+            .any(|disk| disk.has_rolled_after_truncate())
     }
 
     pub fn view(&self) -> Option<View> {

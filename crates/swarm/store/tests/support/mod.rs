@@ -10,4 +10,6 @@ pub mod network;
 pub mod plan;
 pub mod random;
 mod roles;
+pub mod situations;
 mod trace;
+mod watched_disk;

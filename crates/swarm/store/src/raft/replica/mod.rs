@@ -204,6 +204,11 @@ impl Replica {
         self.core.entries()
     }
 
+    #[cfg(feature = "testing")]
+    pub(crate) fn commit(&self) -> u64 {
+        self.core.status().commit
+    }
+
     /// Stops this member.
     pub(crate) fn stop(&mut self) {
         if !matches!(self.health, Health::Removed | Health::Failed(_)) {

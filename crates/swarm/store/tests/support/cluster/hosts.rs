@@ -6,6 +6,7 @@ use skep_store::raft::{Start, SteppedMember};
 use super::super::host::Host;
 use super::super::network::Network;
 use super::super::random::Random;
+use super::super::situations::Situations;
 use super::Cluster;
 
 impl Cluster {
@@ -39,7 +40,7 @@ impl Cluster {
         while let Some(member) = &mut host.member
             && member.prepare()
         {
-            send(member, &mut self.network, now, random);
+            send(member, &mut self.network, &mut self.situations, now, random);
             if host.dies_before_sync {
                 let back_at = now + 1 + random.below(60);
                 host.lose_power(random, back_at);
@@ -52,7 +53,7 @@ impl Cluster {
         }
         if let Some(member) = &mut host.member {
             member.settle();
-            send(member, &mut self.network, now, random);
+            send(member, &mut self.network, &mut self.situations, now, random);
         }
     }
 
@@ -96,6 +97,7 @@ impl Cluster {
             }
             return;
         }
+        self.situations.observe_message(&message, &self.hosts);
         if let Some(host) = self.hosts.get_mut(&to)
             && host.member.is_some()
         {
@@ -132,12 +134,19 @@ impl Cluster {
 }
 
 /// Sends a member's messages.
-fn send(member: &mut SteppedMember, network: &mut Network, now: u64, random: &mut Random) {
+fn send(
+    member: &mut SteppedMember,
+    network: &mut Network,
+    situations: &mut Situations,
+    now: u64,
+    random: &mut Random,
+) {
     for message in member.take_messages() {
         let is_snapshot = message.snapshot.as_ref().is_some_and(|s| s.data.is_some());
         let to = message.to();
         network.send(message, now, random);
         if is_snapshot {
+            situations.observe_snapshot_report(member);
             // The report is sometimes wrong, because raft must not depend on it.
             member.report_snapshot(to, !random.once_in(4));
         }

@@ -12,9 +12,16 @@ use super::logs::Logs;
 use super::network::Network;
 use super::plan::{Faults, Plan};
 use super::random::Random;
+use super::situations::{Counts, Situations};
 
 /// The most steps until the members agree after all faults have ended: a minute and a half.
 const CONVERGENCE_STEPS: u64 = 3_600;
+
+/// The result of a run in which all checks passed.
+pub struct Outcome {
+    pub acknowledged_appends: usize,
+    pub situations: Counts,
+}
 
 pub struct Cluster {
     pub(super) plan: Plan,
@@ -28,6 +35,7 @@ pub struct Cluster {
     pub(super) clients: Clients,
     leaders: BTreeMap<u64, u64>,
     logs: Logs,
+    situations: Situations,
     /// The longest list that any member has shown.
     longest: Vec<u8>,
     salts: u64,
@@ -45,6 +53,7 @@ impl Cluster {
             clients: Clients::default(),
             leaders: BTreeMap::new(),
             logs: Logs::default(),
+            situations: Situations::default(),
             longest: Vec::new(),
             next_id: 2,
             wanted: BTreeSet::new(),
@@ -77,7 +86,7 @@ impl Cluster {
 
     /// Runs the whole plan: faults, their end, convergence, sometimes a power failure of all hosts,
     /// and the check of the history.
-    pub fn run(mut self) -> usize {
+    pub fn run(mut self) -> Outcome {
         let faults = self.plan.faults;
         self.steps(self.plan.steps, &faults);
         self.mend();
@@ -86,7 +95,10 @@ impl Cluster {
             self.black_out();
             self.converge();
         }
-        self.check_history()
+        Outcome {
+            acknowledged_appends: self.check_history(),
+            situations: self.situations.counts,
+        }
     }
 
     fn steps(&mut self, steps: u64, faults: &Faults) {
@@ -157,6 +169,7 @@ impl Cluster {
         }
         self.write();
         self.observe();
+        self.situations.observe_hosts(&self.hosts);
         if self.tells {
             self.tell();
         }
@@ -211,6 +224,9 @@ impl Cluster {
             // The only voter wins before its term is on disk, and tells nobody until then. It counts when it has
             // committed an entry, which it does with the same write.
             let is_untold = !status.is_leading && member.membership().is_only_voter(*id);
+            if status.role == Role::Leader {
+                self.situations.observe_win(host, status.term, !is_untold);
+            }
             if status.role == Role::Leader && !is_untold {
                 begins_to_lead = !self.leaders.contains_key(&status.term);
                 let known = *self.leaders.entry(status.term).or_insert(*id);
