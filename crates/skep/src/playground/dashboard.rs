@@ -4,14 +4,14 @@ use std::path::PathBuf;
 
 use anyhow::{Context as _, Result, anyhow};
 use skep_client::{Client, Endpoint};
-use skep_dashboard::OwnPage;
+use skep_dashboard::LocalDashboard;
 use skep_lab::Host;
 use tokio::runtime::Runtime;
 
 /// The page, and what it runs on.
 pub(super) struct Page {
     runtime: Runtime,
-    page: OwnPage,
+    page: LocalDashboard,
 }
 
 impl Page {
@@ -24,7 +24,7 @@ impl Page {
         let endpoint = Endpoint::parse(&host.docker_host(), None);
         let endpoint = endpoint.map_err(|error| anyhow!("{error}"))?;
         let client = Client::new(Ok(endpoint), None, Vec::new());
-        let page = OwnPage::bind(client, PathBuf::from("/nonexistent"), 0);
+        let page = LocalDashboard::bind(client, PathBuf::from("/nonexistent"), 0);
         let page = runtime.block_on(page).context("open the dashboard")?;
         Ok(Self { runtime, page })
     }

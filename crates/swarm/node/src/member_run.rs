@@ -136,12 +136,7 @@ impl MemberRun {
             local: local_receiver.clone(),
             executor: Arc::clone(&self.config.executor),
             drain_deadline: self.config.drain_deadline,
-            prober: Arc::new(NodeProber {
-                identity: identity.clone(),
-                data_path_addr: self.settings.overlay_addr(),
-                state_dir: self.config.state_dir.clone(),
-                features: self.config.features.clone(),
-            }),
+            prober: Arc::new(self.prober(&identity)),
             services: self.config.features.node.clone(),
             engine: Arc::new(self.config.engine.clone()),
             address: self.settings.advertise_addr.ip(),
@@ -196,6 +191,15 @@ impl MemberRun {
             None => managing.await,
         };
         managed.map_err(SwarmError::from)
+    }
+
+    fn prober(&self, identity: &NodeIdentity) -> NodeProber {
+        NodeProber {
+            identity: identity.clone(),
+            data_path_addr: self.settings.overlay_addr(),
+            state_dir: self.config.state_dir.clone(),
+            features: self.config.features.clone(),
+        }
     }
 
     fn swarm_info(&self, identity: &NodeIdentity, port: u32) -> SwarmInfo {

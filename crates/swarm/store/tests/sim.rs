@@ -153,13 +153,12 @@ fn a_term_that_was_never_written_may_be_won_again() {
     regression(Situation::UnwrittenTermWonAgain, 40, |seed| Plan {
         faults: Faults {
             full_disk: 10,
-            crash: 30,
-            rotation: 10,
+            crash: 10,
+            kill: 10,
             ..Faults::NONE
         },
-        snapshot_interval: 5,
-        keep_entries: 0,
-        ..Plan::calm(seed, 3, 200)
+        frame_bytes: 500,
+        ..Plan::calm(seed, 1, 200)
     });
 }
 

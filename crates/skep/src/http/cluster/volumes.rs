@@ -100,7 +100,7 @@ pub async fn create(
 
 /// Whether a request is for a volume with copies, and this node is a manager.
 pub async fn asks_for_copies(call: &Call, request: &VolumeCreate) -> bool {
-    if !ledger::asks_for_copies(&driver_of(request)) {
+    if !skep_lease::ledger::asks_for_copies(&driver_of(request)) {
         return false;
     }
     call.api.swarm.settled().await;

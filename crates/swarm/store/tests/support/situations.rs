@@ -28,7 +28,7 @@ pub enum Situation {
     CrashBeforeRemovalCommitWritten,
 }
 
-/// How often each situation occurred.
+/// The number of occurrences of each situation in a run.
 pub type Counts = BTreeMap<Situation, u64>;
 
 #[derive(Default)]
