@@ -28,6 +28,8 @@ const RELEASE: u64 = 0;
 const NO_LIMIT: u64 = u64::MAX;
 /// How long a guard may take to end.
 const END_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long after its limit a guard may take to fence. Well within the margin of the lease.
+const FENCE_TIMEOUT: Duration = Duration::from_millis(200);
 /// How often a guard without a daemon looks whether anything is mounted still.
 const LOOK: Duration = Duration::from_secs(2);
 
@@ -107,6 +109,13 @@ impl Guard {
             self.told = Some(limit);
         }
         self.told == Some(limit)
+    }
+
+    /// Whether the limit that it was given has passed a while ago. A process that still runs then hangs.
+    #[must_use]
+    pub fn is_overdue(&self) -> bool {
+        let limit = self.told.filter(|limit| *limit != NO_LIMIT);
+        limit.is_some_and(|limit| now() > Duration::from_millis(limit) + FENCE_TIMEOUT)
     }
 
     /// Whether the process is gone: it has ended the writing, or cannot any more.

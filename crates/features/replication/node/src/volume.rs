@@ -259,7 +259,8 @@ impl State {
             Writing::Forbidden if self.part.is_holder() => true,
             Writing::Forbidden => guard.limit(Some(Duration::ZERO)),
         };
-        if !has_heard || guard.has_ended() {
+        // The daemon then fences the volume itself.
+        if !has_heard || guard.has_ended() || guard.is_overdue() {
             self.guard = None;
         }
     }
