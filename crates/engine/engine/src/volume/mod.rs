@@ -133,7 +133,12 @@ impl Volumes {
                 {
                     image::forget_made(&dir);
                     // The first is a release's name for the second.
-                    for left in ["volume.json.new", "volume.json.tmp", "volume.json.damaged"] {
+                    for left in [
+                        "volume.json.new",
+                        "volume.json.tmp",
+                        "volume.json.damaged",
+                        record::SPARE,
+                    ] {
                         let _ = std::fs::remove_file(dir.join(left));
                     }
                     let _ = std::fs::remove_dir(dir.join("_data"));

@@ -12,6 +12,9 @@ use crate::disk::write_atomically;
 use crate::error::{EngineError, Result};
 use crate::timestamp;
 
+/// A second file with the same record.
+pub(super) const SPARE: &str = "volume.json.spare";
+
 /// What `volume.json` holds.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(crate) struct VolumeRecord {
@@ -33,9 +36,37 @@ pub(crate) struct VolumeRecord {
 
 impl VolumeRecord {
     pub(super) fn load(dir: &Path) -> Result<Self> {
-        let path = dir.join("volume.json");
-        let bytes = std::fs::read(&path).map_err(EngineError::io("read", &path))?;
+        let record = match Self::read(&dir.join("volume.json")) {
+            Err(error @ EngineError::Record { .. }) => {
+                let spare = Self::read(&dir.join(SPARE)).ok();
+                let is_its = |spare: &Self| dir.ends_with(&spare.name);
+                let Some(spare) = spare.filter(is_its) else {
+                    return Err(error);
+                };
+                tracing::warn!(volume.name = %spare.name, %error, "record of a volume is damaged, and is restored from its spare");
+                // The spare serves again if this fails.
+                let _ = spare.write(&dir.join("volume.json"));
+                spare
+            }
+            read => read?,
+        };
+        if record.needs_spare() && !dir.join(SPARE).exists() {
+            // An earlier release wrote none. The volume works without.
+            let _ = record.write(&dir.join(SPARE));
+        }
+        Ok(record)
+    }
+
+    fn read(path: &Path) -> Result<Self> {
+        let bytes = std::fs::read(path).map_err(EngineError::io("read", path))?;
+        let path = path.to_owned();
         serde_json::from_slice(&bytes).map_err(|source| EngineError::Record { path, source })
+    }
+
+    /// Without its record, such a volume would no longer be replicated or backed up.
+    fn needs_spare(&self) -> bool {
+        let mut labels = self.labels.iter().flat_map(|labels| labels.keys());
+        !self.copied.is_empty() || labels.any(|label| label == skep_objects::BACKUP_LABEL)
     }
 
     /// A record of what lies in a volume's directory, in place of one that cannot be read, which is
@@ -66,15 +97,60 @@ impl VolumeRecord {
     }
 
     pub(super) fn save(&self, dir: &Path) -> Result<()> {
-        let path = dir.join("volume.json");
+        // First, so that a spare is never older than the record.
+        let spare = dir.join(SPARE);
+        match std::fs::remove_file(&spare) {
+            Err(error) if error.kind() == std::io::ErrorKind::NotFound => {}
+            removed => removed.map_err(EngineError::io("remove", &spare))?,
+        }
+        self.write(&dir.join("volume.json"))?;
+        match self.needs_spare() {
+            true => self.write(&spare),
+            false => Ok(()),
+        }
+    }
+
+    fn write(&self, path: &Path) -> Result<()> {
         let record = Self {
             version: 1,
             ..self.clone()
         };
         let bytes = serde_json::to_vec(&record).map_err(|source| EngineError::Record {
-            path: path.clone(),
+            path: path.to_owned(),
             source,
         })?;
-        write_atomically(&path, &bytes, true)
+        write_atomically(path, &bytes, true)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_damaged_record_of_a_replicated_volume_is_restored_from_its_spare() {
+        let root = tempfile::tempdir().unwrap();
+        let dir = root.path().join("data");
+        std::fs::create_dir(&dir).unwrap();
+        let damage = || std::fs::write(dir.join("volume.json"), "{").unwrap();
+        let mut record = VolumeRecord {
+            name: "data".into(),
+            copied: "v1".into(),
+            ..VolumeRecord::default()
+        };
+        // As an earlier release wrote it.
+        record.write(&dir.join("volume.json")).unwrap();
+        VolumeRecord::load(&dir).unwrap();
+        damage();
+        assert_eq!(VolumeRecord::load(&dir).unwrap().copied, "v1");
+        assert_eq!(
+            VolumeRecord::read(&dir.join("volume.json")).unwrap().copied,
+            "v1"
+        );
+        // A volume that was set aside must not become the replicated one again.
+        record.copied.clear();
+        record.save(&dir).unwrap();
+        damage();
+        assert!(VolumeRecord::load(&dir).is_err());
     }
 }
