@@ -15,6 +15,11 @@ use serde::{Deserialize, Serialize};
 pub use self::facts::{NodeFacts, ServiceFacts};
 use crate::task_row::TaskRow;
 
+/// The error of a container that was running when its host went down.
+pub const ENDED_WITH_HOST: &str = "the container ended with its host";
+/// The status message that a node gets with its own object while the ingress network has no address for it.
+pub const NO_INGRESS_ADDRESS: &str = "this node has no address on the ingress network, which is full: it serves no published ports and no domains";
+
 /// Whether a problem is shown in red, and told to the webhook.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]

@@ -98,6 +98,7 @@ pub(super) fn problem(
         .find(is_late)
         .filter(|_| !service.is_job && !is_changing)?;
     let why = match late.state.as_str() {
+        _ if !late.err.is_empty() => &late.err,
         "preparing" => "its image takes long to get here",
         "starting" => "it takes long to start",
         "pending" | "new" => "it waits for a place",
@@ -111,8 +112,11 @@ fn is_wanted(task: &TaskRow) -> bool {
     matches!(task.desired.as_str(), "running" | "ready" | "complete")
 }
 
+/// The loss of a host is a problem of that node, and says nothing about the service.
 fn has_failed(task: &TaskRow) -> bool {
-    matches!(task.state.as_str(), "failed" | "rejected") && task.desired != "remove"
+    matches!(task.state.as_str(), "failed" | "rejected")
+        && task.desired != "remove"
+        && !task.err.contains(super::ENDED_WITH_HOST)
 }
 
 /// Tasks in the same place follow each other: a slot, or a node where each node has one.
@@ -123,11 +127,9 @@ fn place(task: &TaskRow) -> (u64, &str) {
 
 /// Whether a running task has run long enough for a place where others have failed.
 fn is_steady(task: &TaskRow, failed: &[&TaskRow], now: i64) -> bool {
-    // A lost host reports its tasks' end when it is back, long after their successors have started.
     let before = failed
         .iter()
-        .filter(|other| place(other) == place(task) && other.at <= task.at)
-        .filter(|other| now - other.at < MEMORY_MS);
+        .filter(|other| place(other) == place(task) && now - other.at < MEMORY_MS);
     let Some(shortest) = before.map(|other| other.at - other.created).min() else {
         return true;
     };

@@ -71,9 +71,22 @@ fn what_failed_just_now_is_not_well_until_it_has_run_for_a_while() {
 }
 
 #[test]
-fn a_failure_that_is_reported_after_the_failover_does_not_count() {
-    let tasks = [task("db", 1, "running", 20), task("db", 1, "failed", 5)];
-    check(&[service("db", 1)], &tasks, &[]);
+fn the_loss_of_a_host_is_no_failure_of_its_service() {
+    let lost = |seconds| TaskRow {
+        err: format!("exit (255): {ENDED_WITH_HOST}"),
+        ..task("db", 1, "failed", seconds)
+    };
+    let db = [service("db", 1)];
+    check(&db, &[lost(60), task("db", 1, "running", 20), lost(5)], &[]);
+    let stuck = TaskRow {
+        err: "its volume is missing".into(),
+        ..task("db", 1, "preparing", 40)
+    };
+    check(
+        &db,
+        &[lost(60), stuck],
+        &[("db does not run", "its volume is missing")],
+    );
 }
 
 #[test]

@@ -286,7 +286,7 @@ impl Lifecycle {
 /// The exit record of a container whose exit code is unknown, because the host went down or nothing
 /// observed the end.
 fn unknown_exit() -> ExitRecord {
-    process::lost(&"the container ended with its host")
+    process::lost(&skep_objects::problems::ENDED_WITH_HOST)
 }
 
 /// Whether the restart policy starts a container that was not running when the daemon started.
