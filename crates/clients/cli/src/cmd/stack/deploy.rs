@@ -43,7 +43,21 @@ pub(super) async fn run(context: &Context, matches: &Matches) -> Result<(), CliE
         label_warnings::of_stack(&stack)
             .iter()
             .for_each(|warning| eprintln!("{warning}"));
-        let changes = plan::changes(context, name, &stack, matches.flag("prune")).await?;
+        let with_auth = matches.flag("with-registry-auth");
+        let digests = match resolve {
+            ImageResolution::Always => {
+                super::digests::of_deployed_images(
+                    context,
+                    name,
+                    &stack,
+                    with_auth,
+                    SERVICES_TIMEOUT,
+                )
+                .await?
+            }
+            ImageResolution::Changed | ImageResolution::Never => Default::default(),
+        };
+        let changes = plan::changes(context, name, &stack, matches.flag("prune"), &digests).await?;
         changes.iter().for_each(|change| println!("{change}"));
         return Ok(());
     }

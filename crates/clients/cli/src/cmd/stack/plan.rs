@@ -6,13 +6,16 @@ use std::fmt;
 use serde_json::Value;
 use skep_client::{escape, url};
 
+use super::digests::Digests;
 use super::remove::{list, sorted};
 use super::{differences, of_stack, prune, volumes};
 use crate::cmd::objects::text;
 use crate::cmd::versions;
-use crate::compose::{PREDEFINED, Stack};
+use crate::compose::{IMAGE_LABEL, PREDEFINED, Stack};
 use crate::context::Context;
 use crate::error::CliError;
+
+const IMAGE: &str = "/TaskTemplate/ContainerSpec/Image";
 
 #[derive(Debug, PartialEq, Eq, serde::Serialize)]
 pub(super) struct Change {
@@ -48,6 +51,7 @@ pub(super) async fn changes(
     name: &str,
     stack: &Stack,
     prunes: bool,
+    digests: &Digests,
 ) -> Result<Vec<Change>, CliError> {
     let mut changes = Vec::new();
     let services = list(context, "/services", &of_stack(name)).await?;
@@ -86,7 +90,14 @@ pub(super) async fn changes(
         changes.push(match known {
             None => change("create", "service", name, ""),
             Some(service) => {
-                let found = differences::of(&service["Spec"], spec, &ids);
+                let mut found = differences::of(&service["Spec"], spec, &ids);
+                let (runs, named) = (text(&service["Spec"], IMAGE), text(spec, IMAGE));
+                if let Some(Some((pinned, _))) = digests.get(named)
+                    && service["Spec"]["Labels"][IMAGE_LABEL] == named
+                    && pinned != runs
+                {
+                    found.push(format!("Image: {named} has a new digest"));
+                }
                 let verb = if found.is_empty() { "keep" } else { "update" };
                 change(verb, "service", name, &found.join(", "))
             }

@@ -104,7 +104,15 @@ impl StackText {
         let (warnings, stack) = self.load().await?;
         manager_only(&context).await?;
         external_networks(&context, &stack).await?;
-        let changes = plan::changes(&context, &self.name, &stack, self.prunes).await?;
+        let digests = super::digests::of_deployed_images(
+            &context,
+            &self.name,
+            &stack,
+            self.is_authors_process(),
+            REGISTRY_TIMEOUT,
+        )
+        .await?;
+        let changes = plan::changes(&context, &self.name, &stack, self.prunes, &digests).await?;
         Ok(json!({"Warnings": warnings, "Changes": changes, "Services": stack.services}))
     }
 
