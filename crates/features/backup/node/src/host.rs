@@ -22,6 +22,8 @@ pub struct LastBackup {
     pub time: i64,
     /// The last attempt made none, or an incomplete one.
     pub has_failed: bool,
+    /// When the backup or restore that is under way began, in Unix seconds.
+    pub running_since: Option<i64>,
 }
 
 /// The daemon.

@@ -142,6 +142,7 @@ struct Turn(Backups, String);
 impl Drop for Turn {
     fn drop(&mut self) {
         self.0.0.busy.lock().remove(&self.1);
+        self.0.tell();
     }
 }
 
@@ -177,6 +178,8 @@ impl Backups {
             return Err(BackupFailure::Busy(volume.to_owned()));
         }
         busy.insert(volume.to_owned(), Moment::now());
+        drop(busy);
+        self.tell();
         Ok(Turn(self.clone(), volume.to_owned()))
     }
 
@@ -220,7 +223,14 @@ impl Backups {
     /// There are none, or they cannot be read.
     pub async fn list(&self, target: Target) -> Result<Vec<Backup>> {
         let cancelled = CancellationToken::new();
-        match process::run(self.job(target, Task::List), |_, _| {}, cancelled).await? {
+        match process::run(
+            self.job(target, Task::List),
+            |_, _| {},
+            &Progress::default(),
+            cancelled,
+        )
+        .await?
+        {
             Outcome::List(all) => Ok(all),
             _ => Err(BackupFailure::Broken),
         }

@@ -136,7 +136,7 @@ impl Backups {
             repository,
         };
         let tell = |files, bytes| told(progress, "Backing up", volume, files, bytes);
-        let done = process::run(self.job(target.clone(), task), tell, cancelled).await;
+        let done = process::run(self.job(target.clone(), task), tell, progress, cancelled).await;
         close(content).await;
         match done? {
             Outcome::Made {
@@ -244,7 +244,14 @@ impl Backups {
             prune: age.is_none_or(|age| age > PRUNE_SECONDS),
         };
         let cancelled = CancellationToken::new();
-        match process::run(self.job(target, task), |_, _| {}, cancelled).await? {
+        match process::run(
+            self.job(target, task),
+            |_, _| {},
+            &Progress::default(),
+            cancelled,
+        )
+        .await?
+        {
             Outcome::Forgot { is_pruned, .. } => {
                 if is_pruned {
                     record.pruned = Some(now);

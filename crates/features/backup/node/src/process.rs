@@ -19,6 +19,7 @@ pub fn main() -> ExitCode {
 pub(super) async fn run(
     job: Job,
     progress: impl Fn(u64, u64),
+    status: &skep_image::Progress,
     cancelled: CancellationToken,
 ) -> Result<Outcome> {
     let started = Running::start(ROLE, &job).await;
@@ -29,6 +30,9 @@ pub(super) async fn run(
         loop {
             match running.next().await {
                 Event::Progress { files, bytes } => progress(files, bytes),
+                Event::Waiting(owner) => status.status(format!(
+                    "Waiting for the repository, which is locked by {owner}"
+                )),
                 Event::Done(outcome) => return Ok(outcome),
                 Event::Failed { kind, message } => {
                     return Err(BackupFailure::Job { kind, message });

@@ -127,7 +127,7 @@ impl Backups {
             ids: self.ids(),
         };
         let tell = |files, bytes| told(progress, "Restoring", &request.volume, files, bytes);
-        match process::run(self.job(target, task), tell, cancelled).await? {
+        match process::run(self.job(target, task), tell, progress, cancelled).await? {
             Outcome::Restored(backup) => Ok(backup),
             _ => Err(BackupFailure::Broken),
         }

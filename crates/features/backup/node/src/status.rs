@@ -70,6 +70,7 @@ impl Backups {
         for volume in wishes.keys() {
             all.entry(volume.clone()).or_default();
         }
+        let busy = self.0.busy.lock().clone();
         let mut failures = Vec::new();
         let last = all.into_iter().map(|(volume, record)| {
             let policy = wishes.get(&volume);
@@ -81,6 +82,7 @@ impl Backups {
             let time = record.backup.and_then(|backup| Moment::parse(&backup.time));
             LastBackup {
                 time: time.map_or(0, Moment::seconds),
+                running_since: busy.get(&volume).copied().map(Moment::seconds),
                 has_failed: error.is_some(),
                 volume,
             }

@@ -231,12 +231,12 @@ fn a_lock_or_folder_entry_that_cannot_be_read_is_an_error() {
     let lock = dir.path().join("repository/locks").join("ab".repeat(32));
     fs::write(&lock, "damaged").unwrap();
     for kind in [LockKind::Shared, LockKind::Alone] {
-        let taken = Lock::take(&repository, kind);
+        let taken = Lock::take(&repository, kind, &Progress::default());
         assert!(matches!(taken, Err(BackupError::UnreadableLock(_))));
     }
     // An interrupted upload.
     fs::write(&lock, "").unwrap();
-    Lock::take(&repository, LockKind::Alone).unwrap();
+    Lock::take(&repository, LockKind::Alone, &Progress::default()).unwrap();
 
     let snapshot = dir.path().join("repository/snapshots/loop");
     std::os::unix::fs::symlink("loop", snapshot).unwrap();

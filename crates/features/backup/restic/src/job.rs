@@ -63,6 +63,8 @@ pub enum Event {
         files: u64,
         bytes: u64,
     },
+    /// The job waits for the exclusive lock of this process.
+    Waiting(String),
     /// The last one of a job that did what it was told.
     Done(Outcome),
     /// The last one of any other.

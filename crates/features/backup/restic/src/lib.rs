@@ -24,6 +24,7 @@ mod job;
 mod keep;
 mod parallel;
 mod place;
+mod progress;
 mod prune;
 mod read;
 mod repository;

@@ -48,7 +48,7 @@ pub(crate) fn prune(
     earlier: &[String],
     progress: &Progress,
 ) -> Result<bool> {
-    let lock = match Lock::take(repository, LockKind::Alone) {
+    let lock = match Lock::take(repository, LockKind::Alone, progress) {
         Err(BackupError::Locked { .. }) => return Ok(false),
         lock => lock?,
     };

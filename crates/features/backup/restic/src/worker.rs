@@ -48,7 +48,7 @@ pub fn main() -> ExitCode {
         };
         let _ = done.send(Some(event));
     });
-    let mut told = (0, 0);
+    let (mut told, mut waits_for) = ((0, 0), String::new());
     loop {
         match ended.recv_timeout(PROGRESS_INTERVAL) {
             Ok(last) => {
@@ -65,6 +65,11 @@ pub fn main() -> ExitCode {
                 return ExitCode::FAILURE;
             }
             Err(RecvTimeoutError::Timeout) => {
+                let owner = progress.blocked_by.lock().take();
+                if let Some(owner) = owner.filter(|owner| *owner != waits_for) {
+                    waits_for.clone_from(&owner);
+                    let _ = tell(&Event::Waiting(owner));
+                }
                 let files = progress.files.load(Ordering::Relaxed);
                 let bytes = progress.bytes.load(Ordering::Relaxed);
                 if told != (files, bytes) {

@@ -56,7 +56,7 @@ fn machine(facts: &Facts) -> [MetricFamily; 3] {
     ]
 }
 
-fn backups(facts: &Facts) -> [MetricFamily; 2] {
+fn backups(facts: &Facts) -> [MetricFamily; 3] {
     let last = facts.last_backups.get();
     let made = last.iter().filter(|it| it.time > 0);
     [
@@ -72,6 +72,13 @@ fn backups(facts: &Facts) -> [MetricFamily; 2] {
             "volume",
             last.iter()
                 .map(|it| (it.volume.as_str(), f64::from(u8::from(it.has_failed)))),
+        ),
+        gauge_by(
+            "skep_volume_backup_started_seconds",
+            "When the backup or restore of a volume that is under way began, as Unix time",
+            "volume",
+            last.iter()
+                .filter_map(|it| Some((it.volume.as_str(), it.running_since? as f64))),
         ),
     ]
 }

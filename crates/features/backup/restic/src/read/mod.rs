@@ -28,7 +28,7 @@ pub(crate) fn restore(
     progress: &Progress,
 ) -> Result<Snapshot> {
     // First the lock: the pieces of a backup that is removed after the choice stay while it is held.
-    let _lock = Lock::take(repository, LockKind::Shared)?;
+    let _lock = Lock::take(repository, LockKind::Shared, progress)?;
     let all = Snapshot::all(repository)?;
     let snapshot = choice.find(&all, &crate::host_name())?;
     let index = Index::load(repository)?;

@@ -17,6 +17,7 @@ use serde::{Deserialize, Serialize};
 use super::Repository;
 use crate::error::{BackupError, Result};
 use crate::format::moment::Moment;
+use crate::progress::Progress;
 use crate::store::FileKind;
 
 /// How often a lock says that it is still held.
@@ -135,7 +136,11 @@ impl Held {
 
 impl Lock {
     /// Waits for whoever has the repository alone. To have it alone, nobody is waited for.
-    pub(crate) fn take(repository: &Arc<Repository>, kind: LockKind) -> Result<Self> {
+    pub(crate) fn take(
+        repository: &Arc<Repository>,
+        kind: LockKind,
+        progress: &Progress,
+    ) -> Result<Self> {
         let start = Instant::now();
         let (name, time) = loop {
             let refused = match others(repository, kind, "")? {
@@ -162,6 +167,8 @@ impl Lock {
                     by: refused,
                 });
             }
+            *progress.blocked_by.lock() = Some(refused);
+            progress.check()?;
             std::thread::sleep(RETRY);
         };
         let (end, ended) = channel();
@@ -261,7 +268,7 @@ mod tests {
         let files = || repository.list(FileKind::Lock).unwrap();
         let is_lost = |result| matches!(result, Err(BackupError::LockLost(_)));
 
-        let lock = Lock::take(&repository, LockKind::Shared).unwrap();
+        let lock = Lock::take(&repository, LockKind::Shared, &Progress::default()).unwrap();
         let first = files();
         lock.held.renew().unwrap();
         lock.verify().unwrap();
@@ -270,7 +277,7 @@ mod tests {
         assert!(is_lost(lock.held.renew()) && is_lost(lock.check()) && is_lost(lock.verify()));
         assert_eq!(files(), []);
 
-        let lock = Lock::take(&repository, LockKind::Alone).unwrap();
+        let lock = Lock::take(&repository, LockKind::Alone, &Progress::default()).unwrap();
         let later = |seconds| Moment::of(Moment::now().seconds() + seconds, 0);
         lock.held.check(later(EXPIRY_SECONDS / 2)).unwrap();
         assert!(is_lost(lock.held.check(later(STALE_SECONDS))));

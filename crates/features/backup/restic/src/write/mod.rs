@@ -3,7 +3,6 @@
 mod content;
 mod node;
 mod packer;
-mod progress;
 mod walk;
 
 use std::fs::File;
@@ -31,8 +30,8 @@ use crate::repository::{
 };
 use crate::store::FileKind;
 
+pub use crate::progress::Progress;
 pub(crate) use packer::Packer;
-pub use progress::Progress;
 
 #[derive(Debug)]
 pub(crate) struct Source<'a> {
@@ -61,7 +60,7 @@ pub(crate) fn backup(
     source: &Source<'_>,
     progress: &Progress,
 ) -> Result<Made> {
-    let lock = Lock::take(repository, LockKind::Shared)?;
+    let lock = Lock::take(repository, LockKind::Shared, progress)?;
     let path = format!("/{}", source.name);
     let all = Snapshot::all(repository)?;
     let is_before = |it: &&Snapshot| it.hostname == source.host && it.paths == [path.as_str()];

@@ -15,12 +15,12 @@ use rustix::io::Errno;
 
 use super::node;
 use super::packer::Packer;
-use super::progress::Progress;
 use crate::error::{BackupError, Result};
 use crate::format::id::Id;
 use crate::format::name;
 use crate::format::tree::{Node, Tree};
 use crate::ids::IdMap;
+use crate::progress::Progress;
 use crate::repository::{BlobKind, BlobReader};
 
 /// Folders that wait for their files. More keep threads busy where folders are small.

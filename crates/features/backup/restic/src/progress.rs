@@ -16,6 +16,8 @@ pub struct Progress {
     pub bytes: AtomicU64,
     is_cancelled: AtomicBool,
     unread: Mutex<Unread>,
+    /// The owner of the lock that the job waits for.
+    pub(crate) blocked_by: Mutex<Option<String>>,
 }
 
 #[derive(Debug, Default)]
