@@ -57,6 +57,8 @@ pub struct Allocator {
     blocked: ObjectIds,
     /// Blocked nodes that are retried. One without an ingress address serves no port, so it comes before services.
     retried_nodes: BTreeSet<String>,
+    /// Tasks that a freed address is for. They go before services: a virtual IP is of no use without a task.
+    retried_tasks: BTreeSet<String>,
     /// Tasks that wait for an address of a full network. Each released address goes to one of them.
     address_waiters: AddressWaiters,
     leases: Leases,
@@ -86,6 +88,7 @@ impl Default for Allocator {
             address_waiters: AddressWaiters::default(),
             leases: Leases::default(),
             retried_nodes: BTreeSet::new(),
+            retried_tasks: BTreeSet::new(),
             refused: HashMap::new(),
         }
     }
@@ -119,6 +122,7 @@ impl Allocator {
         for (network, address) in held {
             self.networks.release_address(&network, &address);
             let next = self.address_waiters.take_next(&network);
+            self.retried_tasks.extend(next.clone());
             self.pending.tasks.extend(next);
         }
         self.retry_blocked();
@@ -284,6 +288,14 @@ impl Stage for Allocator {
             } else if let Some(id) = self.retried_nodes.pop_first() {
                 if self.lacks_ingress_address(&id, pass.tx) && !pass.is_oversized(&id) {
                     self.plan_node(&id, pass)?;
+                }
+            } else if let Some(id) = self.retried_tasks.pop_first() {
+                let service = pass.tx.task(&id).map(|task| task.service_id.to_string());
+                let is_due = service.is_some_and(|it| {
+                    !self.pending.services.contains(&it) && !pass.is_oversized(&it)
+                });
+                if is_due && self.pending.tasks.remove(&id) {
+                    self.plan_task(&id, pass)?;
                 }
             } else if let Some(id) = self.pending.services.pop_first() {
                 if !pass.is_oversized(&id) {

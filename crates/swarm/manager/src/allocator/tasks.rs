@@ -170,6 +170,9 @@ impl Allocator {
                         self.networks.release_address(&network, &address);
                     }
                     return Err(match error {
+                        NetworkError::Unknown(_) => {
+                            NetworkError::Unknown(network.name().to_owned()).into()
+                        }
                         // A task that asked for a particular address can only be helped by that
                         // address.
                         NetworkError::Address(_) if requested.is_empty() => {
