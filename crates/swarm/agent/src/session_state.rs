@@ -19,3 +19,12 @@ pub struct SessionState {
     /// Keys of the gossip and encryption of dockerd's data path.
     pub network_keys: Vec<EncryptionKey>,
 }
+
+impl SessionState {
+    /// Whether the managers say that the ingress network has no address for this node.
+    #[must_use]
+    pub fn lacks_ingress_address(&self) -> bool {
+        let status = self.node.as_ref().and_then(|node| node.status.as_ref());
+        status.is_some_and(|it| it.message == skep_objects::problems::NO_INGRESS_ADDRESS)
+    }
+}

@@ -127,22 +127,16 @@ impl SwarmNode {
                         manager logs: context deadline exceeded"
                 .to_owned();
         if let Some(id) = asked {
-            let cause = self.allocation_error(&id);
-            let cause = cause
-                .as_deref()
-                .unwrap_or("the network may have no free address");
-            text = format!("{text} ({cause})");
+            // skep's managers answer a repeated request with the cause.
+            match self.request_attachment(request).await {
+                Err(cause) => text = format!("{text} ({cause})"),
+                Ok(other) if other != id => self.detach(&other).await?,
+                Ok(_) => {}
+            }
             self.detach(&id).await?;
         }
         let kind = ErrorKind::Unavailable;
         Err(EngineError::Refused { kind, text })
-    }
-
-    /// Why an attachment has no address. Only a manager knows.
-    fn allocation_error(&self, attachment: &str) -> Option<String> {
-        let view = self.view().ok()?;
-        let status = view.task(attachment)?.status.as_ref()?;
-        Some(status.err.to_string()).filter(|error| !error.is_empty())
     }
 
     /// Requests an attachment, or new names for an existing one. Returns the attachment's id.

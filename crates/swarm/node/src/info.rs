@@ -91,7 +91,8 @@ impl SwarmNode {
         };
         let reports = self.inner.config.features.reports();
         let problems = reports.iter().filter_map(crate::features::problem);
-        info.warnings = problems.map(|it| format!("WARNING: {it}")).collect();
+        info.warnings
+            .extend(problems.map(|it| format!("WARNING: {it}")));
         if let Some(manager) = manager {
             info.control_available = true;
             add_cluster(&mut info, &*manager.control()).await;
@@ -119,6 +120,12 @@ fn local_info(membership: &MembershipState) -> Info {
             let status = member.status.borrow();
             info.node_addr = member.settings.advertise_addr.ip().to_string();
             info.error = status.error.clone().unwrap_or_default();
+            if status.session.lacks_ingress_address() {
+                info.warnings.push(format!(
+                    "WARNING: {}",
+                    skep_objects::problems::NO_INGRESS_ADDRESS
+                ));
+            }
             let id = status.identity.as_ref().map(|i| i.node_id().to_owned());
             info.node_id = id.unwrap_or_default();
             let peers = status.remotes.iter();

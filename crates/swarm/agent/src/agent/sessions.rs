@@ -233,7 +233,11 @@ impl Sessions {
             s.error = None;
             s.is_certificate_error = false;
             if message.node.is_some() {
+                let was_known = s.lacks_ingress_address();
                 s.node = message.node;
+                if s.lacks_ingress_address() && !was_known {
+                    warn!("this node has no address on the ingress network, and serves no published ports");
+                }
             }
             if !message.root_ca.is_empty() {
                 s.root_ca = message.root_ca;

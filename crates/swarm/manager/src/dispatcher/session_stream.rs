@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use futures::{Stream, stream};
+use skep_objects::problems::NO_INGRESS_ADDRESS;
 use skep_objects::swarmkit::{Node, NodeStatus, SessionMessage, WeightedPeer};
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -65,7 +66,7 @@ impl SessionStream {
         let info = self.cluster.borrow_and_update().clone();
         Ok(SessionMessage {
             session_id: self.session.id.to_string(),
-            node: Some(Node::clone(&node)),
+            node: Some(with_warning(&node, &self.dispatcher.store.view())),
             managers: self.managers.borrow_and_update().clone(),
             network_bootstrap_keys: info.keys.clone(),
             root_ca: info.root_ca.clone(),
@@ -106,6 +107,21 @@ impl Drop for SessionStream {
         let mut sessions = self.dispatcher.sessions();
         sessions.disconnected(&self.node_id, &self.session.id, Instant::now());
     }
+}
+
+/// The node cannot tell a full ingress network from none.
+fn with_warning(node: &Node, view: &skep_store::View) -> Node {
+    let mut node = node.clone();
+    let mut networks = node
+        .attachments
+        .iter()
+        .filter_map(|it| it.network.as_deref());
+    if !networks.any(crate::endpoints::is_ingress)
+        && crate::allocator::ingress_network(view).is_some_and(|it| it.ipam.is_some())
+    {
+        NO_INGRESS_ADDRESS.clone_into(&mut node.status.get_or_insert_default().message);
+    }
+    node
 }
 
 /// The node without its own report.

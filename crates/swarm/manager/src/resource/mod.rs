@@ -59,6 +59,9 @@ pub enum AttachError {
     /// The node has too many attachments.
     #[error("node {0} has {MAX_ATTACHMENTS} network attachments, the most that a node may have")]
     TooMany(String),
+    /// The answer to a repeated request while the attachment has no address.
+    #[error("{0}")]
+    Unallocated(String),
     /// The store refuses the change.
     #[error(transparent)]
     Store(#[from] TxError),
@@ -69,7 +72,9 @@ impl From<AttachError> for Status {
         let text = error.to_string();
         match error {
             AttachError::Argument | AttachError::TooLarge { .. } => Status::invalid_argument(text),
-            AttachError::TooMany(_) => Status::resource_exhausted(text),
+            AttachError::TooMany(_) | AttachError::Unallocated(_) => {
+                Status::resource_exhausted(text)
+            }
             AttachError::Network(_) | AttachError::Attachment(_) => Status::not_found(text),
             AttachError::NotAttachable(_) | AttachError::OtherNode { .. } => {
                 Status::permission_denied(text)
@@ -110,6 +115,13 @@ pub fn attach(
             && config_of(task).is_some_and(|had| same(had, &config))
     });
     if let Some((task, _)) = known.filter(|_| !container_id.is_empty()) {
+        let status = task
+            .status
+            .as_ref()
+            .filter(|it| it.state() == TaskState::New);
+        if let Some(status) = status.filter(|it| !it.err.is_empty()) {
+            return Err(AttachError::Unallocated(status.err.to_string()));
+        }
         let id = task.id.clone();
         return rename(tx, &id, &config.aliases);
     }
