@@ -96,6 +96,19 @@ fn decode(object: &Value) -> Option<User> {
     serde_json::from_str(object["Spec"]["Labels"][RECORD_LABEL].as_str()?).ok()
 }
 
+/// Why the labels of a config are those of a user whose record cannot be decoded.
+#[must_use]
+pub fn decoding_error(labels: &std::collections::BTreeMap<String, String>) -> Option<String> {
+    labels.get(KIND_LABEL).filter(|kind| *kind == "person")?;
+    let record = labels.get(RECORD_LABEL).map_or("", String::as_str);
+    // The decoder's own message may quote the password hash.
+    let error = serde_json::from_str::<User>(record).err()?;
+    Some(format!(
+        "invalid user record at column {}; remove it with `skep dashboard user rm` and this name",
+        error.column()
+    ))
+}
+
 fn path_of(route: &str, object: &Value) -> String {
     format!("{route}/{}", object["ID"].as_str().unwrap_or_default())
 }

@@ -7,6 +7,7 @@
 mod activation;
 pub mod builder;
 mod dashboard;
+mod dashboard_users;
 mod features;
 mod heap;
 mod https;
