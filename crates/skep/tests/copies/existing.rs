@@ -38,6 +38,11 @@ fn a_name_that_any_node_has_is_refused_before_a_task_stops() {
     let exists = "volume s_data already exists on host5";
     let refused = deploy(manager, REPLICATED).refused();
     assert!(refused.contains(exists), "{refused}");
+    let refused = deploy(manager, "{driver: skep, driver_opts: {size: 32m}}").refused();
+    assert!(
+        refused.contains("already exists with the driver"),
+        "{refused}"
+    );
     assert_eq!(docker(manager, "service ps -q s_db").ok(), tasks);
 
     // The data is still there when no service has it.

@@ -198,6 +198,8 @@ fn the_settings_of_a_removed_traefik_stay_in_force(host: &Host) {
     };
     remove_traefik("first");
     answers("https://maps.example.com/north", "404");
+    let said = task_error(host, "stack06_maps");
+    assert!(said.contains("the removed service stack06_proxy"), "{said}");
     deploy(host, "06-with-its-traefik.yml");
     answers("https://maps.example.com/north", "200");
     remove_traefik("second");

@@ -219,7 +219,9 @@ impl Daemon {
         let output = output.map_err(FileError::on("start", &self.command[0]))?;
         match output.status.success() {
             true => Ok(String::from_utf8_lossy(&output.stdout).into_owned()),
-            false => Err(self.failed("run", &String::from_utf8_lossy(&output.stderr))),
+            false => Err(AdoptError::Refused(
+                String::from_utf8_lossy(&output.stderr).trim().to_owned(),
+            )),
         }
     }
 

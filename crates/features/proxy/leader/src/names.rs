@@ -156,7 +156,7 @@ pub(super) fn read(view: &View) -> Names {
     };
     Names {
         told,
-        troubles: troubles(view, &sites),
+        troubles: troubles(view, &sites, &services),
         certificates: sites.certificates,
         account: sites.account,
         portless,
@@ -215,10 +215,26 @@ pub fn keep_traefik_settings(tx: &mut Tx, service: &Service) -> Result<(), TxErr
 }
 
 /// Labels that are wrong, certificates that are missing and ports that are in use, in one line for each service.
-fn troubles(view: &View, sites: &Sites) -> BTreeMap<String, String> {
+fn troubles(
+    view: &View,
+    sites: &Sites,
+    services: &BTreeMap<String, Labelled>,
+) -> BTreeMap<String, String> {
+    let removed = services
+        .values()
+        .filter(|it| view.service(&it.id).is_none());
+    let removed = removed
+        .map(|it| it.name.as_str())
+        .collect::<Vec<_>>()
+        .join(", ");
     let mut troubles: BTreeMap<String, Vec<String>> = BTreeMap::new();
     for problem in &sites.problems {
-        let text = format!("label {}: {}", problem.label, problem.text);
+        let mut text = format!("label {}: {}", problem.label, problem.text);
+        if problem.label == "traefik" && !removed.is_empty() {
+            text = format!(
+                "{text} (the settings of the removed service {removed} stay in force until --http-labels is set without traefik)"
+            );
+        }
         troubles
             .entry(problem.service_id.clone())
             .or_default()

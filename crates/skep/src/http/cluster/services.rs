@@ -197,6 +197,7 @@ async fn update(mut call: Call, id: &str) -> Result<Response> {
     let manager = call.api.manager()?;
     let mut current = lookup::service(&manager, id).await?;
     let mut spec = to_spec(&call, &manager, body).await?;
+    volume_names::check_update(&call, &current, &spec).await?;
     let auth = call.header("x-registry-auth");
     let mut warnings = Vec::new();
     if let Some(task) = container(Some(&mut spec)) {

@@ -37,11 +37,71 @@ pub(super) async fn check_service(call: &Call, spec: &proto::ServiceSpec) -> Res
     Ok(())
 }
 
+/// Refuses an update that gives the driver `skep` to a volume that a node with a task of the service has with another
+/// driver. The update would stop that task, and the node would reject the next one.
+pub(super) async fn check_update(
+    call: &Call,
+    service: &proto::Service,
+    spec: &proto::ServiceSpec,
+) -> Result<()> {
+    let is_skep =
+        |mount: &&proto::Mount| driver_of(mount).is_some_and(|it| it.name == skep_lease::DRIVER);
+    let before = mounts(service.spec.as_ref().and_then(|it| it.task.as_deref()));
+    let is_new = |mount: &&proto::Mount| {
+        !before
+            .iter()
+            .filter(is_skep)
+            .any(|it| it.source == mount.source)
+    };
+    let added: Vec<_> = mounts(spec.task.as_deref())
+        .iter()
+        .filter(is_skep)
+        .filter(is_new)
+        .filter(|it| is_plain(&it.source))
+        .collect();
+    if added.is_empty() {
+        return Ok(());
+    }
+    let view = call.api.swarm.view()?;
+    let running = view
+        .tasks_by_service(&service.id)
+        .filter(|it| it.observed_state() == proto::TaskState::Running);
+    let nodes: std::collections::BTreeSet<String> =
+        running.map(|it| it.node_id.to_string()).collect();
+    for mount in added {
+        let name = &mount.source;
+        let drivers = nodes
+            .iter()
+            .map(|node| tokio::time::timeout(NODE_TIMEOUT, inspect(call, node, name)));
+        // A node that does not answer loses nothing: it rejects the task, as Docker does.
+        let found = futures::future::join_all(drivers).await;
+        if let Some(volume) = found
+            .into_iter()
+            .flatten()
+            .flatten()
+            .flatten()
+            .find(|it| it["Driver"] != skep_lease::DRIVER)
+        {
+            return Err(ApiError::invalid(format!(
+                "volume {name} already exists with the driver {}, which cannot be changed: use a new name, and restore a backup into it",
+                volume["Driver"]
+            )));
+        }
+    }
+    Ok(())
+}
+
+/// The managers refuse other names, with the rules for names.
+fn is_plain(name: &str) -> bool {
+    name.len() >= 2
+        && name
+            .chars()
+            .all(|it| it.is_ascii_alphanumeric() || "-_.".contains(it))
+}
+
 /// Refuses the name for a new replicated volume unless every skep node confirms that it has no such volume.
 pub(super) async fn check(call: &Call, name: &str) -> Result<()> {
-    let is_plain = |it: char| it.is_ascii_alphanumeric() || "-_.".contains(it);
-    if name.len() < 2 || !name.chars().all(is_plain) {
-        // The managers refuse it, with the rules for names.
+    if !is_plain(name) {
         return Ok(());
     }
     let manager = call.api.manager()?;
@@ -88,6 +148,13 @@ async fn host_with_volume(call: &Call, node: proto::Node, name: &str) -> Result<
 }
 
 async fn has_volume(call: &Call, node: &str, name: &str) -> Result<bool, String> {
+    // What a removed replicated volume has left on a node is no volume of its own.
+    let is_own =
+        |it: serde_json::Value| it["Driver"] != skep_lease::DRIVER || it["Scope"] != "global";
+    Ok(inspect(call, node, name).await?.is_some_and(is_own))
+}
+
+async fn inspect(call: &Call, node: &str, name: &str) -> Result<Option<serde_json::Value>, String> {
     let dialer = call.api.swarm.local_dialer().map_err(|it| it.to_string())?;
     let io = tunnel::open(&dialer, node).await.map_err(|it| it.message)?;
     let handshake = hyper::client::conn::http1::handshake(TokioIo::new(io));
@@ -107,9 +174,8 @@ async fn has_volume(call: &Call, node: &str, name: &str) -> Result<bool, String>
     let body = body.map_err(|it| it.to_string())?.to_bytes();
     let body: serde_json::Value = serde_json::from_slice(&body).map_err(|it| it.to_string())?;
     match status {
-        // What a removed replicated volume has left on a node is no volume of its own.
-        StatusCode::OK => Ok(body["Driver"] != skep_lease::DRIVER || body["Scope"] != "global"),
-        StatusCode::NOT_FOUND => Ok(false),
+        StatusCode::OK => Ok(Some(body)),
+        StatusCode::NOT_FOUND => Ok(None),
         _ => Err(body["message"]
             .as_str()
             .unwrap_or(status.as_str())
