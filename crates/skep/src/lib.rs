@@ -67,7 +67,7 @@ impl Role {
             Some("shim") => Role::Shim,
             Some("front-door") => Role::FrontDoor,
             Some(skep_backup::ROLE) => Role::BackupWorker,
-            Some(skep_runtime::image_disk::guard::ROLE) => Role::VolumeGuard,
+            Some(skep_runtime::image_disk::watchdog::ROLE) => Role::VolumeGuard,
             Some("oci") => Role::Oci,
             Some("playground") => Role::Playground,
             Some("demo-web") => Role::DemoWeb,

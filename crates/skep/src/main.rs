@@ -26,7 +26,7 @@ fn main() -> ExitCode {
         skep::Role::FrontDoor => skep::front_door(),
         skep::Role::BackupWorker => skep_backup::main(),
         skep::Role::VolumeGuard => match args.get(2) {
-            Some(dir) => skep_runtime::image_disk::guard::main(std::path::Path::new(dir)),
+            Some(dir) => skep_runtime::image_disk::watchdog::main(std::path::Path::new(dir)),
             None => ExitCode::FAILURE,
         },
         skep::Role::Oci => skep_runtime::oci::main(&args[2..]),

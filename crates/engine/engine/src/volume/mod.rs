@@ -5,7 +5,7 @@
 //!   volume.json   driver, labels, options, time of creation; synced before the volume exists for anyone
 //!   mounts.json   of a plugin's volume: for whom the plugin has mounted it (see `plugin_mounts`)
 //!   _data/        its content, or where its device is mounted while containers run with it (see `device`)
-//!   image         of the driver `skep`: the file system that is mounted at `_data` (see `image`), or a copy (see `copied`)
+//!   image         of the driver `skep`: the file system that is mounted at `_data` (see `image`), or a copy (see `replicated`)
 //!   _filling/     what is copied out of an image; `_filled/` when that is whole (see `fill`)
 //! .removed-*/     what a removal has still to delete
 //! ```
@@ -13,7 +13,6 @@
 //! **Invariant.** A volume that a container's record refers to is never removed. The users are counted
 //! from the records, so the count is right after a crash.
 
-mod copied;
 mod create;
 mod device;
 mod fill;
@@ -24,6 +23,7 @@ mod plugin_mounts;
 mod plugin_view;
 mod record;
 mod remove;
+mod replicated;
 mod turns;
 mod view;
 
@@ -42,9 +42,9 @@ use self::turns::Turns;
 use crate::error::{EngineError, Result};
 use crate::events::Events;
 
-pub use copied::{CopiedVolume, Gate, SET_ASIDE_LABEL};
 pub(crate) use measure::bytes_below;
 pub(crate) use record::VolumeRecord;
+pub use replicated::{CopiedVolume, Gate, SET_ASIDE_LABEL};
 pub(crate) use skep_lease::DRIVER;
 
 /// Marks a volume that nobody named; Docker's own label.
@@ -63,7 +63,7 @@ struct Inner {
     runtime: tokio::runtime::Handle,
     known: Mutex<BTreeMap<String, Entry>>,
     turns: Turns,
-    copies: copied::Copies,
+    copies: replicated::Copies,
 }
 
 #[derive(Debug, Clone)]
@@ -162,7 +162,7 @@ impl Volumes {
             runtime: tokio::runtime::Handle::current(),
             known: Mutex::new(known),
             turns: Turns::default(),
-            copies: copied::Copies::default(),
+            copies: replicated::Copies::default(),
         })))
     }
 

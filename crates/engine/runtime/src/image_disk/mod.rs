@@ -4,14 +4,14 @@
 //! - `ext4`: what a mounted file system can be told: to stand still, to end, to grow.
 //! - `mounting`: mounts an image so that no second file system of it lives on elsewhere.
 //! - `holders`: processes that have a file system mounted, wherever that is.
-//! - [`guard`]: the process that ends all writing when its time is over.
+//! - [`watchdog`]: the process that ends all writing when its time is over.
 //! - [`written`]: which blocks of a loop device were written.
 
 mod ext4;
-pub mod guard;
 mod holders;
 mod loop_device;
 mod mounting;
+pub mod watchdog;
 pub mod written;
 
 pub use ext4::{Frozen, end_writing, grow, stands_on, sync, thaw};

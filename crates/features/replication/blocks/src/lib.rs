@@ -11,18 +11,18 @@
 //! **Invariants.** A copy is the whole file system as it was at one moment, also after a crash of its node. The file
 //! system stands still only while what is left is read into memory, never for the network.
 
-mod copy;
 #[doc(hidden)]
 pub mod fuzz;
 pub mod hashes;
 mod ranges;
 mod reader;
+mod replica;
 pub mod send;
 pub mod stream;
 
-pub use copy::{Base, CopyError, ImageCopy, Moment, Parcel};
 pub use ranges::{Range, Ranges};
 pub use reader::ImageReader;
+pub use replica::{Base, CopyError, ImageCopy, Moment, Parcel};
 
 /// Images are read, sent and written in blocks of this size.
 pub const BLOCK: u64 = 4096;

@@ -17,8 +17,8 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use parking_lot::Mutex;
 use skep_lease::VolumeRecord as _;
-use skep_lease::ledger::{self, STATUS_NOTE};
 use skep_lease::messages::{Reports, Sheet};
+use skep_lease::replica_set::{self, STATUS_NOTE};
 use skep_lease::{Ledger, status};
 use skep_objects::records::notes;
 use skep_objects::swarmkit::{Task, TaskState, Volume};
@@ -145,7 +145,7 @@ impl CopiedVolumes {
 fn read(volume: &Volume) -> Option<(Ledger, u8)> {
     Some((
         Ledger::of(volume).ok()??,
-        ledger::options_of(volume)?.copies,
+        replica_set::options_of(volume)?.copies,
     ))
 }
 

@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use skep_lease::VolumeRecord as _;
 use skep_lease::plan::{NodeFacts, Situation, Surroundings};
-use skep_lease::{Ledger, ledger};
+use skep_lease::{Ledger, replica_set};
 use skep_manager::support::{affects_tasks, availability, meets_constraints};
-use skep_manager::volumes::{VolumeUsers, with_copies as nodes};
+use skep_manager::volumes::{VolumeUsers, replicated as nodes};
 use skep_objects::swarmkit::node_spec::Availability;
 use skep_objects::swarmkit::{Node, Task, TaskState, node_status::State};
 use skep_store::{Event, Object, StoreObject as _, Tx, TxError, View};
@@ -223,7 +223,7 @@ impl Surroundings for Around<'_> {
             .map(|it| &*it.id)
             .collect();
         let (mut counts, mut siblings) = (BTreeMap::<String, usize>::new(), BTreeSet::new());
-        for volume in self.view.volumes().filter(|it| ledger::has_copies(it)) {
+        for volume in self.view.volumes().filter(|it| replica_set::has_copies(it)) {
             for member in read(volume).into_iter().flat_map(|(it, _)| it.members) {
                 if own.contains(&*volume.id) {
                     siblings.insert(member.node.clone());

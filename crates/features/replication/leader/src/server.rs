@@ -7,7 +7,7 @@ use futures::{Stream, StreamExt as _};
 use serde::de::DeserializeOwned;
 use skep_lease::Request as Change;
 use skep_lease::messages::{Hello, Orders, Report, Sheet, Word};
-use skep_manager::volumes::with_copies as nodes;
+use skep_manager::volumes::replicated as nodes;
 use skep_manager::{Sessions, support::LeaderPart};
 use skep_objects::swarmkit::node_status::State;
 use skep_rpc::{caller_of, skep_v1::copies_server};
@@ -156,7 +156,7 @@ fn decode<T: DeserializeOwned>(text: &[u8]) -> Result<T, Status> {
 mod tests {
     use super::*;
     use crate::sheet_of;
-    use skep_manager::volumes::with_copies::tests::undecodable_volume;
+    use skep_manager::volumes::replicated::tests::undecodable_volume;
 
     #[test]
     fn nodes_keep_a_volume_whose_state_cannot_be_decoded() {

@@ -10,29 +10,29 @@
 //! So no clock of a manager matters, and a swarm without managers goes on: they are only needed to change the terms. If
 //! the lender falls silent, the holder has the managers strike it off.
 //!
-//! - [`terms`]: what managers write down, and who may change it how.
-//! - [`part`]: one node's part in one loan.
-//! - [`ledger`]: the terms, and on which nodes the volume lies. [`plan`] makes the next one.
+//! - [`lease`]: what managers write down, and who may change it how.
+//! - [`lease_state`]: one node's part in one loan.
+//! - [`replica_set`]: the terms, and on which nodes the volume lies. [`plan`] makes the next one.
 //! - [`messages`]: what managers and nodes tell each other.
 //! - [`options`]: what people ask of such a volume, and [`status`]: what they are told of it.
 //!
 //! **Invariants.** No clock, no I/O, no randomness: time is an argument. What [`Part::saved`] says is on disk before a
 //! message leaves. `tests/sim` plays thousands of bad days and looks for two writers.
 
-pub mod ledger;
+pub mod lease;
+pub mod lease_state;
 pub mod messages;
 pub mod options;
-pub mod part;
 pub mod plan;
+pub mod replica_set;
 pub mod status;
-pub mod terms;
 
-pub use ledger::{Ledger, Member, Takeover};
+pub use lease::{Request, Terms};
+pub use lease_state::{Message, Part, Saved, Writing};
 pub use options::{DRIVER, VolumeOptions};
-pub use part::{Message, Part, Saved, Writing};
+pub use replica_set::{Ledger, Member, Takeover};
 pub use skep_objects::OBSTACLE_LABEL;
 pub use skep_objects::records::notes::VolumeRecord;
-pub use terms::{Request, Terms};
 
 use std::time::Duration;
 

@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use skep_lease::part::Offer;
+use skep_lease::lease_state::Offer;
 use skep_lease::{Message, Part, Request, Saved, Terms, Writing};
 
 fn seconds(seconds: u64) -> Duration {

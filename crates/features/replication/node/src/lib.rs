@@ -1,10 +1,10 @@
-//! Volumes with copies on this node: written here and sent to others, or received. docs/internals/volume-copies.md has
+//! Volumes with copies on this node: written here and sent to others, or received. docs/internals/replicated-volumes.md has
 //! the reasons.
 //!
 //! - `managers`: hears their orders, and tells them how the volumes are.
 //! - `volume`: what the threads of one volume share, and what of it is on disk.
-//! - `loan`: the thread that has the loan prolonged, or takes over.
-//! - `keeper`: the thread that brings the image to what the ledger says; `holding` is its work where this node writes.
+//! - `lease`: the thread that has the loan prolonged, or takes over.
+//! - `reconciler`: the thread that brings the image to what the ledger says; `primary` is its work where this node writes.
 //! - `original`: the image that is written to, and what was written.
 //! - `sender`, `receiver`, `wire`: copies and promises between two nodes.
 //!
@@ -13,14 +13,14 @@
 //! **Invariants.** An image is mounted only with a guard that knows the end of the loan. An image that may have changes
 //! which the next writer lacks is never written over or deleted, unless the volume is removed.
 
-mod bell;
 mod context;
-mod holding;
-mod keeper;
-mod loan;
+mod lease;
 mod managers;
+mod notify;
 mod original;
+mod primary;
 mod receiver;
+mod reconciler;
 mod sender;
 mod volume;
 mod wire;
@@ -127,8 +127,8 @@ impl NodeCopies {
             self.all.lock().insert(volume.id.clone(), volume.clone());
             let (keeper, loan, all) = (volume.clone(), volume.clone(), self.all.clone());
             let context = &self.context;
-            context.spawn("volume keeper", move || keeper::run(&keeper, &all))?;
-            context.spawn("volume loan", move || loan::run(&loan))
+            context.spawn("volume keeper", move || reconciler::run(&keeper, &all))?;
+            context.spawn("volume loan", move || lease::run(&loan))
         });
         if let Err(error) = started {
             error!(volume.name = %name, %error, "volume with copies cannot be kept on this node");

@@ -11,7 +11,7 @@ use parking_lot::{Mutex, MutexGuard};
 use skep_blocks::send::Live;
 use skep_blocks::{Range, Ranges};
 use skep_runtime::image_disk::written::Written;
-use skep_runtime::image_disk::{self, Frozen, LoopDevice, guard};
+use skep_runtime::image_disk::{self, Frozen, LoopDevice, watchdog};
 
 use super::context::wall_clock;
 
@@ -277,7 +277,7 @@ impl<'a> Live for Round<'a> {
         let frozen = original.is_mounted()?.then(|| Frozen::new(&original.data));
         let frozen = frozen.transpose()?;
         let at = original.resting().unwrap_or_else(wall_clock);
-        self.still.set(Some((at, guard::now())));
+        self.still.set(Some((at, watchdog::now())));
         Ok((frozen, turn))
     }
 }

@@ -7,7 +7,7 @@ use skep_blocks::{Base, CopyError, ImageCopy, ImageReader, Moment, Parcel, hashe
 use tokio_util::sync::CancellationToken;
 use tracing::debug;
 
-use super::loan;
+use super::lease;
 use super::volume::{AllVolumes, Volume};
 use super::wire::{Answer, Call, IMAGE_TIMEOUT, STALL_TIMEOUT, Wire, out_of_turn};
 
@@ -45,7 +45,7 @@ fn answer(wire: &mut Wire, node: &str, all: &AllVolumes) -> io::Result<Answer> {
             is_fresh,
         } => {
             let volume = find(&volume)?;
-            Ok(Answer::Promise(loan::promise(
+            Ok(Answer::Promise(lease::promise(
                 &volume, node, number, is_fresh,
             )))
         }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use skep_blocks::send::{Live as _, send};
 use skep_blocks::{BLOCK, Base, ImageReader, Moment, Parcel, Ranges, hashes};
 use skep_rpc::Backoff;
-use skep_runtime::image_disk::guard;
+use skep_runtime::image_disk::watchdog;
 use tokio_util::sync::CancellationToken;
 use tracing::debug;
 
@@ -64,7 +64,7 @@ impl Sender {
         let (mut wire, mut heard) = (None, 0);
         let (mut due, mut tried) = (Duration::ZERO, None);
         while !self.stop.is_cancelled() {
-            let (now, resting) = (guard::now(), self.follower.original.resting());
+            let (now, resting) = (watchdog::now(), self.follower.original.resting());
             // The last changes go at once: a task waits for them.
             if now < due && (resting.is_none() || resting == tried) {
                 self.volume.bell.wait(&mut heard, due - now);
@@ -87,8 +87,8 @@ impl Sender {
                     // Half of the time is for the next round, so that no copy is older than promised.
                     confirmed.whole + self.volume.options.every / 2
                 }
-                Err(_) if self.has_read => guard::now() + reading.next_delay(),
-                Err(_) => guard::now() + calling.next_delay(),
+                Err(_) if self.has_read => watchdog::now() + reading.next_delay(),
+                Err(_) => watchdog::now() + calling.next_delay(),
             };
             self.tell(outcome);
         }
@@ -200,7 +200,7 @@ impl Sender {
 
     /// Ends the round without a standstill if nothing was written.
     fn confirm_unchanged(&mut self, wire: &mut Wire, number: u64) -> io::Result<Option<Confirmed>> {
-        let (whole, resting) = (guard::now(), self.follower.original.resting());
+        let (whole, resting) = (watchdog::now(), self.follower.original.resting());
         let at = resting.unwrap_or_else(wall_clock);
         let round = self.follower.round();
         round.sync()?;

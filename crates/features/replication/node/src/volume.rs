@@ -12,12 +12,12 @@ use skep_engine::volume::CopiedVolume;
 use skep_files::Durability;
 use skep_lease::messages::{CopyReport, Report, Sheet, Word};
 use skep_lease::{Part, Request, Saved, VolumeOptions, Writing};
-use skep_runtime::image_disk::guard::{self, Guard};
+use skep_runtime::image_disk::watchdog::{self, Guard};
 use tokio_util::sync::CancellationToken;
 use tracing::error;
 
-use super::bell::Bell;
 use super::context::Context;
+use super::notify::Bell;
 
 /// What a volume leaves of the host's disk for others.
 const SPARE_BYTES: u64 = 64 << 20;
@@ -115,7 +115,7 @@ impl Volume {
         let place = context.volumes.copied(&sheet.id, &sheet.name);
         let place = place.map_err(|error| error.to_string())?;
         place.set_gate(Err("this node has just started".to_owned()));
-        let mut part = Part::new(&context.node, record.loan.clone(), guard::now());
+        let mut part = Part::new(&context.node, record.loan.clone(), watchdog::now());
         sheet.ledger.terms.iter().for_each(|it| part.learn(it));
         Ok(Arc::new(Self {
             context: Arc::clone(context),
@@ -232,7 +232,7 @@ impl Volume {
 
     /// The copies on other nodes as they are now.
     pub fn copies(&self) -> BTreeMap<String, CopyReport> {
-        let (facts, now) = (self.facts.lock(), guard::now());
+        let (facts, now) = (self.facts.lock(), watchdog::now());
         let copies = facts.copies.iter().map(|(node, (copy, whole))| {
             let is_fresh = whole.is_some_and(|whole| now <= whole + self.options.every);
             let copy = copy.clone();
@@ -244,7 +244,7 @@ impl Volume {
 
 impl State {
     pub fn may_write(&self) -> bool {
-        self.part.writing(guard::now()) != Writing::Forbidden
+        self.part.writing(watchdog::now()) != Writing::Forbidden
     }
 
     /// Tells the guard until when writing may go on. Without one nothing is mounted, or the keeper ends it.
@@ -252,7 +252,7 @@ impl State {
         let Some(guard) = &mut self.guard else {
             return;
         };
-        let has_heard = match self.part.writing(guard::now()) {
+        let has_heard = match self.part.writing(watchdog::now()) {
             Writing::Allowed => guard.limit(None),
             Writing::Until(until) => guard.limit(Some(until)),
             // It ends at the time that was told before.

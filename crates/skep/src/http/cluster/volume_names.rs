@@ -6,7 +6,7 @@ use futures::{StreamExt as _, TryStreamExt as _};
 use http::{Request, StatusCode, header};
 use http_body_util::{BodyExt as _, Limited};
 use hyper_util::rt::TokioIo;
-use skep_lease::ledger::{asks_for_copies, driver_of, has_copies, mounts};
+use skep_lease::replica_set::{asks_for_copies, driver_of, has_copies, mounts};
 use skep_objects::ErrorKind;
 use skep_objects::swarmkit::{self as proto, node_status::State};
 use skep_rpc::Backoff;

@@ -5,7 +5,7 @@ use std::time::Duration;
 use http::StatusCode;
 use skep_engine::Filters;
 use skep_lease::VolumeRecord as _;
-use skep_lease::ledger::{STATUS_NOTE, has_copies};
+use skep_lease::replica_set::{STATUS_NOTE, has_copies};
 use skep_objects::api::cluster_volume::{ClusterVolumeSpec, VolumeUpdate};
 use skep_objects::api::volume::{Volume, VolumeCreate};
 use skep_objects::convert::volume;
@@ -100,7 +100,7 @@ pub async fn create(
 
 /// Whether a request is for a volume with copies, and this node is a manager.
 pub async fn asks_for_copies(call: &Call, request: &VolumeCreate) -> bool {
-    if !skep_lease::ledger::asks_for_copies(&driver_of(request)) {
+    if !skep_lease::replica_set::asks_for_copies(&driver_of(request)) {
         return false;
     }
     call.api.swarm.settled().await;

@@ -3,12 +3,12 @@
 mod attachment;
 mod container;
 mod controller;
-mod copied;
 mod extras;
 mod files;
 mod mounts;
 mod plugin;
 mod pull;
+mod replicated;
 mod sockets;
 mod volumes;
 

@@ -14,7 +14,7 @@ use skep_objects::swarmkit::mount::Type;
 use skep_objects::swarmkit::{ContainerSpec, Task};
 
 use super::Host;
-use super::copied::has_copies;
+use super::replicated::has_copies;
 use crate::executor::TaskError;
 
 /// The containers of tasks with cluster volumes.

@@ -3,7 +3,6 @@
 
 pub mod cluster;
 pub mod config;
-pub mod copies;
 mod error;
 pub mod extension;
 mod filter;
@@ -11,6 +10,7 @@ mod in_use;
 pub mod members;
 pub mod network;
 pub mod node;
+pub mod replicated_volume;
 pub mod secret;
 pub mod server;
 pub mod service;

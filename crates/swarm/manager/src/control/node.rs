@@ -15,10 +15,10 @@ use skep_objects::{
 use skep_store::{StoreObject, Tx, View};
 
 use super::{
-    copies,
     error::ControlError,
     filter::{any, has_labels, name_filter},
     members::{Member, Members},
+    replicated_volume,
 };
 use crate::ca::expiry::certificate_expiry;
 
@@ -116,7 +116,7 @@ pub fn remove(
             node.id
         )));
     }
-    copies::may_remove_node(tx, &node, request.force)?;
+    replicated_volume::may_remove_node(tx, &node, request.force)?;
     blacklist(tx, &node)?;
     tx.remove_node(&node.id)?;
     Ok(RemoveNodeResponse {})

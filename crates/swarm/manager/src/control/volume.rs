@@ -5,7 +5,7 @@ use std::{
     sync::Arc,
 };
 
-use skep_lease::ledger::{asks_for_copies, has_copies};
+use skep_lease::replica_set::{asks_for_copies, has_copies};
 use skep_objects::{
     ids::new_id,
     swarmkit::{
@@ -18,9 +18,9 @@ use skep_objects::{
 use skep_store::{StoreObject, Tx, TxError, View};
 
 use super::{
-    copies,
     error::ControlError,
     filter::{any, name_filter},
+    replicated_volume,
     validate::validate_object_name,
 };
 use crate::volumes::{calls::was_never_asked_for, find_secret};
@@ -42,7 +42,7 @@ pub fn create(tx: &mut Tx, request: CreateVolumeRequest) -> Answer<CreateVolumeR
         if !asks_for_copies(&driver) || spec.access_mode.is_some() {
             return refuse("the driver skep takes no options of cluster volumes, but copies=2");
         }
-        let volume = copies::create(tx, spec.annotations.unwrap_or_default(), driver)?;
+        let volume = replicated_volume::create(tx, spec.annotations.unwrap_or_default(), driver)?;
         return Ok(CreateVolumeResponse {
             volume: Some(volume),
         });
@@ -199,7 +199,8 @@ pub fn update(tx: &mut Tx, request: UpdateVolumeRequest) -> Answer<UpdateVolumeR
 pub fn remove(tx: &mut Tx, request: &RemoveVolumeRequest) -> Answer<RemoveVolumeResponse> {
     let volume = find(tx, &request.volume_id)?.clone();
     if has_copies(&volume) {
-        return copies::remove(tx, &volume, request.force).map(|()| RemoveVolumeResponse {});
+        return replicated_volume::remove(tx, &volume, request.force)
+            .map(|()| RemoveVolumeResponse {});
     }
     if request.force || was_never_asked_for(&volume) {
         tx.remove_volume(&volume.id)?;

@@ -5,7 +5,6 @@
 
 mod blocked_groups;
 pub mod constraint;
-mod copied;
 mod eligible_nodes;
 pub mod filter;
 pub mod generic;
@@ -14,6 +13,7 @@ mod hash;
 pub mod nodes;
 pub mod place;
 mod preassigned;
+mod replicated;
 mod volume_groups;
 mod volumes;
 

@@ -12,9 +12,9 @@ use skep_objects::swarmkit::{
 use skep_objects::volume_notes::{self, Note};
 use skep_store::{StoreObject, View};
 
-use super::copied::{self, CopiedChoice};
+use super::replicated::{self, CopiedChoice};
 use crate::volumes::publishing::is_detached;
-use crate::volumes::with_copies::named;
+use crate::volumes::replicated::named;
 use crate::volumes::{VolumeUse, VolumeUsers};
 
 /// The source of a mount that may have any volume of a group begins with this.
@@ -125,7 +125,7 @@ impl VolumeChoices {
 
     /// The same for the nodes that are to be tried before all others, the best first.
     pub fn preferred(&self) -> impl Iterator<Item = Self> {
-        let sets = copied::preferred(&self.copied).into_iter();
+        let sets = replicated::preferred(&self.copied).into_iter();
         sets.map(|only| Self {
             only: Some(only),
             ..self.clone()

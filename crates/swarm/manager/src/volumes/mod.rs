@@ -6,16 +6,16 @@
 //! - [`VolumePublisher`]: the stage of the leader's pass that writes these states.
 //! - [`calls`]: the calls to the driver that a volume's state asks for, and what their answers change.
 //! - [`reports`]: what nodes say when they have unmounted a volume.
-//! - [`with_copies`]: volumes that no driver has, but the nodes themselves.
+//! - [`replicated`]: volumes that no driver has, but the nodes themselves.
 //!
 //! `skep-csi-leader` makes the calls.
 
 pub mod calls;
 mod publisher;
 pub mod publishing;
+pub mod replicated;
 pub mod reports;
 mod users;
-pub mod with_copies;
 
 pub use publisher::VolumePublisher;
 pub use users::{VolumeUse, VolumeUsers};

@@ -25,9 +25,9 @@ pub use status::list_statuses;
 pub use update::update;
 
 use super::{
-    copies,
     error::ControlError,
     filter::{any, name_filter},
+    replicated_volume,
     validate::validate_service_spec,
 };
 
@@ -42,7 +42,7 @@ pub fn create(tx: &mut Tx, request: CreateServiceRequest) -> Answer<CreateServic
     // The conflict of names is the reason to give, not that the other service has the volumes.
     let name = spec.annotations.as_ref().map_or("", |it| &it.name);
     if tx.by_name::<Service>(name).next().is_none() {
-        copies::declare(tx, &spec, &id)?;
+        replicated_volume::declare(tx, &spec, &id)?;
     }
     let service = Service {
         id,

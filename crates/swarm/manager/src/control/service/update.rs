@@ -10,7 +10,7 @@ use skep_objects::swarmkit::{
 use skep_store::Tx;
 
 use super::{Answer, check, find, is_job};
-use crate::control::{copies, error::ControlError, validate::validate_service_spec};
+use crate::control::{error::ControlError, replicated_volume, validate::validate_service_spec};
 
 /// Replaces a service's spec, or restores the previous one.
 pub fn update(tx: &mut Tx, request: UpdateServiceRequest) -> Answer<UpdateServiceResponse> {
@@ -33,7 +33,7 @@ pub fn update(tx: &mut Tx, request: UpdateServiceRequest) -> Answer<UpdateServic
     let now = tx.now();
     let spec = service.spec.get_or_insert_default();
     check::all(tx, spec, Some(&stored))?;
-    copies::declare(tx, spec, &stored.id)?;
+    replicated_volume::declare(tx, spec, &stored.id)?;
     if is_job(spec) {
         next_execution(&mut service.job_status, now);
     }

@@ -4,11 +4,11 @@ use std::collections::BTreeSet;
 
 use skep_lease::Ledger;
 use skep_lease::VolumeRecord as _;
-use skep_lease::ledger::options_of;
+use skep_lease::replica_set::options_of;
 use skep_objects::swarmkit::{Mount, Node, Volume, VolumeAttachment};
 use skep_store::{StoreObject as _, View};
 
-use crate::volumes::with_copies as nodes;
+use crate::volumes::replicated as nodes;
 
 /// A mount of such a volume.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -13,7 +13,7 @@ use skep_lease::{Message, Writing};
 use skep_runtime::device_mount::is_mounted;
 use skep_runtime::image_disk::{
     self,
-    guard::{self, Guard},
+    watchdog::{self, Guard},
 };
 use tokio_util::sync::CancellationToken;
 use tracing::{error, info, warn};
@@ -130,7 +130,7 @@ impl Holding {
     /// Whether the daemon can end without harm: nobody can take over, or who can has everything.
     pub fn is_ready_to_end(&self) -> bool {
         let Some(at) = self.original.resting() else {
-            return self.volume.state.lock().part.writing(guard::now()) == Writing::Allowed;
+            return self.volume.state.lock().part.writing(watchdog::now()) == Writing::Allowed;
         };
         let copies = self.volume.copies();
         let mut copies = copies.values();
@@ -245,7 +245,7 @@ impl Drop for Holding {
 /// Ends all writing to the volume, and logs a failure. Returns whether it worked. The caller unmounts in either case.
 fn fence(volume: &Volume) -> bool {
     let data = volume.place.data();
-    match guard::end_use(&data) {
+    match watchdog::end_use(&data) {
         Err(error) if is_mounted(&data) => {
             error!(volume.name = %volume.name, %error, "fencing of a replicated volume failed, its task may still write");
             false

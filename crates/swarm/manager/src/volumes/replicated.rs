@@ -3,14 +3,14 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use skep_lease::{DRIVER, OBSTACLE_LABEL, ledger};
+use skep_lease::{DRIVER, OBSTACLE_LABEL, replica_set};
 use skep_objects::swarmkit::{Node, Volume, node_status};
 use skep_store::{StoreObject as _, View};
 
 /// The volume with copies that has this name.
 pub fn named<'a>(view: &'a View, name: &str) -> Option<&'a Arc<Volume>> {
     let mut found = view.by_name::<Volume>(name);
-    found.find(|volume| volume.name() == name && ledger::has_copies(volume))
+    found.find(|volume| volume.name() == name && replica_set::has_copies(volume))
 }
 
 /// Why a node can have none, if so.

@@ -5,14 +5,14 @@ use std::time::Duration;
 
 use skep_blocks::ImageCopy;
 use skep_engine::volume::Gate;
-use skep_lease::ledger::has_changes_of_its_own;
 use skep_lease::messages::{Report, Reports, Sheet};
+use skep_lease::replica_set::has_changes_of_its_own;
 use skep_lease::{Ledger, SILENCE, status};
-use skep_runtime::image_disk::guard;
+use skep_runtime::image_disk::watchdog;
 use tracing::{error, info, warn};
 
 use super::context::wall_clock;
-use super::holding::{self, Holding};
+use super::primary::{self, Holding};
 use super::receiver;
 use super::volume::{AllVolumes, Volume};
 
@@ -139,7 +139,7 @@ impl Keeper<'_> {
                 return Ok(gate);
             }
             self.holding = None;
-            holding::unmount(volume)?;
+            primary::unmount(volume)?;
             self.give_up(role, sheet)?;
         }
         if role == Role::Copy {
@@ -223,7 +223,7 @@ impl Keeper<'_> {
             return holding.is_ready_to_end();
         }
         let state = self.volume.state.lock();
-        let is_relied_on = state.heard.is_some_and(|at| guard::now() < at + SILENCE);
+        let is_relied_on = state.heard.is_some_and(|at| watchdog::now() < at + SILENCE);
         state.record.sheet.ledger.lender() != Some(&self.volume.context.node) || !is_relied_on
     }
 

@@ -6,7 +6,7 @@ use std::sync::{Arc, mpsc};
 use std::time::Duration;
 
 use skep_lease::{Message, PAUSE, Request, SILENCE};
-use skep_runtime::image_disk::guard;
+use skep_runtime::image_disk::watchdog;
 use tracing::{debug, error};
 
 use super::volume::Volume;
@@ -47,7 +47,7 @@ pub(super) fn run(volume: &Arc<Volume>) {
     let mut loan = Loan {
         volume,
         asks,
-        begun: guard::now(),
+        begun: watchdog::now(),
         seen: (false, false),
         resigned: None,
         problem: None,
@@ -69,7 +69,7 @@ impl Loan<'_> {
         };
         let is_used = volume.is_ending() && !volume.place.users().is_empty();
         let mut state = volume.state.lock();
-        let now = guard::now();
+        let now = watchdog::now();
         let lender = state.part.terms().and_then(|terms| terms.lender.clone());
         let fresh = copies.iter().filter(|(node, copy)| {
             // A daemon that ends leaves its task running: nobody may take over then.
@@ -162,7 +162,7 @@ fn ask_all(volume: &Volume, asks: &mpsc::Receiver<Ask>) {
 /// Another node asks this one not to take over. True is a promise.
 pub(super) fn promise(volume: &Volume, holder: &str, number: u64, is_fresh: bool) -> bool {
     let mut state = volume.state.lock();
-    let now = guard::now();
+    let now = watchdog::now();
     let is_lender = state.record.sheet.ledger.lender() == Some(&volume.context.node);
     // A daemon that ends takes on nothing new.
     let is_willing = is_lender || !volume.is_ending();

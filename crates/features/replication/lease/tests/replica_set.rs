@@ -1,6 +1,6 @@
 //! What the managers grant, and what a node that lost a volume makes of its image.
 
-use skep_lease::ledger::has_changes_of_its_own;
+use skep_lease::replica_set::has_changes_of_its_own;
 use skep_lease::{Ledger, Member, Request, Terms};
 
 fn lent() -> Ledger {

@@ -2,7 +2,7 @@
 //! two tasks with it is refused.
 
 use skep_lease::VolumeRecord as _;
-use skep_lease::ledger::{self, asks_for_copies, driver_of, mounts};
+use skep_lease::replica_set::{self, asks_for_copies, driver_of, mounts};
 use skep_lease::{DRIVER, Ledger, VolumeOptions};
 use skep_objects::autoscale::Autoscale;
 use skep_objects::ids::new_id;
@@ -15,7 +15,7 @@ use skep_objects::swarmkit::{
 use skep_store::{StoreObject as _, Tx, View};
 
 use super::{error::ControlError, validate::validate_object_name};
-use crate::volumes::with_copies::{self as nodes, named};
+use crate::volumes::replicated::{self as nodes, named};
 
 type Answer<T> = Result<T, ControlError>;
 
@@ -71,7 +71,8 @@ fn check_same(volume: &Volume, driver: Option<&Driver>) -> Answer<()> {
         return Ok(());
     };
     let options = (driver.name == DRIVER).then(|| VolumeOptions::parse(&driver.options));
-    match options.transpose().map_err(|why| invalid(name, why))? == ledger::options_of(volume) {
+    match options.transpose().map_err(|why| invalid(name, why))? == replica_set::options_of(volume)
+    {
         true => Ok(()),
         false => Err(ControlError::Exists(format!(
             "volume {name} already exists with copies and other options, which cannot be changed"
@@ -221,7 +222,7 @@ mod tests {
     use skep_store::Store;
 
     use super::*;
-    use crate::volumes::with_copies::tests::undecodable_volume;
+    use crate::volumes::replicated::tests::undecodable_volume;
 
     #[tokio::test]
     async fn nothing_is_removed_while_the_state_of_a_volume_cannot_be_decoded() {

@@ -17,7 +17,7 @@ const LONGEST: Duration = Duration::from_secs(60);
 
 /// Whether a task's volume is one with copies, and no storage driver's.
 pub(super) fn has_copies(task: &Task, volume: &VolumeAttachment) -> bool {
-    let mut mounts = skep_lease::ledger::mounts(task.spec.as_deref()).iter();
+    let mut mounts = skep_lease::replica_set::mounts(task.spec.as_deref()).iter();
     mounts.any(|mount| mount.target == volume.target && mount.r#type() == Type::Volume)
 }
 
