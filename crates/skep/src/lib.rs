@@ -30,7 +30,7 @@ pub enum Role {
     /// `skep backup-worker`: the process that makes or restores one backup. Daemons start it.
     BackupWorker,
     /// `skep volume-guard DIR`: the process that ends the writing to a volume with copies in time. Daemons start it.
-    VolumeGuard,
+    VolumeWatchdog,
     /// `skep oci …`: the OCI runtime's command line.
     Oci,
     /// Being called `docker-init`: the first process of a container with `--init`.
@@ -67,7 +67,7 @@ impl Role {
             Some("shim") => Role::Shim,
             Some("front-door") => Role::FrontDoor,
             Some(skep_backup::ROLE) => Role::BackupWorker,
-            Some(skep_runtime::image_disk::watchdog::ROLE) => Role::VolumeGuard,
+            Some(skep_runtime::image_disk::watchdog::ROLE) => Role::VolumeWatchdog,
             Some("oci") => Role::Oci,
             Some("playground") => Role::Playground,
             Some("demo-web") => Role::DemoWeb,

@@ -25,7 +25,7 @@ fn main() -> ExitCode {
         },
         skep::Role::FrontDoor => skep::front_door(),
         skep::Role::BackupWorker => skep_backup::main(),
-        skep::Role::VolumeGuard => match args.get(2) {
+        skep::Role::VolumeWatchdog => match args.get(2) {
             Some(dir) => skep_runtime::image_disk::watchdog::main(std::path::Path::new(dir)),
             None => ExitCode::FAILURE,
         },

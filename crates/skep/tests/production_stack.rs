@@ -113,7 +113,7 @@ fn a_stack_is_redeployed_at_another_follower_and_outlives_the_leader() {
     deploy(&cluster.hosts[first], Host::docker, &file);
     await_page(&cluster.hosts, "one");
     let writers = Writers::start(&cluster.hosts);
-    let primary = database::await_lender(&cluster, &writers);
+    let primary = database::await_standby(&cluster, &writers);
     let before = tasks(&cluster.hosts[first]);
 
     for client in [Host::docker, Host::skep] {

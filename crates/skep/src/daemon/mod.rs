@@ -235,7 +235,7 @@ async fn daemon(config: Config, flags: &FlagValues, logging: &LogHandle) -> Resu
         let _ = backups.await;
         server.drain(OPEN_REQUESTS_TIMEOUT).await;
         if stop_containers {
-            shutdown::stop_users_of_copies(&engine).await;
+            shutdown::stop_users_of_replicated(&engine).await;
         }
         swarm.shutdown().await;
         engine.shutdown(stop_containers).await;

@@ -20,8 +20,8 @@ pub async fn stops_containers(api: &Api) -> bool {
 }
 
 /// Stops the containers that have volumes with copies, while their last changes can still reach other nodes.
-pub async fn stop_users_of_copies(engine: &skep_engine::Engine) {
-    let users = engine.volumes().users_of_copies();
+pub async fn stop_users_of_replicated(engine: &skep_engine::Engine) {
+    let users = engine.volumes().users_of_replicated();
     // A user that is no container, or has ended, needs no stop.
     let stops = users.iter().map(|user| engine.stop(user, None, None));
     futures::future::join_all(stops).await;

@@ -35,8 +35,8 @@ pub async fn route(mut call: Call, path: &[&str]) -> Result<Response> {
             let label_warnings = label_warnings::of(Kind::Volume, &request);
             let created = match request.cluster_volume_spec.take() {
                 Some(spec) => cluster::volumes::create(&call, request, spec).await?,
-                None if cluster::volumes::asks_for_copies(&call, &request).await => {
-                    cluster::volumes::create_with_copies(&call, request).await?
+                None if cluster::volumes::asks_for_replication(&call, &request).await => {
+                    cluster::volumes::create_replicated(&call, request).await?
                 }
                 None => volumes.create(request).await?,
             };

@@ -24,7 +24,7 @@ fn assert_refused(host: &Host, line: &str, why: &str) {
     assert!(refused.contains(why), "{line}: {refused}");
 }
 
-fn await_copy(cluster: &Cluster, state: &str) -> usize {
+fn await_replica(cluster: &Cluster, state: &str) -> usize {
     eventually(state, || {
         copy_in(cluster, &status(&cluster.hosts[0], "notes"), state)
     })
@@ -32,7 +32,7 @@ fn await_copy(cluster: &Cluster, state: &str) -> usize {
 }
 
 #[test]
-fn whatever_could_give_two_writers_or_too_few_copies_is_refused_with_the_reason() {
+fn whatever_could_give_two_writers_or_too_few_replicas_is_refused_with_the_reason() {
     let cluster = start(1);
     let (manager, worker) = (&cluster.hosts[0], &cluster.hosts[1]);
     let create = "volume create -d skep -o copies=2";
@@ -76,8 +76,8 @@ fn whatever_could_give_two_writers_or_too_few_copies_is_refused_with_the_reason(
         "the service one has it",
     );
     assert_refused(manager, "service scale -d one=2", "more than one replica");
-    let holder = &cluster.hosts[await_copy(&cluster, "writes")];
-    await_copy(&cluster, "can take over");
+    let primary = &cluster.hosts[await_replica(&cluster, "writes")];
+    await_replica(&cluster, "can take over");
     assert_eq!(docker(manager, "volume ls -q").ok().trim(), "notes");
     for host in [manager, worker] {
         assert_refused(
@@ -87,13 +87,13 @@ fn whatever_could_give_two_writers_or_too_few_copies_is_refused_with_the_reason(
         );
     }
     assert_refused(worker, "volume rm -f notes", "remove it on a manager");
-    if holder.name == worker.name {
+    if primary.name == worker.name {
         assert_refused(manager, "node rm -f host2", "drain the node first");
     }
 }
 
 #[test]
-fn an_old_copy_goes_on_only_when_the_holder_is_removed_and_gets_a_new_one() {
+fn an_old_replica_goes_on_only_when_the_primary_is_removed_and_gets_a_new_one() {
     let mut cluster = start(2);
     let mount =
         "--mount source=notes,target=/n,volume-driver=skep,volume-opt=copies=2,volume-opt=size=32m";
@@ -102,9 +102,9 @@ fn an_old_copy_goes_on_only_when_the_holder_is_removed_and_gets_a_new_one() {
     let line =
         format!("{CREATE} --name one --hostname {{{{.Node.Hostname}}}} {mount} box {script}");
     docker(&cluster.hosts[0], &line).ok();
-    let other = await_copy(&cluster, "can take over");
-    let holder = await_copy(&cluster, "writes");
-    let name = cluster.hosts[holder].name.clone();
+    let other = await_replica(&cluster, "can take over");
+    let primary = await_replica(&cluster, "writes");
+    let name = cluster.hosts[primary].name.clone();
     let read = |host: &Host| {
         let id = docker(host, "ps -q").stdout;
         docker(host, &format!("exec {id} cat /n/first")).stdout
@@ -115,7 +115,7 @@ fn an_old_copy_goes_on_only_when_the_holder_is_removed_and_gets_a_new_one() {
             (text.trim() == name).then_some(()).ok_or(text)
         });
     };
-    await_file(&cluster.hosts[holder]);
+    await_file(&cluster.hosts[primary]);
     let mut moments = std::collections::BTreeSet::new();
     eventually("a copy was begun after that", || {
         let (_, copy) = copy_in(
@@ -129,8 +129,8 @@ fn an_old_copy_goes_on_only_when_the_holder_is_removed_and_gets_a_new_one() {
 
     // The copy misses what follows, and so does not take over by itself.
     cluster.hosts[other].stop();
-    cluster.disconnect(holder).unwrap();
-    cluster.hosts[holder].lose_power();
+    cluster.disconnect(primary).unwrap();
+    cluster.hosts[primary].lose_power();
     cluster.hosts[other].start().unwrap();
     let manager = &cluster.hosts[0];
     let advice = format!("go on with the newest copy: docker node rm {name}");
@@ -144,7 +144,7 @@ fn an_old_copy_goes_on_only_when_the_holder_is_removed_and_gets_a_new_one() {
         "a copy is missing: no other node can have one",
     );
     docker(manager, "node update --availability active host1").ok();
-    assert_eq!(await_copy(&cluster, "can take over"), 0);
+    assert_eq!(await_replica(&cluster, "can take over"), 0);
 
     // A node that leaves keeps what it has, and another one goes on with all of it.
     let leaving = &cluster.hosts[other];

@@ -21,14 +21,14 @@ fn start(cluster: ClusterBuilder, constraint: &str) -> (Cluster, Writers) {
 }
 
 #[test]
-fn a_database_outlives_its_node_and_what_the_copy_lacked_is_kept() {
+fn a_database_outlives_its_node_and_what_the_replica_lacked_is_kept() {
     let (mut cluster, writers) = start(Cluster::standard(), "node.role == worker");
-    let first = database::await_lender(&cluster, &writers);
+    let first = database::await_standby(&cluster, &writers);
     let time = SystemTime::now();
     cluster.disconnect(first).unwrap();
     cluster.hosts[first].lose_power();
     let mut lost = BTreeSet::new();
-    let loss = database::await_takeover(&cluster, &writers, (first, time), &lost).unwrap();
+    let loss = database::await_failover(&cluster, &writers, (first, time), &lost).unwrap();
     let name = cluster.hosts[first].name.clone();
     let told = format!("volume {VOLUME} is as of {}: {name} was lost", loss.moment);
     await_text(
@@ -52,12 +52,12 @@ fn a_database_outlives_its_node_and_what_the_copy_lacked_is_kept() {
     cluster.hosts[first].start().unwrap();
 
     // The next one is cut off and its daemon is killed, while a client still reaches its database.
-    let second = database::await_lender(&cluster, &writers);
+    let second = database::await_standby(&cluster, &writers);
     assert!(set_aside(&cluster.hosts[first]).starts_with(&format!("{VOLUME}-of-{name}-20")));
     let time = SystemTime::now();
     cluster.disconnect(second).unwrap();
     cluster.hosts[second].kill();
-    let loss = database::await_takeover(&cluster, &writers, (second, time), &lost).unwrap();
+    let loss = database::await_failover(&cluster, &writers, (second, time), &lost).unwrap();
     assert!(database::query(&cluster.hosts[second], "select 1").is_err());
     drop(writers);
     cluster.reconnect(second).unwrap();
@@ -83,7 +83,7 @@ fn moves_and_restarts_of_daemons_lose_no_row() {
     // Not the standard cluster: the database has to outlast a swarm without any manager.
     let two_nodes = Cluster::managers(1).workers(1);
     let (mut cluster, writers) = start(two_nodes, "node.platform.os == linux");
-    let first = database::await_lender(&cluster, &writers);
+    let first = database::await_standby(&cluster, &writers);
     let name = cluster.hosts[first].name.clone();
     let time = SystemTime::now();
     docker(
@@ -101,12 +101,12 @@ fn moves_and_restarts_of_daemons_lose_no_row() {
     .ok();
 
     // Neither the end of the daemon that writes nor that of the only manager ends the database, however long it lasts.
-    database::await_lender(&cluster, &writers);
+    database::await_standby(&cluster, &writers);
     let run = "select pg_postmaster_start_time()";
     let begun = database::query(&cluster.hosts[second], run).unwrap();
     cluster.hosts[1].stop();
     cluster.hosts[0].stop();
-    database::row_after(&writers, SystemTime::now() + skep_lease::KEPT, None);
+    database::row_after(&writers, SystemTime::now() + skep_lease::LEASE_GRACE, None);
     assert_eq!(database::query(&cluster.hosts[second], run).unwrap(), begun);
     cluster.hosts[0].start().unwrap();
     cluster.hosts[1].start().unwrap();

@@ -2,7 +2,7 @@
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use skep_lease::{Ledger, VolumeRecord as _};
+use skep_lease::{ReplicaSet, VolumeRecord as _};
 use skep_objects::TaskRow;
 use skep_objects::problems::{NodeFacts, Problem, ServiceFacts, problems};
 use skep_objects::skep_v1::NodeLoad;
@@ -31,7 +31,7 @@ impl LeaderServices {
     #[must_use]
     pub fn unreadable_records(&self, view: &View) -> Vec<String> {
         let volumes = view.volumes().filter_map(|volume| {
-            let error = Ledger::of(volume).err()?;
+            let error = ReplicaSet::of(volume).err()?;
             Some(format!("volume {}: {error}", volume.name()))
         });
         let own = [

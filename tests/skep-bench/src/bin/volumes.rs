@@ -184,7 +184,7 @@ fn transactions(program: &Path, size: &Size) -> Result<()> {
 fn moves(cluster: &Cluster, writers: &Writers, count: usize) -> Result<()> {
     let (manager, mut pauses) = (&cluster.hosts[0], Times::default());
     for _ in 0..count {
-        let from = database::await_lender(cluster, writers);
+        let from = database::await_standby(cluster, writers);
         let set = |to: &str| {
             manager
                 .docker(&[
@@ -224,13 +224,13 @@ fn moves(cluster: &Cluster, writers: &Writers, count: usize) -> Result<()> {
 fn kills(cluster: &mut Cluster, writers: &Writers, count: usize) -> Result<()> {
     let (mut lost, mut times, mut ages) = (BTreeSet::new(), Vec::new(), Vec::new());
     for kill in 0..u32::try_from(count)? {
-        let holder = database::await_lender(cluster, writers);
+        let primary = database::await_standby(cluster, writers);
         // At all moments between two copies.
         std::thread::sleep(Duration::from_millis(1300) * (kill % 5));
         let time = SystemTime::now();
-        cluster.disconnect(holder)?;
-        cluster.hosts[holder].lose_power();
-        let loss = database::await_takeover(cluster, writers, (holder, time), &lost)?;
+        cluster.disconnect(primary)?;
+        cluster.hosts[primary].lose_power();
+        let loss = database::await_failover(cluster, writers, (primary, time), &lost)?;
         let back = loss.first.acknowledged.duration_since(time)?;
         eprintln!(
             "kill {}: back after {back:.1?}, as of {:.1?} before",
@@ -240,8 +240,8 @@ fn kills(cluster: &mut Cluster, writers: &Writers, count: usize) -> Result<()> {
         times.push(back);
         ages.push(loss.age);
         lost.extend(loss.lost);
-        cluster.reconnect(holder)?;
-        cluster.hosts[holder].start()?;
+        cluster.reconnect(primary)?;
+        cluster.hosts[primary].start()?;
     }
     for (what, all) in [("back after", &mut times), ("data older by", &mut ages)] {
         all.sort();

@@ -164,15 +164,15 @@ pub fn row_after(writers: &Writers, time: SystemTime, but: Option<usize>) -> Row
 
 /// Waits until another node can take over with a copy that has rows of the database's present run. Gives the index of the
 /// host that writes.
-pub fn await_lender(cluster: &Cluster, writers: &Writers) -> usize {
+pub fn await_standby(cluster: &Cluster, writers: &Writers) -> usize {
     row_after(writers, SystemTime::now(), None);
     let mut first = None;
     eventually("a copy can take over", || {
         let status = status(&cluster.hosts[0], VOLUME);
         let (_, copy) = copy_in(cluster, &status, "can take over")?;
         let is_new = *first.get_or_insert_with(|| copy["Moment"].clone()) != copy["Moment"];
-        let (holder, _) = copy_in(cluster, &status, "writes")?;
-        is_new.then_some(holder).ok_or_else(|| status.to_string())
+        let (primary, _) = copy_in(cluster, &status, "writes")?;
+        is_new.then_some(primary).ok_or_else(|| status.to_string())
     })
 }
 
@@ -191,7 +191,7 @@ pub struct Loss {
 
 /// Waits for the database after its host has failed at a time. An error if it is corrupt, or lacks a row that was
 /// acknowledged before the moment of its copy and is not among those `lost` before.
-pub fn await_takeover(
+pub fn await_failover(
     cluster: &Cluster,
     writers: &Writers,
     (failed, time): (usize, SystemTime),
@@ -199,13 +199,13 @@ pub fn await_takeover(
 ) -> Result<Loss> {
     let first = row_after(writers, time, Some(failed));
     let host = &cluster.hosts[first.host];
-    let takeover = status(&cluster.hosts[0], VOLUME)["Takeover"].clone();
-    let Some(moment) = takeover["Moment"].as_str() else {
+    let failover = status(&cluster.hosts[0], VOLUME)["Takeover"].clone();
+    let Some(moment) = failover["Moment"].as_str() else {
         bail!("the volume does not tell of a takeover");
     };
     ensure!(
-        takeover["From"] == *cluster.hosts[failed].name,
-        "{takeover}"
+        failover["From"] == *cluster.hosts[failed].name,
+        "{failover}"
     );
     let seconds = query(
         host,

@@ -49,7 +49,7 @@ impl Volumes {
         let data = self.data_dir(name);
         if self.is_image(name) {
             let mut users = mounted.lock();
-            match self.copied_id(name) {
+            match self.replicated_id(name) {
                 Some(id) => self.pass_gate(name, &id)?,
                 None => self.mount_image(name)?,
             }

@@ -44,7 +44,7 @@ use crate::events::Events;
 
 pub(crate) use measure::bytes_below;
 pub(crate) use record::VolumeRecord;
-pub use replicated::{CopiedVolume, Gate, SET_ASIDE_LABEL};
+pub use replicated::{Gate, ReplicatedVolume, SET_ASIDE_LABEL};
 pub(crate) use skep_lease::DRIVER;
 
 /// Marks a volume that nobody named; Docker's own label.
@@ -63,7 +63,7 @@ struct Inner {
     runtime: tokio::runtime::Handle,
     known: Mutex<BTreeMap<String, Entry>>,
     turns: Turns,
-    copies: replicated::Copies,
+    replication: replicated::Replication,
 }
 
 #[derive(Debug, Clone)]
@@ -162,7 +162,7 @@ impl Volumes {
             runtime: tokio::runtime::Handle::current(),
             known: Mutex::new(known),
             turns: Turns::default(),
-            copies: replicated::Copies::default(),
+            replication: replicated::Replication::default(),
         })))
     }
 

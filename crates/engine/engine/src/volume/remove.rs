@@ -44,7 +44,7 @@ impl Volumes {
                     None => return Err(missing),
                 },
             };
-            self.refuse_removal_of_copy(name, force)?;
+            self.refuse_removal_of_replica(name, force)?;
             self.check_unused(name)?;
             self.unmount(name, "");
             if let Some(driver) = &by_plugin

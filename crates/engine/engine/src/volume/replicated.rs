@@ -1,7 +1,7 @@
 //! This node's part of volumes with copies. The agent mounts and unmounts their images, and opens a [`Gate`] for tasks while
 //! this node may write. The engine keeps the record and counts the users.
 //!
-//! **Invariant.** After a gate was closed, [`CopiedVolume::users`] names all who can still have the volume.
+//! **Invariant.** After a gate was closed, [`ReplicatedVolume::users`] names all who can still have the volume.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -10,7 +10,7 @@ use std::time::SystemTime;
 use parking_lot::Mutex;
 use serde_json::Value;
 use skep_lease::DRIVER;
-use skep_lease::messages::Sheet;
+use skep_lease::messages::VolumeAssignment;
 use skep_objects::ErrorKind;
 pub use skep_objects::SET_ASIDE_LABEL;
 use skep_runtime::image_disk;
@@ -24,7 +24,7 @@ use crate::timestamp;
 pub type Gate = std::result::Result<(), String>;
 
 #[derive(Debug, Default)]
-pub(super) struct Copies {
+pub(super) struct Replication {
     /// By the swarm's id, for the volumes that the agent keeps.
     gates: watch::Sender<BTreeMap<String, Gate>>,
     status: Mutex<BTreeMap<String, Value>>,
@@ -35,7 +35,7 @@ pub(super) struct Copies {
 
 /// A volume with copies for the agent that keeps it. All methods may block.
 #[derive(Debug, Clone)]
-pub struct CopiedVolume {
+pub struct ReplicatedVolume {
     volumes: Volumes,
     id: String,
     name: String,
@@ -44,7 +44,7 @@ pub struct CopiedVolume {
 impl Volumes {
     /// Why this host cannot have volumes with copies, if so.
     #[must_use]
-    pub fn obstacle_to_copies(&self) -> Option<String> {
+    pub fn replication_blocker(&self) -> Option<String> {
         let place = image_disk::stands_on(&self.0.root);
         let place = place.map(|place| format!("its data root is on {place}"));
         let kernel = || image_disk::written::obstacle().map(str::to_owned);
@@ -56,9 +56,9 @@ impl Volumes {
     ///
     /// # Errors
     /// No volume can have this name.
-    pub fn copied(&self, id: &str, name: &str) -> Result<CopiedVolume> {
+    pub fn replicated(&self, id: &str, name: &str) -> Result<ReplicatedVolume> {
         validate_name(name)?;
-        Ok(CopiedVolume {
+        Ok(ReplicatedVolume {
             volumes: self.clone(),
             id: id.to_owned(),
             name: name.to_owned(),
@@ -68,19 +68,19 @@ impl Volumes {
     /// The gates of all volumes with copies on this node, by the swarm's ids.
     #[must_use]
     pub fn gates(&self) -> watch::Receiver<BTreeMap<String, Gate>> {
-        self.0.copies.gates.subscribe()
+        self.0.replication.gates.subscribe()
     }
 
     /// Changes whenever somebody gives a volume with copies back.
     #[must_use]
     pub fn users_leaving(&self) -> watch::Receiver<()> {
-        self.0.copies.user_left.subscribe()
+        self.0.replication.user_left.subscribe()
     }
 
     /// Takes up the names of the swarm's volumes with copies, and forgets those that left only a record here. Blocks.
     pub fn set_names_of_swarm(&self, names: BTreeSet<String>) {
-        *self.0.copies.names.lock() = names;
-        for name in self.names_of_copied() {
+        *self.0.replication.names.lock() = names;
+        for name in self.replicated_names() {
             self.forget_leftover(&name);
         }
     }
@@ -88,7 +88,7 @@ impl Volumes {
     /// Removes the record that is all that is left of a volume with copies, unless containers still name it. Blocks.
     pub(super) fn forget_leftover(&self, name: &str) {
         let is_left = || {
-            self.copied_id(name).is_some()
+            self.replicated_id(name).is_some()
                 && !self.is_kept_by_swarm(name)
                 && !self.image(name).exists()
         };
@@ -100,11 +100,11 @@ impl Volumes {
     /// Whether this node has a volume as a copy only, or cannot write to it for another reason.
     #[must_use]
     pub fn is_closed(&self, name: &str) -> bool {
-        let id = self.copied_id(name);
+        let id = self.replicated_id(name);
         id.is_some_and(|id| self.pass_gate(name, &id).is_err())
     }
 
-    fn names_of_copied(&self) -> Vec<String> {
+    fn replicated_names(&self) -> Vec<String> {
         let known = self.known();
         let copied = known.iter().filter(|(_, it)| !it.record.copied.is_empty());
         copied.map(|(name, _)| name.clone()).collect()
@@ -119,31 +119,31 @@ impl Volumes {
 
     /// Who has any volume with copies mounted.
     #[must_use]
-    pub fn users_of_copies(&self) -> BTreeSet<String> {
-        let names = self.names_of_copied();
+    pub fn users_of_replicated(&self) -> BTreeSet<String> {
+        let names = self.replicated_names();
         names.iter().flat_map(|name| self.users_of(name)).collect()
     }
 
-    pub(super) fn copied_id(&self, name: &str) -> Option<String> {
+    pub(super) fn replicated_id(&self, name: &str) -> Option<String> {
         let id = self.known().get(name)?.record.copied.clone();
         Some(id).filter(|id| !id.is_empty())
     }
 
     pub(super) fn is_kept_by_swarm(&self, name: &str) -> bool {
-        let id = self.copied_id(name);
-        id.is_some_and(|id| self.0.copies.gates.borrow().contains_key(&id))
+        let id = self.replicated_id(name);
+        id.is_some_and(|id| self.0.replication.gates.borrow().contains_key(&id))
     }
 
     pub(super) fn tell_of_users(&self) {
-        self.0.copies.user_left.send_replace(());
+        self.0.replication.user_left.send_replace(());
     }
 
-    pub(super) fn status_of_copies(&self, id: &str) -> Option<Value> {
-        self.0.copies.status.lock().get(id).cloned()
+    pub(super) fn replication_status(&self, id: &str) -> Option<Value> {
+        self.0.replication.status.lock().get(id).cloned()
     }
 
     pub(super) fn pass_gate(&self, name: &str, id: &str) -> Result<()> {
-        let gate = self.0.copies.gates.borrow().get(id).cloned();
+        let gate = self.0.replication.gates.borrow().get(id).cloned();
         let gate = gate.unwrap_or_else(|| Err("it is not on this node".to_owned()));
         gate.map_err(|why| {
             let text = format!("error while mounting volume '{name}': {why}");
@@ -152,12 +152,12 @@ impl Volumes {
     }
 
     pub(super) fn refuse_name_of_swarm(&self, name: &str) -> Result<()> {
-        let is_of_swarm = self.0.copies.names.lock().contains(name);
+        let is_of_swarm = self.0.replication.names.lock().contains(name);
         if is_of_swarm && !self.known().contains_key(name) {
             return Err(only_for_its_service(name));
         }
         // A record is all that is left of one that was removed.
-        if self.copied_id(name).is_some() && !self.is_kept_by_swarm(name) {
+        if self.replicated_id(name).is_some() && !self.is_kept_by_swarm(name) {
             let is_empty = !self.image(name).exists();
             if is_of_swarm || !is_empty || self.delete_now(name).is_err() {
                 return Err(only_for_its_service(name));
@@ -173,8 +173,8 @@ impl Volumes {
         }
     }
 
-    pub(super) fn refuse_removal_of_copy(&self, name: &str, force: bool) -> Result<()> {
-        let has_data = self.copied_id(name).is_some() && self.image(name).exists();
+    pub(super) fn refuse_removal_of_replica(&self, name: &str, force: bool) -> Result<()> {
+        let has_data = self.replicated_id(name).is_some() && self.image(name).exists();
         match self.is_kept_by_swarm(name) || has_data && !force {
             true => Err(EngineError::conflict(format!(
                 "remove {name}: it is a volume with copies: remove it on a manager"
@@ -190,7 +190,7 @@ fn only_for_its_service(name: &str) -> EngineError {
     ))
 }
 
-impl CopiedVolume {
+impl ReplicatedVolume {
     /// The folder of the image.
     #[must_use]
     pub fn dir(&self) -> PathBuf {
@@ -211,21 +211,21 @@ impl CopiedVolume {
     /// Whether the volume of this name on this host is this one. If not, its files are none of the agent's business.
     #[must_use]
     pub fn is_placed(&self) -> bool {
-        self.volumes.copied_id(&self.name).as_ref() == Some(&self.id)
+        self.volumes.replicated_id(&self.name).as_ref() == Some(&self.id)
     }
 
     /// Gives the volume a record and a folder, unless it has them.
     ///
     /// # Errors
     /// Another volume has the name, or the disk fails.
-    pub fn place(&self, sheet: &Sheet) -> Result<()> {
+    pub fn place(&self, assignment: &VolumeAssignment) -> Result<()> {
         let (volumes, name) = (&self.volumes, &self.name);
         volumes.in_turn(name, || {
             if self.is_placed() {
                 return Ok(());
             }
             let users = volumes.known().get(name).map(|it| it.users.clone());
-            let is_left = volumes.copied_id(name).is_some() && !volumes.is_kept_by_swarm(name);
+            let is_left = volumes.replicated_id(name).is_some() && !volumes.is_kept_by_swarm(name);
             if self.image().exists() || users.is_some() && !is_left {
                 let text = "it has a volume of its own with this name";
                 return Err(EngineError::conflict(text));
@@ -233,8 +233,8 @@ impl CopiedVolume {
             let data = self.data();
             std::fs::create_dir_all(&data).map_err(EngineError::io("create", &data))?;
             let record = VolumeRecord {
-                labels: Some(sheet.labels.clone()),
-                options: Some(sheet.options.clone()),
+                labels: Some(assignment.labels.clone()),
+                options: Some(assignment.options.clone()),
                 copied: self.id.clone(),
                 ..new_record(name)
             };
@@ -267,14 +267,14 @@ impl CopiedVolume {
     pub fn set_gate(&self, gate: Gate) {
         self.volumes
             .0
-            .copies
+            .replication
             .gates
             .send_if_modified(|gates| gates.insert(self.id.clone(), gate.clone()) != Some(gate));
     }
 
     /// What `docker volume inspect` shows on this node.
     pub fn set_status(&self, status: Value) {
-        let mut all = self.volumes.0.copies.status.lock();
+        let mut all = self.volumes.0.replication.status.lock();
         all.insert(self.id.clone(), status);
     }
 
@@ -327,11 +327,11 @@ impl CopiedVolume {
 
     /// The agent keeps the volume no more. If there is no image, the record goes as soon as no container names it.
     pub fn forget(&self) {
-        let copies = &self.volumes.0.copies;
-        copies
+        let replication = &self.volumes.0.replication;
+        replication
             .gates
             .send_modify(|gates| drop(gates.remove(&self.id)));
-        copies.status.lock().remove(&self.id);
+        replication.status.lock().remove(&self.id);
         self.volumes.forget_leftover(&self.name);
     }
 }

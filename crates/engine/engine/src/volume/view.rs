@@ -117,7 +117,7 @@ impl Volumes {
                 true => "local".to_owned(),
                 false => "global".to_owned(),
             },
-            status: self.status_of_copies(&record.copied),
+            status: self.replication_status(&record.copied),
             ..Volume::default()
         }
     }

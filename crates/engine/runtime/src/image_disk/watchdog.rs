@@ -31,7 +31,7 @@ const END_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long after its limit a guard may take to fence. Well within the margin of the lease.
 const FENCE_TIMEOUT: Duration = Duration::from_millis(200);
 /// How often a guard without a daemon looks whether anything is mounted still.
-const LOOK: Duration = Duration::from_secs(2);
+const MOUNT_CHECK_INTERVAL: Duration = Duration::from_secs(2);
 
 /// The time since the host started. It goes on while the host sleeps.
 #[must_use]
@@ -43,7 +43,7 @@ pub fn now() -> Duration {
 ///
 /// # Errors
 /// No image is mounted there.
-pub fn end_use(target: &Path) -> io::Result<()> {
+pub fn fence(target: &Path) -> io::Result<()> {
     let holders = Holders::of(target)?;
     let ended = ext4::end_writing(target);
     holders.kill().and(ended)
@@ -51,12 +51,12 @@ pub fn end_use(target: &Path) -> io::Result<()> {
 
 /// A daemon's connection to a guard. The guard goes on when this is dropped.
 #[derive(Debug)]
-pub struct Guard {
+pub struct Watchdog {
     stream: UnixStream,
     told: Option<u64>,
 }
 
-impl Guard {
+impl Watchdog {
     /// The guard that an earlier daemon has started, if it still runs.
     #[must_use]
     pub fn find(socket: &Path) -> Option<Self> {
@@ -81,7 +81,7 @@ impl Guard {
         let _ = std::fs::remove_file(socket);
         let listener = UnixListener::bind(socket)?;
         std::fs::set_permissions(socket, std::fs::Permissions::from_mode(0o600))?;
-        let guard = Self::find(socket).ok_or(io::ErrorKind::ConnectionRefused)?;
+        let watchdog = Self::find(socket).ok_or(io::ErrorKind::ConnectionRefused)?;
         let mut child = Command::new("/proc/self/exe")
             .arg0("skep")
             .arg(ROLE)
@@ -98,7 +98,7 @@ impl Guard {
             Ok(status) if !status.success() => on_failure(status),
             _ => {}
         })?;
-        Ok(guard)
+        Ok(watchdog)
     }
 
     /// Says until when writing may go on, by [`now`]; none for ever. False if the guard does not hear.
@@ -147,7 +147,7 @@ pub fn main(target: &Path) -> ExitCode {
     let ended = match watch(target) {
         Ok(true) => Ok(()),
         // A guard that cannot watch the time has to take it for over.
-        Ok(false) | Err(_) => end_use(target),
+        Ok(false) | Err(_) => fence(target),
     };
     match ended {
         Err(error) if crate::device_mount::is_mounted(target) => {
@@ -172,7 +172,7 @@ fn watch(target: &Path) -> io::Result<bool> {
     loop {
         let wake = match daemon {
             Some(_) => limit,
-            None => limit.min(now() + LOOK),
+            None => limit.min(now() + MOUNT_CHECK_INTERVAL),
         };
         let time = Itimerspec {
             it_interval: Timespec::default(),

@@ -249,7 +249,11 @@ impl Backups {
     async fn replicas(&self, volume: &str) -> Result<Option<Replicas>> {
         let volumes = self.0.engine.volumes();
         let ids: Vec<String> = volumes.gates().borrow().keys().cloned().collect();
-        let is_its = |id: &String| volumes.copied(id, volume).is_ok_and(|it| it.is_placed());
+        let is_its = |id: &String| {
+            volumes
+                .replicated(id, volume)
+                .is_ok_and(|it| it.is_placed())
+        };
         let Some(id) = ids.into_iter().find(is_its) else {
             return Ok(None);
         };

@@ -4,7 +4,7 @@
 //! - [`Ranges`]: what of an image is still to be sent.
 //! - [`stream`]: how it travels.
 //! - [`send`]: one round of copying, from a file system in use.
-//! - [`ImageCopy`]: the other end.
+//! - [`ReplicaImage`]: the other end.
 //! - [`ImageReader`]: reads an image past the host's page cache.
 //! - [`hashes`]: compares two images, where nobody knows any more what was written.
 //!
@@ -22,7 +22,7 @@ pub mod stream;
 
 pub use ranges::{Range, Ranges};
 pub use reader::ImageReader;
-pub use replica::{Base, CopyError, ImageCopy, Moment, Parcel};
+pub use replica::{Base, Parcel, ReplicaError, ReplicaImage, Snapshot};
 
 /// Images are read, sent and written in blocks of this size.
 pub const BLOCK: u64 = 4096;

@@ -22,9 +22,10 @@ use crate::stream::{Piece, PieceReader, PieceWriter};
 
 /// Which moment a copy is of.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct Moment {
+pub struct Snapshot {
     /// The number of the loan under which it was made.
-    pub number: u64,
+    #[serde(rename = "number")]
+    pub epoch: u64,
     /// By the clock of the node that wrote, in milliseconds since 1970.
     pub at: u64,
 }
@@ -33,7 +34,8 @@ pub struct Moment {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Parcel {
     /// The number of the sender's loan.
-    pub number: u64,
+    #[serde(rename = "number")]
+    pub epoch: u64,
     /// The length of the image.
     pub size: u64,
     /// The copy that the pieces change, or none where they are the whole image.
@@ -47,18 +49,19 @@ pub enum Base {
     /// The copy, of whatever moment: they are all differences.
     Any,
     /// The copy, if it is of this moment.
-    Moment(Moment),
+    #[serde(rename = "Moment")]
+    Snapshot(Snapshot),
 }
 
 #[derive(Debug, thiserror::Error)]
-pub enum CopyError {
+pub enum ReplicaError {
     #[error(transparent)]
     File(#[from] FileError),
     #[error("receive an image: {0}")]
     Receive(#[source] io::Error),
     /// The sender has to compare the images.
     #[error("the copy is not of the moment that the changes belong to")]
-    OtherMoment,
+    OtherSnapshot,
     /// Another node has the volume since.
     #[error("the changes are of loan {0}, and the copy is of a later one")]
     Old(u64),
@@ -66,26 +69,26 @@ pub enum CopyError {
 
 /// A copy on disk.
 #[derive(Debug, Clone)]
-pub struct ImageCopy {
+pub struct ReplicaImage {
     dir: PathBuf,
 }
 
-impl ImageCopy {
+impl ReplicaImage {
     /// The copy in a volume's directory. Ends what a crash has interrupted.
     ///
     /// # Errors
     /// The disk fails.
-    pub fn open(dir: &Path) -> Result<Self, CopyError> {
-        let copy = Self {
+    pub fn open(dir: &Path) -> Result<Self, ReplicaError> {
+        let replica = Self {
             dir: dir.to_owned(),
         };
         for half in ["incoming", "image.new"] {
-            remove(&copy.dir.join(half))?;
+            remove(&replica.dir.join(half))?;
         }
-        if copy.received().exists() {
-            copy.apply()?;
+        if replica.received().exists() {
+            replica.apply()?;
         }
-        Ok(copy)
+        Ok(replica)
     }
 
     /// The copy in a directory that was opened before.
@@ -107,20 +110,20 @@ impl ImageCopy {
 
     /// Which moment the copy is of; none before it is whole.
     #[must_use]
-    pub fn moment(&self) -> Option<Moment> {
+    pub fn snapshot(&self) -> Option<Snapshot> {
         let text = fs::read(self.dir.join("copy.json")).ok()?;
-        let moment = serde_json::from_slice(&text).ok()?;
-        self.image().exists().then_some(moment)
+        let snapshot = serde_json::from_slice(&text).ok()?;
+        self.image().exists().then_some(snapshot)
     }
 
     /// Notes that nothing has changed until this moment.
     ///
     /// # Errors
     /// The disk fails.
-    pub fn confirm(&self, moment: Moment) -> Result<(), CopyError> {
+    pub fn confirm(&self, snapshot: Snapshot) -> Result<(), ReplicaError> {
         let path = self.dir.join("copy.json");
         let text =
-            serde_json::to_vec(&moment).map_err(|error| FileError::on("write", &path)(error))?;
+            serde_json::to_vec(&snapshot).map_err(|error| FileError::on("write", &path)(error))?;
         skep_files::replace(&path, &text, 0o600, Durability::Content)
             .map_err(FileError::on("write", &path))?;
         Ok(())
@@ -130,7 +133,7 @@ impl ImageCopy {
     ///
     /// # Errors
     /// The disk fails.
-    pub fn become_original(&self) -> Result<(), CopyError> {
+    pub fn become_original(&self) -> Result<(), ReplicaError> {
         remove(&self.dir.join("copy.json"))?;
         // Changes that a power cut brought back would be written over newer ones.
         Ok(skep_files::sync_folder(&self.dir).map_err(FileError::on("sync", &self.dir))?)
@@ -140,7 +143,7 @@ impl ImageCopy {
     ///
     /// # Errors
     /// The disk fails.
-    pub fn delete(&self) -> Result<(), CopyError> {
+    pub fn delete(&self) -> Result<(), ReplicaError> {
         let files = ["received", "incoming", "image.new", "image", "copy.json"];
         files
             .iter()
@@ -152,24 +155,26 @@ impl ImageCopy {
     ///
     /// # Errors
     /// The stream breaks off, or does not belong to this copy. Then the copy is as it was.
-    pub fn receive(&self, parcel: &Parcel, from: impl Read) -> Result<Moment, CopyError> {
-        let known = self.moment();
-        if known.is_some_and(|known| known.number > parcel.number) {
-            return Err(CopyError::Old(parcel.number));
+    pub fn receive(&self, parcel: &Parcel, from: impl Read) -> Result<Snapshot, ReplicaError> {
+        let known = self.snapshot();
+        if known.is_some_and(|known| known.epoch > parcel.epoch) {
+            return Err(ReplicaError::Old(parcel.epoch));
         }
         let at = match &parcel.base {
             Base::Nothing => self.receive_whole(parcel, from)?,
-            Base::Any if known.is_none() => return Err(CopyError::OtherMoment),
-            Base::Moment(moment) if known != Some(*moment) => return Err(CopyError::OtherMoment),
-            Base::Any | Base::Moment(_) => self.receive_changes(parcel, from)?,
+            Base::Any if known.is_none() => return Err(ReplicaError::OtherSnapshot),
+            Base::Snapshot(snapshot) if known != Some(*snapshot) => {
+                return Err(ReplicaError::OtherSnapshot);
+            }
+            Base::Any | Base::Snapshot(_) => self.receive_changes(parcel, from)?,
         };
-        Ok(Moment {
-            number: parcel.number,
+        Ok(Snapshot {
+            epoch: parcel.epoch,
             at,
         })
     }
 
-    fn receive_whole(&self, parcel: &Parcel, from: impl Read) -> Result<u64, CopyError> {
+    fn receive_whole(&self, parcel: &Parcel, from: impl Read) -> Result<u64, ReplicaError> {
         let beside = self.dir.join("image.new");
         let file = create(&beside).map_err(FileError::on("create", &beside))?;
         let mut reader = PieceReader::new(from, parcel.size);
@@ -181,7 +186,7 @@ impl ImageCopy {
             Ok(at) => at,
             Err(error) => {
                 remove(&beside)?;
-                return Err(CopyError::Receive(error));
+                return Err(ReplicaError::Receive(error));
             }
         };
         let image = self.image();
@@ -189,14 +194,14 @@ impl ImageCopy {
         self.become_original()?;
         fs::rename(&beside, &image).map_err(FileError::on("rename", &beside))?;
         skep_files::sync_folder(&self.dir).map_err(FileError::on("sync", &self.dir))?;
-        self.confirm(Moment {
-            number: parcel.number,
+        self.confirm(Snapshot {
+            epoch: parcel.epoch,
             at,
         })?;
         Ok(at)
     }
 
-    fn receive_changes(&self, parcel: &Parcel, from: impl Read) -> Result<u64, CopyError> {
+    fn receive_changes(&self, parcel: &Parcel, from: impl Read) -> Result<u64, ReplicaError> {
         let incoming = self.dir.join("incoming");
         let attempt = || -> io::Result<u64> {
             let mut file = BufWriter::new(create(&incoming)?);
@@ -212,7 +217,7 @@ impl ImageCopy {
                         let length = usize::try_from(range.length).unwrap_or(0);
                         writer.piece(range.offset, &zeros[..length])?;
                     }
-                    Piece::End { moment } => break moment,
+                    Piece::End { snapshot_time } => break snapshot_time,
                 }
             };
             writer.end(at)?.into_inner()?.sync_data()?;
@@ -220,7 +225,7 @@ impl ImageCopy {
         };
         let at = attempt().map_err(|error| {
             let _ = fs::remove_file(&incoming);
-            CopyError::Receive(error)
+            ReplicaError::Receive(error)
         })?;
         fs::rename(&incoming, self.received()).map_err(FileError::on("rename", &incoming))?;
         skep_files::sync_folder(&self.dir).map_err(FileError::on("sync", &self.dir))?;
@@ -229,9 +234,9 @@ impl ImageCopy {
     }
 
     /// Writes what was received into the image. Doing it twice does no harm.
-    fn apply(&self) -> Result<(), CopyError> {
+    fn apply(&self) -> Result<(), ReplicaError> {
         let received = self.received();
-        let attempt = || -> io::Result<Moment> {
+        let attempt = || -> io::Result<Snapshot> {
             let mut file = BufReader::new(File::open(&received)?);
             let mut line = Vec::new();
             file.read_until(b'\n', &mut line)?;
@@ -242,13 +247,13 @@ impl ImageCopy {
             }
             let at = write_into(&image, &mut PieceReader::new(file, parcel.size))?;
             image.sync_data()?;
-            Ok(Moment {
-                number: parcel.number,
+            Ok(Snapshot {
+                epoch: parcel.epoch,
                 at,
             })
         };
-        let moment = attempt().map_err(FileError::on("write into the image", &received))?;
-        self.confirm(moment)?;
+        let snapshot = attempt().map_err(FileError::on("write into the image", &received))?;
+        self.confirm(snapshot)?;
         remove(&received)
     }
 }
@@ -262,7 +267,7 @@ fn write_into(image: &File, pieces: &mut PieceReader<impl Read>) -> io::Result<u
                 let flags = FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE;
                 rustix::fs::fallocate(image, flags, range.offset, range.length)?;
             }
-            Piece::End { moment } => return Ok(moment),
+            Piece::End { snapshot_time } => return Ok(snapshot_time),
         }
     }
 }
@@ -274,7 +279,7 @@ fn create(path: &Path) -> io::Result<File> {
     options.open(path)
 }
 
-fn remove(path: &Path) -> Result<(), CopyError> {
+fn remove(path: &Path) -> Result<(), ReplicaError> {
     match fs::remove_file(path) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => {
             Err(FileError::on("remove", path)(error).into())

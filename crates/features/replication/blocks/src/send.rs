@@ -122,7 +122,7 @@ fn attempt(
     sent.add_all(&ranges);
     let read = |range: Range| Ok((range.offset, image.read(range)?.to_vec()));
     let last: io::Result<Vec<(u64, Vec<u8>)>> = ranges.iter(MAX_PIECE).map(read).collect();
-    let moment = now();
+    let snapshot_time = now();
     // Anybody with the right can end a standstill.
     let late = live.take()?;
     if !late.is_empty() {
@@ -135,6 +135,6 @@ fn attempt(
         stream.piece(offset, &data)?;
     }
     let bytes = stream.bytes;
-    stream.end(moment)?;
+    stream.end(snapshot_time)?;
     Ok((bytes, pause))
 }

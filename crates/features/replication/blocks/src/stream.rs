@@ -59,8 +59,8 @@ impl<W: Write> PieceWriter<W> {
     ///
     /// # Errors
     /// The other end is gone.
-    pub fn end(mut self, moment: u64) -> io::Result<W> {
-        self.header(moment, 0, END)?;
+    pub fn end(mut self, snapshot_time: u64) -> io::Result<W> {
+        self.header(snapshot_time, 0, END)?;
         self.to.flush()?;
         Ok(self.to)
     }
@@ -80,7 +80,7 @@ pub enum Piece<'a> {
     Zeros(Range),
     /// The stream was whole.
     End {
-        moment: u64,
+        snapshot_time: u64,
     },
 }
 
@@ -118,7 +118,9 @@ impl<R: Read> PieceReader<R> {
         };
         let (offset, length) = (number(offset), number(length));
         if kind == [END] {
-            return Ok(Piece::End { moment: offset });
+            return Ok(Piece::End {
+                snapshot_time: offset,
+            });
         }
         let is_whole = offset % BLOCK == 0 && length % BLOCK == 0 && length > 0;
         let end = offset.checked_add(length);
@@ -159,7 +161,7 @@ mod tests {
             length: 4096,
         };
         assert_eq!(reader.read().unwrap(), Piece::Zeros(zeros));
-        assert_eq!(reader.read().unwrap(), Piece::End { moment: 99 });
+        assert_eq!(reader.read().unwrap(), Piece::End { snapshot_time: 99 });
     }
 
     #[test]

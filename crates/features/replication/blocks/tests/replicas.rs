@@ -12,7 +12,7 @@ use rand::rngs::StdRng;
 use rand::{Rng as _, SeedableRng as _};
 use skep_blocks::send::{Live, send};
 use skep_blocks::{
-    BLOCK, Base, CopyError, ImageCopy, ImageReader, Moment, Parcel, Range, Ranges, hashes,
+    BLOCK, Base, ImageReader, Parcel, Range, Ranges, ReplicaError, ReplicaImage, Snapshot, hashes,
 };
 
 const SIZE: u64 = 8 * 1024 * 1024;
@@ -87,14 +87,14 @@ fn stream(original: &Original, missing: &mut Ranges, now: u64) -> Vec<u8> {
 
 fn parcel(base: Base) -> Parcel {
     Parcel {
-        number: 1,
+        epoch: 1,
         size: SIZE,
         base,
     }
 }
 
 #[test]
-fn a_copy_follows_its_original_through_broken_streams() {
+fn a_replica_follows_its_original_through_broken_streams() {
     for seed in 0..3 {
         let original = Original::new(seed);
         let dir = tempfile::tempdir().unwrap();
@@ -103,38 +103,38 @@ fn a_copy_follows_its_original_through_broken_streams() {
             .unwrap()
             .content()
             .unwrap();
-        let copy = ImageCopy::open(dir.path()).unwrap();
-        assert_eq!(copy.moment(), None);
+        let replica = ReplicaImage::open(dir.path()).unwrap();
+        assert_eq!(replica.snapshot(), None);
         let sent = stream(&original, &mut missing, 10);
-        let mut moment = copy
+        let mut snapshot = replica
             .receive(&parcel(Base::Nothing), sent.as_slice())
             .unwrap();
         for round in 11..25 {
             original.write(if round % 7 == 0 { 1500 } else { 50 });
-            let copy = ImageCopy::open(dir.path()).unwrap();
-            assert_eq!(copy.moment(), Some(moment));
-            let before = std::fs::read(copy.image()).unwrap();
+            let replica = ReplicaImage::open(dir.path()).unwrap();
+            assert_eq!(replica.snapshot(), Some(snapshot));
+            let before = std::fs::read(replica.image()).unwrap();
             let sent = stream(&original, &mut missing, round);
             let half = sent.as_slice().take(sent.len() as u64 / 2);
-            let base = parcel(Base::Moment(moment));
+            let base = parcel(Base::Snapshot(snapshot));
             assert!(matches!(
-                copy.receive(&base, half),
-                Err(CopyError::Receive(_))
+                replica.receive(&base, half),
+                Err(ReplicaError::Receive(_))
             ));
             assert!(
-                std::fs::read(copy.image()).unwrap() == before,
+                std::fs::read(replica.image()).unwrap() == before,
                 "half a stream changes nothing"
             );
-            moment = copy.receive(&base, sent.as_slice()).unwrap();
+            snapshot = replica.receive(&base, sent.as_slice()).unwrap();
             assert_eq!(
-                moment,
-                Moment {
-                    number: 1,
+                snapshot,
+                Snapshot {
+                    epoch: 1,
                     at: round
                 }
             );
             assert!(
-                std::fs::read(copy.image()).unwrap() == std::fs::read(original.image()).unwrap()
+                std::fs::read(replica.image()).unwrap() == std::fs::read(original.image()).unwrap()
             );
         }
     }
@@ -144,31 +144,32 @@ fn a_copy_follows_its_original_through_broken_streams() {
 fn what_was_received_is_written_into_the_image_after_a_crash() {
     let original = Original::new(1);
     let dir = tempfile::tempdir().unwrap();
-    let copy = ImageCopy::open(dir.path()).unwrap();
+    let replica = ReplicaImage::open(dir.path()).unwrap();
     let mut missing = Ranges::default();
     let whole = stream(&original, &mut missing, 1);
-    let first = copy
+    let first = replica
         .receive(&parcel(Base::Nothing), whole.as_slice())
         .unwrap();
-    let old = std::fs::read(copy.image()).unwrap();
+    let old = std::fs::read(replica.image()).unwrap();
     let sent = stream(&original, &mut missing, 2);
-    copy.receive(&parcel(Base::Moment(first)), sent.as_slice())
+    replica
+        .receive(&parcel(Base::Snapshot(first)), sent.as_slice())
         .unwrap();
     // The crash came after the first sync, and half of the image had been written.
-    let new = std::fs::read(copy.image()).unwrap();
+    let new = std::fs::read(replica.image()).unwrap();
     let mut torn = new.clone();
     torn[..4 << 20].copy_from_slice(&old[..4 << 20]);
-    std::fs::write(copy.image(), torn).unwrap();
-    copy.confirm(first).unwrap();
+    std::fs::write(replica.image(), torn).unwrap();
+    replica.confirm(first).unwrap();
     let mut received = serde_json::to_vec(&parcel(Base::Any)).unwrap();
     received.push(b'\n');
     received.extend(&sent);
     std::fs::write(dir.path().join("received"), received).unwrap();
     std::fs::write(dir.path().join("incoming"), "half").unwrap();
 
-    let copy = ImageCopy::open(dir.path()).unwrap();
-    assert_eq!(copy.moment(), Some(Moment { number: 1, at: 2 }));
-    assert!(std::fs::read(copy.image()).unwrap() == new);
+    let replica = ReplicaImage::open(dir.path()).unwrap();
+    assert_eq!(replica.snapshot(), Some(Snapshot { epoch: 1, at: 2 }));
+    assert!(std::fs::read(replica.image()).unwrap() == new);
     assert!(!dir.path().join("received").exists() && !dir.path().join("incoming").exists());
 }
 
@@ -177,7 +178,7 @@ fn a_comparison_finds_all_that_differs_and_little_else() {
     let original = Original::new(2);
     original.write(500);
     let dir = tempfile::tempdir().unwrap();
-    let copy = ImageCopy::open(dir.path()).unwrap();
+    let replica = ReplicaImage::open(dir.path()).unwrap();
     let whole = stream(
         &original,
         &mut ImageReader::open(&original.image())
@@ -186,44 +187,47 @@ fn a_comparison_finds_all_that_differs_and_little_else() {
             .unwrap(),
         1,
     );
-    copy.receive(&parcel(Base::Nothing), whole.as_slice())
+    replica
+        .receive(&parcel(Base::Nothing), whole.as_slice())
         .unwrap();
     original.write(3);
     drop(original.take());
-    let others = hashes::of(&mut ImageReader::open(&copy.image()).unwrap()).unwrap();
+    let others = hashes::of(&mut ImageReader::open(&replica.image()).unwrap()).unwrap();
     let mut reader = ImageReader::open(&original.image()).unwrap();
     let mut missing = hashes::differences(SIZE, &hashes::of(&mut reader).unwrap(), &others);
     assert!(missing.bytes() <= 3 * hashes::CHUNK);
     let sent = stream(&original, &mut missing, 2);
-    copy.receive(&parcel(Base::Any), sent.as_slice()).unwrap();
-    assert!(std::fs::read(copy.image()).unwrap() == std::fs::read(original.image()).unwrap());
+    replica
+        .receive(&parcel(Base::Any), sent.as_slice())
+        .unwrap();
+    assert!(std::fs::read(replica.image()).unwrap() == std::fs::read(original.image()).unwrap());
 }
 
 #[test]
-fn changes_that_belong_to_another_moment_or_an_old_loan_are_refused() {
+fn changes_that_belong_to_another_snapshot_or_an_old_epoch_are_refused() {
     let original = Original::new(3);
     let dir = tempfile::tempdir().unwrap();
-    let copy = ImageCopy::open(dir.path()).unwrap();
+    let replica = ReplicaImage::open(dir.path()).unwrap();
     let sent = stream(&original, &mut Ranges::default(), 5);
-    let refused = copy.receive(&parcel(Base::Any), sent.as_slice());
+    let refused = replica.receive(&parcel(Base::Any), sent.as_slice());
     assert!(
-        matches!(refused, Err(CopyError::OtherMoment)),
+        matches!(refused, Err(ReplicaError::OtherSnapshot)),
         "there is no copy"
     );
     let newer = Parcel {
-        number: 7,
+        epoch: 7,
         ..parcel(Base::Nothing)
     };
-    copy.receive(&newer, sent.as_slice()).unwrap();
-    let other = Moment { number: 7, at: 4 };
-    let refused = copy.receive(
+    replica.receive(&newer, sent.as_slice()).unwrap();
+    let other = Snapshot { epoch: 7, at: 4 };
+    let refused = replica.receive(
         &Parcel {
-            number: 7,
-            ..parcel(Base::Moment(other))
+            epoch: 7,
+            ..parcel(Base::Snapshot(other))
         },
         sent.as_slice(),
     );
-    assert!(matches!(refused, Err(CopyError::OtherMoment)));
-    let refused = copy.receive(&parcel(Base::Nothing), sent.as_slice());
-    assert!(matches!(refused, Err(CopyError::Old(1))));
+    assert!(matches!(refused, Err(ReplicaError::OtherSnapshot)));
+    let refused = replica.receive(&parcel(Base::Nothing), sent.as_slice());
+    assert!(matches!(refused, Err(ReplicaError::Old(1))));
 }

@@ -1,6 +1,6 @@
 //! Volumes with copies: on which nodes each lies, and who may write to it. It runs on the leader only.
 //!
-//! Such a volume is one of the store, with a [`Ledger`] as a note. The scheduler places its task, and the ledger follows.
+//! Such a volume is one of the store, with a [`ReplicaSet`] as a note. The scheduler places its task, and the ledger follows.
 //!
 //! - `run`: writes the next ledger, which [`skep_lease::plan`] makes, when the store or a report changes.
 //! - `server`: tells the nodes, and hears their requests and reports.
@@ -17,9 +17,9 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use parking_lot::Mutex;
 use skep_lease::VolumeRecord as _;
-use skep_lease::messages::{Reports, Sheet};
+use skep_lease::messages::{Reports, VolumeAssignment};
 use skep_lease::replica_set::{self, STATUS_NOTE};
-use skep_lease::{Ledger, status};
+use skep_lease::{ReplicaSet, status};
 use skep_objects::records::notes;
 use skep_objects::swarmkit::{Task, TaskState, Volume};
 use skep_store::{Store, StoreObject as _};
@@ -29,10 +29,10 @@ pub use self::service::ReplicationLeader;
 
 /// What the leader knows of volumes with copies beside the store.
 #[derive(Debug)]
-struct CopiedVolumes {
+struct ReplicatedVolumes {
     store: Store,
     /// As the nodes are told, by id.
-    sheets: watch::Sender<BTreeMap<String, Sheet>>,
+    assignments: watch::Sender<BTreeMap<String, VolumeAssignment>>,
     heard: Mutex<Heard>,
     /// Something was added to [`Heard::marked`].
     news: Notify,
@@ -50,7 +50,7 @@ struct Heard {
 
 /// The figures of one volume.
 #[derive(Debug, Clone, PartialEq, Eq)]
-struct CopyFigures {
+struct ReplicaMetrics {
     pub volume: String,
     /// On how many nodes it lies, no older than promised.
     pub copies: u32,
@@ -59,13 +59,13 @@ struct CopyFigures {
     pub has_problem: bool,
 }
 
-impl CopiedVolumes {
+impl ReplicatedVolumes {
     pub fn new(store: Store) -> Arc<Self> {
         let view = store.view();
-        let sheets = view.volumes().filter_map(|volume| sheet_of(volume));
-        let sheets = sheets.map(|sheet| (sheet.id.clone(), sheet));
+        let assignments = view.volumes().filter_map(|volume| assignment_of(volume));
+        let assignments = assignments.map(|assignment| (assignment.id.clone(), assignment));
         Arc::new(Self {
-            sheets: watch::Sender::new(sheets.collect()),
+            assignments: watch::Sender::new(assignments.collect()),
             store,
             heard: Mutex::default(),
             news: Notify::new(),
@@ -79,11 +79,11 @@ impl CopiedVolumes {
 
     /// Adds how its copies are to a volume that a client gets.
     pub fn describe(&self, volume: &mut Volume) {
-        if let Err(error) = Ledger::of(volume) {
+        if let Err(error) = ReplicaSet::of(volume) {
             let status = serde_json::json!({"Problem": error.to_string()});
             notes::set(volume, STATUS_NOTE, Some(&status.to_string()));
-        } else if let Some((ledger, copies)) = read(volume) {
-            let mut status = status::of(&ledger, copies, &self.reports(&volume.id), now());
+        } else if let Some((replica_set, copies)) = read(volume) {
+            let mut status = status::of(&replica_set, copies, &self.reports(&volume.id), now());
             if volume.pending_delete {
                 status["Problem"] = "it is being removed, and waits for these nodes".into();
             }
@@ -100,61 +100,65 @@ impl CopiedVolumes {
         for volume in task.volumes.iter().filter_map(|it| view.volume(&it.id)) {
             let name = volume.name();
             remarks.extend(
-                Ledger::of(volume)
+                ReplicaSet::of(volume)
                     .err()
                     .map(|it| format!("volume {name}: {it}")),
             );
-            let Some((ledger, copies)) = read(volume) else {
+            let Some((replica_set, copies)) = read(volume) else {
                 continue;
             };
-            let takeover = ledger.takeover.as_ref();
-            if let Some(takeover) = takeover.filter(|it| it.task.as_ref() == Some(&task.id)) {
-                let (time, from) = (status::time(takeover.at), &takeover.from);
+            let failover = replica_set.failover.as_ref();
+            if let Some(failover) = failover.filter(|it| it.task.as_ref() == Some(&task.id)) {
+                let (time, from) = (status::time(failover.at), &failover.from);
                 remarks.push(format!("volume {name} is as of {time}: {from} was lost"));
             }
-            let problem = status::problem(&ledger, copies, &self.reports(&volume.id));
+            let problem = status::problem(&replica_set, copies, &self.reports(&volume.id));
             remarks.extend(problem.map(|problem| format!("volume {name}: {problem}")));
         }
         (!remarks.is_empty()).then(|| remarks.join("; "))
     }
 
     /// Of all volumes that lie somewhere.
-    pub fn figures(&self) -> Vec<CopyFigures> {
+    pub fn metrics(&self) -> Vec<ReplicaMetrics> {
         let view = self.store.view();
-        let figures = view.volumes().filter_map(|volume| {
-            let (ledger, copies) = read(volume)?;
-            let (holder, reports) = (ledger.holder()?, self.reports(&volume.id));
-            let others = ledger.members.iter().filter(|it| it.node != holder);
-            let moments = others.filter_map(|it| status::moment_of(&ledger, &it.node, &reports));
-            let up = ledger.members.iter().filter(|it| !it.is_down);
-            let good =
-                up.filter(|it| it.node == holder || status::is_fresh(&ledger, &it.node, &reports));
-            Some(CopyFigures {
+        let metrics = view.volumes().filter_map(|volume| {
+            let (replica_set, copies) = read(volume)?;
+            let (primary, reports) = (replica_set.primary()?, self.reports(&volume.id));
+            let others = replica_set.members.iter().filter(|it| it.node != primary);
+            let snapshot_times =
+                others.filter_map(|it| status::snapshot_time_of(&replica_set, &it.node, &reports));
+            let up = replica_set.members.iter().filter(|it| !it.is_down);
+            let good = up.filter(|it| {
+                it.node == primary || status::is_fresh(&replica_set, &it.node, &reports)
+            });
+            Some(ReplicaMetrics {
                 volume: volume.name().to_owned(),
                 copies: u32::try_from(good.count()).unwrap_or(u32::MAX),
-                age: moments.max().map(|moment| now().saturating_sub(moment)),
-                has_problem: status::problem(&ledger, copies, &reports).is_some(),
+                age: snapshot_times
+                    .max()
+                    .map(|snapshot_time| now().saturating_sub(snapshot_time)),
+                has_problem: status::problem(&replica_set, copies, &reports).is_some(),
             })
         });
-        figures.collect()
+        metrics.collect()
     }
 }
 
 /// A volume's replication state and its number of replicas. None also if the state cannot be decoded: such a volume is
 /// left as it is.
-fn read(volume: &Volume) -> Option<(Ledger, u8)> {
+fn read(volume: &Volume) -> Option<(ReplicaSet, u8)> {
     Some((
-        Ledger::of(volume).ok()??,
+        ReplicaSet::of(volume).ok()??,
         replica_set::options_of(volume)?.copies,
     ))
 }
 
-fn sheet_of(volume: &Volume) -> Option<Sheet> {
+fn assignment_of(volume: &Volume) -> Option<VolumeAssignment> {
     let spec = volume.spec.as_ref()?;
-    let state = Ledger::of(volume).transpose()?;
-    Some(Sheet {
+    let state = ReplicaSet::of(volume).transpose()?;
+    Some(VolumeAssignment {
         is_unreadable: state.is_err(),
-        ledger: state.unwrap_or_default(),
+        replica_set: state.unwrap_or_default(),
         id: volume.id.clone(),
         name: volume.name().to_owned(),
         labels: spec.annotations.as_ref()?.labels.clone(),

@@ -2,11 +2,11 @@
 
 use skep_manager::metrics::{MetricFamily, gauge_by};
 
-use crate::CopyFigures;
+use crate::ReplicaMetrics;
 
 #[allow(clippy::cast_precision_loss)] // Prometheus counts in floats.
-pub(crate) fn families(all: &[CopyFigures]) -> [MetricFamily; 3] {
-    let by_volume = |name: &str, help: &str, value: fn(&CopyFigures) -> Option<f64>| {
+pub(crate) fn families(all: &[ReplicaMetrics]) -> [MetricFamily; 3] {
+    let by_volume = |name: &str, help: &str, value: fn(&ReplicaMetrics) -> Option<f64>| {
         let values = all
             .iter()
             .filter_map(|it| Some((it.volume.as_str(), value(it)?)));

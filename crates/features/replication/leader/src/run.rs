@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use skep_lease::VolumeRecord as _;
 use skep_lease::plan::{NodeFacts, Situation, Surroundings};
-use skep_lease::{Ledger, replica_set};
+use skep_lease::{ReplicaSet, replica_set};
 use skep_manager::support::{affects_tasks, availability, meets_constraints};
 use skep_manager::volumes::{VolumeUsers, replicated as nodes};
 use skep_objects::swarmkit::node_spec::Availability;
@@ -17,7 +17,7 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, error, warn};
 
-use super::{CopiedVolumes, read, sheet_of};
+use super::{ReplicatedVolumes, assignment_of, read};
 
 /// How long a node may be down or drained before its copies are made elsewhere: longer than it takes to restart.
 const AWAY_DELAY: Duration = Duration::from_secs(5 * 60);
@@ -25,7 +25,7 @@ const AWAY_DELAY: Duration = Duration::from_secs(5 * 60);
 const WRITE_RETRY_DELAY: Duration = Duration::from_millis(200);
 
 struct Planner {
-    copies: Arc<CopiedVolumes>,
+    copies: Arc<ReplicatedVolumes>,
     users: VolumeUsers,
     /// Nodes that are down or drained, with the time from which their copies are replaced.
     away: BTreeMap<String, Instant>,
@@ -40,7 +40,7 @@ struct Around<'a> {
 
 /// Runs until `stop` is cancelled.
 pub(crate) async fn run(
-    copies: Arc<CopiedVolumes>,
+    copies: Arc<ReplicatedVolumes>,
     status: &StatusHandle,
     stop: CancellationToken,
 ) {
@@ -54,7 +54,7 @@ pub(crate) async fn run(
         planner.users.apply(task);
     }
     view.nodes().for_each(|node| planner.note_node(node));
-    let known: Vec<String> = copies.sheets.borrow().keys().cloned().collect();
+    let known: Vec<String> = copies.assignments.borrow().keys().cloned().collect();
     let all = view.volumes().map(|volume| volume.id.clone());
     all.chain(known).for_each(|id| planner.note_volume(&id));
     drop(view);
@@ -80,7 +80,7 @@ pub(crate) async fn run(
                 None => return,
             },
             () = tokio::time::sleep_until(wake.unwrap_or_else(Instant::now)), if wake.is_some() => {
-                let all: Vec<String> = copies.sheets.borrow().keys().cloned().collect();
+                let all: Vec<String> = copies.assignments.borrow().keys().cloned().collect();
                 copies.heard.lock().marked.extend(all);
                 let now = Instant::now();
                 wake = planner.away.values().copied().filter(|at| *at > now).min();
@@ -130,33 +130,37 @@ impl Planner {
     /// Tells the nodes how the store has a volume, and forgets the reports of those that have it no more.
     fn note_volume(&self, id: &str) {
         let view = self.copies.store.view();
-        let sheet = view.volume(id).and_then(|volume| sheet_of(volume));
+        let assignment = view.volume(id).and_then(|volume| assignment_of(volume));
         let mut heard = self.copies.heard.lock();
-        match &sheet {
-            Some(sheet) if sheet.is_unreadable => {
+        match &assignment {
+            Some(assignment) if assignment.is_unreadable => {
                 error!(
-                    volume.name = sheet.name,
+                    volume.name = assignment.name,
                     "replication state of a volume cannot be decoded, it does not fail over"
                 );
             }
-            Some(sheet) => {
+            Some(assignment) => {
                 let reports = heard.reports.entry(id.to_owned()).or_default();
-                reports.retain(|node, _| sheet.ledger.member(node).is_some());
+                reports.retain(|node, _| assignment.replica_set.member(node).is_some());
                 heard.marked.insert(id.to_owned());
             }
             None => drop(heard.reports.remove(id)),
         }
         drop(heard);
-        self.copies.sheets.send_if_modified(|sheets| match sheet {
-            Some(sheet) => sheets.insert(id.to_owned(), sheet.clone()) != Some(sheet),
-            None => sheets.remove(id).is_some(),
-        });
+        self.copies
+            .assignments
+            .send_if_modified(|assignments| match assignment {
+                Some(assignment) => {
+                    assignments.insert(id.to_owned(), assignment.clone()) != Some(assignment)
+                }
+                None => assignments.remove(id).is_some(),
+            });
     }
 
     /// The ledger that a volume should have, if that is another one. The inner none: the volume is to be forgotten.
-    fn change(&self, view: &View, id: &str) -> Option<Option<Ledger>> {
+    fn change(&self, view: &View, id: &str) -> Option<Option<ReplicaSet>> {
         let volume = view.volume(id)?;
-        let (ledger, copies) = read(volume)?;
+        let (replica_set, copies) = read(volume)?;
         let mut tasks = self.users.of(id).filter_map(|(task, _)| view.task(task));
         let task = tasks.find(|task| task.wanted_state() <= TaskState::Complete);
         let task = task.map(|task| &**task);
@@ -171,28 +175,28 @@ impl Planner {
                 task,
             },
         };
-        let next = situation.next(ledger.clone());
-        (next != Some(ledger)).then_some(next)
+        let next = situation.next(replica_set.clone());
+        (next != Some(replica_set)).then_some(next)
     }
 
     fn write(&self, tx: &mut Tx, id: &str) -> Result<(), TxError> {
         match self.change(tx, id) {
             None => Ok(()),
             Some(None) => tx.remove_volume(id).map(drop),
-            Some(Some(ledger)) => write(tx, id, &ledger),
+            Some(Some(replica_set)) => write(tx, id, &replica_set),
         }
     }
 }
 
 /// Stores a volume's ledger.
-pub(super) fn write(tx: &mut Tx, id: &str, ledger: &Ledger) -> Result<(), TxError> {
+pub(super) fn write(tx: &mut Tx, id: &str, replica_set: &ReplicaSet) -> Result<(), TxError> {
     let before = tx.volume(id).and_then(|it| read(it)).map(|it| it.0);
-    let volume = tx.edit_volume(id, |volume| ledger.write(volume))?;
-    let moment = |ledger: &Ledger| Some(ledger.takeover.as_ref()?.at);
-    if before.as_ref().and_then(moment) != moment(ledger) {
+    let volume = tx.edit_volume(id, |volume| replica_set.write(volume))?;
+    let snapshot_time = |replica_set: &ReplicaSet| Some(replica_set.failover.as_ref()?.at);
+    if before.as_ref().and_then(snapshot_time) != snapshot_time(replica_set) {
         warn!(
             volume.name = volume.name(),
-            node.id = ledger.holder(),
+            node.id = replica_set.primary(),
             "a copy takes the place of a volume whose node is lost, without its last changes"
         );
     }
@@ -209,13 +213,13 @@ impl Surroundings for Around<'_> {
             architecture: nodes::architecture(node).to_owned(),
             is_down: nodes::state(node) == State::Down,
             is_drained: availability(node) == Availability::Drain,
-            is_spent: nodes::obstacle(node).is_some()
+            is_spent: nodes::blocker(node).is_some()
                 || away.is_some_and(|at| *at <= Instant::now()),
         })
     }
 
     /// One on which the task can run, that has the task's other volumes, or the fewest.
-    fn spare(&self, wanting: &Ledger) -> Option<String> {
+    fn spare(&self, wanting: &ReplicaSet) -> Option<String> {
         let own: BTreeSet<&str> = self
             .task
             .iter()
@@ -223,7 +227,11 @@ impl Surroundings for Around<'_> {
             .map(|it| &*it.id)
             .collect();
         let (mut counts, mut siblings) = (BTreeMap::<String, usize>::new(), BTreeSet::new());
-        for volume in self.view.volumes().filter(|it| replica_set::has_copies(it)) {
+        for volume in self
+            .view
+            .volumes()
+            .filter(|it| replica_set::is_replicated(it))
+        {
             for member in read(volume).into_iter().flat_map(|(it, _)| it.members) {
                 if own.contains(&*volume.id) {
                     siblings.insert(member.node.clone());

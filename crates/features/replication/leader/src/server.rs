@@ -6,7 +6,7 @@ use std::pin::Pin;
 use futures::{Stream, StreamExt as _};
 use serde::de::DeserializeOwned;
 use skep_lease::Request as Change;
-use skep_lease::messages::{Hello, Orders, Report, Sheet, Word};
+use skep_lease::messages::{Assignments, Hello, NodeMessage, Report, VolumeAssignment};
 use skep_manager::volumes::replicated as nodes;
 use skep_manager::{Sessions, support::LeaderPart};
 use skep_objects::swarmkit::node_status::State;
@@ -14,20 +14,20 @@ use skep_rpc::{caller_of, skep_v1::copies_server};
 use skep_store::{Tx, TxError};
 use tonic::{Request, Response, Status};
 
-use super::{CopiedVolumes, read, run};
+use super::{ReplicatedVolumes, read, run};
 
 /// A report is kept in memory, and shown to people.
-const MAX_WORD_BYTES: usize = 64 * 1024;
+const MAX_MESSAGE_BYTES: usize = 64 * 1024;
 
 /// The service. It uses what the leader knows while this manager leads.
 #[derive(Debug, Clone)]
 pub(crate) struct CopiesServer {
-    copies: LeaderPart<CopiedVolumes>,
+    copies: LeaderPart<ReplicatedVolumes>,
     sessions: Sessions,
 }
 
 impl CopiesServer {
-    pub fn new(copies: LeaderPart<CopiedVolumes>, sessions: Sessions) -> Self {
+    pub fn new(copies: LeaderPart<ReplicatedVolumes>, sessions: Sessions) -> Self {
         Self { copies, sessions }
     }
 }
@@ -44,24 +44,26 @@ impl copies_server::Copies for CopiesServer {
         let node = caller_of(&request)?.node_id;
         let hello: Hello = decode(request.get_ref())?;
         let ended = self.sessions.check(&node, &hello.session_id)?;
-        let mut sheets = copies.sheets.subscribe();
-        let own = orders(&sheets.borrow(), &node).volumes;
+        let mut assignments = copies.assignments.subscribe();
+        let own = assignments_for(&assignments.borrow(), &node).volumes;
         let mut heard = copies.heard.lock();
         heard.addrs.insert(node.clone(), hello.addr);
-        heard.marked.extend(own.into_iter().map(|sheet| sheet.id));
+        heard
+            .marked
+            .extend(own.into_iter().map(|assignment| assignment.id));
         drop(heard);
         copies.news.notify_one();
-        sheets.mark_changed();
+        assignments.mark_changed();
         let news = futures::stream::unfold(
-            (sheets, None, node),
-            |(mut sheets, told, node)| async move {
+            (assignments, None, node),
+            |(mut assignments, told, node)| async move {
                 loop {
-                    sheets.changed().await.ok()?;
-                    let now = Some(orders(&sheets.borrow_and_update(), &node));
+                    assignments.changed().await.ok()?;
+                    let now = Some(assignments_for(&assignments.borrow_and_update(), &node));
                     if now != told {
                         let text = serde_json::to_vec(&now);
                         let text = text.map_err(|error| Status::internal(error.to_string()));
-                        return Some((text, (sheets, now, node)));
+                        return Some((text, (assignments, now, node)));
                     }
                 }
             },
@@ -74,13 +76,13 @@ impl copies_server::Copies for CopiesServer {
         let copies = self.copies.get()?;
         let node = caller_of(&request)?.node_id;
         match decode(request.get_ref())? {
-            Word::Report { volume, report } => copies.hear(&volume, node, *report),
-            Word::Change {
+            NodeMessage::Report { volume, report } => copies.hear(&volume, node, *report),
+            NodeMessage::Change {
                 volume,
                 request,
-                moment,
+                snapshot_time,
             } => {
-                let grant = |tx: &mut Tx| copies.grant(tx, &volume, &node, &request, moment);
+                let grant = |tx: &mut Tx| copies.grant(tx, &volume, &node, &request, snapshot_time);
                 let written = copies.store.update(grant).await;
                 written.map_err(|error| Status::unavailable(error.to_string()))?;
             }
@@ -89,15 +91,15 @@ impl copies_server::Copies for CopiesServer {
     }
 }
 
-impl CopiedVolumes {
+impl ReplicatedVolumes {
     /// Takes up a report, if the volume lies on that node.
     fn hear(&self, volume: &str, node: String, report: Report) {
-        let sheets = self.sheets.borrow();
-        let sheet = sheets.get(volume);
-        if sheet.is_none_or(|sheet| sheet.ledger.member(&node).is_none()) {
+        let assignments = self.assignments.borrow();
+        let assignment = assignments.get(volume);
+        if assignment.is_none_or(|assignment| assignment.replica_set.member(&node).is_none()) {
             return;
         }
-        drop(sheets);
+        drop(assignments);
         let mut heard = self.heard.lock();
         let reports = heard.reports.entry(volume.to_owned()).or_default();
         reports.insert(node, report);
@@ -111,42 +113,45 @@ impl CopiedVolumes {
         id: &str,
         node: &str,
         change: &Change,
-        moment: Option<u64>,
+        snapshot_time: Option<u64>,
     ) -> Result<(), TxError> {
-        let Some((mut ledger, _)) = tx.volume(id).and_then(|volume| read(volume)) else {
+        let Some((mut replica_set, _)) = tx.volume(id).and_then(|volume| read(volume)) else {
             return Ok(());
         };
-        let holder = ledger.holder().unwrap_or_default();
+        let primary = replica_set.primary().unwrap_or_default();
         // A takeover loses changes. A holder that is there, or on its way back, has them.
         let is_lost = tx
-            .node(holder)
+            .node(primary)
             .is_none_or(|it| nodes::state(it) == State::Down)
             || self
                 .reports(id)
-                .get(holder)
+                .get(primary)
                 .is_some_and(|it| !it.has_image && it.problem.is_some());
-        if matches!(change, Change::TakeOver { .. }) && !is_lost {
+        if matches!(change, Change::FailOver { .. }) && !is_lost {
             return Ok(());
         }
-        ledger.grant(node, change, moment);
-        run::write(tx, id, &ledger)
+        replica_set.grant(node, change, snapshot_time);
+        run::write(tx, id, &replica_set)
     }
 }
 
-fn orders(sheets: &BTreeMap<String, Sheet>, node: &str) -> Orders {
-    let own = sheets
+fn assignments_for(assignments: &BTreeMap<String, VolumeAssignment>, node: &str) -> Assignments {
+    let own = assignments
         .values()
-        .filter(|it| it.ledger.member(node).is_some());
-    let unreadable = sheets.values().filter(|it| it.is_unreadable);
-    Orders {
-        unreadable: unreadable.map(|sheet| sheet.id.clone()).collect(),
+        .filter(|it| it.replica_set.member(node).is_some());
+    let unreadable = assignments.values().filter(|it| it.is_unreadable);
+    Assignments {
+        unreadable: unreadable.map(|assignment| assignment.id.clone()).collect(),
         volumes: own.cloned().collect(),
-        names: sheets.values().map(|sheet| sheet.name.clone()).collect(),
+        names: assignments
+            .values()
+            .map(|assignment| assignment.name.clone())
+            .collect(),
     }
 }
 
 fn decode<T: DeserializeOwned>(text: &[u8]) -> Result<T, Status> {
-    if text.len() > MAX_WORD_BYTES {
+    if text.len() > MAX_MESSAGE_BYTES {
         return Err(Status::invalid_argument("the message is too long"));
     }
     serde_json::from_slice(text).map_err(|error| Status::invalid_argument(error.to_string()))
@@ -155,14 +160,14 @@ fn decode<T: DeserializeOwned>(text: &[u8]) -> Result<T, Status> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::sheet_of;
+    use crate::assignment_of;
     use skep_manager::volumes::replicated::tests::undecodable_volume;
 
     #[test]
     fn nodes_keep_a_volume_whose_state_cannot_be_decoded() {
-        let sheet = sheet_of(&undecodable_volume()).unwrap();
-        let sent = orders(&[(sheet.id.clone(), sheet)].into(), "n1");
-        let got: Orders = serde_json::from_slice(&serde_json::to_vec(&sent).unwrap()).unwrap();
+        let assignment = assignment_of(&undecodable_volume()).unwrap();
+        let sent = assignments_for(&[(assignment.id.clone(), assignment)].into(), "n1");
+        let got: Assignments = serde_json::from_slice(&serde_json::to_vec(&sent).unwrap()).unwrap();
         assert!(got.volumes.is_empty());
         assert_eq!(got.unreadable, ["v1".to_owned()].into());
         assert_eq!(got.names, ["data".to_owned()].into());

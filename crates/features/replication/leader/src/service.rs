@@ -11,11 +11,11 @@ use skep_supervisor::{ServiceError, StatusHandle};
 use tonic::service::RoutesBuilder;
 
 use crate::server::CopiesServer;
-use crate::{CopiedVolumes, metrics, run};
+use crate::{ReplicatedVolumes, metrics, run};
 
 /// Decides on which nodes each replicated volume is stored, and which one is its primary.
 #[derive(Debug)]
-pub struct ReplicationLeader(LeaderPart<CopiedVolumes>);
+pub struct ReplicationLeader(LeaderPart<ReplicatedVolumes>);
 
 impl Default for ReplicationLeader {
     fn default() -> Self {
@@ -37,7 +37,7 @@ impl LeaderService for ReplicationLeader {
     }
 
     fn begin_term(&self, store: &Store) {
-        self.0.set(Some(CopiedVolumes::new(store.clone())));
+        self.0.set(Some(ReplicatedVolumes::new(store.clone())));
     }
 
     fn end_term(&self) {
@@ -61,7 +61,7 @@ impl LeaderService for ReplicationLeader {
     }
 
     fn metrics(&self) -> Vec<MetricFamily> {
-        let all = self.0.get().map(|volumes| volumes.figures());
+        let all = self.0.get().map(|volumes| volumes.metrics());
         metrics::families(&all.unwrap_or_default()).into()
     }
 }

@@ -4,12 +4,15 @@ use serde::{Deserialize, Serialize};
 
 /// Who may write to a volume, and who may take over. Nodes are called by their ids.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Terms {
+pub struct Lease {
     /// Grows with each change.
-    pub number: u64,
-    pub holder: String,
+    #[serde(rename = "number")]
+    pub epoch: u64,
+    #[serde(rename = "holder")]
+    pub primary: String,
     /// The node that may take over when the holder is silent.
-    pub lender: Option<String>,
+    #[serde(rename = "lender")]
+    pub standby: Option<String>,
     /// The holder has taken over: the one before it may not know that yet.
     pub is_taken: bool,
 }
@@ -18,56 +21,72 @@ pub struct Terms {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Request {
     /// The holder wants nobody to be able to take over, or the lender gives up its right.
-    Alone,
+    #[serde(rename = "Alone")]
+    ClearStandby,
     /// The holder lets a node take over. Only if the terms still have this number.
-    LendBy { number: u64, lender: String },
+    #[serde(rename = "LendBy")]
+    SetStandby {
+        #[serde(rename = "number")]
+        epoch: u64,
+        #[serde(rename = "lender")]
+        standby: String,
+    },
     /// The holder has stopped writing, and gives the volume to another node.
-    PassOn { number: u64, to: String },
+    #[serde(rename = "PassOn")]
+    HandOver {
+        #[serde(rename = "number")]
+        epoch: u64,
+        to: String,
+    },
     /// The lender takes over.
-    TakeOver { number: u64 },
+    #[serde(rename = "TakeOver")]
+    FailOver {
+        #[serde(rename = "number")]
+        epoch: u64,
+    },
 }
 
-impl Terms {
+impl Lease {
     /// The first terms of a volume.
     #[must_use]
-    pub fn first(holder: &str) -> Self {
+    pub fn first(primary: &str) -> Self {
         Self {
-            number: 1,
-            holder: holder.to_owned(),
-            lender: None,
+            epoch: 1,
+            primary: primary.to_owned(),
+            standby: None,
             is_taken: false,
         }
     }
 
     /// The terms after a node's request. None if the node may not ask for that, or comes too late.
     ///
-    /// [`Request::Alone`] needs no number, because it takes nothing from the holder and gives nobody anything. It changes
+    /// [`Request::ClearStandby`] needs no number, because it takes nothing from the holder and gives nobody anything. It changes
     /// the number also where nothing else changes: requests that are still on their way come too late then.
     #[must_use]
     pub fn after(&self, node: &str, request: &Request) -> Option<Self> {
-        let is_holder = self.holder == node;
-        let changed = |holder: &str, lender: Option<&String>, is_taken| {
+        let is_primary = self.primary == node;
+        let changed = |primary: &str, standby: Option<&String>, is_taken| {
             Some(Self {
-                number: self.number + 1,
-                holder: holder.to_owned(),
-                lender: lender.cloned(),
+                epoch: self.epoch + 1,
+                primary: primary.to_owned(),
+                standby: standby.cloned(),
                 is_taken,
             })
         };
         match request {
-            Request::Alone if is_holder || self.lender.as_deref() == Some(node) => {
-                changed(&self.holder, None, self.is_taken)
+            Request::ClearStandby if is_primary || self.standby.as_deref() == Some(node) => {
+                changed(&self.primary, None, self.is_taken)
             }
-            Request::LendBy { number, lender }
-                if is_holder && *number == self.number && lender != node =>
+            Request::SetStandby { epoch, standby }
+                if is_primary && *epoch == self.epoch && standby != node =>
             {
-                changed(node, Some(lender), self.is_taken)
+                changed(node, Some(standby), self.is_taken)
             }
-            Request::PassOn { number, to } if is_holder && *number == self.number => {
+            Request::HandOver { epoch, to } if is_primary && *epoch == self.epoch => {
                 changed(to, None, false)
             }
-            Request::TakeOver { number }
-                if *number == self.number && self.lender.as_deref() == Some(node) =>
+            Request::FailOver { epoch }
+                if *epoch == self.epoch && self.standby.as_deref() == Some(node) =>
             {
                 changed(node, None, true)
             }
@@ -79,9 +98,9 @@ impl Terms {
     #[must_use]
     pub fn given_up(&self, to: &str) -> Self {
         Self {
-            number: self.number + 1,
-            holder: to.to_owned(),
-            lender: None,
+            epoch: self.epoch + 1,
+            primary: to.to_owned(),
+            standby: None,
             is_taken: true,
         }
     }

@@ -4,13 +4,14 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{KEPT, PAUSE, PROMISE, Request, SILENCE, Terms};
+use crate::{LEASE_DURATION, LEASE_GRACE, Lease, RENEW_INTERVAL, Request, STANDBY_TIMEOUT};
 
 /// What a node remembers over its end. It is on disk before the messages that came with it leave.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Saved {
     /// The newest terms that the node has heard of.
-    pub terms: Option<Terms>,
+    #[serde(rename = "terms")]
+    pub lease: Option<Lease>,
     /// What the node has asked the managers for as the holder, and may have got.
     pub offer: Option<Offer>,
     /// The node has taken over, and those who relied on its promises have ended.
@@ -21,7 +22,8 @@ pub struct Saved {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Offer {
     /// It can only have come about with terms of this number. Terms with a higher one prove that it has not, or say so.
-    pub number: u64,
+    #[serde(rename = "number")]
+    pub epoch: u64,
     pub to: String,
     /// The volume was given away. Otherwise the other node may take over.
     pub is_whole: bool,
@@ -39,28 +41,28 @@ pub enum Writing {
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Message {
-    /// To another node: promise not to take over. [`Part::promise`] there, [`Part::promised`] here.
-    Ask { to: String, number: u64 },
+    /// To another node: promise not to take over. [`LeaseState::grant`] there, [`LeaseState::granted`] here.
+    Ask { to: String, epoch: u64 },
     /// To the managers.
     Change(Request),
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-struct Promise {
+struct Grant {
     by: String,
-    number: u64,
+    epoch: u64,
     asked: Duration,
 }
 
 /// The state of a node's part. Times are those of one clock that never stands still, from any beginning.
 #[derive(Debug, Clone)]
-pub struct Part {
+pub struct LeaseState {
     node: String,
     saved: Saved,
     /// What this node knows of promises begins here: it may have given one just before.
     begun: Duration,
     /// The last promise that this node got.
-    promise: Option<Promise>,
+    grant: Option<Grant>,
     /// When this node last promised anything.
     gave: Option<Duration>,
     /// This node promises nothing for terms up to this number any more: it is taking over.
@@ -68,7 +70,7 @@ pub struct Part {
     last_ask: Option<Duration>,
 }
 
-impl Part {
+impl LeaseState {
     /// The part of a node that starts, with what it had saved.
     #[must_use]
     pub fn new(node: &str, saved: Saved, now: Duration) -> Self {
@@ -76,7 +78,7 @@ impl Part {
             node: node.to_owned(),
             saved,
             begun: now,
-            promise: None,
+            grant: None,
             gave: None,
             closed: 0,
             last_ask: None,
@@ -89,80 +91,80 @@ impl Part {
     }
 
     #[must_use]
-    pub fn terms(&self) -> Option<&Terms> {
-        self.saved.terms.as_ref()
+    pub fn lease(&self) -> Option<&Lease> {
+        self.saved.lease.as_ref()
     }
 
     #[must_use]
-    pub fn is_holder(&self) -> bool {
-        self.terms().is_some_and(|terms| terms.holder == self.node)
+    pub fn is_primary(&self) -> bool {
+        self.lease().is_some_and(|lease| lease.primary == self.node)
     }
 
     /// Hears of terms. Old ones change nothing.
-    pub fn learn(&mut self, terms: &Terms) {
-        if self.terms().is_none_or(|known| known.number < terms.number) {
-            self.saved.terms = Some(terms.clone());
-            self.saved.has_entered &= terms.holder == self.node;
+    pub fn learn(&mut self, lease: &Lease) {
+        if self.lease().is_none_or(|known| known.epoch < lease.epoch) {
+            self.saved.lease = Some(lease.clone());
+            self.saved.has_entered &= lease.primary == self.node;
         }
     }
 
     /// What the node has offered and may not take back yet.
     fn offer(&self) -> Option<&Offer> {
-        let known = self.terms().map_or(0, |terms| terms.number);
+        let known = self.lease().map_or(0, |lease| lease.epoch);
         self.saved
             .offer
             .as_ref()
-            .filter(|offer| offer.number >= known)
+            .filter(|offer| offer.epoch >= known)
     }
 
     /// The node that may take over, as far as this one can tell.
-    fn lender(&self) -> Option<(&str, u64)> {
+    fn standby(&self) -> Option<(&str, u64)> {
         if let Some(offer) = self.offer() {
-            return Some((&offer.to, offer.number + 1));
+            return Some((&offer.to, offer.epoch + 1));
         }
-        let terms = self.terms()?;
-        Some((terms.lender.as_deref()?, terms.number))
+        let lease = self.lease()?;
+        Some((lease.standby.as_deref()?, lease.epoch))
     }
 
     /// Whether this node may write.
     #[must_use]
     pub fn writing(&self, now: Duration) -> Writing {
-        let Some(terms) = self.terms().filter(|_| self.is_holder()) else {
+        let Some(lease) = self.lease().filter(|_| self.is_primary()) else {
             return Writing::Forbidden;
         };
         if self.offer().is_some_and(|offer| offer.is_whole) {
             return Writing::Forbidden;
         }
         // The one before may rely on what this node has promised it.
-        if terms.is_taken && !self.saved.has_entered && !self.has_kept_promises(now) {
+        if lease.is_taken && !self.saved.has_entered && !self.have_grants_expired(now) {
             return Writing::Forbidden;
         }
-        let Some((lender, number)) = self.lender() else {
+        let Some((standby, epoch)) = self.standby() else {
             return Writing::Allowed;
         };
-        let promise = self.promise.as_ref();
-        let promise = promise.filter(|it| it.by == lender && it.number == number);
-        match promise.map(|promise| promise.asked + PROMISE) {
+        let grant = self.grant.as_ref();
+        let grant = grant.filter(|it| it.by == standby && it.epoch == epoch);
+        match grant.map(|grant| grant.asked + LEASE_DURATION) {
             Some(until) if now < until => Writing::Until(until),
             _ => Writing::Forbidden,
         }
     }
 
     /// Whether nobody relies on a promise of this node any more.
-    fn has_kept_promises(&self, now: Duration) -> bool {
-        now >= self.gave.unwrap_or(self.begun).max(self.begun) + KEPT
+    fn have_grants_expired(&self, now: Duration) -> bool {
+        now >= self.gave.unwrap_or(self.begun).max(self.begun) + LEASE_GRACE
     }
 
     /// Another node asks this one not to take over. True is a promise.
-    pub fn promise(&mut self, holder: &str, number: u64, now: Duration) -> bool {
-        let fits = self.terms().is_none_or(|terms| {
+    pub fn grant(&mut self, primary: &str, epoch: u64, now: Duration) -> bool {
+        let fits = self.lease().is_none_or(|lease| {
             // The terms that the holder is about to ask for are one ahead of those that are known here.
-            terms.number < number
-                || terms.number == number
-                    && terms.holder == holder
-                    && terms.lender.as_deref() == Some(&self.node)
+            lease.epoch < epoch
+                || lease.epoch == epoch
+                    && lease.primary == primary
+                    && lease.standby.as_deref() == Some(&self.node)
         });
-        let gives = fits && number > self.closed;
+        let gives = fits && epoch > self.closed;
         if gives {
             self.gave = Some(now);
             self.saved.has_entered = false;
@@ -171,15 +173,15 @@ impl Part {
     }
 
     /// Another node has promised what this one had asked for at the time `asked`.
-    pub fn promised(&mut self, by: &str, number: u64, asked: Duration) {
+    pub fn granted(&mut self, by: &str, epoch: u64, asked: Duration) {
         let is_newer = self
-            .promise
+            .grant
             .as_ref()
-            .is_none_or(|known| (known.number, known.asked) < (number, asked));
+            .is_none_or(|known| (known.epoch, known.asked) < (epoch, asked));
         if is_newer {
-            self.promise = Some(Promise {
+            self.grant = Some(Grant {
                 by: by.to_owned(),
-                number,
+                epoch,
                 asked,
             });
         }
@@ -187,15 +189,15 @@ impl Part {
 
     /// Gives the volume to another node. This one must have stopped writing, and does not begin again before it hears
     /// that the other one did not get it.
-    pub fn pass_on(&mut self, to: &str) -> Option<Message> {
-        let number = self.terms().filter(|_| self.is_holder())?.number;
+    pub fn hand_over(&mut self, to: &str) -> Option<Message> {
+        let epoch = self.lease().filter(|_| self.is_primary())?.epoch;
         self.saved.offer = Some(Offer {
-            number,
+            epoch,
             to: to.to_owned(),
             is_whole: true,
         });
-        Some(Message::Change(Request::PassOn {
-            number,
+        Some(Message::Change(Request::HandOver {
+            epoch,
             to: to.to_owned(),
         }))
     }
@@ -203,93 +205,112 @@ impl Part {
     /// Wants the volume back that it has passed on, because the other node does not begin. It is too late if that has it.
     #[must_use]
     pub fn take_back(&self) -> Message {
-        Message::Change(Request::Alone)
+        Message::Change(Request::ClearStandby)
     }
 
     /// What is due. To be called several times a second. `copy` is a node whose copy is young enough for a takeover;
-    /// `can_take` says that of this node's own copy.
-    pub fn tick(&mut self, copy: Option<&str>, can_take: bool, now: Duration) -> Vec<Message> {
-        let Some(terms) = self.terms().cloned() else {
+    /// `can_fail_over` says that of this node's own copy.
+    pub fn tick(
+        &mut self,
+        replica: Option<&str>,
+        can_fail_over: bool,
+        now: Duration,
+    ) -> Vec<Message> {
+        let Some(lease) = self.lease().cloned() else {
             return Vec::new();
         };
-        if terms.holder != self.node {
-            return self.tick_as_lender(&terms, can_take, now);
+        if lease.primary != self.node {
+            return self.tick_as_standby(&lease, can_fail_over, now);
         }
-        self.saved.has_entered |= terms.is_taken && self.has_kept_promises(now);
-        if self.last_ask.is_some_and(|last| now < last + PAUSE) {
+        self.saved.has_entered |= lease.is_taken && self.have_grants_expired(now);
+        if self
+            .last_ask
+            .is_some_and(|last| now < last + RENEW_INTERVAL)
+        {
             return Vec::new();
         }
         self.last_ask = Some(now);
         let offer = self.offer().cloned();
         if let Some(offer) = offer.as_ref().filter(|offer| offer.is_whole) {
             // Until the managers have heard of it.
-            return vec![Message::Change(Request::PassOn {
-                number: offer.number,
+            return vec![Message::Change(Request::HandOver {
+                epoch: offer.epoch,
                 to: offer.to.clone(),
             })];
         }
-        let lender = self.lender();
-        let Some((lender, number)) = lender.map(|(lender, number)| (lender.to_owned(), number))
+        let standby = self.standby();
+        let Some((standby, epoch)) = standby.map(|(standby, epoch)| (standby.to_owned(), epoch))
         else {
-            return self.find_lender(&terms, copy, now);
+            return self.find_standby(&lease, replica, now);
         };
         let mut messages = vec![Message::Ask {
-            to: lender.clone(),
-            number,
+            to: standby.clone(),
+            epoch,
         }];
-        let heard = self.promise.as_ref();
-        let heard = heard.filter(|it| it.by == lender && it.number == number);
-        let last = heard.map_or(self.begun, |promise| promise.asked);
-        if now >= last + SILENCE || copy != Some(&lender) {
-            messages.push(Message::Change(Request::Alone));
+        let heard = self.grant.as_ref();
+        let heard = heard.filter(|it| it.by == standby && it.epoch == epoch);
+        let last = heard.map_or(self.begun, |grant| grant.asked);
+        if now >= last + STANDBY_TIMEOUT || replica != Some(&standby) {
+            messages.push(Message::Change(Request::ClearStandby));
         } else if let Some(offer) = offer.filter(|_| heard.is_some()) {
             // Never without a promise: whatever ends writing in time would not know of a time.
-            messages.push(Message::Change(Request::LendBy {
-                number: offer.number,
-                lender,
+            messages.push(Message::Change(Request::SetStandby {
+                epoch: offer.epoch,
+                standby,
             }));
         }
         messages
     }
 
     /// Has a node with a copy become the lender: it promises first, so that writing never has to stop.
-    fn find_lender(&mut self, terms: &Terms, copy: Option<&str>, now: Duration) -> Vec<Message> {
-        let Some(copy) = copy.filter(|copy| *copy != self.node) else {
+    fn find_standby(
+        &mut self,
+        lease: &Lease,
+        replica: Option<&str>,
+        now: Duration,
+    ) -> Vec<Message> {
+        let Some(replica) = replica.filter(|replica| *replica != self.node) else {
             return Vec::new();
         };
-        let number = terms.number + 1;
+        let epoch = lease.epoch + 1;
         let mut messages = vec![Message::Ask {
-            to: copy.to_owned(),
-            number,
+            to: replica.to_owned(),
+            epoch,
         }];
-        let promise = self.promise.as_ref();
-        let promise = promise.filter(|it| it.by == copy && it.number == number);
-        if promise.is_some_and(|promise| now < promise.asked + SILENCE) {
+        let grant = self.grant.as_ref();
+        let grant = grant.filter(|it| it.by == replica && it.epoch == epoch);
+        if grant.is_some_and(|grant| now < grant.asked + STANDBY_TIMEOUT) {
             self.saved.offer = Some(Offer {
-                number: terms.number,
-                to: copy.to_owned(),
+                epoch: lease.epoch,
+                to: replica.to_owned(),
                 is_whole: false,
             });
-            messages.push(Message::Change(Request::LendBy {
-                number: terms.number,
-                lender: copy.to_owned(),
+            messages.push(Message::Change(Request::SetStandby {
+                epoch: lease.epoch,
+                standby: replica.to_owned(),
             }));
         }
         messages
     }
 
-    fn tick_as_lender(&mut self, terms: &Terms, can_take: bool, now: Duration) -> Vec<Message> {
-        let is_lender = terms.lender.as_deref() == Some(&self.node);
-        if !is_lender || !can_take || !self.has_kept_promises(now) {
+    fn tick_as_standby(
+        &mut self,
+        lease: &Lease,
+        can_fail_over: bool,
+        now: Duration,
+    ) -> Vec<Message> {
+        let is_standby = lease.standby.as_deref() == Some(&self.node);
+        if !is_standby || !can_fail_over || !self.have_grants_expired(now) {
             return Vec::new();
         }
-        if self.last_ask.is_some_and(|last| now < last + PAUSE) {
+        if self
+            .last_ask
+            .is_some_and(|last| now < last + RENEW_INTERVAL)
+        {
             return Vec::new();
         }
         self.last_ask = Some(now);
-        self.closed = terms.number;
-        vec![Message::Change(Request::TakeOver {
-            number: terms.number,
-        })]
+        self.closed = lease.epoch;
+        vec![Message::Change(Request::FailOver { epoch: lease.epoch })]
     }
 }

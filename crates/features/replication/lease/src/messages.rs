@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{Ledger, Request, Terms};
+use crate::{Lease, ReplicaSet, Request};
 
 /// How a node begins to watch.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -17,9 +17,9 @@ pub struct Hello {
 
 /// All that a node has to know.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Orders {
+pub struct Assignments {
     /// The volumes that lie on it.
-    pub volumes: Vec<Sheet>,
+    pub volumes: Vec<VolumeAssignment>,
     /// The names of all, so that it makes no volume of its own that passes for one of them.
     pub names: BTreeSet<String>,
     /// Ids of volumes whose state the leader cannot decode. A node keeps what it has of them.
@@ -30,27 +30,29 @@ pub struct Orders {
 /// A volume as its nodes know it, and save it.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-pub struct Sheet {
+pub struct VolumeAssignment {
     pub id: String,
     pub name: String,
     pub labels: BTreeMap<String, String>,
     pub options: BTreeMap<String, String>,
     /// Somebody has removed it: all nodes delete what they have.
     pub is_removed: bool,
-    pub ledger: Ledger,
-    /// On the leader: the stored state cannot be decoded, and `ledger` is empty.
+    #[serde(rename = "ledger")]
+    pub replica_set: ReplicaSet,
+    /// On the leader: the stored state cannot be decoded, and `replica_set` is empty.
     #[serde(skip)]
     pub is_unreadable: bool,
 }
 
 /// What a node says of the volume with this id.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Word {
+pub enum NodeMessage {
     Change {
         volume: String,
         request: Request,
         /// That of the node's copy, if it has a whole one.
-        moment: Option<u64>,
+        #[serde(rename = "moment")]
+        snapshot_time: Option<u64>,
     },
     Report {
         volume: String,
@@ -63,10 +65,12 @@ pub enum Word {
 #[serde(default)]
 pub struct Report {
     /// The newest that it knows: managers that were restored from a backup know older ones.
-    pub terms: Option<Terms>,
+    #[serde(rename = "terms")]
+    pub lease: Option<Lease>,
     pub has_image: bool,
     /// That of the node's copy, if it has a whole one.
-    pub moment: Option<u64>,
+    #[serde(rename = "moment")]
+    pub snapshot_time: Option<u64>,
     /// Why it cannot have the volume.
     pub problem: Option<String>,
     /// It has deleted what it had, as it was told to.
@@ -74,14 +78,16 @@ pub struct Report {
     /// Volumes in which it keeps changes that no other node got.
     pub set_aside: Vec<String>,
     /// What the holder knows of the copies, by node.
-    pub copies: BTreeMap<String, CopyReport>,
+    #[serde(rename = "copies")]
+    pub replicas: BTreeMap<String, ReplicaReport>,
 }
 
 /// A copy as the holder sees it.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-pub struct CopyReport {
-    pub moment: Option<u64>,
+pub struct ReplicaReport {
+    #[serde(rename = "moment")]
+    pub snapshot_time: Option<u64>,
     /// It is no older than promised.
     pub is_fresh: bool,
     /// Why the last try to bring it up to date failed.

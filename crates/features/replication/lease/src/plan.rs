@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 
 use crate::messages::Reports;
-use crate::{Ledger, Member, Request, Terms, status};
+use crate::{Lease, Member, ReplicaSet, Request, status};
 
 /// Members beyond the number of copies. Where that many cannot have the volume, more would not help.
 const MOST_SPARE: usize = 2;
@@ -26,7 +26,7 @@ pub trait Surroundings {
     /// None for a node that was removed.
     fn node(&self, id: &str) -> Option<NodeFacts>;
     /// The best node for one more copy.
-    fn spare(&self, ledger: &Ledger) -> Option<String>;
+    fn spare(&self, replica_set: &ReplicaSet) -> Option<String>;
 }
 
 pub struct Situation<'a> {
@@ -46,28 +46,35 @@ impl std::fmt::Debug for Situation<'_> {
 
 impl Situation<'_> {
     /// None when the volume is removed, and no node has anything of it.
-    pub fn next(&self, mut ledger: Ledger) -> Option<Ledger> {
-        self.catch_up(&mut ledger);
-        self.follow_nodes(&mut ledger);
+    pub fn next(&self, mut replica_set: ReplicaSet) -> Option<ReplicaSet> {
+        self.catch_up(&mut replica_set);
+        self.follow_nodes(&mut replica_set);
         if self.is_removed {
-            let members = &mut ledger.members;
+            let members = &mut replica_set.members;
             members.retain(|it| self.swarm.node(&it.node).is_some() && !self.is_gone(it));
-            return (!ledger.members.is_empty()).then_some(ledger);
+            return (!replica_set.members.is_empty()).then_some(replica_set);
         }
-        self.follow_task(&mut ledger);
-        self.replace_removed_holder(&mut ledger);
-        let holder = ledger.holder().and_then(|holder| ledger.member(holder));
-        if ledger.is_made && holder.is_some_and(|it| !it.is_down && !it.is_leaving) {
-            self.keep_count(&mut ledger);
+        self.follow_task(&mut replica_set);
+        self.replace_removed_primary(&mut replica_set);
+        let primary = replica_set
+            .primary()
+            .and_then(|primary| replica_set.member(primary));
+        if replica_set.is_made && primary.is_some_and(|it| !it.is_down && !it.is_leaving) {
+            self.keep_count(&mut replica_set);
         }
-        if ledger.lender().is_some_and(|lender| !ledger.has(lender)) {
-            renumber(&mut ledger);
+        if replica_set
+            .standby()
+            .is_some_and(|standby| !replica_set.has(standby))
+        {
+            bump_epoch(&mut replica_set);
         }
-        let task = self.task.filter(|(_, node)| ledger.holder() == Some(node));
-        if let (Some(takeover), Some((task, _))) = (&mut ledger.takeover, task) {
-            takeover.task.get_or_insert_with(|| task.to_owned());
+        let task = self
+            .task
+            .filter(|(_, node)| replica_set.primary() == Some(node));
+        if let (Some(failover), Some((task, _))) = (&mut replica_set.failover, task) {
+            failover.task.get_or_insert_with(|| task.to_owned());
         }
-        Some(ledger)
+        Some(replica_set)
     }
 
     fn is_gone(&self, member: &Member) -> bool {
@@ -75,24 +82,24 @@ impl Situation<'_> {
     }
 
     /// Takes up terms that were made after the backup from which the managers were restored.
-    fn catch_up(&self, ledger: &mut Ledger) {
-        let known = self.reports.values().filter_map(|it| it.terms.as_ref());
-        let number = ledger.terms.as_ref().map_or(0, |terms| terms.number);
-        let newest = known.max_by_key(|terms| terms.number);
-        if let Some(terms) = newest.filter(|terms| terms.number > number) {
-            self.add(ledger, &terms.holder);
-            ledger.terms = Some(terms.clone());
-            ledger.is_made = true;
+    fn catch_up(&self, replica_set: &mut ReplicaSet) {
+        let known = self.reports.values().filter_map(|it| it.lease.as_ref());
+        let epoch = replica_set.lease.as_ref().map_or(0, |lease| lease.epoch);
+        let newest = known.max_by_key(|lease| lease.epoch);
+        if let Some(lease) = newest.filter(|lease| lease.epoch > epoch) {
+            self.add(replica_set, &lease.primary);
+            replica_set.lease = Some(lease.clone());
+            replica_set.is_made = true;
         }
     }
 
-    fn follow_nodes(&self, ledger: &mut Ledger) {
-        let holder = ledger.holder().map(str::to_owned);
-        ledger.members.retain_mut(|member| {
-            let is_holder = holder.as_ref() == Some(&member.node);
+    fn follow_nodes(&self, replica_set: &mut ReplicaSet) {
+        let primary = replica_set.primary().map(str::to_owned);
+        replica_set.members.retain_mut(|member| {
+            let is_primary = primary.as_ref() == Some(&member.node);
             let Some(node) = self.swarm.node(&member.node) else {
                 (member.is_down, member.is_leaving) = (true, true);
-                return is_holder;
+                return is_primary;
             };
             (member.host, member.is_down) = (node.host, node.is_down);
             member.addr = node.addr.or(member.addr);
@@ -100,13 +107,13 @@ impl Situation<'_> {
         });
     }
 
-    fn add(&self, ledger: &mut Ledger, id: &str) {
+    fn add(&self, replica_set: &mut ReplicaSet, id: &str) {
         let Some(node) = self.swarm.node(id) else {
             return;
         };
-        match ledger.members.iter_mut().find(|it| it.node == id) {
+        match replica_set.members.iter_mut().find(|it| it.node == id) {
             Some(member) => member.is_leaving = false,
-            None => ledger.members.push(Member {
+            None => replica_set.members.push(Member {
                 node: id.to_owned(),
                 host: node.host,
                 addr: node.addr,
@@ -116,56 +123,60 @@ impl Situation<'_> {
         }
     }
 
-    fn follow_task(&self, ledger: &mut Ledger) {
+    fn follow_task(&self, replica_set: &mut ReplicaSet) {
         let task = self.task.map(|(_, node)| node);
         let task = task.and_then(|id| Some((id, self.swarm.node(id)?)));
         let Some((id, node)) = task else {
-            ledger.wanted = self.refuge(ledger);
+            replica_set.wanted = self.refuge(replica_set);
             return;
         };
-        self.add(ledger, id);
-        ledger.wanted = Some(id.to_owned());
-        if !ledger.is_made && ledger.holder() != Some(id) {
+        self.add(replica_set, id);
+        replica_set.wanted = Some(id.to_owned());
+        if !replica_set.is_made && replica_set.primary() != Some(id) {
             // Nobody has written yet, so it can begin anywhere.
-            let number = ledger.terms.as_ref().map_or(0, |terms| terms.number) + 1;
-            ledger.terms = Some(Terms {
-                number,
-                ..Terms::first(id)
+            let epoch = replica_set.lease.as_ref().map_or(0, |lease| lease.epoch) + 1;
+            replica_set.lease = Some(Lease {
+                epoch,
+                ..Lease::first(id)
             });
         }
-        if !ledger.is_made && self.reports.get(id).is_some_and(|it| it.has_image) {
-            (ledger.is_made, ledger.architecture) = (true, node.architecture);
+        if !replica_set.is_made && self.reports.get(id).is_some_and(|it| it.has_image) {
+            (replica_set.is_made, replica_set.architecture) = (true, node.architecture);
         }
     }
 
     /// Where a volume without a task goes when its node is drained: that node is about to be switched off.
-    fn refuge(&self, ledger: &Ledger) -> Option<String> {
+    fn refuge(&self, replica_set: &ReplicaSet) -> Option<String> {
         let is_drained = |id: &str| self.swarm.node(id).is_none_or(|node| node.is_drained);
-        ledger.holder().filter(|holder| is_drained(holder))?;
-        let mut members = ledger.members.iter();
-        let refuge = members.find(|it| self.is_good(ledger, it) && !is_drained(&it.node));
+        replica_set
+            .primary()
+            .filter(|primary| is_drained(primary))?;
+        let mut members = replica_set.members.iter();
+        let refuge = members.find(|it| self.is_good(replica_set, it) && !is_drained(&it.node));
         refuge.map(|member| member.node.clone())
     }
 
     /// Who removes the holder from the swarm says that it is lost for good: the newest copy goes on, however old.
-    fn replace_removed_holder(&self, ledger: &mut Ledger) {
-        let terms = ledger.terms.clone();
-        let Some(terms) = terms.filter(|terms| self.swarm.node(&terms.holder).is_none()) else {
+    fn replace_removed_primary(&self, replica_set: &mut ReplicaSet) {
+        let lease = replica_set.lease.clone();
+        let Some(lease) = lease.filter(|lease| self.swarm.node(&lease.primary).is_none()) else {
             return;
         };
-        let up = ledger.members.iter().filter(|member| !member.is_down);
+        let up = replica_set.members.iter().filter(|member| !member.is_down);
         // A node that has not reported yet may have the newest.
         let reports: Option<Vec<_>> = up
             .filter(|member| !member.is_leaving)
             .map(|member| Some((&member.node, self.reports.get(&member.node)?)))
             .collect();
         let copies = reports.into_iter().flatten();
-        let copies = copies.filter_map(|(node, report)| Some((node, report.moment?)));
+        let copies = copies.filter_map(|(node, report)| Some((node, report.snapshot_time?)));
         // Only the lender knows how long the holder may still write.
-        let best = copies.max_by_key(|(node, at)| (terms.lender.as_ref() == Some(node), *at));
-        if let Some((next, at)) = best.map(|(node, at)| (terms.given_up(node), at)) {
-            ledger.set_terms(next, Some(at));
-            ledger.members.retain(|member| member.node != terms.holder);
+        let best = copies.max_by_key(|(node, at)| (lease.standby.as_ref() == Some(node), *at));
+        if let Some((next, at)) = best.map(|(node, at)| (lease.given_up(node), at)) {
+            replica_set.set_lease(next, Some(at));
+            replica_set
+                .members
+                .retain(|member| member.node != lease.primary);
         }
     }
 
@@ -178,57 +189,63 @@ impl Situation<'_> {
     }
 
     /// Whether a member has a copy that the volume can rely on.
-    fn is_good(&self, ledger: &Ledger, member: &Member) -> bool {
-        let has_copy = self
+    fn is_good(&self, replica_set: &ReplicaSet, member: &Member) -> bool {
+        let has_replica = self
             .reports
             .get(&member.node)
-            .is_some_and(|it| it.moment.is_some());
-        let is_fresh = status::is_fresh(ledger, &member.node, self.reports);
-        self.is_fit(member) && !member.is_down && has_copy && is_fresh
+            .is_some_and(|it| it.snapshot_time.is_some());
+        let is_fresh = status::is_fresh(replica_set, &member.node, self.reports);
+        self.is_fit(member) && !member.is_down && has_replica && is_fresh
     }
 
     /// Has copies made where some are missing. One is given up only when enough others are up to date.
-    fn keep_count(&self, ledger: &mut Ledger) {
-        let holder = ledger.holder().unwrap_or_default().to_owned();
+    fn keep_count(&self, replica_set: &mut ReplicaSet) {
+        let primary = replica_set.primary().unwrap_or_default().to_owned();
         loop {
-            let staying = ledger.members.iter().filter(|it| !it.is_leaving);
+            let staying = replica_set.members.iter().filter(|it| !it.is_leaving);
             let fit = staying
                 .clone()
-                .filter(|it| it.node == holder || self.is_fit(it));
+                .filter(|it| it.node == primary || self.is_fit(it));
             if fit.count() >= self.copies || staying.count() >= self.copies + MOST_SPARE {
                 break;
             }
-            let Some(spare) = self.swarm.spare(ledger) else {
+            let Some(spare) = self.swarm.spare(replica_set) else {
                 break;
             };
-            self.add(ledger, &spare);
+            self.add(replica_set, &spare);
         }
-        let good = ledger.members.iter().filter(|it| self.is_good(ledger, it));
+        let good = replica_set
+            .members
+            .iter()
+            .filter(|it| self.is_good(replica_set, it));
         let mut good: Vec<String> = good.map(|member| member.node.clone()).collect();
-        good.retain(|node| *node != holder);
-        let is_moving = ledger.wanted.as_ref().is_some_and(|node| *node != holder);
+        good.retain(|node| *node != primary);
+        let is_moving = replica_set
+            .wanted
+            .as_ref()
+            .is_some_and(|node| *node != primary);
         if is_moving || good.len() + 1 < self.copies {
             return;
         }
         good.sort_by_key(|node| {
             let is_drained = self.swarm.node(node).is_none_or(|it| it.is_drained);
-            (is_drained, ledger.lender() != Some(node))
+            (is_drained, replica_set.standby() != Some(node))
         });
         good.truncate(self.copies - 1);
         let mut has_dropped = false;
-        for member in ledger.members.iter_mut().filter(|it| !it.is_leaving) {
-            member.is_leaving = member.node != holder && !good.contains(&member.node);
+        for member in replica_set.members.iter_mut().filter(|it| !it.is_leaving) {
+            member.is_leaving = member.node != primary && !good.contains(&member.node);
             has_dropped |= member.is_leaving;
         }
         if has_dropped {
             // A request to give the volume to such a node may be on its way.
-            renumber(ledger);
+            bump_epoch(replica_set);
         }
     }
 }
 
 /// Strikes the lender off, and makes all requests come too late that are on their way.
-fn renumber(ledger: &mut Ledger) {
-    let terms = ledger.terms.as_ref();
-    ledger.terms = terms.and_then(|terms| terms.after(&terms.holder, &Request::Alone));
+fn bump_epoch(replica_set: &mut ReplicaSet) {
+    let lease = replica_set.lease.as_ref();
+    replica_set.lease = lease.and_then(|lease| lease.after(&lease.primary, &Request::ClearStandby));
 }

@@ -10,16 +10,17 @@ use skep_objects::swarmkit::mount::Type;
 use skep_objects::swarmkit::task_spec::Runtime;
 use skep_objects::swarmkit::{Driver, Mount, TaskSpec, Volume};
 
-use crate::{DRIVER, Request, Terms, VolumeOptions};
+use crate::{DRIVER, Lease, Request, VolumeOptions};
 
 /// A note that is in no store: the leader adds it to its answers, with [`crate::status::of`].
 pub const STATUS_NOTE: &str = "skep.copies.status";
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-pub struct Ledger {
+pub struct ReplicaSet {
     /// None before the first task: the volume is made where that runs.
-    pub terms: Option<Terms>,
+    #[serde(rename = "terms")]
+    pub lease: Option<Lease>,
     /// The first holder has made the image. From then on nobody makes an empty one, and before it nobody writes.
     pub is_made: bool,
     /// The nodes that have the volume or are to get it, the holder among them.
@@ -28,7 +29,8 @@ pub struct Ledger {
     pub wanted: Option<String>,
     /// That of the first holder: what a database writes is for one kind of processor.
     pub architecture: String,
-    pub takeover: Option<Takeover>,
+    #[serde(rename = "takeover")]
+    pub failover: Option<Failover>,
 }
 
 /// A node that has the volume, or is to get it.
@@ -48,7 +50,7 @@ pub struct Member {
 /// The last time that a node went on without the holder.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-pub struct Takeover {
+pub struct Failover {
     /// The name of the holder's host.
     pub from: String,
     /// The moment of the copy, in milliseconds since 1970.
@@ -57,19 +59,19 @@ pub struct Takeover {
     pub task: Option<String>,
 }
 
-impl VolumeRecord for Ledger {
+impl VolumeRecord for ReplicaSet {
     const KEY: &str = "skep.copies";
 }
 
-impl Ledger {
+impl ReplicaSet {
     #[must_use]
-    pub fn holder(&self) -> Option<&str> {
-        Some(&self.terms.as_ref()?.holder)
+    pub fn primary(&self) -> Option<&str> {
+        Some(&self.lease.as_ref()?.primary)
     }
 
     #[must_use]
-    pub fn lender(&self) -> Option<&str> {
-        self.terms.as_ref()?.lender.as_deref()
+    pub fn standby(&self) -> Option<&str> {
+        self.lease.as_ref()?.standby.as_deref()
     }
 
     #[must_use]
@@ -89,35 +91,35 @@ impl Ledger {
         self.member(node).map_or(node, |member| &member.host)
     }
 
-    /// Does what a node asks for, if it may. `moment` is that of the node's copy.
-    pub fn grant(&mut self, node: &str, request: &Request, moment: Option<u64>) {
-        let needs_copy = match request {
-            Request::Alone => node,
-            Request::LendBy { lender: to, .. } | Request::PassOn { to, .. } => to,
-            Request::TakeOver { .. } if moment.is_some() => node,
-            Request::TakeOver { .. } => return,
+    /// Does what a node asks for, if it may. `snapshot_time` is that of the node's copy.
+    pub fn grant(&mut self, node: &str, request: &Request, snapshot_time: Option<u64>) {
+        let needs_replica = match request {
+            Request::ClearStandby => node,
+            Request::SetStandby { standby: to, .. } | Request::HandOver { to, .. } => to,
+            Request::FailOver { .. } if snapshot_time.is_some() => node,
+            Request::FailOver { .. } => return,
         };
-        let terms = self.terms.as_ref().and_then(|it| it.after(node, request));
-        if let Some(terms) = terms.filter(|_| self.has(node) && self.has(needs_copy)) {
-            let is_taken = matches!(request, Request::TakeOver { .. });
-            self.set_terms(terms, moment.filter(|_| is_taken));
+        let lease = self.lease.as_ref().and_then(|it| it.after(node, request));
+        if let Some(lease) = lease.filter(|_| self.has(node) && self.has(needs_replica)) {
+            let is_taken = matches!(request, Request::FailOver { .. });
+            self.set_lease(lease, snapshot_time.filter(|_| is_taken));
         }
     }
 
     /// `taken_at` is the moment with which the new holder goes on, if the one before has not passed the volume on.
-    pub fn set_terms(&mut self, terms: Terms, taken_at: Option<u64>) {
-        let before = self.holder().map(str::to_owned);
-        if let Some(before) = before.filter(|before| *before != terms.holder) {
+    pub fn set_lease(&mut self, lease: Lease, taken_at: Option<u64>) {
+        let before = self.primary().map(str::to_owned);
+        if let Some(before) = before.filter(|before| *before != lease.primary) {
             if let Some(at) = taken_at {
                 let from = self.host(&before).to_owned();
                 let task = None;
-                self.takeover = Some(Takeover { from, at, task });
+                self.failover = Some(Failover { from, at, task });
             }
             for member in self.members.iter_mut().filter(|it| it.node == before) {
                 member.taken_at = taken_at;
             }
         }
-        self.terms = Some(terms);
+        self.lease = Some(lease);
     }
 }
 
@@ -130,8 +132,8 @@ pub fn has_changes_of_its_own(own: Option<u64>, taken_at: Option<u64>) -> bool {
 
 /// Whether a volume of the swarm is one with copies, and no storage driver's.
 #[must_use]
-pub fn has_copies(volume: &Volume) -> bool {
-    Ledger::is_on(volume)
+pub fn is_replicated(volume: &Volume) -> bool {
+    ReplicaSet::is_on(volume)
 }
 
 /// The options of a volume with copies.
@@ -158,6 +160,6 @@ pub fn driver_of(mount: &Mount) -> Option<&Driver> {
 
 /// Whether a driver and its options ask for a volume with copies. The options may be wrong.
 #[must_use]
-pub fn asks_for_copies(driver: &Driver) -> bool {
+pub fn asks_for_replication(driver: &Driver) -> bool {
     driver.name == DRIVER && driver.options.get("copies").is_some_and(|it| it != "1")
 }

@@ -5,68 +5,78 @@ use std::time::{Duration, UNIX_EPOCH};
 use serde_json::{Map, Value, json};
 use skep_objects::api::encode::rfc3339_nano;
 
-use crate::messages::{CopyReport, Reports};
-use crate::{Ledger, Member};
+use crate::messages::{ReplicaReport, Reports};
+use crate::{Member, ReplicaSet};
 
 /// The last moment of the year 9999.
-const LAST_MOMENT: u64 = 253_402_300_799_999;
+const MAX_TIME: u64 = 253_402_300_799_999;
 
 /// A moment as the API writes times.
 #[must_use]
-pub fn time(moment: u64) -> String {
-    rfc3339_nano((UNIX_EPOCH + Duration::from_millis(moment.min(LAST_MOMENT))).into())
+pub fn time(snapshot_time: u64) -> String {
+    rfc3339_nano((UNIX_EPOCH + Duration::from_millis(snapshot_time.min(MAX_TIME))).into())
 }
 
 /// The field `Status` of `docker volume inspect`.
 #[must_use]
-pub fn of(ledger: &Ledger, copies: u8, reports: &Reports, now: u64) -> Value {
-    let members = ledger.members.iter();
-    let members: Vec<Value> = members.map(|it| member(ledger, it, reports, now)).collect();
+pub fn of(replica_set: &ReplicaSet, copies: u8, reports: &Reports, now: u64) -> Value {
+    let members = replica_set.members.iter();
+    let members: Vec<Value> = members
+        .map(|it| member(replica_set, it, reports, now))
+        .collect();
     let mut status = json!({"Copies": members});
-    if let Some(problem) = problem(ledger, copies, reports) {
+    if let Some(problem) = problem(replica_set, copies, reports) {
         status["Problem"] = problem.into();
     }
-    if let Some(takeover) = &ledger.takeover {
-        status["Takeover"] = json!({"From": takeover.from, "Moment": time(takeover.at)});
+    if let Some(failover) = &replica_set.failover {
+        status["Takeover"] = json!({"From": failover.from, "Moment": time(failover.at)});
     }
     status
 }
 
-fn seen<'a>(ledger: &Ledger, node: &str, reports: &'a Reports) -> Option<&'a CopyReport> {
-    reports.get(ledger.holder()?)?.copies.get(node)
+fn seen<'a>(
+    replica_set: &ReplicaSet,
+    node: &str,
+    reports: &'a Reports,
+) -> Option<&'a ReplicaReport> {
+    reports.get(replica_set.primary()?)?.replicas.get(node)
 }
 
 /// The moment of a node's copy, by the node itself or by the holder.
 #[must_use]
-pub fn moment_of(ledger: &Ledger, node: &str, reports: &Reports) -> Option<u64> {
-    let own = reports.get(node).and_then(|report| report.moment);
-    own.max(seen(ledger, node, reports).and_then(|seen| seen.moment))
+pub fn snapshot_time_of(replica_set: &ReplicaSet, node: &str, reports: &Reports) -> Option<u64> {
+    let own = reports.get(node).and_then(|report| report.snapshot_time);
+    own.max(seen(replica_set, node, reports).and_then(|seen| seen.snapshot_time))
 }
 
 /// Whether the holder says that a node's copy is no older than promised.
 #[must_use]
-pub fn is_fresh(ledger: &Ledger, node: &str, reports: &Reports) -> bool {
-    seen(ledger, node, reports).is_some_and(|seen| seen.is_fresh)
+pub fn is_fresh(replica_set: &ReplicaSet, node: &str, reports: &Reports) -> bool {
+    seen(replica_set, node, reports).is_some_and(|seen| seen.is_fresh)
 }
 
-fn problem_of<'a>(ledger: &Ledger, member: &Member, reports: &'a Reports) -> Option<&'a str> {
+fn problem_of<'a>(
+    replica_set: &ReplicaSet,
+    member: &Member,
+    reports: &'a Reports,
+) -> Option<&'a str> {
     if member.is_down {
         return Some("the node is down");
     }
     let own = reports.get(&member.node);
     let own = own.and_then(|report| report.problem.as_deref());
-    own.or_else(|| seen(ledger, &member.node, reports)?.failure.as_deref())
+    own.or_else(|| seen(replica_set, &member.node, reports)?.failure.as_deref())
 }
 
-fn member(ledger: &Ledger, member: &Member, reports: &Reports, now: u64) -> Value {
+fn member(replica_set: &ReplicaSet, member: &Member, reports: &Reports, now: u64) -> Value {
     let node = member.node.as_str();
-    let is_holder = ledger.holder() == Some(node);
-    let moment = moment_of(ledger, node, reports).filter(|_| !is_holder);
-    let state = match moment {
-        _ if is_holder => "writes",
+    let is_primary = replica_set.primary() == Some(node);
+    let snapshot_time = snapshot_time_of(replica_set, node, reports).filter(|_| !is_primary);
+    let state = match snapshot_time {
+        _ if is_primary => "writes",
         _ if member.is_leaving => "being removed",
-        _ if ledger.lender() == Some(node) => "can take over",
-        _ if is_fresh(ledger, node, reports) => "up to date",
+        _ if replica_set.standby() == Some(node) => "can take over",
+        _ if is_fresh(replica_set, node, reports) => "up to date",
         Some(_) => "behind",
         None => "being made",
     };
@@ -75,15 +85,18 @@ fn member(ledger: &Ledger, member: &Member, reports: &Reports, now: u64) -> Valu
     show("Node", member.host.as_str().into());
     show("NodeID", node.into());
     show("State", state.into());
-    if let Some(moment) = moment {
-        show("Moment", time(moment).into());
-        show("AgeSeconds", (now.saturating_sub(moment) / 1000).into());
+    if let Some(snapshot_time) = snapshot_time {
+        show("Moment", time(snapshot_time).into());
+        show(
+            "AgeSeconds",
+            (now.saturating_sub(snapshot_time) / 1000).into(),
+        );
     }
-    if let Some(seen) = seen(ledger, node, reports) {
+    if let Some(seen) = seen(replica_set, node, reports) {
         show("SentBytes", seen.sent_bytes.into());
         show("PauseMilliseconds", seen.pause_millis.into());
     }
-    if let Some(problem) = problem_of(ledger, member, reports) {
+    if let Some(problem) = problem_of(replica_set, member, reports) {
         show("Problem", problem.into());
     }
     if let Some(report) = reports.get(node).filter(|it| !it.set_aside.is_empty()) {
@@ -94,21 +107,22 @@ fn member(ledger: &Ledger, member: &Member, reports: &Reports, now: u64) -> Valu
 
 /// Why the volume is not as safe as it should be, if so.
 #[must_use]
-pub fn problem(ledger: &Ledger, copies: u8, reports: &Reports) -> Option<String> {
-    let holder = ledger.holder()?;
-    let Some(first) = ledger.member(holder).filter(|it| !it.is_leaving) else {
+pub fn problem(replica_set: &ReplicaSet, copies: u8, reports: &Reports) -> Option<String> {
+    let primary = replica_set.primary()?;
+    let Some(first) = replica_set.member(primary).filter(|it| !it.is_leaving) else {
         let text = "the node that had the volume has left the swarm, and no other one has a copy";
         return Some(text.to_owned());
     };
-    if let Some(problem) = problem_of(ledger, first, reports) {
+    if let Some(problem) = problem_of(replica_set, first, reports) {
         return Some(format!("{} has the volume, and {problem}", first.host));
     }
-    let others = ledger.members.iter();
+    let others = replica_set.members.iter();
     let others: Vec<&Member> = others
-        .filter(|it| it.node != holder && !it.is_leaving)
+        .filter(|it| it.node != primary && !it.is_leaving)
         .collect();
     let is_good = |it: &Member| {
-        !it.is_down && (is_fresh(ledger, &it.node, reports) || ledger.lender() == Some(&it.node))
+        !it.is_down
+            && (is_fresh(replica_set, &it.node, reports) || replica_set.standby() == Some(&it.node))
     };
     if others.iter().filter(|it| is_good(it)).count() + 1 >= usize::from(copies) {
         return None;
@@ -116,11 +130,11 @@ pub fn problem(ledger: &Ledger, copies: u8, reports: &Reports) -> Option<String>
     let Some(bad) = others.into_iter().find(|it| !is_good(it)) else {
         return Some("a copy is missing: no other node can have one".to_owned());
     };
-    let state = match moment_of(ledger, &bad.node, reports) {
-        Some(moment) => format!("is behind, of {}", time(moment)),
+    let state = match snapshot_time_of(replica_set, &bad.node, reports) {
+        Some(snapshot_time) => format!("is behind, of {}", time(snapshot_time)),
         None => "is missing".to_owned(),
     };
-    let why = problem_of(ledger, bad, reports).map(|why| format!(": {why}"));
+    let why = problem_of(replica_set, bad, reports).map(|why| format!(": {why}"));
     let why = why.unwrap_or_default();
     Some(format!("the copy on {} {state}{why}", bad.host))
 }

@@ -4,16 +4,16 @@
 
 use std::collections::BTreeMap;
 
-use skep_lease::messages::{CopyReport, Report, Reports};
+use skep_lease::messages::{ReplicaReport, Report, Reports};
 use skep_lease::plan::{NodeFacts, Situation, Surroundings};
-use skep_lease::{Ledger, Member, Terms};
+use skep_lease::{Lease, Member, ReplicaSet};
 
 /// Nodes a, b and c, and a volume with two copies.
 struct Swarm {
     nodes: BTreeMap<&'static str, NodeFacts>,
     reports: Reports,
     task: Option<&'static str>,
-    ledger: Ledger,
+    replica_set: ReplicaSet,
 }
 
 impl Surroundings for Swarm {
@@ -21,9 +21,9 @@ impl Surroundings for Swarm {
         self.nodes.get(id).cloned()
     }
 
-    fn spare(&self, ledger: &Ledger) -> Option<String> {
+    fn spare(&self, replica_set: &ReplicaSet) -> Option<String> {
         let mut ids = self.nodes.keys();
-        ids.find(|id| ledger.member(id).is_none())
+        ids.find(|id| replica_set.member(id).is_none())
             .map(|id| (*id).to_owned())
     }
 }
@@ -35,12 +35,12 @@ impl Swarm {
             nodes: ["a", "b", "c"].map(|id| (id, NodeFacts::default())).into(),
             reports: Reports::new(),
             task: Some("a"),
-            ledger: Ledger::default(),
+            replica_set: ReplicaSet::default(),
         };
         assert_eq!(swarm.plan(), "a*", "no copy before there is an image");
         swarm.report("a").has_image = true;
         assert_eq!(swarm.plan(), "a* b");
-        swarm.copy("b", 5);
+        swarm.replica("b", 5);
         swarm
     }
 
@@ -48,16 +48,16 @@ impl Swarm {
         self.reports.entry(node.to_owned()).or_default()
     }
 
-    fn copy(&mut self, node: &str, moment: u64) {
-        self.report(node).moment = Some(moment);
-        let copy = CopyReport {
+    fn replica(&mut self, node: &str, snapshot_time: u64) {
+        self.report(node).snapshot_time = Some(snapshot_time);
+        let replica = ReplicaReport {
             is_fresh: true,
-            ..CopyReport::default()
+            ..ReplicaReport::default()
         };
-        self.report("a").copies.insert(node.to_owned(), copy);
+        self.report("a").replicas.insert(node.to_owned(), replica);
     }
 
-    fn next(&self, is_removed: bool) -> Option<Ledger> {
+    fn next(&self, is_removed: bool) -> Option<ReplicaSet> {
         let situation = Situation {
             copies: 2,
             is_removed,
@@ -65,67 +65,67 @@ impl Swarm {
             reports: &self.reports,
             swarm: self,
         };
-        situation.next(self.ledger.clone())
+        situation.next(self.replica_set.clone())
     }
 
     /// The members: the holder with a star, those that leave with a minus.
     fn plan(&mut self) -> String {
-        self.ledger = self.next(false).unwrap();
+        self.replica_set = self.next(false).unwrap();
         assert_eq!(
             self.next(false).as_ref(),
-            Some(&self.ledger),
+            Some(&self.replica_set),
             "it is at rest"
         );
         let word = |it: &Member| match () {
-            () if self.ledger.holder() == Some(&it.node) => format!("{}*", it.node),
+            () if self.replica_set.primary() == Some(&it.node) => format!("{}*", it.node),
             () if it.is_leaving => format!("{}-", it.node),
             () => it.node.clone(),
         };
-        let words: Vec<String> = self.ledger.members.iter().map(word).collect();
+        let words: Vec<String> = self.replica_set.members.iter().map(word).collect();
         words.join(" ")
     }
 }
 
 #[test]
-fn a_copy_is_given_up_only_when_its_successor_is_up_to_date() {
+fn a_replica_is_given_up_only_when_its_successor_is_up_to_date() {
     let mut swarm = Swarm::settled();
     swarm.report("b").problem = Some("its disk is full".to_owned());
     assert_eq!(swarm.plan(), "a* b c");
-    swarm.copy("c", 6);
+    swarm.replica("c", 6);
     assert_eq!(swarm.plan(), "a* b- c");
     swarm.report("b").is_gone = true;
     assert_eq!(swarm.plan(), "a* c");
 }
 
 #[test]
-fn a_holder_that_is_down_keeps_the_volume_until_it_is_removed() {
+fn a_primary_that_is_down_keeps_the_volume_until_it_is_removed() {
     let mut swarm = Swarm::settled();
     swarm.nodes.get_mut("a").unwrap().is_down = true;
     swarm.task = Some("b");
     assert_eq!(swarm.plan(), "a* b");
     swarm.nodes.remove("a");
     assert_eq!(swarm.plan(), "b* c");
-    let takeover = swarm.ledger.takeover.unwrap();
-    assert_eq!((takeover.at, takeover.task.as_deref()), (5, Some("task")));
+    let failover = swarm.replica_set.failover.unwrap();
+    assert_eq!((failover.at, failover.task.as_deref()), (5, Some("task")));
 }
 
 #[test]
 fn a_volume_that_was_made_never_begins_empty_again() {
     let mut swarm = Swarm::settled();
-    swarm.report("b").moment = None;
+    swarm.report("b").snapshot_time = None;
     swarm.nodes.remove("a");
     swarm.task = Some("b");
     assert_eq!(swarm.plan(), "a* b");
-    assert!(swarm.ledger.is_made);
+    assert!(swarm.replica_set.is_made);
 }
 
 #[test]
-fn the_node_of_the_task_gets_a_copy_and_none_is_given_up_during_the_move() {
+fn the_node_of_the_task_gets_a_replica_and_none_is_given_up_during_the_move() {
     let mut swarm = Swarm::settled();
     swarm.task = Some("c");
-    swarm.copy("c", 6);
+    swarm.replica("c", 6);
     assert_eq!(swarm.plan(), "a* b c");
-    assert_eq!(swarm.ledger.wanted.as_deref(), Some("c"));
+    assert_eq!(swarm.replica_set.wanted.as_deref(), Some("c"));
 }
 
 #[test]
@@ -134,15 +134,15 @@ fn a_volume_without_a_task_leaves_a_drained_node() {
     swarm.task = None;
     swarm.nodes.get_mut("a").unwrap().is_drained = true;
     swarm.plan();
-    assert_eq!(swarm.ledger.wanted.as_deref(), Some("b"));
+    assert_eq!(swarm.replica_set.wanted.as_deref(), Some("b"));
 }
 
 #[test]
-fn managers_from_a_backup_take_up_the_terms_that_nodes_know() {
+fn managers_from_a_backup_adopt_the_lease_that_nodes_know() {
     let mut swarm = Swarm::settled();
-    swarm.report("b").terms = Some(Terms {
-        number: 9,
-        ..Terms::first("b")
+    swarm.report("b").lease = Some(Lease {
+        epoch: 9,
+        ..Lease::first("b")
     });
     assert_eq!(swarm.plan(), "a b*");
 }

@@ -1,53 +1,60 @@
 //! What the managers grant, and what a node that lost a volume makes of its image.
 
 use skep_lease::replica_set::has_changes_of_its_own;
-use skep_lease::{Ledger, Member, Request, Terms};
+use skep_lease::{Lease, Member, ReplicaSet, Request};
 
-fn lent() -> Ledger {
+fn with_standby() -> ReplicaSet {
     let member = |node: &str| Member {
         node: node.to_owned(),
         host: format!("host-{node}"),
         ..Member::default()
     };
-    let mut ledger = Ledger {
-        terms: Some(Terms::first("a")),
+    let mut replica_set = ReplicaSet {
+        lease: Some(Lease::first("a")),
         members: vec![member("a"), member("b")],
-        ..Ledger::default()
+        ..ReplicaSet::default()
     };
-    let (number, lender) = (1, "b".to_owned());
-    ledger.grant("a", &Request::LendBy { number, lender }, None);
-    ledger
+    let (epoch, standby) = (1, "b".to_owned());
+    replica_set.grant("a", &Request::SetStandby { epoch, standby }, None);
+    replica_set
 }
 
 #[test]
-fn a_takeover_is_written_down_for_the_node_that_lost_the_volume() {
-    let mut ledger = lent();
-    ledger.grant("b", &Request::TakeOver { number: 2 }, None);
-    assert_eq!(ledger, lent(), "without a copy nobody takes over");
-    ledger.grant("b", &Request::TakeOver { number: 2 }, Some(77));
-    assert_eq!(ledger.holder(), Some("b"));
-    assert_eq!(ledger.member("a").unwrap().taken_at, Some(77));
-    assert_eq!(ledger.takeover.unwrap().from, "host-a");
+fn a_failover_is_recorded_for_the_node_that_lost_the_volume() {
+    let mut replica_set = with_standby();
+    replica_set.grant("b", &Request::FailOver { epoch: 2 }, None);
+    assert_eq!(
+        replica_set,
+        with_standby(),
+        "without a copy nobody takes over"
+    );
+    replica_set.grant("b", &Request::FailOver { epoch: 2 }, Some(77));
+    assert_eq!(replica_set.primary(), Some("b"));
+    assert_eq!(replica_set.member("a").unwrap().taken_at, Some(77));
+    assert_eq!(replica_set.failover.unwrap().from, "host-a");
 }
 
 #[test]
-fn a_volume_is_passed_on_only_to_a_node_that_keeps_its_copy() {
-    let pass_on = |to: &str| Request::PassOn {
-        number: 2,
+fn a_volume_is_handed_over_only_to_a_node_that_keeps_its_replica() {
+    let hand_over = |to: &str| Request::HandOver {
+        epoch: 2,
         to: to.to_owned(),
     };
-    let mut ledger = lent();
-    ledger.grant("a", &pass_on("c"), None);
-    ledger.members[1].is_leaving = true;
-    ledger.grant("a", &pass_on("b"), None);
-    assert_eq!(ledger.holder(), Some("a"));
-    ledger.members[1].is_leaving = false;
-    ledger.grant("a", &pass_on("b"), None);
-    assert_eq!((ledger.holder(), &ledger.takeover), (Some("b"), &None));
+    let mut replica_set = with_standby();
+    replica_set.grant("a", &hand_over("c"), None);
+    replica_set.members[1].is_leaving = true;
+    replica_set.grant("a", &hand_over("b"), None);
+    assert_eq!(replica_set.primary(), Some("a"));
+    replica_set.members[1].is_leaving = false;
+    replica_set.grant("a", &hand_over("b"), None);
+    assert_eq!(
+        (replica_set.primary(), &replica_set.failover),
+        (Some("b"), &None)
+    );
 }
 
 #[test]
-fn an_image_is_a_mere_copy_only_if_the_next_writer_began_with_all_of_it() {
+fn an_image_is_a_mere_replica_only_if_the_next_writer_began_with_all_of_it() {
     assert!(!has_changes_of_its_own(Some(7), None), "passed on");
     assert!(!has_changes_of_its_own(Some(7), Some(7)), "ended cleanly");
     assert!(

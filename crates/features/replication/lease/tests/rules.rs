@@ -5,57 +5,60 @@
 use std::time::Duration;
 
 use skep_lease::lease_state::Offer;
-use skep_lease::{Message, Part, Request, Saved, Terms, Writing};
+use skep_lease::{Lease, LeaseState, Message, Request, Saved, Writing};
 
 fn seconds(seconds: u64) -> Duration {
     Duration::from_secs(seconds)
 }
 
 /// A holder that was killed after it had written down its offer, and before that had left.
-fn killed() -> Part {
+fn killed() -> LeaseState {
     let saved = Saved {
-        terms: Some(Terms::first("one")),
+        lease: Some(Lease::first("one")),
         offer: Some(Offer {
-            number: 1,
+            epoch: 1,
             to: "two".to_owned(),
             is_whole: false,
         }),
         has_entered: false,
     };
-    Part::new("one", saved, seconds(0))
+    LeaseState::new("one", saved, seconds(0))
 }
 
 #[test]
-fn nobody_becomes_the_lender_before_it_has_promised_anything() {
-    let mut part = killed();
+fn no_node_becomes_the_standby_before_it_has_granted_the_lease() {
+    let mut lease_state = killed();
     let ask = Message::Ask {
         to: "two".to_owned(),
-        number: 2,
+        epoch: 2,
     };
     assert_eq!(
-        part.tick(Some("two"), false, seconds(0)),
+        lease_state.tick(Some("two"), false, seconds(0)),
         std::slice::from_ref(&ask)
     );
-    part.promised("two", 2, seconds(0));
-    let lend = Message::Change(Request::LendBy {
-        number: 1,
-        lender: "two".to_owned(),
+    lease_state.granted("two", 2, seconds(0));
+    let set_standby = Message::Change(Request::SetStandby {
+        epoch: 1,
+        standby: "two".to_owned(),
     });
-    assert_eq!(part.tick(Some("two"), false, seconds(1)), [ask, lend]);
-    assert_eq!(part.writing(seconds(1)), Writing::Until(seconds(5)));
+    assert_eq!(
+        lease_state.tick(Some("two"), false, seconds(1)),
+        [ask, set_standby]
+    );
+    assert_eq!(lease_state.writing(seconds(1)), Writing::Until(seconds(5)));
 }
 
 #[test]
 fn a_volume_that_was_given_away_is_not_written_to_before_it_is_back() {
-    let mut part = Part::new("one", Saved::default(), seconds(0));
-    part.learn(&Terms::first("one"));
-    assert_eq!(part.writing(seconds(0)), Writing::Allowed);
-    part.pass_on("two").unwrap();
-    assert_eq!(part.writing(seconds(9)), Writing::Forbidden);
-    let Message::Change(back) = part.take_back() else {
+    let mut lease_state = LeaseState::new("one", Saved::default(), seconds(0));
+    lease_state.learn(&Lease::first("one"));
+    assert_eq!(lease_state.writing(seconds(0)), Writing::Allowed);
+    lease_state.hand_over("two").unwrap();
+    assert_eq!(lease_state.writing(seconds(9)), Writing::Forbidden);
+    let Message::Change(back) = lease_state.take_back() else {
         panic!("it asks the managers");
     };
-    let terms = Terms::first("one").after("one", &back).unwrap();
-    part.learn(&terms);
-    assert_eq!(part.writing(seconds(9)), Writing::Allowed);
+    let lease = Lease::first("one").after("one", &back).unwrap();
+    lease_state.learn(&lease);
+    assert_eq!(lease_state.writing(seconds(9)), Writing::Allowed);
 }

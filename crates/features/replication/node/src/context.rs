@@ -7,7 +7,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use parking_lot::Mutex;
 use skep_engine::Engine;
 use skep_engine::volume::Volumes;
-use skep_lease::messages::Word;
+use skep_lease::messages::NodeMessage;
 use skep_rpc::{CALL_TIMEOUT, NodeIdentity, skep_v1::copies_client::CopiesClient};
 use skep_supervisor::StatusHandle;
 use tokio::runtime::Handle;
@@ -79,22 +79,23 @@ impl Context {
     }
 
     /// Tells the managers, and does not wait: who needs an answer asks again.
-    pub fn tell_soon(&self, word: Word) {
+    pub fn tell_soon(&self, message: NodeMessage) {
         let Some(channel) = self.managers.lock().clone() else {
             return;
         };
         self.runtime.spawn(async move {
-            if let Err(error) = tell(channel, &word).await {
+            if let Err(error) = tell(channel, &message).await {
                 debug!(%error, "managers have not heard a request for a volume");
             }
         });
     }
 }
 
-pub(super) async fn tell(channel: Channel, word: &Word) -> Result<(), Status> {
-    let word = serde_json::to_vec(word).map_err(|error| Status::internal(error.to_string()))?;
+pub(super) async fn tell(channel: Channel, message: &NodeMessage) -> Result<(), Status> {
+    let message =
+        serde_json::to_vec(message).map_err(|error| Status::internal(error.to_string()))?;
     let mut client = CopiesClient::new(channel);
-    match tokio::time::timeout(CALL_TIMEOUT, client.tell(word)).await {
+    match tokio::time::timeout(CALL_TIMEOUT, client.tell(message)).await {
         Ok(answer) => answer.map(drop),
         Err(_) => Err(Status::deadline_exceeded("the managers do not answer")),
     }

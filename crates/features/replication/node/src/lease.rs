@@ -5,7 +5,7 @@
 use std::sync::{Arc, mpsc};
 use std::time::Duration;
 
-use skep_lease::{Message, PAUSE, Request, SILENCE};
+use skep_lease::{Message, RENEW_INTERVAL, Request, STANDBY_TIMEOUT};
 use skep_runtime::image_disk::watchdog;
 use tracing::{debug, error};
 
@@ -17,16 +17,16 @@ const TICK: Duration = Duration::from_millis(100);
 const ASK_TIMEOUT: Duration = Duration::from_secs(4);
 /// A lender that has not heard the holder since its own start waits this long: after a power cut of all nodes, the
 /// holder has more than its copy.
-const START_PATIENCE: Duration = Duration::from_secs(30);
+const START_TIMEOUT: Duration = Duration::from_secs(30);
 
 struct Ask {
     to: String,
-    number: u64,
+    epoch: u64,
     asked: Duration,
     is_fresh: bool,
 }
 
-struct Loan<'a> {
+struct LeaseLoop<'a> {
     volume: &'a Volume,
     asks: mpsc::Sender<Ask>,
     begun: Duration,
@@ -44,7 +44,7 @@ pub(super) fn run(volume: &Arc<Volume>) {
     if let Err(error) = context.spawn("volume asker", move || ask_all(&asker, &asked)) {
         error!(volume.name = %volume.name, %error, "volume with copies cannot be kept on this node");
     }
-    let mut loan = Loan {
+    let mut lease = LeaseLoop {
         volume,
         asks,
         begun: watchdog::now(),
@@ -54,62 +54,74 @@ pub(super) fn run(volume: &Arc<Volume>) {
     };
     let mut heard = 0;
     while !volume.stop.is_cancelled() {
-        loan.tick();
-        volume.bell.wait(&mut heard, TICK);
+        lease.tick();
+        volume.notify.wait(&mut heard, TICK);
     }
 }
 
-impl Loan<'_> {
+impl LeaseLoop<'_> {
     fn tick(&mut self) {
         let volume = self.volume;
-        let copies = volume.copies();
-        let (has_image, has_copy) = {
+        let replicas = volume.replicas();
+        let (has_image, has_replica) = {
             let facts = volume.facts.lock();
-            (facts.has_image, facts.moment.is_some())
+            (facts.has_image, facts.snapshot_time.is_some())
         };
         let is_used = volume.is_ending() && !volume.place.users().is_empty();
         let mut state = volume.state.lock();
         let now = watchdog::now();
-        let lender = state.part.terms().and_then(|terms| terms.lender.clone());
-        let fresh = copies.iter().filter(|(node, copy)| {
+        let standby = state
+            .lease_state
+            .lease()
+            .and_then(|lease| lease.standby.clone());
+        let fresh = replicas.iter().filter(|(node, replica)| {
             // A daemon that ends leaves its task running: nobody may take over then.
-            let is_lender = lender.as_ref() == Some(node);
-            copy.is_fresh && !is_used && (is_lender || copy.failure.is_none())
+            let is_standby = standby.as_ref() == Some(node);
+            replica.is_fresh && !is_used && (is_standby || replica.failure.is_none())
         });
-        let copy = fresh.min_by_key(|(node, _)| lender.as_ref() != Some(node));
-        let has_waited = state.heard.is_some() || now >= self.begun + START_PATIENCE;
-        let can_take = has_copy && has_waited && !state.record.is_behind && !volume.is_ending();
+        let replica = fresh.min_by_key(|(node, _)| standby.as_ref() != Some(node));
+        let has_waited = state.heard.is_some() || now >= self.begun + START_TIMEOUT;
+        let can_fail_over =
+            has_replica && has_waited && !state.record.is_behind && !volume.is_ending();
         // A holder without an image keeps silent, so that the lender takes over.
-        let mut messages = match state.part.is_holder() && !has_image {
+        let mut messages = match state.lease_state.is_primary() && !has_image {
             true => Vec::new(),
             false => state
-                .part
-                .tick(copy.map(|(node, _)| &**node), can_take, now),
+                .lease_state
+                .tick(replica.map(|(node, _)| &**node), can_fail_over, now),
         };
         let resigns = volume.is_ending()
-            && lender.as_ref() == Some(&volume.context.node)
-            && state.heard.is_some_and(|heard| now < heard + SILENCE);
-        if resigns && self.resigned.is_none_or(|last| now >= last + PAUSE) {
+            && standby.as_ref() == Some(&volume.context.node)
+            && state
+                .heard
+                .is_some_and(|heard| now < heard + STANDBY_TIMEOUT);
+        if resigns
+            && self
+                .resigned
+                .is_none_or(|last| now >= last + RENEW_INTERVAL)
+        {
             self.resigned = Some(now);
-            messages.push(Message::Change(Request::Alone));
+            messages.push(Message::Change(Request::ClearStandby));
         }
         let problem = volume.save(&mut state).err();
-        state.tell_guard();
-        let seen = (state.guard.is_some(), state.may_write());
+        state.update_watchdog();
+        let seen = (state.watchdog.is_some(), state.may_write());
         drop(state);
         if std::mem::replace(&mut self.seen, seen) != seen {
-            volume.bell.ring();
+            volume.notify.notify_all();
         }
         for message in messages {
             match message {
-                Message::Ask { to, number } => drop(self.asks.send(Ask {
-                    is_fresh: copies.get(&to).is_some_and(|copy| copy.is_fresh),
+                Message::Ask { to, epoch } => drop(self.asks.send(Ask {
+                    is_fresh: replicas.get(&to).is_some_and(|replica| replica.is_fresh),
                     to,
-                    number,
+                    epoch,
                     asked: now,
                 })),
                 // What gives another node a right must be on disk first.
-                Message::Change(request) if problem.is_none() || request == Request::Alone => {
+                Message::Change(request)
+                    if problem.is_none() || request == Request::ClearStandby =>
+                {
                     volume.request(request);
                 }
                 Message::Change(_) => {}
@@ -135,20 +147,20 @@ fn ask_all(volume: &Volume, asks: &mpsc::Receiver<Ask>) {
                 Some((_, wire)) => wire,
                 None => Wire::connect(volume, &ask.to, volume.stop.clone())?,
             };
-            wire.patience = ASK_TIMEOUT;
-            let answer = wire.call(&Call::Promise {
+            wire.timeout = ASK_TIMEOUT;
+            let answer = wire.call(&Call::Grant {
                 volume: volume.id.clone(),
-                number: ask.number,
+                epoch: ask.epoch,
                 is_fresh: ask.is_fresh,
             })?;
             std::io::Result::Ok((wire, answer))
         };
         match asked() {
             Ok((wire, answer)) => {
-                if answer == Answer::Promise(true) {
+                if answer == Answer::Grant(true) {
                     let mut state = volume.state.lock();
-                    state.part.promised(&ask.to, ask.number, ask.asked);
-                    state.tell_guard();
+                    state.lease_state.granted(&ask.to, ask.epoch, ask.asked);
+                    state.update_watchdog();
                 }
                 known = Some((ask.to, wire));
             }
@@ -160,13 +172,13 @@ fn ask_all(volume: &Volume, asks: &mpsc::Receiver<Ask>) {
 }
 
 /// Another node asks this one not to take over. True is a promise.
-pub(super) fn promise(volume: &Volume, holder: &str, number: u64, is_fresh: bool) -> bool {
+pub(super) fn grant(volume: &Volume, primary: &str, epoch: u64, is_fresh: bool) -> bool {
     let mut state = volume.state.lock();
     let now = watchdog::now();
-    let is_lender = state.record.sheet.ledger.lender() == Some(&volume.context.node);
+    let is_standby = state.record.assignment.replica_set.standby() == Some(&volume.context.node);
     // A daemon that ends takes on nothing new.
-    let is_willing = is_lender || !volume.is_ending();
-    if !is_willing || !state.part.promise(holder, number, now) {
+    let is_willing = is_standby || !volume.is_ending();
+    if !is_willing || !state.lease_state.grant(primary, epoch, now) {
         return false;
     }
     state.heard = Some(now);

@@ -31,7 +31,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use skep_agent::{ManagerSession, NodeService, ServiceContext};
-use skep_lease::messages::Orders;
+use skep_lease::messages::Assignments;
 use skep_rpc::{CopiesStream, NodeStream};
 use skep_supervisor::StatusHandle;
 use tokio::sync::oneshot;
@@ -49,7 +49,7 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(5);
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The volumes with copies of a node.
-struct NodeCopies {
+struct ReplicationNode {
     context: Arc<Context>,
     all: AllVolumes,
     /// Wakes the keepers when a container has given a volume back.
@@ -58,7 +58,7 @@ struct NodeCopies {
 
 /// Starts the node service with the volumes that an earlier daemon left, also without managers.
 pub fn start(context: &ServiceContext<'_>, status: StatusHandle) -> Arc<dyn NodeService> {
-    NodeCopies::spawn(Context::new(
+    ReplicationNode::spawn(Context::new(
         context.engine,
         context.identity,
         context.port.addr(),
@@ -67,7 +67,7 @@ pub fn start(context: &ServiceContext<'_>, status: StatusHandle) -> Arc<dyn Node
 }
 
 #[async_trait]
-impl NodeService for NodeCopies {
+impl NodeService for ReplicationNode {
     async fn run_session(self: Arc<Self>, session: &ManagerSession) -> tonic::Status {
         self.attend(session).await
     }
@@ -89,15 +89,15 @@ impl NodeService for NodeCopies {
     /// Sends the last changes, and turns the replicas here into local volumes.
     async fn leave(self: Arc<Self>) {
         self.wind_down(LEAVE_TIMEOUT).await;
-        let (volumes, copies) = (self.volumes(), Arc::clone(&self));
-        let _ = tokio::task::spawn_blocking(move || copies.apply(Orders::default())).await;
+        let (volumes, service) = (self.volumes(), Arc::clone(&self));
+        let _ = tokio::task::spawn_blocking(move || service.apply(Assignments::default())).await;
         let retired = volumes.iter().map(|volume| volume.stop.cancelled());
         let _ = timeout(LEAVE_TIMEOUT, futures::future::join_all(retired)).await;
         self.end_threads().await;
     }
 }
 
-impl NodeCopies {
+impl ReplicationNode {
     fn spawn(context: Context) -> Arc<Self> {
         let context = Arc::new(context);
         let all = AllVolumes::default();
@@ -110,25 +110,25 @@ impl NodeCopies {
                     .for_each(|volume| volume.note_user_left());
             }
         });
-        let copies = Arc::new(Self {
+        let service = Arc::new(Self {
             context,
             all,
             users,
         });
-        for record in Record::load_all(&copies.context.records) {
-            copies.start(record);
+        for record in Record::load_all(&service.context.records) {
+            service.start(record);
         }
-        copies
+        service
     }
 
     fn start(&self, record: Record) {
-        let name = record.sheet.name.clone();
+        let name = record.assignment.name.clone();
         let started = Volume::new(&self.context, record).and_then(|volume| {
             self.all.lock().insert(volume.id.clone(), volume.clone());
-            let (keeper, loan, all) = (volume.clone(), volume.clone(), self.all.clone());
+            let (reconciler, lease, all) = (volume.clone(), volume.clone(), self.all.clone());
             let context = &self.context;
-            context.spawn("volume keeper", move || reconciler::run(&keeper, &all))?;
-            context.spawn("volume loan", move || lease::run(&loan))
+            context.spawn("volume keeper", move || reconciler::run(&reconciler, &all))?;
+            context.spawn("volume loan", move || lease::run(&lease))
         });
         if let Err(error) = started {
             error!(volume.name = %name, %error, "volume with copies cannot be kept on this node");
@@ -140,23 +140,27 @@ impl NodeCopies {
     }
 
     /// Takes up what the managers say. Blocks.
-    fn apply(&self, orders: Orders) {
+    fn apply(&self, assignments: Assignments) {
         let turn = self.context.listing.lock();
-        let listed: BTreeSet<&String> = orders.volumes.iter().map(|sheet| &sheet.id).collect();
+        let listed: BTreeSet<&String> = assignments
+            .volumes
+            .iter()
+            .map(|assignment| &assignment.id)
+            .collect();
         for volume in self.volumes() {
-            if !listed.contains(&volume.id) && !orders.unreadable.contains(&volume.id) {
+            if !listed.contains(&volume.id) && !assignments.unreadable.contains(&volume.id) {
                 volume.unlist();
             }
         }
-        for sheet in orders.volumes {
-            let known = self.all.lock().get(&sheet.id).cloned();
+        for assignment in assignments.volumes {
+            let known = self.all.lock().get(&assignment.id).cloned();
             match known {
-                Some(volume) => volume.take(sheet),
-                None => self.start(Record::new(sheet)),
+                Some(volume) => volume.take(assignment),
+                None => self.start(Record::new(assignment)),
             }
         }
         drop(turn);
-        self.context.volumes.set_names_of_swarm(orders.names);
+        self.context.volumes.set_names_of_swarm(assignments.names);
     }
 
     /// Answers another node until it goes.
@@ -174,11 +178,11 @@ impl NodeCopies {
     }
 
     /// Leaves each volume so that the end of this daemon neither stops a writer nor loses a change.
-    async fn wind_down(&self, patience: Duration) {
+    async fn wind_down(&self, limit: Duration) {
         let volumes = self.volumes();
         volumes.iter().for_each(|volume| volume.begin_end());
         let ready = volumes.iter().map(|volume| volume.ready_to_end.cancelled());
-        if timeout(patience, futures::future::join_all(ready))
+        if timeout(limit, futures::future::join_all(ready))
             .await
             .is_err()
         {
@@ -189,7 +193,9 @@ impl NodeCopies {
     async fn end_threads(&self) {
         self.users.abort();
         self.context.stop.cancel();
-        self.volumes().iter().for_each(|volume| volume.bell.ring());
+        self.volumes()
+            .iter()
+            .for_each(|volume| volume.notify.notify_all());
         self.context.threads.close();
         // One that reads a whole image ends when it has, and sends nothing.
         let _ = timeout(STOP_TIMEOUT, self.context.threads.wait()).await;

@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use skep_agent::ManagerSession;
-use skep_lease::messages::{Hello, Orders, Word};
+use skep_lease::messages::{Assignments, Hello, NodeMessage};
 use skep_rpc::skep_v1::copies_client::CopiesClient;
 use tonic::transport::Channel;
 use tonic::{Status, Streaming};
 
-use super::NodeCopies;
+use super::ReplicationNode;
 use super::context::{Context, tell};
 
 /// Forgets the channel when the session ends.
@@ -21,7 +21,7 @@ impl Drop for Leave<'_> {
     }
 }
 
-impl NodeCopies {
+impl ReplicationNode {
     /// Listens and reports until the stream breaks.
     pub(crate) async fn attend(self: &Arc<Self>, session: &ManagerSession) -> Status {
         let channel = &session.channel;
@@ -31,8 +31,8 @@ impl NodeCopies {
         let hello = serde_json::to_vec(&Hello { session_id, addr }).unwrap_or_default();
         let mut client = CopiesClient::new(channel.clone());
         match client.watch(hello).await {
-            Ok(orders) => tokio::select! {
-                error = self.listen(orders.into_inner()) => error,
+            Ok(assignments) => tokio::select! {
+                error = self.listen(assignments.into_inner()) => error,
                 error = self.report(channel) => error,
             },
             Err(error) => error,
@@ -41,16 +41,16 @@ impl NodeCopies {
 
     async fn listen(self: &Arc<Self>, mut stream: Streaming<Vec<u8>>) -> Status {
         loop {
-            let orders: Orders = match stream.message().await {
+            let assignments: Assignments = match stream.message().await {
                 Ok(Some(text)) => match serde_json::from_slice(&text) {
-                    Ok(orders) => orders,
+                    Ok(assignments) => assignments,
                     Err(error) => return Status::invalid_argument(error.to_string()),
                 },
                 Ok(None) => return Status::unavailable("the manager has ended the stream"),
                 Err(error) => return error,
             };
-            let copies = Arc::clone(self);
-            let _ = tokio::task::spawn_blocking(move || copies.apply(orders)).await;
+            let service = Arc::clone(self);
+            let _ = tokio::task::spawn_blocking(move || service.apply(assignments)).await;
             self.context.status.succeeded();
         }
     }
@@ -65,11 +65,11 @@ impl NodeCopies {
                     continue;
                 };
                 if before.remove(&volume.id).as_ref() != Some(&report) {
-                    let word = Word::Report {
+                    let message = NodeMessage::Report {
                         volume: volume.id.clone(),
                         report: Box::new(report.clone()),
                     };
-                    if let Err(error) = tell(channel.clone(), &word).await {
+                    if let Err(error) = tell(channel.clone(), &message).await {
                         return error;
                     }
                 }

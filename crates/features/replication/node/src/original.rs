@@ -230,7 +230,7 @@ impl Follower {
     }
 
     /// Forgets what was noted. When this returns, all of that is in the image.
-    pub fn begin_anew(&self) -> io::Result<()> {
+    pub fn reset(&self) -> io::Result<()> {
         self.missed(std::mem::take);
         self.round().settle()
     }

@@ -6,14 +6,14 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use rustix::fs::StatVfsMountFlags;
-use skep_blocks::{ImageCopy, Moment};
+use skep_blocks::{ReplicaImage, Snapshot};
 use skep_engine::volume::Gate;
-use skep_lease::messages::Sheet;
+use skep_lease::messages::VolumeAssignment;
 use skep_lease::{Message, Writing};
 use skep_runtime::device_mount::is_mounted;
 use skep_runtime::image_disk::{
     self,
-    watchdog::{self, Guard},
+    watchdog::{self, Watchdog},
 };
 use tokio_util::sync::CancellationToken;
 use tracing::{error, info, warn};
@@ -23,10 +23,10 @@ use super::receiver;
 use super::sender::Sender;
 use super::volume::Volume;
 
-const NO_LOAN: &str = "this node reaches neither the managers nor the node that could take over";
+const NO_LEASE: &str = "this node reaches neither the managers nor the node that could take over";
 
 /// A volume that this node holds. Dropping it ends the copying, and leaves a mount as it is.
-pub(super) struct Holding {
+pub(super) struct Primary {
     volume: Arc<Volume>,
     original: Arc<Original>,
     senders: BTreeMap<String, CancellationToken>,
@@ -36,19 +36,19 @@ pub(super) struct Holding {
     fenced: Option<skep_supervisor::Degradation>,
 }
 
-impl Holding {
+impl Primary {
     /// Takes the image as it is: a copy, what an earlier daemon has mounted, or what a crash has left.
     pub fn begin(volume: &Arc<Volume>) -> Result<Self, String> {
         let (image, data) = (volume.place.image(), volume.place.data());
-        let guard = Guard::find(&volume.guard_socket()).filter(|_| is_mounted(&data));
-        let original = if guard.is_some() {
-            volume.state.lock().guard = guard;
+        let watchdog = Watchdog::find(&volume.watchdog_socket()).filter(|_| is_mounted(&data));
+        let original = if watchdog.is_some() {
+            volume.state.lock().watchdog = watchdog;
             Original::in_use(image, data)
         } else {
             unmount(volume)?;
             let _files = volume.files.lock();
-            let copy = receiver::open(volume).map_err(|error| error.to_string())?;
-            Original::at_rest(image, data, copy.moment().map(|moment| moment.at))
+            let replica = receiver::open(volume).map_err(|error| error.to_string())?;
+            Original::at_rest(image, data, replica.snapshot().map(|snapshot| snapshot.at))
         };
         volume.facts.lock().refusal = None;
         Ok(Self {
@@ -61,11 +61,11 @@ impl Holding {
     }
 
     /// Does what is due. After an error this is of no use any more.
-    pub fn step(&mut self, sheet: &Sheet) -> Result<Gate, String> {
+    pub fn step(&mut self, assignment: &VolumeAssignment) -> Result<Gate, String> {
         let volume = Arc::clone(&self.volume);
-        self.send_to_members(sheet)?;
-        if self.original.resting().is_none() && volume.state.lock().guard.is_none() {
-            volume.place.set_gate(Err(NO_LOAN.to_owned()));
+        self.send_to_members(assignment)?;
+        if self.original.resting().is_none() && volume.state.lock().watchdog.is_none() {
+            volume.place.set_gate(Err(NO_LEASE.to_owned()));
             // The guard has done it, unless it failed or was killed.
             if fence(&volume) {
                 warn!(volume.name = %volume.name, "writing to a volume was ended, because another node might take over");
@@ -76,10 +76,10 @@ impl Holding {
             );
             self.fenced = Some(volume.context.status.degrade(cause));
             self.original.rest()?;
-            volume.bell.ring();
+            volume.notify.notify_all();
         }
-        let ledger = &sheet.ledger;
-        let elsewhere = ledger.wanted.as_deref();
+        let replica_set = &assignment.replica_set;
+        let elsewhere = replica_set.wanted.as_deref();
         let elsewhere = elsewhere.filter(|node| *node != volume.context.node);
         if elsewhere.is_some() || volume.is_ending() {
             let gate = Err("it is on its way to another node".to_owned());
@@ -90,7 +90,7 @@ impl Holding {
             return Ok(gate);
         }
         if !volume.state.lock().may_write() {
-            return Ok(Err(NO_LOAN.to_owned()));
+            return Ok(Err(NO_LEASE.to_owned()));
         }
         if volume.has_user_left.swap(false, Ordering::Relaxed) {
             self.unmount_if_failed()?;
@@ -105,9 +105,9 @@ impl Holding {
             }
         }
         let mut state = volume.state.lock();
-        state.tell_guard();
-        let is_open = state.guard.is_some() && state.may_write();
-        Ok(is_open.then_some(()).ok_or_else(|| NO_LOAN.to_owned()))
+        state.update_watchdog();
+        let is_open = state.watchdog.is_some() && state.may_write();
+        Ok(is_open.then_some(()).ok_or_else(|| NO_LEASE.to_owned()))
     }
 
     /// A file system that has given up, as on a full host, stays so until it is mounted anew.
@@ -130,34 +130,51 @@ impl Holding {
     /// Whether the daemon can end without harm: nobody can take over, or who can has everything.
     pub fn is_ready_to_end(&self) -> bool {
         let Some(at) = self.original.resting() else {
-            return self.volume.state.lock().part.writing(watchdog::now()) == Writing::Allowed;
+            return self
+                .volume
+                .state
+                .lock()
+                .lease_state
+                .writing(watchdog::now())
+                == Writing::Allowed;
         };
-        let copies = self.volume.copies();
-        let mut copies = copies.values();
-        copies.all(|copy| copy.moment == Some(at) || copy.failure.is_some()) && self.is_noted(at)
+        let replicas = self.volume.replicas();
+        let mut replicas = replicas.values();
+        replicas.all(|replica| replica.snapshot_time == Some(at) || replica.failure.is_some())
+            && self.is_noted(at)
     }
 
     /// Whether the image's own moment is on disk, as far as any copy has it.
     fn is_noted(&self, at: u64) -> bool {
-        let own = ImageCopy::at(&self.volume.place.dir()).moment();
-        let copies = self.volume.copies();
-        own.is_some_and(|own| own.at == at) || copies.values().all(|copy| copy.moment != Some(at))
+        let own = ReplicaImage::at(&self.volume.place.dir()).snapshot();
+        let replicas = self.volume.replicas();
+        own.is_some_and(|own| own.at == at)
+            || replicas
+                .values()
+                .all(|replica| replica.snapshot_time != Some(at))
     }
 
-    fn send_to_members(&mut self, sheet: &Sheet) -> Result<(), String> {
-        let (volume, ledger) = (&self.volume, &sheet.ledger);
+    fn send_to_members(&mut self, assignment: &VolumeAssignment) -> Result<(), String> {
+        let (volume, replica_set) = (&self.volume, &assignment.replica_set);
         self.senders.retain(|node, stop| {
-            if !ledger.has(node) {
+            if !replica_set.has(node) {
                 stop.cancel();
-                volume.facts.lock().copies.remove(node);
+                volume.facts.lock().replicas.remove(node);
             }
-            ledger.has(node)
+            replica_set.has(node)
         });
-        for node in ledger.members.iter().map(|member| &member.node) {
-            if ledger.has(node) && *node != volume.context.node && !self.senders.contains_key(node)
+        for node in replica_set.members.iter().map(|member| &member.node) {
+            if replica_set.has(node)
+                && *node != volume.context.node
+                && !self.senders.contains_key(node)
             {
                 let stop = volume.stop.child_token();
-                volume.facts.lock().copies.entry(node.clone()).or_default();
+                volume
+                    .facts
+                    .lock()
+                    .replicas
+                    .entry(node.clone())
+                    .or_default();
                 let sender = Sender::new(volume, node, self.original.follow(), stop.clone());
                 volume.context.spawn("volume sender", || sender.run())?;
                 self.senders.insert(node.clone(), stop);
@@ -172,26 +189,29 @@ impl Holding {
         state.record.is_original = true;
         volume.save(&mut state)?;
         drop(state);
-        volume.facts.lock().moment = None;
-        let copy = ImageCopy::at(&volume.place.dir());
-        copy.become_original().map_err(|error| error.to_string())?;
+        volume.facts.lock().snapshot_time = None;
+        let replica = ReplicaImage::at(&volume.place.dir());
+        replica
+            .become_original()
+            .map_err(|error| error.to_string())?;
         // A copy has holes where the image had zeros. Without the room it is still of use.
         let _ = volume.place.reserve(volume.options.size);
         // Only one connection to a guard is heard at a time.
-        volume.state.lock().guard = None;
+        volume.state.lock().watchdog = None;
         let name = volume.name.clone();
         let failed = move |status| {
             error!(volume.name = %name, %status, "fencing process of a replicated volume failed");
         };
-        let guard = std::fs::create_dir_all(&volume.context.sockets)
-            .and_then(|()| Guard::start(&volume.guard_socket(), &volume.place.data(), failed));
-        let guard = guard.map_err(|error| format!("its guard cannot be started: {error}"))?;
+        let watchdog = std::fs::create_dir_all(&volume.context.sockets).and_then(|()| {
+            Watchdog::start(&volume.watchdog_socket(), &volume.place.data(), failed)
+        });
+        let watchdog = watchdog.map_err(|error| format!("its guard cannot be started: {error}"))?;
         let mut state = volume.state.lock();
-        state.guard = Some(guard);
-        state.tell_guard();
+        state.watchdog = Some(watchdog);
+        state.update_watchdog();
         if !state.may_write() {
             drop(state);
-            return release_guard(volume);
+            return release_watchdog(volume);
         }
         drop(state);
         self.original.mount()?;
@@ -204,27 +224,34 @@ impl Holding {
         let volume = &self.volume;
         let Some(at) = self.original.resting() else {
             self.original.rest()?;
-            volume.bell.ring();
-            return release_guard(volume);
+            volume.notify.notify_all();
+            return release_watchdog(volume);
         };
-        let number = volume.state.lock().part.terms().map_or(0, |it| it.number);
-        let copies = volume.copies();
+        let epoch = volume
+            .state
+            .lock()
+            .lease_state
+            .lease()
+            .map_or(0, |it| it.epoch);
+        let replicas = volume.replicas();
         if !self.is_noted(at) {
             // From here on it is as good as that copy, and need not be compared or set aside.
-            let noted = ImageCopy::at(&volume.place.dir()).confirm(Moment { number, at });
+            let noted = ReplicaImage::at(&volume.place.dir()).confirm(Snapshot { epoch, at });
             noted.map_err(|error| error.to_string())?;
         }
         let has_all = |node: &&str| {
-            let copy = copies.get(*node);
-            copy.is_some_and(|it| it.moment == Some(at) && it.failure.is_none() && it.is_fresh)
+            let replica = replicas.get(*node);
+            replica.is_some_and(|it| {
+                it.snapshot_time == Some(at) && it.failure.is_none() && it.is_fresh
+            })
         };
-        if let Some(to) = to.filter(has_all).filter(|_| self.passed != Some(number)) {
+        if let Some(to) = to.filter(has_all).filter(|_| self.passed != Some(epoch)) {
             let mut state = volume.state.lock();
-            let message = state.part.pass_on(to);
+            let message = state.lease_state.hand_over(to);
             volume.save(&mut state)?;
             drop(state);
             // The loan's thread repeats it until the managers have heard.
-            self.passed = Some(number);
+            self.passed = Some(epoch);
             if let Some(Message::Change(request)) = message {
                 volume.request(request);
             }
@@ -233,11 +260,11 @@ impl Holding {
     }
 }
 
-impl Drop for Holding {
+impl Drop for Primary {
     fn drop(&mut self) {
         self.senders.values().for_each(CancellationToken::cancel);
-        self.volume.facts.lock().copies.clear();
-        self.volume.bell.ring();
+        self.volume.facts.lock().replicas.clear();
+        self.volume.notify.notify_all();
         self.original.close();
     }
 }
@@ -245,7 +272,7 @@ impl Drop for Holding {
 /// Ends all writing to the volume, and logs a failure. Returns whether it worked. The caller unmounts in either case.
 fn fence(volume: &Volume) -> bool {
     let data = volume.place.data();
-    match watchdog::end_use(&data) {
+    match watchdog::fence(&data) {
         Err(error) if is_mounted(&data) => {
             error!(volume.name = %volume.name, %error, "fencing of a replicated volume failed, its task may still write");
             false
@@ -254,7 +281,7 @@ fn fence(volume: &Volume) -> bool {
     }
 }
 
-/// Makes sure that nothing writes to the image, whatever has it. There must be no [`Holding`].
+/// Makes sure that nothing writes to the image, whatever has it. There must be no [`Primary`].
 pub(super) fn unmount(volume: &Volume) -> Result<(), String> {
     let (image, data) = (volume.place.image(), volume.place.data());
     if is_mounted(&data) {
@@ -268,14 +295,17 @@ pub(super) fn unmount(volume: &Volume) -> Result<(), String> {
     } else if image.exists() {
         image_disk::end_others(&image).map_err(|error| error.to_string())?;
     }
-    release_guard(volume)
+    release_watchdog(volume)
 }
 
 /// For a volume that is not mounted.
-fn release_guard(volume: &Volume) -> Result<(), String> {
-    let (socket, guard) = (volume.guard_socket(), volume.state.lock().guard.take());
-    if let Some(guard) = guard.or_else(|| Guard::find(&socket)) {
-        let released = guard.release();
+fn release_watchdog(volume: &Volume) -> Result<(), String> {
+    let (socket, watchdog) = (
+        volume.watchdog_socket(),
+        volume.state.lock().watchdog.take(),
+    );
+    if let Some(watchdog) = watchdog.or_else(|| Watchdog::find(&socket)) {
+        let released = watchdog.release();
         released.map_err(|error| format!("its guard does not end: {error}"))?;
     }
     let _ = std::fs::remove_file(socket);

@@ -3,7 +3,7 @@
 use std::io::{self, ErrorKind, Write as _};
 use std::sync::Arc;
 
-use skep_blocks::{Base, CopyError, ImageCopy, ImageReader, Moment, Parcel, hashes};
+use skep_blocks::{Base, ImageReader, Parcel, ReplicaError, ReplicaImage, Snapshot, hashes};
 use tokio_util::sync::CancellationToken;
 use tracing::debug;
 
@@ -22,10 +22,10 @@ pub(super) fn serve(mut wire: Wire, node: &str, all: &AllVolumes) {
         if let Err(error) = answer.and_then(|answer| wire.say(&answer)) {
             break error;
         }
-        wire.patience = IMAGE_TIMEOUT;
+        wire.timeout = IMAGE_TIMEOUT;
     };
     debug!(node.id = %node, %error, "connection for copies of volumes has ended");
-    wire.patience = STALL_TIMEOUT;
+    wire.timeout = STALL_TIMEOUT;
     let _ = wire.say(&Answer::Refused(error.to_string()));
 }
 
@@ -33,21 +33,19 @@ fn answer(wire: &mut Wire, node: &str, all: &AllVolumes) -> io::Result<Answer> {
     // Only the nodes that the managers name for a volume have any business with it.
     let find = |id: &str| {
         let volume = all.lock().get(id).cloned();
-        let is_member = |it: &Arc<Volume>| it.state.lock().record.sheet.ledger.has(node);
+        let is_member = |it: &Arc<Volume>| it.state.lock().record.assignment.replica_set.has(node);
         volume
             .filter(is_member)
             .ok_or_else(|| io::Error::other(NOT_HERE))
     };
     match wire.hear()? {
-        Call::Promise {
+        Call::Grant {
             volume,
-            number,
+            epoch,
             is_fresh,
         } => {
             let volume = find(&volume)?;
-            Ok(Answer::Promise(lease::promise(
-                &volume, node, number, is_fresh,
-            )))
+            Ok(Answer::Grant(lease::grant(&volume, node, epoch, is_fresh)))
         }
         Call::Round { volume } => {
             let volume = find(&volume)?;
@@ -59,7 +57,7 @@ fn answer(wire: &mut Wire, node: &str, all: &AllVolumes) -> io::Result<Answer> {
             }
             let received = round(&volume, wire);
             drop(files);
-            volume.bell.ring();
+            volume.notify.notify_all();
             Ok(Answer::Has(Some(received?)))
         }
         _ => Err(out_of_turn()),
@@ -69,58 +67,65 @@ fn answer(wire: &mut Wire, node: &str, all: &AllVolumes) -> io::Result<Answer> {
 /// Lets the holder begin a round, and ends one that it has given up.
 fn admit(volume: &Volume, node: &str) -> io::Result<CancellationToken> {
     let mut state = volume.state.lock();
-    let is_holder = state.part.terms().is_some_and(|terms| terms.holder == node);
-    let round = state.round.as_mut().filter(|_| is_holder);
+    let is_primary = state
+        .lease_state
+        .lease()
+        .is_some_and(|lease| lease.primary == node);
+    let round = state.round.as_mut().filter(|_| is_primary);
     let round = round.ok_or_else(|| io::Error::other(NOT_HERE))?;
     std::mem::replace(round, volume.stop.child_token()).cancel();
     Ok(round.clone())
 }
 
-fn round(volume: &Volume, wire: &mut Wire) -> io::Result<Moment> {
-    let copy = open(volume).map_err(|error| refuse(volume, error.to_string()))?;
-    wire.say(&Answer::Has(copy.moment()))?;
-    wire.patience = IMAGE_TIMEOUT;
+fn round(volume: &Volume, wire: &mut Wire) -> io::Result<Snapshot> {
+    let replica = open(volume).map_err(|error| refuse(volume, error.to_string()))?;
+    wire.say(&Answer::Has(replica.snapshot()))?;
+    wire.timeout = IMAGE_TIMEOUT;
     let mut own = None;
-    let moment = loop {
+    let snapshot = loop {
         match wire.hear()? {
-            Call::Compare => own = Some(hashes::of(&mut ImageReader::open(&copy.image())?)?),
+            Call::Compare => own = Some(hashes::of(&mut ImageReader::open(&replica.image())?)?),
             Call::Hashes => {
                 let own = own.take().ok_or_else(out_of_turn)?;
                 wire.say(&Answer::Hashes(own.len() as u64))?;
                 wire.write_all(&own)?;
                 wire.flush()?;
             }
-            Call::Unchanged(moment)
-                if copy.moment().is_some_and(|it| it.number <= moment.number) =>
+            Call::Unchanged(snapshot)
+                if replica
+                    .snapshot()
+                    .is_some_and(|it| it.epoch <= snapshot.epoch) =>
             {
-                let confirmed = copy.confirm(moment);
+                let confirmed = replica.confirm(snapshot);
                 confirmed.map_err(|error| refuse(volume, error.to_string()))?;
-                break moment;
+                break snapshot;
             }
-            Call::Parcel { parcel, bytes } => break receive(volume, &copy, wire, &parcel, bytes)?,
+            Call::Parcel { parcel, bytes } => {
+                break receive(volume, &replica, wire, &parcel, bytes)?;
+            }
             _ => return Err(out_of_turn()),
         }
     };
     let mut facts = volume.facts.lock();
-    (facts.moment, facts.refusal, facts.has_image) = (Some(moment.at), None, true);
-    Ok(moment)
+    (facts.snapshot_time, facts.refusal, facts.has_image) = (Some(snapshot.at), None, true);
+    Ok(snapshot)
 }
 
 /// The copy, with all that was received written into it. For who has the volume's files.
-pub(super) fn open(volume: &Volume) -> Result<ImageCopy, CopyError> {
-    let copy = ImageCopy::open(&volume.place.dir());
-    let moment = copy.as_ref().ok().and_then(ImageCopy::moment);
-    volume.facts.lock().moment = moment.map(|moment| moment.at);
-    copy
+pub(super) fn open(volume: &Volume) -> Result<ReplicaImage, ReplicaError> {
+    let replica = ReplicaImage::open(&volume.place.dir());
+    let snapshot = replica.as_ref().ok().and_then(ReplicaImage::snapshot);
+    volume.facts.lock().snapshot_time = snapshot.map(|snapshot| snapshot.at);
+    replica
 }
 
 fn receive(
     volume: &Volume,
-    copy: &ImageCopy,
+    replica: &ReplicaImage,
     wire: &mut Wire,
     parcel: &Parcel,
     bytes: u64,
-) -> io::Result<Moment> {
+) -> io::Result<Snapshot> {
     let is_whole = parcel.base == Base::Nothing;
     let needed = match (is_whole, volume.options.size) {
         (true, size) => size.unwrap_or(bytes),
@@ -128,15 +133,15 @@ fn receive(
         (false, Some(_)) => bytes,
         (false, None) => bytes.saturating_mul(2),
     };
-    if !volume.has_room(needed) {
+    if !volume.has_space(needed) {
         return Err(refuse(
             volume,
             "its disk has no room for the copy".to_owned(),
         ));
     }
     wire.say(&Answer::Ready)?;
-    let moment = copy.receive(parcel, wire).map_err(|error| match error {
-        CopyError::Receive(error) if error.kind() != ErrorKind::StorageFull => error,
+    let snapshot = replica.receive(parcel, wire).map_err(|error| match error {
+        ReplicaError::Receive(error) if error.kind() != ErrorKind::StorageFull => error,
         error => {
             // The image may be half written.
             let _ = open(volume);
@@ -146,7 +151,7 @@ fn receive(
     if is_whole && let Err(error) = volume.place.reserve(volume.options.size) {
         debug!(volume.name = %volume.name, %error, "room for the copy of a volume is not reserved");
     }
-    Ok(moment)
+    Ok(snapshot)
 }
 
 /// Notes a fault of this node, so that the managers look for another one.

@@ -3,27 +3,27 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use skep_blocks::ImageCopy;
+use skep_blocks::ReplicaImage;
 use skep_engine::volume::Gate;
-use skep_lease::messages::{Report, Reports, Sheet};
+use skep_lease::messages::{Report, Reports, VolumeAssignment};
 use skep_lease::replica_set::has_changes_of_its_own;
-use skep_lease::{Ledger, SILENCE, status};
+use skep_lease::{ReplicaSet, STANDBY_TIMEOUT, status};
 use skep_runtime::image_disk::watchdog;
 use tracing::{error, info, warn};
 
 use super::context::wall_clock;
-use super::primary::{self, Holding};
+use super::primary::{self, Primary};
 use super::receiver;
 use super::volume::{AllVolumes, Volume};
 
 /// Copies grow old without an event, and what has failed is tried again.
-const LOOK: Duration = Duration::from_secs(1);
+const RECONCILE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// What this node is to a volume.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Role {
-    Holder,
-    Copy,
+    Primary,
+    Replica,
     /// Its copy is not needed any more.
     Leaving,
     /// The volume is removed, with all that is in it.
@@ -32,9 +32,9 @@ enum Role {
     Stranger,
 }
 
-struct Keeper<'a> {
+struct Reconciler<'a> {
     volume: &'a Arc<Volume>,
-    holding: Option<Holding>,
+    primary: Option<Primary>,
     /// The role whose work is done, as long as nothing changes.
     settled: Option<Role>,
     /// Copies of which the log has said that they are behind.
@@ -43,36 +43,38 @@ struct Keeper<'a> {
 
 /// Runs until the volume is stopped, or is none of this node's any more.
 pub(super) fn run(volume: &Arc<Volume>, all: &AllVolumes) {
-    let mut keeper = Keeper {
+    let mut reconciler = Reconciler {
         volume,
-        holding: None,
+        primary: None,
         settled: None,
         behind: Vec::new(),
     };
     let (place, mut heard) = (&volume.place, 0);
     // Only who has written to an image has it without a moment, whatever became of the record.
-    if place.is_placed() && place.image().exists() && ImageCopy::at(&place.dir()).moment().is_none()
+    if place.is_placed()
+        && place.image().exists()
+        && ReplicaImage::at(&place.dir()).snapshot().is_none()
     {
         volume.state.lock().record.is_original = true;
     }
     while !volume.stop.is_cancelled() {
-        let (role, sheet) = keeper.role();
-        let outcome = keeper.step(role, &sheet);
+        let (role, assignment) = reconciler.role();
+        let outcome = reconciler.step(role, &assignment);
         let problem = outcome.as_ref().err().cloned();
         place.set_gate(
             outcome.unwrap_or_else(|why| Err(format!("this node cannot have it: {why}"))),
         );
-        keeper.report(&sheet, problem);
-        if volume.is_ending() && keeper.is_ready_to_end() {
+        reconciler.report(&assignment, problem);
+        if volume.is_ending() && reconciler.is_ready_to_end() {
             volume.ready_to_end.cancel();
         }
-        if keeper.settled == Some(Role::Stranger) && retire(volume, all) {
+        if reconciler.settled == Some(Role::Stranger) && retire(volume, all) {
             return;
         }
-        volume.bell.wait(&mut heard, LOOK);
+        volume.notify.wait(&mut heard, RECONCILE_INTERVAL);
     }
-    drop(keeper);
-    volume.state.lock().guard = None;
+    drop(reconciler);
+    volume.state.lock().watchdog = None;
     place.forget();
 }
 
@@ -89,45 +91,55 @@ fn retire(volume: &Volume, all: &AllVolumes) -> bool {
     volume.place.forget();
     all.lock().remove(&volume.id);
     volume.ready_to_end.cancel();
-    volume.bell.ring();
+    volume.notify.notify_all();
     true
 }
 
-impl Keeper<'_> {
-    fn role(&self) -> (Role, Sheet) {
+impl Reconciler<'_> {
+    fn role(&self) -> (Role, VolumeAssignment) {
         let state = self.volume.state.lock();
-        let sheet = state.record.sheet.clone();
+        let assignment = state.record.assignment.clone();
         let role = match () {
             () if !state.is_listed => Role::Stranger,
-            () if sheet.is_removed => Role::Removed,
-            () if state.part.is_holder() => Role::Holder,
-            () if sheet.ledger.has(&self.volume.context.node) => Role::Copy,
-            () if sheet.ledger.member(&self.volume.context.node).is_some() => Role::Leaving,
+            () if assignment.is_removed => Role::Removed,
+            () if state.lease_state.is_primary() => Role::Primary,
+            () if assignment.replica_set.has(&self.volume.context.node) => Role::Replica,
+            () if assignment
+                .replica_set
+                .member(&self.volume.context.node)
+                .is_some() =>
+            {
+                Role::Leaving
+            }
             () => Role::Stranger,
         };
-        (role, sheet)
+        (role, assignment)
     }
 
     /// An error says why this node cannot have the volume.
-    fn step(&mut self, role: Role, sheet: &Sheet) -> Result<Gate, String> {
+    fn step(&mut self, role: Role, assignment: &VolumeAssignment) -> Result<Gate, String> {
         let volume = self.volume;
         if self.settled != Some(role) {
             self.settled = None;
             let round = volume.state.lock().round.take();
             round.inspect(|round| round.cancel());
         }
-        if matches!(role, Role::Holder | Role::Copy) {
-            volume.place.place(sheet).map_err(|it| it.to_string())?;
+        if matches!(role, Role::Primary | Role::Replica) {
+            volume
+                .place
+                .place(assignment)
+                .map_err(|it| it.to_string())?;
         }
-        if role == Role::Holder {
-            return self.hold(sheet);
+        if role == Role::Primary {
+            return self.hold(assignment);
         }
         let facts = volume.facts.lock();
         let refusal = facts
             .refusal
             .as_ref()
             .map(|why| format!("; this node cannot take it in: {why}"));
-        let gate = Err(whereabouts(&sheet.ledger, facts.moment) + &refusal.unwrap_or_default());
+        let gate = Err(whereabouts(&assignment.replica_set, facts.snapshot_time)
+            + &refusal.unwrap_or_default());
         drop(facts);
         if self.settled.is_some() {
             return Ok(gate);
@@ -135,59 +147,59 @@ impl Keeper<'_> {
         volume.place.set_gate(gate.clone());
         if volume.place.is_placed() {
             // Nobody else writes, so its task may end in its own way.
-            if volume.state.lock().part.is_holder() && !volume.place.users().is_empty() {
+            if volume.state.lock().lease_state.is_primary() && !volume.place.users().is_empty() {
                 return Ok(gate);
             }
-            self.holding = None;
+            self.primary = None;
             primary::unmount(volume)?;
-            self.give_up(role, sheet)?;
+            self.give_up(role, assignment)?;
         }
-        if role == Role::Copy {
+        if role == Role::Replica {
             volume.state.lock().round = Some(volume.stop.child_token());
         }
         self.settled = Some(role);
         Ok(gate)
     }
 
-    fn hold(&mut self, sheet: &Sheet) -> Result<Gate, String> {
+    fn hold(&mut self, assignment: &VolumeAssignment) -> Result<Gate, String> {
         let volume = self.volume;
-        let mut holding = match self.holding.take() {
-            Some(holding) => holding,
+        let mut primary = match self.primary.take() {
+            Some(primary) => primary,
             None => {
                 // A round that was broken off has ended when the files are free.
                 drop(volume.files.lock());
                 if !volume.place.image().exists() {
                     volume.facts.lock().has_image = false;
-                    if sheet.ledger.is_made {
+                    if assignment.replica_set.is_made {
                         return Err("its image is missing".to_owned());
                     }
                     let made = volume.place.make_image(volume.options.size);
                     made.map_err(|error| error.to_string())?;
                 }
                 volume.facts.lock().has_image = true;
-                if !sheet.ledger.is_made {
+                if !assignment.replica_set.is_made {
                     return Ok(Err("it is being made".to_owned()));
                 }
-                Holding::begin(volume)?
+                Primary::begin(volume)?
             }
         };
-        let gate = holding.step(sheet).inspect_err(|_| {
+        let gate = primary.step(assignment).inspect_err(|_| {
             // Dropping the holding rings, and the next try would begin at once.
-            std::thread::sleep(LOOK);
+            std::thread::sleep(RECONCILE_INTERVAL);
         })?;
-        self.holding = Some(holding);
+        self.primary = Some(primary);
         Ok(gate)
     }
 
     /// Makes the image a copy, a volume of its own, or nothing. It is not mounted.
-    fn give_up(&self, role: Role, sheet: &Sheet) -> Result<(), String> {
+    fn give_up(&self, role: Role, assignment: &VolumeAssignment) -> Result<(), String> {
         let volume = self.volume;
         let _files = volume.files.lock();
-        let copy = ImageCopy::at(&volume.place.dir());
-        let member = sheet.ledger.member(&volume.context.node);
+        let replica = ReplicaImage::at(&volume.place.dir());
+        let member = assignment.replica_set.member(&volume.context.node);
         let taken_at = member.and_then(|member| member.taken_at);
         let is_original = volume.state.lock().record.is_original;
-        let own = copy.moment().map(|moment| moment.at);
+        let own = replica.snapshot().map(|snapshot| snapshot.at);
         let is_set_aside = match role {
             Role::Removed => false,
             Role::Stranger => {
@@ -196,67 +208,77 @@ impl Keeper<'_> {
             }
             _ => is_original && has_changes_of_its_own(own, taken_at),
         };
-        if is_set_aside && copy.image().exists() {
+        if is_set_aside && replica.image().exists() {
             let name = volume.place.set_aside(volume.options.size);
             let name = name.map_err(|error| error.to_string())?;
             warn!(volume.name = %name, "what this node had of a volume with copies is kept as a volume of its own, since it may have changes that no other node got");
         }
-        if is_set_aside || role != Role::Copy {
-            copy.delete().map_err(|error| error.to_string())?;
+        if is_set_aside || role != Role::Replica {
+            replica.delete().map_err(|error| error.to_string())?;
         }
         let mut state = volume.state.lock();
         state.record.is_original = false;
         // A full disk must not keep a copy from being deleted.
         volume.save(&mut state).or_else(|why| match role {
-            Role::Copy => Err(why),
+            Role::Replica => Err(why),
             _ => Ok(()),
         })?;
         drop(state);
         receiver::open(volume).map_err(|error| error.to_string())?;
         let mut facts = volume.facts.lock();
-        (facts.has_image, facts.refusal) = (copy.image().exists(), None);
+        (facts.has_image, facts.refusal) = (replica.image().exists(), None);
         Ok(())
     }
 
     fn is_ready_to_end(&self) -> bool {
-        if let Some(holding) = &self.holding {
-            return holding.is_ready_to_end();
+        if let Some(primary) = &self.primary {
+            return primary.is_ready_to_end();
         }
         let state = self.volume.state.lock();
-        let is_relied_on = state.heard.is_some_and(|at| watchdog::now() < at + SILENCE);
-        state.record.sheet.ledger.lender() != Some(&self.volume.context.node) || !is_relied_on
+        let is_relied_on = state
+            .heard
+            .is_some_and(|at| watchdog::now() < at + STANDBY_TIMEOUT);
+        state.record.assignment.replica_set.standby() != Some(&self.volume.context.node)
+            || !is_relied_on
     }
 
     /// Tells the managers, the log, and who inspects the volume on this node.
-    fn report(&mut self, sheet: &Sheet, problem: Option<String>) {
+    fn report(&mut self, assignment: &VolumeAssignment, problem: Option<String>) {
         let volume = self.volume;
-        let (copies, set_aside) = (volume.copies(), volume.place.all_set_aside());
-        let terms = volume.state.lock().part.terms().cloned();
-        let grows = self.holding.is_some() && volume.options.size.is_none();
-        let full = || (grows && !volume.has_room(0)).then(|| "its disk is full".to_owned());
+        let (replicas, set_aside) = (volume.replicas(), volume.place.all_set_aside());
+        let lease = volume.state.lock().lease_state.lease().cloned();
+        let grows = self.primary.is_some() && volume.options.size.is_none();
+        let full = || (grows && !volume.has_space(0)).then(|| "its disk is full".to_owned());
         let problem = problem.or_else(full);
         let facts = volume.facts.lock();
         let report = Report {
-            terms,
+            lease,
             has_image: facts.has_image,
-            moment: facts.moment,
+            snapshot_time: facts.snapshot_time,
             problem: problem.or_else(|| facts.refusal.clone()),
             is_gone: matches!(self.settled, Some(Role::Leaving | Role::Removed)),
             set_aside,
-            copies,
+            replicas,
         };
         drop(facts);
         let reports = Reports::from([(volume.context.node.clone(), report.clone())]);
-        let (ledger, name) = (&sheet.ledger, &volume.name);
-        let mut shown = status::of(ledger, volume.options.copies, &reports, wall_clock());
-        if let Some(shown) = shown.as_object_mut().filter(|_| self.holding.is_none()) {
+        let (replica_set, name) = (&assignment.replica_set, &volume.name);
+        let mut shown = status::of(replica_set, volume.options.copies, &reports, wall_clock());
+        if let Some(shown) = shown.as_object_mut().filter(|_| self.primary.is_none()) {
             // Only the holder and the managers know of all copies.
             shown.remove("Problem");
         }
         volume.place.set_status(shown);
-        for (node, copy) in report.copies.iter().filter(|(_, it)| it.moment.is_some()) {
-            let error = copy.failure.as_deref().unwrap_or("it takes too long");
-            match (copy.is_fresh, self.behind.iter().position(|it| it == node)) {
+        for (node, replica) in report
+            .replicas
+            .iter()
+            .filter(|(_, it)| it.snapshot_time.is_some())
+        {
+            let error = replica.failure.as_deref().unwrap_or("it takes too long");
+            match (
+                replica.is_fresh,
+                self.behind.iter().position(|it| it == node),
+            ) {
                 (false, None) => {
                     warn!(volume.name = %name, node.id = %node, %error, "copy of a volume is older than promised, and cannot take over");
                     self.behind.push(node.clone());
@@ -280,26 +302,34 @@ impl Keeper<'_> {
 }
 
 /// Why a task cannot have the volume on a node that does not hold it.
-fn whereabouts(ledger: &Ledger, moment: Option<u64>) -> String {
-    let holder = ledger.holder().and_then(|holder| ledger.member(holder));
-    let Some(holder) = holder.filter(|holder| !holder.is_leaving) else {
+fn whereabouts(replica_set: &ReplicaSet, snapshot_time: Option<u64>) -> String {
+    let primary = replica_set
+        .primary()
+        .and_then(|primary| replica_set.member(primary));
+    let Some(primary) = primary.filter(|primary| !primary.is_leaving) else {
         return "the node that had it has left the swarm, and no copy has taken its place"
             .to_owned();
     };
-    let host = &holder.host;
-    if !holder.is_down && ledger.wanted.as_ref().is_none_or(|it| *it == holder.node) {
+    let host = &primary.host;
+    if !primary.is_down
+        && replica_set
+            .wanted
+            .as_ref()
+            .is_none_or(|it| *it == primary.node)
+    {
         return format!("this is a copy, and {host} writes to it");
     }
-    if !holder.is_down {
+    if !primary.is_down {
         return format!("it is on its way from {host}");
     }
-    if let Some(lender) = ledger.lender() {
+    if let Some(standby) = replica_set.standby() {
         return format!(
             "{host} has it and is down; {} is to take over",
-            ledger.host(lender)
+            replica_set.host(standby)
         );
     }
-    let own = moment.map(|moment| format!(" (this one is of {})", status::time(moment)));
+    let own = snapshot_time
+        .map(|snapshot_time| format!(" (this one is of {})", status::time(snapshot_time)));
     format!(
         "{host} has it and is down, and no copy is known to be as young as promised{}. Bring {host} back, or go on with the newest copy: docker node rm {host}",
         own.unwrap_or_default()

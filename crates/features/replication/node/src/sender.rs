@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use skep_blocks::send::{Live as _, send};
-use skep_blocks::{BLOCK, Base, ImageReader, Moment, Parcel, Ranges, hashes};
+use skep_blocks::{BLOCK, Base, ImageReader, Parcel, Ranges, Snapshot, hashes};
 use skep_rpc::Backoff;
 use skep_runtime::image_disk::watchdog;
 use tokio_util::sync::CancellationToken;
@@ -67,7 +67,7 @@ impl Sender {
             let (now, resting) = (watchdog::now(), self.follower.original.resting());
             // The last changes go at once: a task waits for them.
             if now < due && (resting.is_none() || resting == tried) {
-                self.volume.bell.wait(&mut heard, due - now);
+                self.volume.notify.wait(&mut heard, due - now);
                 continue;
             }
             (tried, self.has_read) = (resting, false);
@@ -100,43 +100,43 @@ impl Sender {
         if self.stop.is_cancelled() {
             return;
         }
-        let (copy, whole) = facts.copies.entry(self.node.clone()).or_default();
+        let (replica, whole) = facts.replicas.entry(self.node.clone()).or_default();
         match outcome {
             Ok(confirmed) => {
                 *whole = Some(confirmed.whole);
-                (copy.moment, copy.failure) = (Some(confirmed.at), None);
-                copy.sent_bytes += confirmed.bytes;
-                copy.pause_millis = u64::try_from(confirmed.pause.as_millis()).unwrap_or(0);
+                (replica.snapshot_time, replica.failure) = (Some(confirmed.at), None);
+                replica.sent_bytes += confirmed.bytes;
+                replica.pause_millis = u64::try_from(confirmed.pause.as_millis()).unwrap_or(0);
             }
             Err(error) => {
                 debug!(volume.name = %self.volume.name, node.id = %self.node, %error, "copy of a volume is not brought up to date");
-                copy.failure = Some(error.to_string());
+                replica.failure = Some(error.to_string());
             }
         }
         drop(facts);
-        self.volume.bell.ring();
+        self.volume.notify.notify_all();
     }
 
     fn round(&mut self, wire: &mut Wire) -> io::Result<Confirmed> {
-        wire.patience = STALL_TIMEOUT;
+        wire.timeout = STALL_TIMEOUT;
         let volume = self.volume.id.clone();
         let Answer::Has(theirs) = wire.call(&Call::Round { volume })? else {
             return Err(out_of_turn());
         };
-        wire.patience = IMAGE_TIMEOUT;
+        wire.timeout = IMAGE_TIMEOUT;
         let state = self.volume.state.lock();
-        let number = state.part.terms().map_or(0, |terms| terms.number);
+        let epoch = state.lease_state.lease().map_or(0, |lease| lease.epoch);
         drop(state);
         let mut image = ImageReader::open(&self.follower.original.image)?;
         let base = self.base(wire, theirs, &mut image)?;
-        if matches!(base, Base::Moment(_))
-            && let Some(confirmed) = self.confirm_unchanged(wire, number)?
+        if matches!(base, Base::Snapshot(_))
+            && let Some(confirmed) = self.confirm_unchanged(wire, epoch)?
         {
             return Ok(confirmed);
         }
         let size = self.follower.original.size;
         let call = Call::Parcel {
-            parcel: Parcel { number, size, base },
+            parcel: Parcel { epoch, size, base },
             bytes: self.missing.bytes(),
         };
         if wire.call(&call)? != Answer::Ready {
@@ -144,10 +144,16 @@ impl Sender {
         }
         self.has_read = true;
         let round = self.follower.round();
-        let moment = || round.still.get().map_or(0, |(at, _)| at);
-        let sent = send(&round, &mut image, &mut self.missing, &mut *wire, moment)?;
+        let snapshot_time = || round.still.get().map_or(0, |(at, _)| at);
+        let sent = send(
+            &round,
+            &mut image,
+            &mut self.missing,
+            &mut *wire,
+            snapshot_time,
+        )?;
         let (at, whole) = round.still.get().unwrap_or_default();
-        if let Err(error) = self.await_moment(wire, at) {
+        if let Err(error) = self.await_snapshot(wire, at) {
             self.missing.add_all(&sent.ranges);
             return Err(error);
         }
@@ -163,22 +169,22 @@ impl Sender {
     fn base(
         &mut self,
         wire: &mut Wire,
-        theirs: Option<Moment>,
+        theirs: Option<Snapshot>,
         image: &mut ImageReader,
     ) -> io::Result<Base> {
-        if let Some(moment) = theirs
-            && self.known.contains(&moment.at)
+        if let Some(snapshot) = theirs
+            && self.known.contains(&snapshot.at)
             && !self.follower.has_lost_track()
         {
-            return Ok(Base::Moment(moment));
+            return Ok(Base::Snapshot(snapshot));
         }
         self.known.clear();
-        if let Some((copy, whole)) = self.volume.facts.lock().copies.get_mut(&self.node)
+        if let Some((replica, whole)) = self.volume.facts.lock().replicas.get_mut(&self.node)
             && theirs.is_none()
         {
-            (copy.moment, *whole) = (None, None);
+            (replica.snapshot_time, *whole) = (None, None);
         }
-        self.follower.begin_anew()?;
+        self.follower.reset()?;
         if theirs.is_none() {
             self.missing = image.content()?;
             return Ok(Base::Nothing);
@@ -199,7 +205,7 @@ impl Sender {
     }
 
     /// Ends the round without a standstill if nothing was written.
-    fn confirm_unchanged(&mut self, wire: &mut Wire, number: u64) -> io::Result<Option<Confirmed>> {
+    fn confirm_unchanged(&mut self, wire: &mut Wire, epoch: u64) -> io::Result<Option<Confirmed>> {
         let (whole, resting) = (watchdog::now(), self.follower.original.resting());
         let at = resting.unwrap_or_else(wall_clock);
         let round = self.follower.round();
@@ -215,8 +221,8 @@ impl Sender {
             return Ok(None);
         }
         drop(ranges);
-        wire.say(&Call::Unchanged(Moment { number, at }))?;
-        self.await_moment(wire, at)?;
+        wire.say(&Call::Unchanged(Snapshot { epoch, at }))?;
+        self.await_snapshot(wire, at)?;
         Ok(Some(Confirmed {
             at,
             whole,
@@ -226,13 +232,13 @@ impl Sender {
     }
 
     /// Waits until the other node says that its copy is of this moment. It may be so also if that is never heard.
-    fn await_moment(&mut self, wire: &mut Wire, at: u64) -> io::Result<()> {
+    fn await_snapshot(&mut self, wire: &mut Wire, at: u64) -> io::Result<()> {
         if self.known.len() >= MOST_KNOWN {
             self.known.remove(1);
         }
         self.known.push(at);
         match wire.answer()? {
-            Answer::Has(Some(moment)) if moment.at == at => self.known = vec![at],
+            Answer::Has(Some(snapshot)) if snapshot.at == at => self.known = vec![at],
             _ => return Err(out_of_turn()),
         }
         Ok(())

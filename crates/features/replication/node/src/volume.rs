@@ -8,16 +8,16 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
-use skep_engine::volume::CopiedVolume;
+use skep_engine::volume::ReplicatedVolume;
 use skep_files::Durability;
-use skep_lease::messages::{CopyReport, Report, Sheet, Word};
-use skep_lease::{Part, Request, Saved, VolumeOptions, Writing};
-use skep_runtime::image_disk::watchdog::{self, Guard};
+use skep_lease::messages::{NodeMessage, ReplicaReport, Report, VolumeAssignment};
+use skep_lease::{LeaseState, Request, Saved, VolumeOptions, Writing};
+use skep_runtime::image_disk::watchdog::{self, Watchdog};
 use tokio_util::sync::CancellationToken;
 use tracing::error;
 
 use super::context::Context;
-use super::notify::Bell;
+use super::notify::Notify;
 
 /// What a volume leaves of the host's disk for others.
 const SPARE_BYTES: u64 = 64 << 20;
@@ -29,8 +29,10 @@ pub(super) type AllVolumes = Arc<Mutex<BTreeMap<String, Arc<Volume>>>>;
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub(super) struct Record {
-    pub sheet: Sheet,
-    loan: Saved,
+    #[serde(rename = "sheet")]
+    pub assignment: VolumeAssignment,
+    #[serde(rename = "loan")]
+    lease: Saved,
     /// This node has written to the image, and has not made sure since that others have all of it.
     pub is_original: bool,
     /// The holder has said last that the copy here is older than promised.
@@ -42,7 +44,7 @@ pub(super) struct Volume {
     pub id: String,
     pub name: String,
     pub options: VolumeOptions,
-    pub place: CopiedVolume,
+    pub place: ReplicatedVolume,
     /// Never held for long: promises wait for it.
     pub state: Mutex<State>,
     pub facts: Mutex<Facts>,
@@ -50,7 +52,7 @@ pub(super) struct Volume {
     pub report: Mutex<Option<Report>>,
     /// Held by who changes the files of a copy.
     pub files: Mutex<()>,
-    pub bell: Bell,
+    pub notify: Notify,
     /// A container may have ended since the keeper last looked.
     pub has_user_left: AtomicBool,
     is_ending: AtomicBool,
@@ -61,10 +63,10 @@ pub(super) struct Volume {
 pub(super) struct State {
     pub record: Record,
     on_disk: Option<Record>,
-    pub part: Part,
+    pub lease_state: LeaseState,
     /// The managers name this node for the volume, or have not been heard yet.
     pub is_listed: bool,
-    pub guard: Option<Guard>,
+    pub watchdog: Option<Watchdog>,
     /// Set while the image is a copy that may be written over. Cancelling it ends the round that is being received.
     pub round: Option<CancellationToken>,
     /// When the holder last asked for a promise.
@@ -76,17 +78,17 @@ pub(super) struct State {
 pub(super) struct Facts {
     pub has_image: bool,
     /// That of the copy here, if it is whole.
-    pub moment: Option<u64>,
+    pub snapshot_time: Option<u64>,
     /// Why the last changes could not be taken in.
     pub refusal: Option<String>,
     /// The copies on other nodes, each with the time at which it had everything.
-    pub copies: BTreeMap<String, (CopyReport, Option<Duration>)>,
+    pub replicas: BTreeMap<String, (ReplicaReport, Option<Duration>)>,
 }
 
 impl Record {
-    pub fn new(sheet: Sheet) -> Self {
+    pub fn new(assignment: VolumeAssignment) -> Self {
         Self {
-            sheet,
+            assignment,
             ..Self::default()
         }
     }
@@ -107,35 +109,39 @@ impl Record {
 
 impl Volume {
     pub fn new(context: &Arc<Context>, record: Record) -> Result<Arc<Self>, String> {
-        let sheet = &record.sheet;
+        let assignment = &record.assignment;
         // It is a part of paths.
-        if sheet.id.len() < 12 || !sheet.id.bytes().all(|it| it.is_ascii_alphanumeric()) {
+        if assignment.id.len() < 12 || !assignment.id.bytes().all(|it| it.is_ascii_alphanumeric()) {
             return Err("its id is none".to_owned());
         }
-        let place = context.volumes.copied(&sheet.id, &sheet.name);
+        let place = context.volumes.replicated(&assignment.id, &assignment.name);
         let place = place.map_err(|error| error.to_string())?;
         place.set_gate(Err("this node has just started".to_owned()));
-        let mut part = Part::new(&context.node, record.loan.clone(), watchdog::now());
-        sheet.ledger.terms.iter().for_each(|it| part.learn(it));
+        let mut lease_state = LeaseState::new(&context.node, record.lease.clone(), watchdog::now());
+        assignment
+            .replica_set
+            .lease
+            .iter()
+            .for_each(|it| lease_state.learn(it));
         Ok(Arc::new(Self {
             context: Arc::clone(context),
-            id: sheet.id.clone(),
-            name: sheet.name.clone(),
-            options: VolumeOptions::parse(&sheet.options)?,
+            id: assignment.id.clone(),
+            name: assignment.name.clone(),
+            options: VolumeOptions::parse(&assignment.options)?,
             place,
             state: Mutex::new(State {
                 record,
                 on_disk: None,
-                part,
+                lease_state,
                 is_listed: true,
-                guard: None,
+                watchdog: None,
                 round: None,
                 heard: None,
             }),
             facts: Mutex::default(),
             report: Mutex::default(),
             files: Mutex::default(),
-            bell: Bell::default(),
+            notify: Notify::default(),
             has_user_left: AtomicBool::new(false),
             is_ending: AtomicBool::new(false),
             ready_to_end: CancellationToken::new(),
@@ -144,38 +150,44 @@ impl Volume {
     }
 
     /// Takes up what the managers say.
-    pub fn take(&self, sheet: Sheet) {
+    pub fn take(&self, assignment: VolumeAssignment) {
         let mut state = self.state.lock();
         state.is_listed = true;
-        let number = |sheet: &Sheet| sheet.ledger.terms.as_ref().map(|terms| terms.number);
+        let epoch = |assignment: &VolumeAssignment| {
+            assignment
+                .replica_set
+                .lease
+                .as_ref()
+                .map(|lease| lease.epoch)
+        };
         // Managers that were restored from a backup are behind, until they have had this node's report.
-        if number(&sheet) >= number(&state.record.sheet) {
-            sheet
-                .ledger
-                .terms
+        if epoch(&assignment) >= epoch(&state.record.assignment) {
+            assignment
+                .replica_set
+                .lease
                 .iter()
-                .for_each(|it| state.part.learn(it));
-            state.record.sheet = sheet;
+                .for_each(|it| state.lease_state.learn(it));
+            state.record.assignment = assignment;
         }
         // If it fails, the loan's thread tries again and says why.
         let _ = self.save(&mut state);
-        state.tell_guard();
+        state.update_watchdog();
         drop(state);
-        self.bell.ring();
+        self.notify.notify_all();
     }
 
     pub fn unlist(&self) {
         self.state.lock().is_listed = false;
-        self.bell.ring();
+        self.notify.notify_all();
     }
 
     pub fn note_user_left(&self) {
         self.has_user_left.store(true, Ordering::Relaxed);
-        self.bell.ring();
+        self.notify.notify_all();
     }
 
     /// Whether the host's disk takes so much more, and leaves some for others.
-    pub fn has_room(&self, bytes: u64) -> bool {
+    pub fn has_space(&self, bytes: u64) -> bool {
         let disk = rustix::fs::statvfs(self.place.dir());
         disk.is_ok_and(|it| {
             it.f_bavail.saturating_mul(it.f_frsize) >= bytes.saturating_add(SPARE_BYTES)
@@ -185,7 +197,7 @@ impl Volume {
     /// The agent is about to end.
     pub fn begin_end(&self) {
         self.is_ending.store(true, Ordering::Relaxed);
-        self.bell.ring();
+        self.notify.notify_all();
     }
 
     pub fn is_ending(&self) -> bool {
@@ -196,14 +208,14 @@ impl Volume {
         self.context.records.join(format!("{}.json", self.id))
     }
 
-    pub fn guard_socket(&self) -> PathBuf {
+    pub fn watchdog_socket(&self) -> PathBuf {
         // The path of a socket has room for some hundred letters.
         self.context.sockets.join(&self.id[..12])
     }
 
     /// Has the state go to the disk, if it has changed.
     pub fn save(&self, state: &mut State) -> Result<(), String> {
-        state.record.loan.clone_from(state.part.saved());
+        state.record.lease.clone_from(state.lease_state.saved());
         if state.on_disk.as_ref() == Some(&state.record) {
             return Ok(());
         }
@@ -223,45 +235,51 @@ impl Volume {
 
     /// Asks the managers for other terms.
     pub fn request(&self, request: Request) {
-        self.context.tell_soon(Word::Change {
+        self.context.tell_soon(NodeMessage::Change {
             volume: self.id.clone(),
             request,
-            moment: self.facts.lock().moment,
+            snapshot_time: self.facts.lock().snapshot_time,
         });
     }
 
     /// The copies on other nodes as they are now.
-    pub fn copies(&self) -> BTreeMap<String, CopyReport> {
+    pub fn replicas(&self) -> BTreeMap<String, ReplicaReport> {
         let (facts, now) = (self.facts.lock(), watchdog::now());
-        let copies = facts.copies.iter().map(|(node, (copy, whole))| {
+        let replicas = facts.replicas.iter().map(|(node, (replica, whole))| {
             let is_fresh = whole.is_some_and(|whole| now <= whole + self.options.every);
-            let copy = copy.clone();
-            (node.clone(), CopyReport { is_fresh, ..copy })
+            let replica = replica.clone();
+            (
+                node.clone(),
+                ReplicaReport {
+                    is_fresh,
+                    ..replica
+                },
+            )
         });
-        copies.collect()
+        replicas.collect()
     }
 }
 
 impl State {
     pub fn may_write(&self) -> bool {
-        self.part.writing(watchdog::now()) != Writing::Forbidden
+        self.lease_state.writing(watchdog::now()) != Writing::Forbidden
     }
 
     /// Tells the guard until when writing may go on. Without one nothing is mounted, or the keeper ends it.
-    pub fn tell_guard(&mut self) {
-        let Some(guard) = &mut self.guard else {
+    pub fn update_watchdog(&mut self) {
+        let Some(watchdog) = &mut self.watchdog else {
             return;
         };
-        let has_heard = match self.part.writing(watchdog::now()) {
-            Writing::Allowed => guard.limit(None),
-            Writing::Until(until) => guard.limit(Some(until)),
+        let has_heard = match self.lease_state.writing(watchdog::now()) {
+            Writing::Allowed => watchdog.limit(None),
+            Writing::Until(until) => watchdog.limit(Some(until)),
             // It ends at the time that was told before.
-            Writing::Forbidden if self.part.is_holder() => true,
-            Writing::Forbidden => guard.limit(Some(Duration::ZERO)),
+            Writing::Forbidden if self.lease_state.is_primary() => true,
+            Writing::Forbidden => watchdog.limit(Some(Duration::ZERO)),
         };
         // The daemon then fences the volume itself.
-        if !has_heard || guard.has_ended() || guard.is_overdue() {
-            self.guard = None;
+        if !has_heard || watchdog.has_ended() || watchdog.is_overdue() {
+            self.watchdog = None;
         }
     }
 }

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use skep_blocks::{Moment, Parcel};
+use skep_blocks::{Parcel, Snapshot};
 use skep_rpc::CopiesStream;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, BufStream};
 use tokio::runtime::Handle;
@@ -28,9 +28,11 @@ pub(super) const IMAGE_TIMEOUT: Duration = Duration::from_secs(6 * 3600);
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum Call {
-    Promise {
+    #[serde(rename = "Promise")]
+    Grant {
         volume: String,
-        number: u64,
+        #[serde(rename = "number")]
+        epoch: u64,
         /// Whether the copy is young enough for a takeover.
         is_fresh: bool,
     },
@@ -40,7 +42,7 @@ pub(super) enum Call {
     /// Read the image, as the caller does meanwhile. It has no answer.
     Compare,
     Hashes,
-    Unchanged(Moment),
+    Unchanged(Snapshot),
     Parcel {
         parcel: Parcel,
         /// About as much follows.
@@ -50,9 +52,10 @@ pub(super) enum Call {
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum Answer {
-    Promise(bool),
+    #[serde(rename = "Promise")]
+    Grant(bool),
     /// The moment of the copy.
-    Has(Option<Moment>),
+    Has(Option<Snapshot>),
     /// So many bytes follow.
     Hashes(u64),
     Ready,
@@ -66,7 +69,7 @@ pub(super) struct Wire {
     /// Ends each wait.
     pub stop: CancellationToken,
     /// How long one read or write may take.
-    pub patience: Duration,
+    pub timeout: Duration,
 }
 
 impl Wire {
@@ -77,7 +80,7 @@ impl Wire {
             stream: BufStream::with_capacity(BUFFER, BUFFER, stream),
             runtime: context.runtime.clone(),
             stop,
-            patience: STALL_TIMEOUT,
+            timeout: STALL_TIMEOUT,
         }
     }
 
@@ -86,8 +89,8 @@ impl Wire {
         let state = volume.state.lock();
         let addr = state
             .record
-            .sheet
-            .ledger
+            .assignment
+            .replica_set
             .member(node)
             .and_then(|it| it.addr);
         drop(state);
@@ -142,7 +145,7 @@ pub(super) fn out_of_turn() -> io::Error {
 fn wait<T>(
     runtime: &Handle,
     stop: &CancellationToken,
-    patience: Duration,
+    timeout: Duration,
     work: impl Future<Output = io::Result<T>>,
 ) -> io::Result<T> {
     runtime.block_on(async {
@@ -151,7 +154,7 @@ fn wait<T>(
             biased;
             () = stop.cancelled() => Err(io::Error::other("it was broken off")),
             done = work => done,
-            () = async { tokio::time::sleep(patience).await } => Err(io::ErrorKind::TimedOut.into()),
+            () = async { tokio::time::sleep(timeout).await } => Err(io::ErrorKind::TimedOut.into()),
         }
     })
 }
@@ -159,18 +162,18 @@ fn wait<T>(
 impl Read for Wire {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let read = self.stream.read(buffer);
-        wait(&self.runtime, &self.stop, self.patience, read)
+        wait(&self.runtime, &self.stop, self.timeout, read)
     }
 }
 
 impl Write for Wire {
     fn write(&mut self, data: &[u8]) -> io::Result<usize> {
         let written = self.stream.write(data);
-        wait(&self.runtime, &self.stop, self.patience, written)
+        wait(&self.runtime, &self.stop, self.timeout, written)
     }
 
     fn flush(&mut self) -> io::Result<()> {
         let flushed = self.stream.flush();
-        wait(&self.runtime, &self.stop, self.patience, flushed)
+        wait(&self.runtime, &self.stop, self.timeout, flushed)
     }
 }

@@ -6,7 +6,7 @@ use futures::{StreamExt as _, TryStreamExt as _};
 use http::{Request, StatusCode, header};
 use http_body_util::{BodyExt as _, Limited};
 use hyper_util::rt::TokioIo;
-use skep_lease::replica_set::{asks_for_copies, driver_of, has_copies, mounts};
+use skep_lease::replica_set::{asks_for_replication, driver_of, is_replicated, mounts};
 use skep_objects::ErrorKind;
 use skep_objects::swarmkit::{self as proto, node_status::State};
 use skep_rpc::Backoff;
@@ -30,7 +30,7 @@ fn name_of(volume: &proto::Volume) -> &str {
 /// Checks the replicated volumes that a service would create.
 pub(super) async fn check_service(call: &Call, spec: &proto::ServiceSpec) -> Result<()> {
     for mount in mounts(spec.task.as_deref()) {
-        if driver_of(mount).is_some_and(asks_for_copies) {
+        if driver_of(mount).is_some_and(asks_for_replication) {
             check(call, &mount.source).await?;
         }
     }
@@ -106,7 +106,10 @@ pub(super) async fn check(call: &Call, name: &str) -> Result<()> {
     }
     let manager = call.api.manager()?;
     let known = ask!(manager, list_volumes, proto::ListVolumesRequest::default())?.volumes;
-    if known.iter().any(|it| has_copies(it) && name_of(it) == name) {
+    if known
+        .iter()
+        .any(|it| is_replicated(it) && name_of(it) == name)
+    {
         return Ok(());
     }
     let mut nodes = ask!(manager, list_nodes, proto::ListNodesRequest::default())?.nodes;
@@ -189,7 +192,7 @@ pub fn refuse_ambiguous_removal(call: &Call, name: &str) -> Result<()> {
         return Ok(());
     };
     let mut volumes = view.volumes();
-    match volumes.find(|it| has_copies(it) && name_of(it) == name) {
+    match volumes.find(|it| is_replicated(it) && name_of(it) == name) {
         None => Ok(()),
         Some(replicated) => Err(ApiError::new(
             ErrorKind::Conflict,

@@ -5,7 +5,7 @@ use std::time::Duration;
 use http::StatusCode;
 use skep_engine::Filters;
 use skep_lease::VolumeRecord as _;
-use skep_lease::replica_set::{STATUS_NOTE, has_copies};
+use skep_lease::replica_set::{STATUS_NOTE, is_replicated};
 use skep_objects::api::cluster_volume::{ClusterVolumeSpec, VolumeUpdate};
 use skep_objects::api::volume::{Volume, VolumeCreate};
 use skep_objects::convert::volume;
@@ -26,13 +26,13 @@ const REMOVAL_LOOK: Duration = Duration::from_millis(50);
 
 /// Whether the client is to see a volume. All know those with copies, which are mounted as any other.
 fn is_known(call: &Call, volume: &proto::Volume) -> bool {
-    call.version >= SINCE || has_copies(volume)
+    call.version >= SINCE || is_replicated(volume)
 }
 
 /// A volume as the API shows it.
 fn view(stored: &proto::Volume) -> Volume {
     let mut shown = volume::from_volume(stored);
-    if has_copies(stored) {
+    if is_replicated(stored) {
         let status = notes::get(stored, STATUS_NOTE);
         shown.status = status.and_then(|status| serde_json::from_str(status).ok());
         shown.cluster_volume = None;
@@ -65,7 +65,7 @@ pub async fn list(call: &Call, filters: &Filters) -> Result<Vec<Volume>> {
     };
     known.retain(|volume| is_known(call, volume));
     // A volume with copies is never a leftover: who removes all that dangle must not get it.
-    let is_unused = |it: &proto::Volume| it.publish_status.is_empty() && !has_copies(it);
+    let is_unused = |it: &proto::Volume| it.publish_status.is_empty() && !is_replicated(it);
     let known = known
         .iter()
         .filter(|volume| dangling.is_none_or(|dangling| dangling == is_unused(volume)));
@@ -99,8 +99,8 @@ pub async fn create(
 }
 
 /// Whether a request is for a volume with copies, and this node is a manager.
-pub async fn asks_for_copies(call: &Call, request: &VolumeCreate) -> bool {
-    if !skep_lease::replica_set::asks_for_copies(&driver_of(request)) {
+pub async fn asks_for_replication(call: &Call, request: &VolumeCreate) -> bool {
+    if !skep_lease::replica_set::asks_for_replication(&driver_of(request)) {
         return false;
     }
     call.api.swarm.settled().await;
@@ -114,7 +114,7 @@ fn driver_of(request: &VolumeCreate) -> proto::Driver {
     }
 }
 
-pub async fn create_with_copies(call: &Call, request: VolumeCreate) -> Result<Volume> {
+pub async fn create_replicated(call: &Call, request: VolumeCreate) -> Result<Volume> {
     volume_names::check(call, &request.name).await?;
     let spec = proto::VolumeSpec {
         driver: Some(driver_of(&request)),
@@ -160,8 +160,8 @@ pub async fn remove(call: &Call, reference: &str, force: bool) -> Result<bool> {
     };
     ask!(call.api.manager()?, remove_volume, request)?;
     // Its name should be free when the command returns. Nodes that are down delete it when they are back.
-    let ledger = skep_lease::Ledger::of(&volume).ok().flatten();
-    if ledger.is_some_and(|it| force || it.members.iter().all(|member| !member.is_down)) {
+    let replica_set = skep_lease::ReplicaSet::of(&volume).ok().flatten();
+    if replica_set.is_some_and(|it| force || it.members.iter().all(|member| !member.is_down)) {
         let gone = async {
             while let Ok(Some(_)) = find(call, &volume.id).await {
                 tokio::time::sleep(REMOVAL_LOOK).await;

@@ -155,7 +155,7 @@ impl Executor for EngineExecutor {
     fn describe(&self) -> NodeDescription {
         let mut description = self.host.engine.describe();
         self.host.volumes.describe(&mut description);
-        let obstacle = self.host.engine.volumes().obstacle_to_copies();
+        let obstacle = self.host.engine.volumes().replication_blocker();
         if let (Some(engine), Some(obstacle)) = (&mut description.engine, obstacle) {
             let label = skep_lease::OBSTACLE_LABEL.to_owned();
             engine.labels.insert(label, obstacle);

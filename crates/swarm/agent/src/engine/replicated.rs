@@ -11,25 +11,25 @@ use super::Host;
 use crate::executor::TaskError;
 
 /// How long a task waits before it says why. It pauses after that, so a move should be over before.
-const PATIENCE: Duration = Duration::from_secs(2);
+const REPORT_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long it waits for the same reason before it begins again.
-const LONGEST: Duration = Duration::from_secs(60);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Whether a task's volume is one with copies, and no storage driver's.
-pub(super) fn has_copies(task: &Task, volume: &VolumeAttachment) -> bool {
+pub(super) fn is_replicated(task: &Task, volume: &VolumeAttachment) -> bool {
     let mut mounts = skep_lease::replica_set::mounts(task.spec.as_deref()).iter();
     mounts.any(|mount| mount.target == volume.target && mount.r#type() == Type::Volume)
 }
 
 impl Host {
     /// `told` is the reason that the task has given last. Only a task that `starts` needs the volumes for itself alone.
-    pub(super) async fn await_copies(
+    pub(super) async fn await_replicated(
         &self,
         task: &Task,
         starts: bool,
         told: &parking_lot::Mutex<String>,
     ) -> Result<(), TaskError> {
-        let wanted = task.volumes.iter().filter(|it| has_copies(task, it));
+        let wanted = task.volumes.iter().filter(|it| is_replicated(task, it));
         let wanted: Vec<&VolumeAttachment> = wanted.collect();
         let volumes = self.engine.volumes();
         let (mut gates, mut users) = (volumes.gates(), volumes.users_leaving());
@@ -37,20 +37,20 @@ impl Host {
         loop {
             let reason = wanted.iter().find_map(|volume| {
                 let gate = gates.borrow().get(&volume.id).cloned();
-                let why = self.obstacle(volume, gate, starts)?;
+                let why = self.blocker(volume, gate, starts)?;
                 Some(format!("waiting for volume {}: {why}", volume.source))
             });
             let Some(reason) = reason else {
                 return Ok(());
             };
-            let patience = match *told.lock() == reason {
-                true => LONGEST,
-                false => PATIENCE,
+            let timeout = match *told.lock() == reason {
+                true => WAIT_TIMEOUT,
+                false => REPORT_TIMEOUT,
             };
             tokio::select! {
                 Ok(()) = gates.changed() => {}
                 Ok(()) = users.changed() => {}
-                () = tokio::time::sleep_until(begun + patience) => {
+                () = tokio::time::sleep_until(begun + timeout) => {
                     told.lock().clone_from(&reason);
                     return Err(TaskError::Waiting(reason));
                 }
@@ -58,7 +58,7 @@ impl Host {
         }
     }
 
-    fn obstacle(
+    fn blocker(
         &self,
         volume: &VolumeAttachment,
         gate: Option<Gate>,

@@ -14,7 +14,7 @@ use skep_objects::swarmkit::mount::Type;
 use skep_objects::swarmkit::{ContainerSpec, Task};
 
 use super::Host;
-use super::replicated::has_copies;
+use super::replicated::is_replicated;
 use crate::executor::TaskError;
 
 /// The containers of tasks with cluster volumes.
@@ -72,7 +72,7 @@ impl Host {
         task: &Task,
     ) -> Result<BTreeMap<String, PathBuf>, TaskError> {
         let mut paths = BTreeMap::new();
-        for attachment in task.volumes.iter().filter(|it| !has_copies(task, it)) {
+        for attachment in task.volumes.iter().filter(|it| !is_replicated(task, it)) {
             let path = self.volumes.mounted(&attachment.id).await;
             let path = path.map_err(|why| {
                 TaskError::Waiting(format!("waiting for volume {}: {why}", attachment.source))

@@ -2,8 +2,8 @@
 //! two tasks with it is refused.
 
 use skep_lease::VolumeRecord as _;
-use skep_lease::replica_set::{self, asks_for_copies, driver_of, mounts};
-use skep_lease::{DRIVER, Ledger, VolumeOptions};
+use skep_lease::replica_set::{self, asks_for_replication, driver_of, mounts};
+use skep_lease::{DRIVER, ReplicaSet, VolumeOptions};
 use skep_objects::autoscale::Autoscale;
 use skep_objects::ids::new_id;
 use skep_objects::swarmkit::service_spec::Mode;
@@ -55,7 +55,7 @@ pub fn create(tx: &mut Tx, annotations: Annotations, driver: Driver) -> Answer<V
         spec: Some(spec),
         ..Volume::default()
     };
-    Ledger::default().write(&mut volume);
+    ReplicaSet::default().write(&mut volume);
     Ok(Volume::clone(&*tx.create_volume(volume)?))
 }
 
@@ -108,7 +108,7 @@ pub fn declare(tx: &mut Tx, spec: &ServiceSpec, id: &str) -> Answer<()> {
                 let own = driver.filter(|driver| driver.name == DRIVER);
                 let options = own.map(|driver| VolumeOptions::parse(&driver.options));
                 options.transpose().map_err(|why| invalid(name, why))?;
-                let Some(driver) = driver.filter(|driver| asks_for_copies(driver)) else {
+                let Some(driver) = driver.filter(|driver| asks_for_replication(driver)) else {
                     continue;
                 };
                 let annotations = Annotations {
@@ -153,8 +153,8 @@ fn second_writer(spec: &ServiceSpec) -> Option<&'static str> {
 }
 
 /// The replication state; an empty one for a volume that is not replicated.
-fn state_of(volume: &Volume) -> Answer<Ledger> {
-    match Ledger::of(volume) {
+fn state_of(volume: &Volume) -> Answer<ReplicaSet> {
+    match ReplicaSet::of(volume) {
         Ok(state) => Ok(state.unwrap_or_default()),
         Err(why) => Err(ControlError::Precondition(format!(
             "volume {}: {why}",
@@ -172,14 +172,16 @@ pub fn remove(tx: &mut Tx, volume: &Volume, force: bool) -> Answer<()> {
             service.name()
         )));
     }
-    let mut ledger = state_of(volume)?;
-    ledger.members.retain(|member| !(force && member.is_down));
-    if ledger.members.is_empty() {
+    let mut replica_set = state_of(volume)?;
+    replica_set
+        .members
+        .retain(|member| !(force && member.is_down));
+    if replica_set.members.is_empty() {
         return Ok(tx.remove_volume(&volume.id).map(drop)?);
     }
     tx.edit_volume(&volume.id, |volume| {
         volume.pending_delete = true;
-        ledger.write(volume);
+        replica_set.write(volume);
     })?;
     Ok(())
 }
@@ -188,14 +190,14 @@ pub fn remove(tx: &mut Tx, volume: &Volume, force: bool) -> Answer<()> {
 pub fn may_remove_node(view: &View, node: &Node, force: bool) -> Answer<()> {
     for volume in view.volumes().filter(|volume| !volume.pending_delete) {
         // Any node may be the primary of a volume whose state is unknown.
-        let ledger = match state_of(volume) {
+        let replica_set = match state_of(volume) {
             Err(_) if force && nodes::state(node) == State::Down => continue,
             state => state?,
         };
-        if !ledger.is_made || ledger.holder() != Some(&node.id) {
+        if !replica_set.is_made || replica_set.primary() != Some(&node.id) {
             continue;
         }
-        let mut others = ledger.members.iter().filter(|it| it.node != node.id);
+        let mut others = replica_set.members.iter().filter(|it| it.node != node.id);
         let has_task = view.tasks_by_node(&node.id).any(|task| {
             task.observed_state() == TaskState::Running
                 && task.volumes.iter().any(|it| it.id == volume.id)

@@ -5,7 +5,7 @@ use std::{
     sync::Arc,
 };
 
-use skep_lease::replica_set::{asks_for_copies, has_copies};
+use skep_lease::replica_set::{asks_for_replication, is_replicated};
 use skep_objects::{
     ids::new_id,
     swarmkit::{
@@ -39,7 +39,7 @@ pub fn create(tx: &mut Tx, request: CreateVolumeRequest) -> Answer<CreateVolumeR
         .clone()
         .filter(|it| it.name == skep_lease::DRIVER)
     {
-        if !asks_for_copies(&driver) || spec.access_mode.is_some() {
+        if !asks_for_replication(&driver) || spec.access_mode.is_some() {
             return refuse("the driver skep takes no options of cluster volumes, but copies=2");
         }
         let volume = replicated_volume::create(tx, spec.annotations.unwrap_or_default(), driver)?;
@@ -154,7 +154,7 @@ pub fn update(tx: &mut Tx, request: UpdateVolumeRequest) -> Answer<UpdateVolumeR
     };
     let stored = find(tx, &request.volume_id)?.clone();
     let was = stored.spec.clone().unwrap_or_default();
-    if has_copies(&stored) {
+    if is_replicated(&stored) {
         return refuse("a volume with copies cannot be changed");
     }
     let fixed = VolumeSpec {
@@ -198,7 +198,7 @@ pub fn update(tx: &mut Tx, request: UpdateVolumeRequest) -> Answer<UpdateVolumeR
 /// and leaves to the storage system what it has.
 pub fn remove(tx: &mut Tx, request: &RemoveVolumeRequest) -> Answer<RemoveVolumeResponse> {
     let volume = find(tx, &request.volume_id)?.clone();
-    if has_copies(&volume) {
+    if is_replicated(&volume) {
         return replicated_volume::remove(tx, &volume, request.force)
             .map(|()| RemoveVolumeResponse {});
     }

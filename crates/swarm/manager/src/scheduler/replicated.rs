@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use skep_lease::Ledger;
+use skep_lease::ReplicaSet;
 use skep_lease::VolumeRecord as _;
 use skep_lease::replica_set::options_of;
 use skep_objects::swarmkit::{Mount, Node, Volume, VolumeAttachment};
@@ -12,22 +12,22 @@ use crate::volumes::replicated as nodes;
 
 /// A mount of such a volume.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct CopiedChoice {
+pub struct ReplicatedChoice {
     pub attachment: VolumeAttachment,
-    ledger: Ledger,
+    replica_set: ReplicaSet,
     architectures: Vec<String>,
 }
 
-impl CopiedChoice {
+impl ReplicatedChoice {
     /// An error says why no task can have the volume.
     pub fn of(view: &View, volume: &Volume, mount: &Mount) -> Result<Self, String> {
         let name = volume.name();
-        let ledger = Ledger::of(volume).map_err(|why| format!("volume {name}: {why}"))?;
-        let (Some(ledger), Some(options)) = (ledger, options_of(volume)) else {
+        let replica_set = ReplicaSet::of(volume).map_err(|why| format!("volume {name}: {why}"))?;
+        let (Some(replica_set), Some(options)) = (replica_set, options_of(volume)) else {
             return Err(format!("volume {name} cannot be read"));
         };
-        let architectures = match ledger.is_made {
-            true => Ok(vec![ledger.architecture.clone()]),
+        let architectures = match replica_set.is_made {
+            true => Ok(vec![replica_set.architecture.clone()]),
             false => nodes::architectures_for(view, options.copies),
         };
         Ok(Self {
@@ -37,7 +37,7 @@ impl CopiedChoice {
                 target: mount.target.clone(),
             },
             architectures: architectures.map_err(|why| format!("volume {name}: {why}"))?,
-            ledger,
+            replica_set,
         })
     }
 
@@ -48,16 +48,21 @@ impl CopiedChoice {
 }
 
 /// The nodes to try first, the best set first: those that write, those that can take over, those with a copy.
-pub fn preferred(choices: &[CopiedChoice]) -> Vec<BTreeSet<String>> {
-    let made = || choices.iter().map(|it| &it.ledger).filter(|it| it.is_made);
-    let holders = made().filter_map(Ledger::holder);
-    let lenders = made().filter_map(Ledger::lender);
+pub fn preferred(choices: &[ReplicatedChoice]) -> Vec<BTreeSet<String>> {
+    let made = || {
+        choices
+            .iter()
+            .map(|it| &it.replica_set)
+            .filter(|it| it.is_made)
+    };
+    let primaries = made().filter_map(ReplicaSet::primary);
+    let standbys = made().filter_map(ReplicaSet::standby);
     let members = made()
         .flat_map(|it| &it.members)
         .filter(|it| !it.is_leaving);
     let sets: [BTreeSet<String>; 3] = [
-        holders.map(str::to_owned).collect(),
-        lenders.map(str::to_owned).collect(),
+        primaries.map(str::to_owned).collect(),
+        standbys.map(str::to_owned).collect(),
         members.map(|member| member.node.clone()).collect(),
     ];
     sets.into_iter().filter(|set| !set.is_empty()).collect()

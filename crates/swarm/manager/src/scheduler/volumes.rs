@@ -12,7 +12,7 @@ use skep_objects::swarmkit::{
 use skep_objects::volume_notes::{self, Note};
 use skep_store::{StoreObject, View};
 
-use super::replicated::{self, CopiedChoice};
+use super::replicated::{self, ReplicatedChoice};
 use crate::volumes::publishing::is_detached;
 use crate::volumes::replicated::named;
 use crate::volumes::{VolumeUse, VolumeUsers};
@@ -28,7 +28,7 @@ pub struct VolumeChoices {
     problem: Option<String>,
     attached: Attached,
     /// The mounts of volumes with copies.
-    copied: Vec<CopiedChoice>,
+    replicated: Vec<ReplicatedChoice>,
     /// The nodes that come into question; none for all.
     only: Option<BTreeSet<String>>,
 }
@@ -68,12 +68,12 @@ pub fn cluster_mounts(task: &Task, view: &View) -> Vec<Mount> {
     };
     let mounts = container.mounts.iter();
     let cluster = mounts.filter(|mount| {
-        mount.r#type() == mount::Type::Cluster || copied_volume(view, mount).is_some()
+        mount.r#type() == mount::Type::Cluster || replicated_volume(view, mount).is_some()
     });
     cluster.cloned().collect()
 }
 
-fn copied_volume<'a>(view: &'a View, mount: &Mount) -> Option<&'a Volume> {
+fn replicated_volume<'a>(view: &'a View, mount: &Mount) -> Option<&'a Volume> {
     let is_volume = mount.r#type() == mount::Type::Volume;
     let found = is_volume.then(|| named(view, &mount.source))?;
     found.map(|volume| &**volume)
@@ -87,9 +87,9 @@ impl VolumeChoices {
             ..Self::default()
         };
         for mount in mounts {
-            if let Some(volume) = copied_volume(view, mount) {
-                match CopiedChoice::of(view, volume, mount) {
-                    Ok(choice) => choices.copied.push(choice),
+            if let Some(volume) = replicated_volume(view, mount) {
+                match ReplicatedChoice::of(view, volume, mount) {
+                    Ok(choice) => choices.replicated.push(choice),
                     Err(why) => choices.problem = Some(why),
                 }
                 continue;
@@ -125,7 +125,7 @@ impl VolumeChoices {
 
     /// The same for the nodes that are to be tried before all others, the best first.
     pub fn preferred(&self) -> impl Iterator<Item = Self> {
-        let sets = replicated::preferred(&self.copied).into_iter();
+        let sets = replicated::preferred(&self.replicated).into_iter();
         sets.map(|only| Self {
             only: Some(only),
             ..self.clone()
@@ -135,7 +135,8 @@ impl VolumeChoices {
     /// A volume for each mount on this node. None if a mount gets none there.
     pub fn on(&self, node: &Node) -> Option<Vec<VolumeAttachment>> {
         let is_left_out = self.only.as_ref().is_some_and(|it| !it.contains(&node.id));
-        if self.problem.is_some() || is_left_out || !self.copied.iter().all(|it| it.fits(node)) {
+        if self.problem.is_some() || is_left_out || !self.replicated.iter().all(|it| it.fits(node))
+        {
             return None;
         }
         let mut taken = BTreeSet::new();
@@ -154,8 +155,8 @@ impl VolumeChoices {
                 target: mount.target.clone(),
             })
         });
-        let copied = self.copied.iter().map(|it| Some(it.attachment.clone()));
-        chosen.chain(copied).collect()
+        let replicated = self.replicated.iter().map(|it| Some(it.attachment.clone()));
+        chosen.chain(replicated).collect()
     }
 }
 

@@ -53,7 +53,7 @@ pub enum Answer {
 
 /// The calls that are due, the most urgent first. A driver gets only one at a time for a volume.
 pub fn due(volume: &Volume) -> Vec<VolumeCall> {
-    if skep_lease::replica_set::has_copies(volume) {
+    if skep_lease::replica_set::is_replicated(volume) {
         return Vec::new();
     }
     // A volume that is to be deleted is created again if it may exist: only so its id becomes known.

@@ -10,11 +10,11 @@ use skep_store::{StoreObject as _, View};
 /// The volume with copies that has this name.
 pub fn named<'a>(view: &'a View, name: &str) -> Option<&'a Arc<Volume>> {
     let mut found = view.by_name::<Volume>(name);
-    found.find(|volume| volume.name() == name && replica_set::has_copies(volume))
+    found.find(|volume| volume.name() == name && replica_set::is_replicated(volume))
 }
 
 /// Why a node can have none, if so.
-pub fn obstacle(node: &Node) -> Option<&str> {
+pub fn blocker(node: &Node) -> Option<&str> {
     let description = node.description.as_ref();
     let Some(engine) = description.and_then(|it| it.engine.as_ref()) else {
         return Some("it has not described itself yet");
@@ -47,14 +47,14 @@ pub fn state(node: &Node) -> node_status::State {
 
 /// Whether a node can have a volume that is for this architecture, or for none yet.
 pub fn can_have(node: &Node, wanted: &str) -> bool {
-    obstacle(node).is_none() && (wanted.is_empty() || architecture(node) == wanted)
+    blocker(node).is_none() && (wanted.is_empty() || architecture(node) == wanted)
 }
 
 /// The architectures with enough nodes for so many copies, or why there is none.
 pub fn architectures_for(view: &View, copies: u8) -> Result<Vec<String>, String> {
     let (mut able, mut reasons) = (BTreeMap::<&str, usize>::new(), Vec::new());
     for node in view.nodes() {
-        match obstacle(node) {
+        match blocker(node) {
             None => *able.entry(architecture(node)).or_default() += 1,
             Some(why) if reasons.len() < 3 => reasons.push(format!("; {}: {why}", host(node))),
             Some(_) => {}

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use rand::rngs::StdRng;
 use rand::{Rng as _, SeedableRng as _};
-use skep_lease::{Message, Part, Request, Saved, Terms};
+use skep_lease::{Lease, LeaseState, Message, Request, Saved};
 
 use crate::node::{Limit, Node};
 
@@ -24,13 +24,13 @@ pub enum Event {
     Ask {
         from: usize,
         to: usize,
-        number: u64,
+        epoch: u64,
         asked: Duration,
     },
     Answer {
         from: usize,
         to: usize,
-        number: u64,
+        epoch: u64,
         asked: Duration,
     },
     /// A request arrives at the managers, by its place in a list.
@@ -39,9 +39,9 @@ pub enum Event {
         request: usize,
     },
     /// Terms arrive at a node, by their number.
-    Terms {
+    Lease {
         to: usize,
-        number: u64,
+        epoch: u64,
     },
     /// The managers tell everybody.
     Tell,
@@ -64,19 +64,19 @@ pub struct Day {
     pub queue: BinaryHeap<Reverse<(u64, u64, Event)>>,
     count: u64,
     pub nodes: Vec<Node>,
-    terms: BTreeMap<u64, Terms>,
+    leases: BTreeMap<u64, Lease>,
     requests: Vec<Request>,
     pub managers_away: u64,
     /// Links that are cut, by the lower and the higher node, and until when. The managers are the node after the last.
     pub cut: BTreeMap<(usize, usize), u64>,
-    pub holders: Vec<String>,
+    pub primaries: Vec<String>,
 }
 
 impl Day {
     pub fn new(seed: u64, plan: Plan) -> Self {
         let mut rng = StdRng::seed_from_u64(seed);
         let node = |name: &&str| Node {
-            part: Part::new(name, Saved::default(), Duration::ZERO),
+            lease_state: LeaseState::new(name, Saved::default(), Duration::ZERO),
             disk: Saved::default(),
             // Apart by a tenth at most.
             speed: rng.random_range(955..=1045),
@@ -92,11 +92,11 @@ impl Day {
             queue: BinaryHeap::new(),
             count: 0,
             nodes,
-            terms: BTreeMap::from([(1, Terms::first(NODES[0]))]),
+            leases: BTreeMap::from([(1, Lease::first(NODES[0]))]),
             requests: Vec::new(),
             managers_away: 0,
             cut: BTreeMap::new(),
-            holders: vec![NODES[0].to_owned()],
+            primaries: vec![NODES[0].to_owned()],
         };
         for node in 0..NODES.len() {
             day.at(node as u64 * 7, Event::Tick(node));
@@ -137,8 +137,8 @@ impl Day {
         }
     }
 
-    pub fn current(&self) -> &Terms {
-        self.terms.values().next_back().unwrap()
+    pub fn current(&self) -> &Lease {
+        self.leases.values().next_back().unwrap()
     }
 
     pub fn run(&mut self, until: u64) {
@@ -178,18 +178,18 @@ impl Day {
             Event::Ask {
                 from,
                 to,
-                number,
+                epoch,
                 asked,
             } => {
                 let clock = self.clock(to);
                 if self.is_here(to, &event)
-                    && self.nodes[to].part.promise(NODES[from], number, clock)
+                    && self.nodes[to].lease_state.grant(NODES[from], epoch, clock)
                 {
                     self.save(to);
                     let answer = Event::Answer {
                         from: to,
                         to: from,
-                        number,
+                        epoch,
                         asked,
                     };
                     self.send(to, from, &answer);
@@ -198,19 +198,21 @@ impl Day {
             Event::Answer {
                 from,
                 to,
-                number,
+                epoch,
                 asked,
             } => {
                 if self.is_here(to, &event) {
-                    self.nodes[to].part.promised(NODES[from], number, asked);
+                    self.nodes[to]
+                        .lease_state
+                        .granted(NODES[from], epoch, asked);
                     self.write(to);
                 }
             }
             Event::Change { from, request } => self.change(from, request, event),
-            Event::Terms { to, number } => {
+            Event::Lease { to, epoch } => {
                 if self.is_here(to, &event) {
-                    let terms = self.terms[&number].clone();
-                    self.nodes[to].part.learn(&terms);
+                    let lease = self.leases[&epoch].clone();
+                    self.nodes[to].lease_state.learn(&lease);
                     self.save(to);
                     self.write(to);
                 }
@@ -221,7 +223,7 @@ impl Day {
             }
             Event::Return(node) => {
                 let (clock, saved) = (self.clock(node), self.nodes[node].disk.clone());
-                self.nodes[node].part = Part::new(NODES[node], saved, clock);
+                self.nodes[node].lease_state = LeaseState::new(NODES[node], saved, clock);
                 self.nodes[node].is_off = false;
             }
             Event::Fault => self.fault(),
@@ -236,11 +238,11 @@ impl Day {
             }
             return;
         }
-        if let Some(terms) = self.current().after(NODES[from], &self.requests[request]) {
-            if terms.holder != self.current().holder {
-                self.holders.push(terms.holder.clone());
+        if let Some(lease) = self.current().after(NODES[from], &self.requests[request]) {
+            if lease.primary != self.current().primary {
+                self.primaries.push(lease.primary.clone());
             }
-            self.terms.insert(terms.number, terms);
+            self.leases.insert(lease.epoch, lease);
             self.tell();
         }
     }
@@ -249,32 +251,36 @@ impl Day {
         if self.now < self.managers_away {
             return;
         }
-        let number = self.current().number;
+        let epoch = self.current().epoch;
         for to in 0..NODES.len() {
-            self.send(NODES.len(), to, &Event::Terms { to, number });
+            self.send(NODES.len(), to, &Event::Lease { to, epoch });
         }
     }
 
     fn tick(&mut self, node: usize) {
         let clock = self.clock(node);
         // A copy is there whenever another node is. The one that is the lender is preferred.
-        let lender = self.nodes[node]
-            .part
-            .terms()
-            .and_then(|terms| terms.lender.clone());
+        let standby = self.nodes[node]
+            .lease_state
+            .lease()
+            .and_then(|lease| lease.standby.clone());
         let others = (0..NODES.len()).filter(|it| *it != node && !self.nodes[*it].is_off);
         let others: Vec<&str> = others.map(|it| NODES[it]).collect();
-        let copy = lender.as_deref().filter(|lender| others.contains(lender));
-        let copy = copy.or_else(|| others.first().copied()).map(str::to_owned);
-        let part = &mut self.nodes[node].part;
-        let mut messages = part.tick(copy.as_deref(), true, clock);
-        if self.plan.faults && part.is_holder() && self.rng.random_bool(0.003) {
+        let replica = standby
+            .as_deref()
+            .filter(|standby| others.contains(standby));
+        let replica = replica
+            .or_else(|| others.first().copied())
+            .map(str::to_owned);
+        let lease_state = &mut self.nodes[node].lease_state;
+        let mut messages = lease_state.tick(replica.as_deref(), true, clock);
+        if self.plan.faults && lease_state.is_primary() && self.rng.random_bool(0.003) {
             // It is moved: its writing ends before.
             self.nodes[node].writes = Limit::Over;
             let to = NODES[(node + 1) % NODES.len()];
-            messages.extend(self.nodes[node].part.pass_on(to));
+            messages.extend(self.nodes[node].lease_state.hand_over(to));
         } else if self.plan.faults && self.rng.random_bool(0.003) {
-            messages.push(self.nodes[node].part.take_back());
+            messages.push(self.nodes[node].lease_state.take_back());
         }
         self.save(node);
         // The daemon may be killed between any two of its steps. Writing goes on.
@@ -287,12 +293,12 @@ impl Day {
         }
         for message in messages {
             match message {
-                Message::Ask { to, number } => {
+                Message::Ask { to, epoch } => {
                     let to = NODES.iter().position(|it| *it == to).unwrap();
                     let ask = Event::Ask {
                         from: node,
                         to,
-                        number,
+                        epoch,
                         asked: clock,
                     };
                     self.send(node, to, &ask);
@@ -317,14 +323,14 @@ impl Day {
         let is_killed = self.plan.faults && self.rng.random_bool(0.001);
         if is_killed {
             let (clock, saved) = (self.clock(node), self.nodes[node].disk.clone());
-            self.nodes[node].part = Part::new(NODES[node], saved, clock);
+            self.nodes[node].lease_state = LeaseState::new(NODES[node], saved, clock);
         }
         is_killed
     }
 
     fn save(&mut self, node: usize) {
         let node = &mut self.nodes[node];
-        node.disk = node.part.saved().clone();
+        node.disk = node.lease_state.saved().clone();
     }
 
     fn write(&mut self, node: usize) {

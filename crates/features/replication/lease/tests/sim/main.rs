@@ -42,7 +42,7 @@ fn one_node_writes_at_a_time_whatever_happens() {
         let mut day = Day::new(seed, plan);
         let run = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| {
             day.run(300_000);
-            changes += day.holders.len() - 1;
+            changes += day.primaries.len() - 1;
             // Calm: somebody writes again, and goes on.
             day.plan = Plan {
                 loss: 0.0,
@@ -78,7 +78,7 @@ fn managers_that_are_away_stop_no_writer() {
     for seed in 0..200 {
         let mut day = Day::new(seed, CALM);
         day.run(10_000);
-        assert!(day.current().lender.is_some(), "{:?}", day.current());
+        assert!(day.current().standby.is_some(), "{:?}", day.current());
         day.managers_away = 130_000;
         for _ in 0..1200 {
             day.run(day.now + 100);
@@ -88,24 +88,24 @@ fn managers_that_are_away_stop_no_writer() {
 }
 
 #[test]
-fn a_lender_that_ends_stops_no_writer() {
+fn a_standby_that_ends_stops_no_writer() {
     for seed in 0..200 {
         let mut day = Day::new(seed, CALM);
         day.run(10_000);
-        let lender = day.current().lender.clone().unwrap();
-        let lender = NODES.iter().position(|it| *it == lender).unwrap();
-        day.nodes[lender].away = u64::MAX / 2;
-        day.nodes[lender].is_off = true;
+        let standby = day.current().standby.clone().unwrap();
+        let standby = NODES.iter().position(|it| *it == standby).unwrap();
+        day.nodes[standby].away = u64::MAX / 2;
+        day.nodes[standby].is_off = true;
         for _ in 0..300 {
             day.run(day.now + 100);
             assert_eq!(day.writers(), [NODES[0]], "at {}", day.now);
         }
-        assert_ne!(day.current().lender.as_deref(), Some(NODES[lender]));
+        assert_ne!(day.current().standby.as_deref(), Some(NODES[standby]));
     }
 }
 
 #[test]
-fn a_dead_holder_is_replaced_within_eight_seconds() {
+fn a_dead_primary_is_replaced_within_eight_seconds() {
     for seed in 0..200 {
         let mut day = Day::new(seed, CALM);
         day.run(10_000 + seed * 13);

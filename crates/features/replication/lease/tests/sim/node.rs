@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
-use skep_lease::{Part, Saved, Writing};
+use skep_lease::{LeaseState, Saved, Writing};
 
 /// How long the end of all writing may take after its time.
 const END: u64 = 60;
 
 pub struct Node {
-    pub part: Part,
+    pub lease_state: LeaseState,
     pub disk: Saved,
     /// Thousandths of real time.
     pub speed: u64,
@@ -30,7 +30,7 @@ pub enum Limit {
 impl Node {
     /// Tells the second process until when writing may go on. It begins where it may.
     pub fn write(&mut self, clock: Duration, now: u64) {
-        match self.part.writing(clock) {
+        match self.lease_state.writing(clock) {
             Writing::Allowed => self.writes = Limit::None,
             Writing::Until(until) => {
                 let left = (until - clock).as_millis();
@@ -40,7 +40,7 @@ impl Node {
             // It ends at the time that was told before.
             Writing::Forbidden => {}
         }
-        if !self.part.is_holder() {
+        if !self.lease_state.is_primary() {
             self.writes = Limit::Over;
         }
     }

@@ -99,7 +99,9 @@ impl EngineController {
         };
         let node = self.host.engine.describe_host();
         let files = files(task, spec, &node, &self.dependencies)?;
-        self.host.await_copies(task, false, &self.waits_for).await?;
+        self.host
+            .await_replicated(task, false, &self.waits_for)
+            .await?;
         let (spec, devices) = self.host.with_volumes(task, spec).await?;
         let mut request = container(task, &spec, &node, files, &self.host.extras)?;
         if !devices.is_empty() {
@@ -205,7 +207,9 @@ impl Controller for EngineController {
             // After a boot the container is there, and its volumes are not yet.
             let task = self.task();
             self.host.mounted_volumes(&task).await?;
-            self.host.await_copies(&task, true, &self.waits_for).await?;
+            self.host
+                .await_replicated(&task, true, &self.waits_for)
+                .await?;
             let engine = self.host.engine.clone();
             let name = self.name.clone();
             let started = run_to_end(async move { engine.start(&name).await });
