@@ -117,7 +117,7 @@ fn an_old_replica_goes_on_only_when_the_primary_is_removed_and_gets_a_new_one() 
     };
     await_file(&cluster.hosts[primary]);
     let mut moments = std::collections::BTreeSet::new();
-    eventually("a copy was begun after that", || {
+    eventually("a replica was begun after that", || {
         let (_, copy) = copy_in(
             &cluster,
             &status(&cluster.hosts[0], "notes"),
@@ -133,7 +133,7 @@ fn an_old_replica_goes_on_only_when_the_primary_is_removed_and_gets_a_new_one() 
     cluster.hosts[primary].lose_power();
     cluster.hosts[other].start().unwrap();
     let manager = &cluster.hosts[0];
-    let advice = format!("go on with the newest copy: docker node rm {name}");
+    let advice = format!("continue with the newest replica: docker node rm {name}");
     await_text(manager, "service ps --no-trunc one", &advice);
     assert_eq!(read(&cluster.hosts[other]), "");
     docker(manager, &format!("node rm {name}")).ok();
@@ -141,7 +141,7 @@ fn an_old_replica_goes_on_only_when_the_primary_is_removed_and_gets_a_new_one() 
     await_text(
         manager,
         "service ps --no-trunc one",
-        "a copy is missing: no other node can have one",
+        "a replica is missing: no other node can store one",
     );
     docker(manager, "node update --availability active host1").ok();
     assert_eq!(await_replica(&cluster, "can take over"), 0);

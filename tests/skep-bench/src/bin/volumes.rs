@@ -254,7 +254,7 @@ fn kills(cluster: &mut Cluster, writers: &Writers, count: usize) -> Result<()> {
     }
     ensure!(
         ages.iter().all(|age| *age <= PROMISED),
-        "a copy was older than promised"
+        "a replica exceeded the maximum lag"
     );
     Ok(())
 }

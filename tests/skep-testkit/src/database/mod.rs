@@ -167,7 +167,7 @@ pub fn row_after(writers: &Writers, time: SystemTime, but: Option<usize>) -> Row
 pub fn await_standby(cluster: &Cluster, writers: &Writers) -> usize {
     row_after(writers, SystemTime::now(), None);
     let mut first = None;
-    eventually("a copy can take over", || {
+    eventually("there is a standby", || {
         let status = status(&cluster.hosts[0], VOLUME);
         let (_, copy) = copy_in(cluster, &status, "can take over")?;
         let is_new = *first.get_or_insert_with(|| copy["Moment"].clone()) != copy["Moment"];
@@ -201,7 +201,7 @@ pub fn await_failover(
     let host = &cluster.hosts[first.host];
     let failover = status(&cluster.hosts[0], VOLUME)["Takeover"].clone();
     let Some(moment) = failover["Moment"].as_str() else {
-        bail!("the volume does not tell of a takeover");
+        bail!("the volume reports no failover");
     };
     ensure!(
         failover["From"] == *cluster.hosts[failed].name,

@@ -20,7 +20,7 @@ use crate::error::{EngineError, Result};
 
 /// The image has this name until its volume has a record.
 const MADE: &str = "image.made";
-const ALONE: &str = "a volume with copies is for a service of a swarm: make it on a manager, or name it in a service";
+const ALONE: &str = "a replicated volume is for a service of a swarm: make it on a manager, or name it in a service";
 
 impl VolumeRecord {
     /// Whether the volume is a file system in an image.
@@ -103,7 +103,7 @@ impl Volumes {
         };
         if !record.copied.is_empty() && !given.is_empty() && *options != before {
             return Err(EngineError::conflict(format!(
-                "a volume named \"{name}\" already exists with different options: those of a volume with copies cannot change"
+                "a volume named \"{name}\" already exists with different options: those of a replicated volume cannot change"
             )));
         }
         let shrinks = options

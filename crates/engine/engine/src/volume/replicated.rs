@@ -177,7 +177,7 @@ impl Volumes {
         let has_data = self.replicated_id(name).is_some() && self.image(name).exists();
         match self.is_kept_by_swarm(name) || has_data && !force {
             true => Err(EngineError::conflict(format!(
-                "remove {name}: it is a volume with copies: remove it on a manager"
+                "remove {name}: it is a replicated volume: remove it on a manager"
             ))),
             false => Ok(()),
         }
@@ -186,7 +186,7 @@ impl Volumes {
 
 fn only_for_its_service(name: &str) -> EngineError {
     EngineError::conflict(format!(
-        "{name} is a volume with copies: only the task of its service can have it"
+        "{name} is a replicated volume: only the task of its service can have it"
     ))
 }
 
@@ -227,7 +227,7 @@ impl ReplicatedVolume {
             let users = volumes.known().get(name).map(|it| it.users.clone());
             let is_left = volumes.replicated_id(name).is_some() && !volumes.is_kept_by_swarm(name);
             if self.image().exists() || users.is_some() && !is_left {
-                let text = "it has a volume of its own with this name";
+                let text = "it has a local volume with this name";
                 return Err(EngineError::conflict(text));
             }
             let data = self.data();

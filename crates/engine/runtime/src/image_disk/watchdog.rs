@@ -93,7 +93,7 @@ impl Watchdog {
             .process_group(0)
             .spawn()?;
         // The kernel keeps its number until somebody has waited.
-        let waiter = std::thread::Builder::new().name("guard ends".to_owned());
+        let waiter = std::thread::Builder::new().name("watchdog exit".to_owned());
         waiter.spawn(move || match child.wait() {
             Ok(status) if !status.success() => on_failure(status),
             _ => {}

@@ -60,10 +60,10 @@ pub enum ReplicaError {
     #[error("receive an image: {0}")]
     Receive(#[source] io::Error),
     /// The sender has to compare the images.
-    #[error("the copy is not of the moment that the changes belong to")]
+    #[error("the changes are based on another snapshot than the replica has")]
     OtherSnapshot,
     /// Another node has the volume since.
-    #[error("the changes are of loan {0}, and the copy is of a later one")]
+    #[error("the changes are from epoch {0}, and the replica is from a later one")]
     Old(u64),
 }
 

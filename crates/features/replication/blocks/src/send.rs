@@ -116,7 +116,9 @@ fn attempt(
     let still = live.stand_still()?;
     missing.add_all(&live.take()?);
     if missing.bytes() > MOST_KEPT {
-        return Err(io::Error::other("more is written than can be sent"));
+        return Err(io::Error::other(
+            "the volume is written faster than it can be replicated",
+        ));
     }
     let ranges = std::mem::take(missing);
     sent.add_all(&ranges);
@@ -127,7 +129,7 @@ fn attempt(
     let late = live.take()?;
     if !late.is_empty() {
         missing.add_all(&late);
-        return Err(io::Error::other("the file system did not stand still"));
+        return Err(io::Error::other("the file system did not stay frozen"));
     }
     drop(still);
     let pause = begin.elapsed();

@@ -212,7 +212,7 @@ fn changes_that_belong_to_another_snapshot_or_an_old_epoch_are_refused() {
     let refused = replica.receive(&parcel(Base::Any), sent.as_slice());
     assert!(
         matches!(refused, Err(ReplicaError::OtherSnapshot)),
-        "there is no copy"
+        "there is no replica"
     );
     let newer = Parcel {
         epoch: 7,

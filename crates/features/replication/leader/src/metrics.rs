@@ -15,17 +15,17 @@ pub(crate) fn families(all: &[ReplicaMetrics]) -> [MetricFamily; 3] {
     [
         by_volume(
             "skep_volume_copies",
-            "The nodes that have a volume, no older than promised",
+            "Nodes that store a volume within the maximum lag",
             |it| Some(f64::from(it.copies)),
         ),
         by_volume(
             "skep_volume_copy_age_seconds",
-            "The age of a volume's newest copy",
+            "The age of a volume's newest replica",
             |it| Some(it.age? as f64 / 1000.0),
         ),
         by_volume(
             "skep_volume_copies_problem",
-            "Whether a copy of a volume is missing or behind",
+            "Whether a replica of a volume is missing or behind",
             |it| Some(f64::from(u8::from(it.has_problem))),
         ),
     ]

@@ -66,7 +66,7 @@ pub(crate) async fn run(
             if planner.change(&copies.store.view(), &id).is_some()
                 && let Err(error) = copies.store.update(write).await
             {
-                debug!(%error, "ledger of a volume is not stored, trying again");
+                debug!(%error, "storing the replica set of a volume failed, retrying");
                 wake = Some(Instant::now() + WRITE_RETRY_DELAY);
             }
         }
@@ -197,7 +197,7 @@ pub(super) fn write(tx: &mut Tx, id: &str, replica_set: &ReplicaSet) -> Result<(
         warn!(
             volume.name = volume.name(),
             node.id = replica_set.primary(),
-            "a copy takes the place of a volume whose node is lost, without its last changes"
+            "volume failed over to a replica, without the last changes of its lost primary"
         );
     }
     Ok(())

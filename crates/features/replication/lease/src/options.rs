@@ -71,7 +71,7 @@ impl VolumeOptions {
     }
 }
 
-const NO_SYNC: &str = "sync=true is not supported: it needs DRBD, which skep does not drive. A copy is up to every= old; to lose \
+const NO_SYNC: &str = "sync=true is not supported: it needs DRBD, which skep does not drive. A replica lags by up to every=; to lose \
                        nothing, use the database's own replication";
 
 /// `512m`, `10g`, `10GiB`: powers of 1024, as Docker reads sizes.

@@ -110,11 +110,11 @@ fn member(replica_set: &ReplicaSet, member: &Member, reports: &Reports, now: u64
 pub fn problem(replica_set: &ReplicaSet, copies: u8, reports: &Reports) -> Option<String> {
     let primary = replica_set.primary()?;
     let Some(first) = replica_set.member(primary).filter(|it| !it.is_leaving) else {
-        let text = "the node that had the volume has left the swarm, and no other one has a copy";
+        let text = "the primary has left the swarm, and no other node has a replica";
         return Some(text.to_owned());
     };
     if let Some(problem) = problem_of(replica_set, first, reports) {
-        return Some(format!("{} has the volume, and {problem}", first.host));
+        return Some(format!("{} is the primary, and {problem}", first.host));
     }
     let others = replica_set.members.iter();
     let others: Vec<&Member> = others
@@ -128,13 +128,13 @@ pub fn problem(replica_set: &ReplicaSet, copies: u8, reports: &Reports) -> Optio
         return None;
     }
     let Some(bad) = others.into_iter().find(|it| !is_good(it)) else {
-        return Some("a copy is missing: no other node can have one".to_owned());
+        return Some("a replica is missing: no other node can store one".to_owned());
     };
     let state = match snapshot_time_of(replica_set, &bad.node, reports) {
-        Some(snapshot_time) => format!("is behind, of {}", time(snapshot_time)),
+        Some(snapshot_time) => format!("is behind, as of {}", time(snapshot_time)),
         None => "is missing".to_owned(),
     };
     let why = problem_of(replica_set, bad, reports).map(|why| format!(": {why}"));
     let why = why.unwrap_or_default();
-    Some(format!("the copy on {} {state}{why}", bad.host))
+    Some(format!("the replica on {} {state}{why}", bad.host))
 }

@@ -37,7 +37,7 @@ impl Swarm {
             task: Some("a"),
             replica_set: ReplicaSet::default(),
         };
-        assert_eq!(swarm.plan(), "a*", "no copy before there is an image");
+        assert_eq!(swarm.plan(), "a*", "no replica before there is an image");
         swarm.report("a").has_image = true;
         assert_eq!(swarm.plan(), "a* b");
         swarm.replica("b", 5);

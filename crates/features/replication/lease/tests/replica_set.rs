@@ -23,11 +23,7 @@ fn with_standby() -> ReplicaSet {
 fn a_failover_is_recorded_for_the_node_that_lost_the_volume() {
     let mut replica_set = with_standby();
     replica_set.grant("b", &Request::FailOver { epoch: 2 }, None);
-    assert_eq!(
-        replica_set,
-        with_standby(),
-        "without a copy nobody takes over"
-    );
+    assert_eq!(replica_set, with_standby(), "no failover without a replica");
     replica_set.grant("b", &Request::FailOver { epoch: 2 }, Some(77));
     assert_eq!(replica_set.primary(), Some("b"));
     assert_eq!(replica_set.member("a").unwrap().taken_at, Some(77));
@@ -55,11 +51,11 @@ fn a_volume_is_handed_over_only_to_a_node_that_keeps_its_replica() {
 
 #[test]
 fn an_image_is_a_mere_replica_only_if_the_next_writer_began_with_all_of_it() {
-    assert!(!has_changes_of_its_own(Some(7), None), "passed on");
+    assert!(!has_changes_of_its_own(Some(7), None), "handed over");
     assert!(!has_changes_of_its_own(Some(7), Some(7)), "ended cleanly");
     assert!(
         has_changes_of_its_own(Some(7), Some(6)),
-        "an older copy took over"
+        "failed over to an older replica"
     );
     assert!(has_changes_of_its_own(None, Some(6)), "died while mounted");
     assert!(has_changes_of_its_own(None, None));

@@ -75,7 +75,7 @@ impl Context {
         });
         started
             .map(drop)
-            .map_err(|error| format!("no thread can be started: {error}"))
+            .map_err(|error| format!("cannot start a thread: {error}"))
     }
 
     /// Tells the managers, and does not wait: who needs an answer asks again.
@@ -85,7 +85,7 @@ impl Context {
         };
         self.runtime.spawn(async move {
             if let Err(error) = tell(channel, &message).await {
-                debug!(%error, "managers have not heard a request for a volume");
+                debug!(%error, "lease request to the managers failed");
             }
         });
     }

@@ -41,8 +41,8 @@ pub(super) fn run(volume: &Arc<Volume>) {
     let (asks, asked) = mpsc::channel();
     let asker = Arc::clone(volume);
     let context = &volume.context;
-    if let Err(error) = context.spawn("volume asker", move || ask_all(&asker, &asked)) {
-        error!(volume.name = %volume.name, %error, "volume with copies cannot be kept on this node");
+    if let Err(error) = context.spawn("volume renewer", move || ask_all(&asker, &asked)) {
+        error!(volume.name = %volume.name, %error, "volume replication failed on this node");
     }
     let mut lease = LeaseLoop {
         volume,
@@ -130,7 +130,7 @@ impl LeaseLoop<'_> {
         if let Some(error) = problem.as_ref().filter(|_| problem != self.problem)
             && !volume.stop.is_cancelled()
         {
-            error!(volume.name = %volume.name, %error, "volume with copies cannot be kept on this node");
+            error!(volume.name = %volume.name, %error, "volume replication failed on this node");
         }
         self.problem = problem;
     }
@@ -165,7 +165,7 @@ fn ask_all(volume: &Volume, asks: &mpsc::Receiver<Ask>) {
                 known = Some((ask.to, wire));
             }
             Err(error) => {
-                debug!(volume.name = %volume.name, node.id = %ask.to, %error, "lender of a volume gives no promise");
+                debug!(volume.name = %volume.name, node.id = %ask.to, %error, "lease renewal failed");
             }
         }
     }

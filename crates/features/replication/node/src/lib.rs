@@ -127,11 +127,13 @@ impl ReplicationNode {
             self.all.lock().insert(volume.id.clone(), volume.clone());
             let (reconciler, lease, all) = (volume.clone(), volume.clone(), self.all.clone());
             let context = &self.context;
-            context.spawn("volume keeper", move || reconciler::run(&reconciler, &all))?;
-            context.spawn("volume loan", move || lease::run(&lease))
+            context.spawn("volume reconciler", move || {
+                reconciler::run(&reconciler, &all)
+            })?;
+            context.spawn("volume lease", move || lease::run(&lease))
         });
         if let Err(error) = started {
-            error!(volume.name = %name, %error, "volume with copies cannot be kept on this node");
+            error!(volume.name = %name, %error, "volume replication failed on this node");
         }
     }
 
@@ -186,7 +188,7 @@ impl ReplicationNode {
             .await
             .is_err()
         {
-            warn!("volumes with copies are left before other nodes have heard of it");
+            warn!("shutdown timed out before the replicas confirmed the handover");
         }
     }
 

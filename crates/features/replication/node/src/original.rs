@@ -119,7 +119,7 @@ impl Original {
             let found = watched.and_then(|written| Ok((self.device()?, written)));
             found.map_err(|error| {
                 let _ = image_disk::unmount(&self.image, &self.data);
-                format!("the kernel does not note what is written: {error}")
+                format!("cannot track written blocks: {error}")
             })
         });
         let mut inner = self.inner.lock();
@@ -183,7 +183,7 @@ impl Original {
         match self.inner.lock().disk {
             Disk::Mounted { .. } => Ok(true),
             Disk::Resting(_) => Ok(false),
-            Disk::Closed => Err(io::Error::other("this node has given the volume up")),
+            Disk::Closed => Err(io::Error::other("this node has released the volume")),
         }
     }
 }
@@ -248,7 +248,7 @@ impl<'a> Live for Round<'a> {
 
     fn take(&self) -> io::Result<Ranges> {
         self.follower.missed(|missed| match missed.is_unknown {
-            true => Err(io::Error::other("not all that was written is noted")),
+            true => Err(io::Error::other("some written blocks were not tracked")),
             false => Ok(std::mem::take(&mut missed.ranges)),
         })
     }

@@ -23,7 +23,7 @@ use super::receiver;
 use super::sender::Sender;
 use super::volume::Volume;
 
-const NO_LEASE: &str = "this node reaches neither the managers nor the node that could take over";
+const NO_LEASE: &str = "this node has no lease: it reaches neither the managers nor the standby";
 
 /// A volume that this node holds. Dropping it ends the copying, and leaves a mount as it is.
 pub(super) struct Primary {
@@ -68,7 +68,7 @@ impl Primary {
             volume.place.set_gate(Err(NO_LEASE.to_owned()));
             // The guard has done it, unless it failed or was killed.
             if fence(&volume) {
-                warn!(volume.name = %volume.name, "writing to a volume was ended, because another node might take over");
+                warn!(volume.name = %volume.name, "replicated volume fenced, because it might fail over to another node");
             }
             let cause = format!(
                 "volume {} is fenced: its lease expired, or its watchdog exited",
@@ -82,7 +82,7 @@ impl Primary {
         let elsewhere = replica_set.wanted.as_deref();
         let elsewhere = elsewhere.filter(|node| *node != volume.context.node);
         if elsewhere.is_some() || volume.is_ending() {
-            let gate = Err("it is on its way to another node".to_owned());
+            let gate = Err("it is being handed over to another node".to_owned());
             volume.place.set_gate(gate.clone());
             if volume.place.users().is_empty() {
                 self.hand_over(elsewhere)?;
@@ -97,7 +97,7 @@ impl Primary {
         }
         if self.original.resting().is_some() {
             if !volume.place.users().is_empty() {
-                return Ok(Err("the task before has not ended yet".to_owned()));
+                return Ok(Err("the previous task has not stopped yet".to_owned()));
             }
             self.mount()?;
             if self.fenced.take().is_some() {
@@ -119,7 +119,7 @@ impl Primary {
             && (image_disk::sync(&place.data()).is_err()
                 || rustix::fs::statvfs(place.data()).is_ok_and(is_read_only));
         if has_failed {
-            place.set_gate(Err("it is mounted anew".to_owned()));
+            place.set_gate(Err("it is being remounted".to_owned()));
             if place.users().is_empty() {
                 self.original.rest()?;
             }
@@ -205,7 +205,7 @@ impl Primary {
         let watchdog = std::fs::create_dir_all(&volume.context.sockets).and_then(|()| {
             Watchdog::start(&volume.watchdog_socket(), &volume.place.data(), failed)
         });
-        let watchdog = watchdog.map_err(|error| format!("its guard cannot be started: {error}"))?;
+        let watchdog = watchdog.map_err(|error| format!("cannot start its watchdog: {error}"))?;
         let mut state = volume.state.lock();
         state.watchdog = Some(watchdog);
         state.update_watchdog();
@@ -215,7 +215,7 @@ impl Primary {
         }
         drop(state);
         self.original.mount()?;
-        info!(volume.name = %volume.name, "volume with copies is written to on this node");
+        info!(volume.name = %volume.name, "replicated volume mounted, this node is its primary");
         Ok(())
     }
 
@@ -306,7 +306,7 @@ fn release_watchdog(volume: &Volume) -> Result<(), String> {
     );
     if let Some(watchdog) = watchdog.or_else(|| Watchdog::find(&socket)) {
         let released = watchdog.release();
-        released.map_err(|error| format!("its guard does not end: {error}"))?;
+        released.map_err(|error| format!("its watchdog does not exit: {error}"))?;
     }
     let _ = std::fs::remove_file(socket);
     Ok(())

@@ -11,7 +11,7 @@ use super::lease;
 use super::volume::{AllVolumes, Volume};
 use super::wire::{Answer, Call, IMAGE_TIMEOUT, STALL_TIMEOUT, Wire, out_of_turn};
 
-const NOT_HERE: &str = "the node has not heard that it is to have a copy from this one";
+const NOT_HERE: &str = "the node does not expect a replica from this node";
 
 /// Answers one connection of `node`, until it ends or something is refused.
 pub(super) fn serve(mut wire: Wire, node: &str, all: &AllVolumes) {
@@ -24,7 +24,7 @@ pub(super) fn serve(mut wire: Wire, node: &str, all: &AllVolumes) {
         }
         wire.timeout = IMAGE_TIMEOUT;
     };
-    debug!(node.id = %node, %error, "connection for copies of volumes has ended");
+    debug!(node.id = %node, %error, "replication connection closed");
     wire.timeout = STALL_TIMEOUT;
     let _ = wire.say(&Answer::Refused(error.to_string()));
 }
@@ -136,7 +136,7 @@ fn receive(
     if !volume.has_space(needed) {
         return Err(refuse(
             volume,
-            "its disk has no room for the copy".to_owned(),
+            "its disk has no space for the replica".to_owned(),
         ));
     }
     wire.say(&Answer::Ready)?;
@@ -149,7 +149,7 @@ fn receive(
         }
     })?;
     if is_whole && let Err(error) = volume.place.reserve(volume.options.size) {
-        debug!(volume.name = %volume.name, %error, "room for the copy of a volume is not reserved");
+        debug!(volume.name = %volume.name, %error, "reserving space for a replica failed");
     }
     Ok(snapshot)
 }

@@ -62,7 +62,7 @@ pub(super) fn run(volume: &Arc<Volume>, all: &AllVolumes) {
         let outcome = reconciler.step(role, &assignment);
         let problem = outcome.as_ref().err().cloned();
         place.set_gate(
-            outcome.unwrap_or_else(|why| Err(format!("this node cannot have it: {why}"))),
+            outcome.unwrap_or_else(|why| Err(format!("it is unavailable on this node: {why}"))),
         );
         reconciler.report(&assignment, problem);
         if volume.is_ending() && reconciler.is_ready_to_end() {
@@ -137,7 +137,7 @@ impl Reconciler<'_> {
         let refusal = facts
             .refusal
             .as_ref()
-            .map(|why| format!("; this node cannot take it in: {why}"));
+            .map(|why| format!("; this node cannot receive it: {why}"));
         let gate = Err(whereabouts(&assignment.replica_set, facts.snapshot_time)
             + &refusal.unwrap_or_default());
         drop(facts);
@@ -178,7 +178,7 @@ impl Reconciler<'_> {
                 }
                 volume.facts.lock().has_image = true;
                 if !assignment.replica_set.is_made {
-                    return Ok(Err("it is being made".to_owned()));
+                    return Ok(Err("it is being created".to_owned()));
                 }
                 Primary::begin(volume)?
             }
@@ -211,7 +211,7 @@ impl Reconciler<'_> {
         if is_set_aside && replica.image().exists() {
             let name = volume.place.set_aside(volume.options.size);
             let name = name.map_err(|error| error.to_string())?;
-            warn!(volume.name = %name, "what this node had of a volume with copies is kept as a volume of its own, since it may have changes that no other node got");
+            warn!(volume.name = %name, "data of a replicated volume kept as a local volume: it may have unreplicated changes");
         }
         if is_set_aside || role != Role::Replica {
             replica.delete().map_err(|error| error.to_string())?;
@@ -274,17 +274,20 @@ impl Reconciler<'_> {
             .iter()
             .filter(|(_, it)| it.snapshot_time.is_some())
         {
-            let error = replica.failure.as_deref().unwrap_or("it takes too long");
+            let error = replica
+                .failure
+                .as_deref()
+                .unwrap_or("replication is too slow");
             match (
                 replica.is_fresh,
                 self.behind.iter().position(|it| it == node),
             ) {
                 (false, None) => {
-                    warn!(volume.name = %name, node.id = %node, %error, "copy of a volume is older than promised, and cannot take over");
+                    warn!(volume.name = %name, node.id = %node, %error, "replica exceeds the maximum lag, the volume cannot fail over to it");
                     self.behind.push(node.clone());
                 }
                 (true, Some(at)) => {
-                    info!(volume.name = %name, node.id = %node, "copy of a volume is up to date again");
+                    info!(volume.name = %name, node.id = %node, "replica is up to date again");
                     self.behind.remove(at);
                 }
                 _ => {}
@@ -296,7 +299,7 @@ impl Reconciler<'_> {
         }
         let told = before.and_then(|before| before.problem);
         if let Some(error) = report.problem.filter(|now| told.as_ref() != Some(now)) {
-            error!(volume.name = %name, %error, "volume with copies cannot be kept on this node");
+            error!(volume.name = %name, %error, "volume replication failed on this node");
         }
     }
 }
@@ -307,8 +310,7 @@ fn whereabouts(replica_set: &ReplicaSet, snapshot_time: Option<u64>) -> String {
         .primary()
         .and_then(|primary| replica_set.member(primary));
     let Some(primary) = primary.filter(|primary| !primary.is_leaving) else {
-        return "the node that had it has left the swarm, and no copy has taken its place"
-            .to_owned();
+        return "its primary has left the swarm, and no replica has replaced it".to_owned();
     };
     let host = &primary.host;
     if !primary.is_down
@@ -317,21 +319,22 @@ fn whereabouts(replica_set: &ReplicaSet, snapshot_time: Option<u64>) -> String {
             .as_ref()
             .is_none_or(|it| *it == primary.node)
     {
-        return format!("this is a copy, and {host} writes to it");
+        return format!("this node has a replica, and the primary is {host}");
     }
     if !primary.is_down {
-        return format!("it is on its way from {host}");
+        return format!("it is being handed over from {host}");
     }
     if let Some(standby) = replica_set.standby() {
         return format!(
-            "{host} has it and is down; {} is to take over",
+            "primary {host} is down; waiting for the failover to {}",
             replica_set.host(standby)
         );
     }
     let own = snapshot_time
-        .map(|snapshot_time| format!(" (this one is of {})", status::time(snapshot_time)));
+        .map(|snapshot_time| format!(" (this one is as of {})", status::time(snapshot_time)));
     format!(
-        "{host} has it and is down, and no copy is known to be as young as promised{}. Bring {host} back, or go on with the newest copy: docker node rm {host}",
+        "primary {host} is down, and no replica is known to be within the maximum lag{}. \
+         Bring {host} back, or continue with the newest replica: docker node rm {host}",
         own.unwrap_or_default()
     )
 }

@@ -109,7 +109,7 @@ impl Sender {
                 replica.pause_millis = u64::try_from(confirmed.pause.as_millis()).unwrap_or(0);
             }
             Err(error) => {
-                debug!(volume.name = %self.volume.name, node.id = %self.node, %error, "copy of a volume is not brought up to date");
+                debug!(volume.name = %self.volume.name, node.id = %self.node, %error, "replica update failed");
                 replica.failure = Some(error.to_string());
             }
         }

@@ -99,7 +99,7 @@ impl Record {
         let load = |path: PathBuf| {
             let text = std::fs::read(&path).map_err(|error| error.to_string());
             let read = |text: Vec<u8>| serde_json::from_slice(&text).map_err(|it| it.to_string());
-            let told = |error: &String| error!(%error, "record of a volume with copies cannot be read, waiting for the managers");
+            let told = |error: &String| error!(%error, "cannot read the state file of a replicated volume, waiting for the managers");
             text.and_then(read).inspect_err(told).ok()
         };
         let files = files.filter(|path| path.extension().is_some_and(|it| it == "json"));
@@ -112,7 +112,7 @@ impl Volume {
         let assignment = &record.assignment;
         // It is a part of paths.
         if assignment.id.len() < 12 || !assignment.id.bytes().all(|it| it.is_ascii_alphanumeric()) {
-            return Err("its id is none".to_owned());
+            return Err("its id is invalid".to_owned());
         }
         let place = context.volumes.replicated(&assignment.id, &assignment.name);
         let place = place.map_err(|error| error.to_string())?;
@@ -228,7 +228,7 @@ impl Volume {
             let text = serde_json::to_vec(&state.record)?;
             skep_files::replace(&self.record_file(), &text, 0o600, Durability::Full)
         };
-        write().map_err(|error| format!("its record cannot be written: {error}"))?;
+        write().map_err(|error| format!("cannot write its state file: {error}"))?;
         state.on_disk = Some(state.record.clone());
         Ok(())
     }

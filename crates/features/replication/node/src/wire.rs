@@ -139,7 +139,7 @@ impl Wire {
 
 /// The error for a message that does not belong where it is.
 pub(super) fn out_of_turn() -> io::Error {
-    io::Error::other("the other node's message is out of turn")
+    io::Error::other("unexpected message from the other node")
 }
 
 fn wait<T>(
@@ -152,7 +152,7 @@ fn wait<T>(
         tokio::select! {
             // After the stop the runtime may be gone, and its timers with it.
             biased;
-            () = stop.cancelled() => Err(io::Error::other("it was broken off")),
+            () = stop.cancelled() => Err(io::Error::other("the operation was cancelled")),
             done = work => done,
             () = async { tokio::time::sleep(timeout).await } => Err(io::ErrorKind::TimedOut.into()),
         }

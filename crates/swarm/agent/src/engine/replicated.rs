@@ -64,12 +64,12 @@ impl Host {
         gate: Option<Gate>,
         starts: bool,
     ) -> Option<String> {
-        let gate = gate.unwrap_or_else(|| Err("this node has not heard of it yet".to_owned()));
+        let gate = gate.unwrap_or_else(|| Err("it is not assigned to this node yet".to_owned()));
         // A backup is no container.
         let is_container = |user: &String| self.engine.watch_container(user).is_ok();
         let users = self.engine.volumes().users_of(&volume.source);
         let is_taken = starts && users.iter().any(is_container);
-        let taken = || is_taken.then(|| "the task before has not ended yet".to_owned());
+        let taken = || is_taken.then(|| "the previous task has not stopped yet".to_owned());
         gate.err().or_else(taken)
     }
 }

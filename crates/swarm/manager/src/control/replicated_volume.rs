@@ -28,7 +28,7 @@ fn invalid(name: &str, why: impl std::fmt::Display) -> ControlError {
 pub fn create(tx: &mut Tx, annotations: Annotations, driver: Driver) -> Answer<Volume> {
     let name = annotations.name.clone();
     if name.len() < 2 || validate_object_name(Some(&annotations)).is_err() {
-        let why = "a volume with copies needs a name of 2 to 64 letters, digits and -_. between them, without placeholders";
+        let why = "a replicated volume needs a name of 2 to 64 letters, digits and -_. between them, without placeholders";
         return Err(invalid(&format!("{name:?}"), why));
     }
     let options = VolumeOptions::parse(&driver.options).map_err(|why| invalid(&name, why))?;
@@ -75,7 +75,7 @@ fn check_same(volume: &Volume, driver: Option<&Driver>) -> Answer<()> {
     {
         true => Ok(()),
         false => Err(ControlError::Exists(format!(
-            "volume {name} already exists with copies and other options, which cannot be changed"
+            "volume {name} already exists as a replicated volume with other options, which cannot be changed"
         ))),
     }
 }
@@ -99,7 +99,7 @@ pub fn declare(tx: &mut Tx, spec: &ServiceSpec, id: &str) -> Answer<()> {
             (Some(_), mount::Type::Cluster) => {
                 return Err(invalid(
                     name,
-                    "a volume with copies is mounted with type=volume",
+                    "a replicated volume is mounted with type=volume",
                 ));
             }
             (Some(known), mount::Type::Volume) => check_same(known, driver)?,
@@ -123,7 +123,7 @@ pub fn declare(tx: &mut Tx, spec: &ServiceSpec, id: &str) -> Answer<()> {
             service_with(tx, name, Some(id)).map(|it| format!("the service {} has it", it.name()))
         };
         if let Some(why) = second_writer(spec).map(str::to_owned).or_else(other) {
-            let why = format!("a volume with copies is for one task at a time, and {why}");
+            let why = format!("a replicated volume is for one task at a time, and {why}");
             return Err(invalid(name, why));
         }
     }
@@ -204,14 +204,14 @@ pub fn may_remove_node(view: &View, node: &Node, force: bool) -> Answer<()> {
         });
         let advice = match nodes::state(node) {
             State::Ready if has_task => "writes to it: drain the node first",
-            State::Ready => "holds it: drain the node first, or remove the volume",
+            State::Ready => "is its primary: drain the node first, or remove the volume",
             _ if !force && !others.any(|it| !it.is_leaving && !it.is_down) => {
-                "holds it, and no node with a copy is up: use force to give its content up"
+                "is its primary, and no node with a replica is up: use force to discard its data"
             }
             _ => continue,
         };
         return Err(ControlError::Precondition(format!(
-            "volume {} has copies, and node {} {advice}",
+            "volume {} is replicated, and node {} {advice}",
             volume.name(),
             nodes::host(node)
         )));

@@ -155,7 +155,7 @@ pub fn update(tx: &mut Tx, request: UpdateVolumeRequest) -> Answer<UpdateVolumeR
     let stored = find(tx, &request.volume_id)?.clone();
     let was = stored.spec.clone().unwrap_or_default();
     if is_replicated(&stored) {
-        return refuse("a volume with copies cannot be changed");
+        return refuse("a replicated volume cannot be changed");
     }
     let fixed = VolumeSpec {
         annotations: was.annotations.clone(),

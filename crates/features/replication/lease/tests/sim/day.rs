@@ -375,7 +375,7 @@ impl Day {
         let writers = self.writers();
         assert!(
             writers.len() <= 1,
-            "at {} ms {writers:?} write; terms {:?}",
+            "at {} ms {writers:?} write; lease {:?}",
             self.now,
             self.current()
         );
