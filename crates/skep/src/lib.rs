@@ -29,7 +29,7 @@ pub enum Role {
     FrontDoor,
     /// `skep backup-worker`: the process that makes or restores one backup. Daemons start it.
     BackupWorker,
-    /// `skep volume-guard DIR`: the process that ends the writing to a volume with copies in time. Daemons start it.
+    /// `skep volume-guard DIR`: the process that ends the writing to a replicated volume in time. Daemons start it.
     VolumeWatchdog,
     /// `skep oci …`: the OCI runtime's command line.
     Oci,

@@ -19,7 +19,7 @@ pub async fn stops_containers(api: &Api) -> bool {
     stops
 }
 
-/// Stops the containers that have volumes with copies, while their last changes can still reach other nodes.
+/// Stops the containers that have replicated volumes, while their last changes can still reach other nodes.
 pub async fn stop_users_of_replicated(engine: &skep_engine::Engine) {
     let users = engine.volumes().users_of_replicated();
     // A user that is no container, or has ended, needs no stop.

@@ -57,7 +57,7 @@ pub async fn route(mut call: Call, path: &[&str]) -> Result<Response> {
                 None => Err(error.into()),
             },
             Ok(mut volume) => {
-                // The leader knows of all copies. Without one, this node says what it knows.
+                // The leader knows of all replicas. Without one, this node says what it knows.
                 if is_part_of_swarms(&volume)
                     && let Ok(Some(whole)) = cluster::volumes::inspect(&call, name).await
                 {
@@ -93,7 +93,7 @@ pub async fn route(mut call: Call, path: &[&str]) -> Result<Response> {
     }
 }
 
-/// Whether a volume of this host is its part of a volume with copies.
+/// Whether a volume of this host is its part of a replicated volume.
 fn is_part_of_swarms(volume: &Volume) -> bool {
     volume.driver == skep_lease::DRIVER && volume.scope == "global"
 }

@@ -1,4 +1,4 @@
-//! Volumes with copies on several hosts, with Docker's own command line. `cargo xtask bench volumes` has more failures,
+//! Replicated volumes on several hosts, with Docker's own command line. `cargo xtask bench volumes` has more failures,
 //! and the times.
 
 #![allow(clippy::unwrap_used)] // helpers of tests panic as tests do

@@ -127,7 +127,7 @@ fn an_old_replica_goes_on_only_when_the_primary_is_removed_and_gets_a_new_one() 
         (moments.len() > 2).then_some(()).ok_or(copy.to_string())
     });
 
-    // The copy misses what follows, and so does not take over by itself.
+    // The replica misses what follows, so there is no automatic failover.
     cluster.hosts[other].stop();
     cluster.disconnect(primary).unwrap();
     cluster.hosts[primary].lose_power();

@@ -172,7 +172,7 @@ impl MemberRun {
         tokio::pin!(managing);
         // A task that has ended must not be polled again.
         let managed = tokio::select! {
-            // At a stop the agent ends before the manager: it has last words about volumes with copies.
+            // At a stop the agent ends before the manager: it has last words about replicated volumes.
             biased;
             () = self.stop.cancelled() => None,
             managed = &mut managing => Some(managed),

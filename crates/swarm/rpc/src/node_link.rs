@@ -1,5 +1,5 @@
-//! TLS between any two nodes, for what is no gRPC: HTTP/1.1 to the port on which nodes hand images on, and copies of
-//! volumes to the same port. Each end knows the other by its certificate.
+//! TLS between any two nodes, for what is no gRPC: HTTP/1.1 to the port on which nodes hand images on, and volume
+//! replication on the same port. Each end knows the other by its certificate.
 
 use std::io;
 use std::net::SocketAddr;
@@ -54,16 +54,16 @@ pub fn node_client_config(identity: &NodeIdentity) -> ClientConfig {
     config
 }
 
-/// A connection between two nodes for copies of volumes.
+/// A connection between two nodes for volume replication.
 pub type CopiesStream = tokio_rustls::TlsStream<TcpStream>;
 
-/// Whether a node has come for copies of volumes.
+/// Whether a node has come for volume replication.
 #[must_use]
 pub fn is_for_copies(stream: &NodeStream) -> bool {
     stream.get_ref().1.alpn_protocol() == Some(COPIES_ALPN)
 }
 
-/// Connects to a node for copies of volumes.
+/// Connects to a node for volume replication.
 ///
 /// # Errors
 /// It does not answer in time, or is another one.

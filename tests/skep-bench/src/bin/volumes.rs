@@ -1,5 +1,5 @@
-//! PostgreSQL on a volume with copies: its transactions beside a plain volume, what copying costs, the pause at a move, and
-//! twenty deaths of its node. It fails if a row is lost that should not be, or two databases take rows at once.
+//! PostgreSQL on a replicated volume: its transactions beside a plain volume, what copying costs, the pause at a move,
+//! and twenty deaths of its node. It fails if a row is lost that should not be, or two databases take rows at once.
 //!
 //! `SKEP_BENCH_QUICK=1` only shows that it runs. `SKEP_PROGRAM` names another program than that of the packages.
 
@@ -15,7 +15,7 @@ use skep_testkit::{Cluster, Host, eventually};
 
 const PLAIN: &str = "{}";
 const COPIED: &str = "{driver: skep, driver_opts: {copies: '2'}}";
-/// What is promised of a takeover: the time until the database is back, and the age of its data.
+/// The limits for a failover: the time until the database is back, and the age of its data.
 const PROMISED: Duration = Duration::from_secs(10);
 
 struct Size {
@@ -87,7 +87,7 @@ impl Swarm {
         Ok(command)
     }
 
-    /// What is said of the copy that can take over.
+    /// The status of the standby.
     fn copy(&self) -> Result<serde_json::Value, String> {
         let status = database::status(&self.cluster.hosts[0], VOLUME);
         Ok(database::copy_in(&self.cluster, &status, "can take over")?.1)
@@ -225,7 +225,7 @@ fn kills(cluster: &mut Cluster, writers: &Writers, count: usize) -> Result<()> {
     let (mut lost, mut times, mut ages) = (BTreeSet::new(), Vec::new(), Vec::new());
     for kill in 0..u32::try_from(count)? {
         let primary = database::await_standby(cluster, writers);
-        // At all moments between two copies.
+        // At all times between two snapshots.
         std::thread::sleep(Duration::from_millis(1300) * (kill % 5));
         let time = SystemTime::now();
         cluster.disconnect(primary)?;

@@ -162,8 +162,7 @@ pub fn row_after(writers: &Writers, time: SystemTime, but: Option<usize>) -> Row
     })
 }
 
-/// Waits until another node can take over with a copy that has rows of the database's present run. Gives the index of the
-/// host that writes.
+/// Waits until the standby has rows of the database's present run. Gives the index of the primary's host.
 pub fn await_standby(cluster: &Cluster, writers: &Writers) -> usize {
     row_after(writers, SystemTime::now(), None);
     let mut first = None;
@@ -176,21 +175,21 @@ pub fn await_standby(cluster: &Cluster, writers: &Writers) -> usize {
     })
 }
 
-/// The time and the rows that a takeover has cost.
+/// The time and the rows that a failover has cost.
 #[derive(Debug)]
 pub struct Loss {
     /// The first row that the next database has acknowledged.
     pub first: Row,
-    /// The moment of the copy, as `volume inspect` writes it.
+    /// The snapshot time of the replica, as `volume inspect` writes it.
     pub moment: String,
-    /// From that moment to the failure.
+    /// From that snapshot time to the failure.
     pub age: Duration,
-    /// Rows that were acknowledged after that moment, and are gone.
+    /// Rows that were acknowledged after that snapshot time, and are gone.
     pub lost: BTreeSet<u64>,
 }
 
 /// Waits for the database after its host has failed at a time. An error if it is corrupt, or lacks a row that was
-/// acknowledged before the moment of its copy and is not among those `lost` before.
+/// acknowledged before the snapshot time of its replica and is not among those `lost` before.
 pub fn await_failover(
     cluster: &Cluster,
     writers: &Writers,

@@ -5,7 +5,8 @@
 //!   volume.json   driver, labels, options, time of creation; synced before the volume exists for anyone
 //!   mounts.json   of a plugin's volume: for whom the plugin has mounted it (see `plugin_mounts`)
 //!   _data/        its content, or where its device is mounted while containers run with it (see `device`)
-//!   image         of the driver `skep`: the file system that is mounted at `_data` (see `image`), or a copy (see `replicated`)
+//!   image         of the driver `skep`: the file system that is mounted at `_data` (see `image`), or a replica
+//!                 (see `replicated`)
 //!   _filling/     what is copied out of an image; `_filled/` when that is whole (see `fill`)
 //! .removed-*/     what a removal has still to delete
 //! ```

@@ -29,7 +29,7 @@ pub(crate) struct VolumeRecord {
     /// Name of the plugin that has the content; empty for the local driver.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub driver: String,
-    /// The swarm's id of a volume with copies, of which this is a node's part.
+    /// The swarm's id of a replicated volume, of which this is a node's part.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub copied: String,
 }

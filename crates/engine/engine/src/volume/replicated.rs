@@ -1,5 +1,5 @@
-//! This node's part of volumes with copies. The agent mounts and unmounts their images, and opens a [`Gate`] for tasks while
-//! this node may write. The engine keeps the record and counts the users.
+//! This node's part of replicated volumes. The agent mounts and unmounts their images, and opens a [`Gate`] for tasks
+//! while this node may write. The engine keeps the record and counts the users.
 //!
 //! **Invariant.** After a gate was closed, [`ReplicatedVolume::users`] names all who can still have the volume.
 
@@ -28,12 +28,12 @@ pub(super) struct Replication {
     /// By the swarm's id, for the volumes that the agent keeps.
     gates: watch::Sender<BTreeMap<String, Gate>>,
     status: Mutex<BTreeMap<String, Value>>,
-    /// The names of all of the swarm's volumes with copies.
+    /// The names of all of the swarm's replicated volumes.
     names: Mutex<BTreeSet<String>>,
     user_left: watch::Sender<()>,
 }
 
-/// A volume with copies for the agent that keeps it. All methods may block.
+/// A replicated volume for the agent that keeps it. All methods may block.
 #[derive(Debug, Clone)]
 pub struct ReplicatedVolume {
     volumes: Volumes,
@@ -42,7 +42,7 @@ pub struct ReplicatedVolume {
 }
 
 impl Volumes {
-    /// Why this host cannot have volumes with copies, if so.
+    /// Why this host cannot have replicated volumes, if so.
     #[must_use]
     pub fn replication_blocker(&self) -> Option<String> {
         let place = image_disk::stands_on(&self.0.root);
@@ -65,19 +65,19 @@ impl Volumes {
         })
     }
 
-    /// The gates of all volumes with copies on this node, by the swarm's ids.
+    /// The gates of all replicated volumes on this node, by the swarm's ids.
     #[must_use]
     pub fn gates(&self) -> watch::Receiver<BTreeMap<String, Gate>> {
         self.0.replication.gates.subscribe()
     }
 
-    /// Changes whenever somebody gives a volume with copies back.
+    /// Changes whenever a container or backup releases a replicated volume.
     #[must_use]
     pub fn users_leaving(&self) -> watch::Receiver<()> {
         self.0.replication.user_left.subscribe()
     }
 
-    /// Takes up the names of the swarm's volumes with copies, and forgets those that left only a record here. Blocks.
+    /// Takes up the names of the swarm's replicated volumes, and forgets those that left only a record here. Blocks.
     pub fn set_names_of_swarm(&self, names: BTreeSet<String>) {
         *self.0.replication.names.lock() = names;
         for name in self.replicated_names() {
@@ -85,7 +85,7 @@ impl Volumes {
         }
     }
 
-    /// Removes the record that is all that is left of a volume with copies, unless containers still name it. Blocks.
+    /// Removes the record that is all that is left of a replicated volume, unless containers still name it. Blocks.
     pub(super) fn forget_leftover(&self, name: &str) {
         let is_left = || {
             self.replicated_id(name).is_some()
@@ -97,7 +97,7 @@ impl Volumes {
         }
     }
 
-    /// Whether this node has a volume as a copy only, or cannot write to it for another reason.
+    /// Whether this node has a volume as a replica only, or cannot write to it for another reason.
     #[must_use]
     pub fn is_closed(&self, name: &str) -> bool {
         let id = self.replicated_id(name);
@@ -110,14 +110,14 @@ impl Volumes {
         copied.map(|(name, _)| name.clone()).collect()
     }
 
-    /// Who has a volume mounted at this moment.
+    /// Who has a volume mounted now.
     #[must_use]
     pub fn users_of(&self, name: &str) -> BTreeSet<String> {
         let mounted = self.device(name).map(|(_, users)| users.lock().clone());
         mounted.unwrap_or_default()
     }
 
-    /// Who has any volume with copies mounted.
+    /// Who has any replicated volume mounted.
     #[must_use]
     pub fn users_of_replicated(&self) -> BTreeSet<String> {
         let names = self.replicated_names();
@@ -249,14 +249,14 @@ impl ReplicatedVolume {
     /// Makes an empty image.
     ///
     /// # Errors
-    /// The host has no room, or no program for it.
+    /// The host has no space, or no program for it.
     pub fn make_image(&self, size: Option<u64>) -> Result<()> {
         image::make(&self.name, &self.dir(), size)?;
         image::settle(&self.dir());
         skep_files::sync_folder(&self.dir()).map_err(EngineError::io("sync", self.dir()))
     }
 
-    /// Takes all the room that an image with a size may need.
+    /// Takes all the space that an image with a size may need.
     ///
     /// # Errors
     /// The host has not as much.
@@ -278,7 +278,7 @@ impl ReplicatedVolume {
         all.insert(self.id.clone(), status);
     }
 
-    /// Who has the volume mounted at this moment.
+    /// Who has the volume mounted now.
     #[must_use]
     pub fn users(&self) -> BTreeSet<String> {
         self.volumes.users_of(&self.name)

@@ -4,7 +4,7 @@
 //! - `ext4`: what a mounted file system can be told: to stand still, to end, to grow.
 //! - `mounting`: mounts an image so that no second file system of it lives on elsewhere.
 //! - `holders`: processes that have a file system mounted, wherever that is.
-//! - [`watchdog`]: the process that ends all writing when its time is over.
+//! - [`watchdog`]: the process that fences an image when its lease expires.
 //! - [`written`]: which blocks of a loop device were written.
 
 mod ext4;

@@ -1,8 +1,8 @@
-//! The process that ends all writing to an image when its time is over, also if the daemon hangs or was killed.
+//! The watchdog: a process that fences an image when its lease expires, also if the daemon hangs or was killed.
 //!
-//! It gets a listening socket as its standard input. A daemon connects and sends limits: each is eight bytes, milliseconds
-//! of [`now`], little-endian. The guard ends when it has ended the writing, when it is released, or when there is neither
-//! a daemon nor a mount.
+//! It gets a listening socket as its standard input. A daemon connects and sends limits: each is eight bytes,
+//! milliseconds of [`now`], little-endian. The watchdog ends when it has ended the writing, when it is released, or
+//! when there is neither a daemon nor a mount.
 
 use std::io::{self, Read as _, Write as _};
 use std::os::fd::{AsFd as _, OwnedFd};
@@ -26,11 +26,11 @@ use super::holders::Holders;
 pub const ROLE: &str = "volume-guard";
 const RELEASE: u64 = 0;
 const NO_LIMIT: u64 = u64::MAX;
-/// How long a guard may take to end.
+/// How long a watchdog may take to end.
 const END_TIMEOUT: Duration = Duration::from_secs(10);
-/// How long after its limit a guard may take to fence. Well within the margin of the lease.
+/// How long after its limit a watchdog may take to fence. Well within the margin of the lease.
 const FENCE_TIMEOUT: Duration = Duration::from_millis(200);
-/// How often a guard without a daemon looks whether anything is mounted still.
+/// How often a watchdog without a daemon looks whether anything is mounted still.
 const MOUNT_CHECK_INTERVAL: Duration = Duration::from_secs(2);
 
 /// The time since the host started. It goes on while the host sleeps.
@@ -49,7 +49,7 @@ pub fn fence(target: &Path) -> io::Result<()> {
     holders.kill().and(ended)
 }
 
-/// A daemon's connection to a guard. The guard goes on when this is dropped.
+/// A daemon's connection to a watchdog. The watchdog goes on when this is dropped.
 #[derive(Debug)]
 pub struct Watchdog {
     stream: UnixStream,
@@ -57,7 +57,7 @@ pub struct Watchdog {
 }
 
 impl Watchdog {
-    /// The guard that an earlier daemon has started, if it still runs.
+    /// The watchdog that an earlier daemon has started, if it still runs.
     #[must_use]
     pub fn find(socket: &Path) -> Option<Self> {
         let stream = UnixStream::connect(socket).ok()?;
@@ -65,8 +65,8 @@ impl Watchdog {
         Some(Self { stream, told: None })
     }
 
-    /// Starts a guard for what will be mounted at `target`, without a limit. One from before ends first. `on_failure`
-    /// is called if the guard cannot end the writing, or is killed.
+    /// Starts a watchdog for what will be mounted at `target`, without a limit. One from before ends first.
+    /// `on_failure` is called if the watchdog cannot end the writing, or is killed.
     ///
     /// # Errors
     /// The socket or the process cannot be made.
@@ -101,7 +101,7 @@ impl Watchdog {
         Ok(watchdog)
     }
 
-    /// Says until when writing may go on, by [`now`]; none for ever. False if the guard does not hear.
+    /// Says until when writing may go on, by [`now`]; none for ever. False if the watchdog does not hear.
     pub fn limit(&mut self, until: Option<Duration>) -> bool {
         let millis = until.map(|until| u64::try_from(until.as_millis()).unwrap_or(1).max(1));
         let limit = millis.unwrap_or(NO_LIMIT);
@@ -124,7 +124,7 @@ impl Watchdog {
         !read.is_err_and(|error| error.kind() == io::ErrorKind::WouldBlock)
     }
 
-    /// Has the guard end without doing anything, and waits for that.
+    /// Has the watchdog end without doing anything, and waits for that.
     ///
     /// # Errors
     /// It does not end.
@@ -141,12 +141,12 @@ impl Watchdog {
     }
 }
 
-/// The guard's process.
+/// The watchdog's process.
 #[must_use]
 pub fn main(target: &Path) -> ExitCode {
     let ended = match watch(target) {
         Ok(true) => Ok(()),
-        // A guard that cannot watch the time has to take it for over.
+        // A watchdog that cannot watch the time has to take it for over.
         Ok(false) | Err(_) => fence(target),
     };
     match ended {
@@ -163,7 +163,7 @@ pub fn main(target: &Path) -> ExitCode {
     }
 }
 
-/// Returns false when the time is over, and true when no guard is needed any more.
+/// Returns false when the time is over, and true when no watchdog is needed any more.
 fn watch(target: &Path) -> io::Result<bool> {
     let listener = UnixListener::from(io::stdin().as_fd().try_clone_to_owned()?);
     let timer = timerfd_create(TimerfdClockId::Boottime, TimerfdFlags::CLOEXEC)?;
@@ -200,7 +200,7 @@ fn watch(target: &Path) -> io::Result<bool> {
                 Ok(millis) => limit = Duration::from_millis(millis),
                 Err(_) => {
                     daemon = None;
-                    // A standstill outlives the process that asked for it.
+                    // A freeze outlives the process that asked for it.
                     let _ = ext4::thaw(target);
                 }
             }

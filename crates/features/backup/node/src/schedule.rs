@@ -134,7 +134,7 @@ impl Backups {
         let wishes = self.0.wishes.lock().clone();
         let mut due = Vec::new();
         for (volume, wish) in wishes {
-            // The node that writes to a volume with copies backs it up.
+            // The node that writes to a replicated volume backs it up.
             if busy.contains_key(&volume) || self.0.engine.volumes().is_closed(&volume) {
                 continue;
             }

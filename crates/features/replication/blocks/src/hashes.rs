@@ -1,4 +1,4 @@
-//! Compares two images that lie on two nodes: each is read where it lies, and only hashes travel.
+//! Compares two images on two nodes: each is read locally, and only hashes are sent.
 
 use std::collections::BTreeSet;
 use std::io;

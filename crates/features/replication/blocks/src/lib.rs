@@ -1,15 +1,15 @@
-//! Copies of volumes. A volume is a file system in an image file; another node has a copy of the file, which is brought up
-//! to date every few seconds.
+//! Block replication. A volume is a file system in an image file; another node has a replica of the file, which is
+//! brought up to date every few seconds.
 //!
 //! - [`Ranges`]: what of an image is still to be sent.
 //! - [`stream`]: how it travels.
-//! - [`send`]: one round of copying, from a file system in use.
+//! - [`send`]: one round of replication, from a file system in use.
 //! - [`ReplicaImage`]: the other end.
 //! - [`ImageReader`]: reads an image past the host's page cache.
 //! - [`hashes`]: compares two images, where nobody knows any more what was written.
 //!
-//! **Invariants.** A copy is the whole file system as it was at one moment, also after a crash of its node. The file
-//! system stands still only while what is left is read into memory, never for the network.
+//! **Invariants.** A replica is a snapshot of the whole file system, also after a crash of its node. The file system is
+//! frozen only while the last changes are read into memory, never for the network.
 
 #[doc(hidden)]
 pub mod fuzz;

@@ -1,9 +1,9 @@
-//! The copy of a volume on another node than the one that writes.
+//! The replica of a volume on another node than the one that writes.
 //!
 //! ```text
 //! <volume>/
-//!   image       the file system, whole and of one moment
-//!   copy.json   which moment that is
+//!   image       the file system, a complete snapshot
+//!   copy.json   which snapshot that is
 //!   incoming    changes that are still being received; `received` when they are whole and are being written into the image
 //!   image.new   an image that is being received as a whole
 //! ```
@@ -20,10 +20,10 @@ use skep_files::{Durability, FileError};
 
 use crate::stream::{Piece, PieceReader, PieceWriter};
 
-/// Which moment a copy is of.
+/// Identifies the snapshot that a replica holds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Snapshot {
-    /// The number of the loan under which it was made.
+    /// The epoch of the lease under which it was taken.
     #[serde(rename = "number")]
     pub epoch: u64,
     /// By the clock of the node that wrote, in milliseconds since 1970.
@@ -33,12 +33,12 @@ pub struct Snapshot {
 /// What a sender says before the pieces.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Parcel {
-    /// The number of the sender's loan.
+    /// The epoch of the sender's lease.
     #[serde(rename = "number")]
     pub epoch: u64,
     /// The length of the image.
     pub size: u64,
-    /// The copy that the pieces change, or none where they are the whole image.
+    /// The replica that the pieces change, or none where they are the whole image.
     pub base: Base,
 }
 
@@ -46,9 +46,9 @@ pub struct Parcel {
 pub enum Base {
     /// Nothing: they are the whole image.
     Nothing,
-    /// The copy, of whatever moment: they are all differences.
+    /// The replica, at any snapshot: they are all differences.
     Any,
-    /// The copy, if it is of this moment.
+    /// The replica, if it is at this snapshot.
     #[serde(rename = "Moment")]
     Snapshot(Snapshot),
 }
@@ -67,14 +67,14 @@ pub enum ReplicaError {
     Old(u64),
 }
 
-/// A copy on disk.
+/// A replica on disk.
 #[derive(Debug, Clone)]
 pub struct ReplicaImage {
     dir: PathBuf,
 }
 
 impl ReplicaImage {
-    /// The copy in a volume's directory. Ends what a crash has interrupted.
+    /// The replica in a volume's directory. Ends what a crash has interrupted.
     ///
     /// # Errors
     /// The disk fails.
@@ -91,7 +91,7 @@ impl ReplicaImage {
         Ok(replica)
     }
 
-    /// The copy in a directory that was opened before.
+    /// The replica in a directory that was opened before.
     #[must_use]
     pub fn at(dir: &Path) -> Self {
         Self {
@@ -108,7 +108,7 @@ impl ReplicaImage {
         self.dir.join("received")
     }
 
-    /// Which moment the copy is of; none before it is whole.
+    /// The replica's snapshot; none before it is complete.
     #[must_use]
     pub fn snapshot(&self) -> Option<Snapshot> {
         let text = fs::read(self.dir.join("copy.json")).ok()?;
@@ -116,7 +116,7 @@ impl ReplicaImage {
         self.image().exists().then_some(snapshot)
     }
 
-    /// Notes that nothing has changed until this moment.
+    /// Records that nothing has changed up to this snapshot.
     ///
     /// # Errors
     /// The disk fails.
@@ -129,7 +129,7 @@ impl ReplicaImage {
         Ok(())
     }
 
-    /// The image is no copy any more: this node writes to it.
+    /// The image is no replica any more: this node writes to it.
     ///
     /// # Errors
     /// The disk fails.
@@ -139,7 +139,7 @@ impl ReplicaImage {
         Ok(skep_files::sync_folder(&self.dir).map_err(FileError::on("sync", &self.dir))?)
     }
 
-    /// Deletes the copy.
+    /// Deletes the replica.
     ///
     /// # Errors
     /// The disk fails.
@@ -150,11 +150,11 @@ impl ReplicaImage {
             .try_for_each(|file| remove(&self.dir.join(file)))
     }
 
-    /// Takes in an image, or what has changed. Blocks. When this returns, the copy is of the new moment, also after a
-    /// power cut.
+    /// Takes in an image, or what has changed. Blocks. When this returns, the replica is at the new snapshot, also
+    /// after a power cut.
     ///
     /// # Errors
-    /// The stream breaks off, or does not belong to this copy. Then the copy is as it was.
+    /// The stream breaks off, or does not belong to this replica. Then the replica is as it was.
     pub fn receive(&self, parcel: &Parcel, from: impl Read) -> Result<Snapshot, ReplicaError> {
         let known = self.snapshot();
         if known.is_some_and(|known| known.epoch > parcel.epoch) {
@@ -190,7 +190,7 @@ impl ReplicaImage {
             }
         };
         let image = self.image();
-        // The moment of an image before it must never pass for that of this one.
+        // The snapshot time of an image before it must never pass for that of this one.
         self.become_original()?;
         fs::rename(&beside, &image).map_err(FileError::on("rename", &beside))?;
         skep_files::sync_folder(&self.dir).map_err(FileError::on("sync", &self.dir))?;
@@ -258,7 +258,7 @@ impl ReplicaImage {
     }
 }
 
-/// Writes pieces to their places; returns the moment at their end.
+/// Writes pieces to their places; returns the snapshot time at their end.
 fn write_into(image: &File, pieces: &mut PieceReader<impl Read>) -> io::Result<u64> {
     loop {
         match pieces.read()? {

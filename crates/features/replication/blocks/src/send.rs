@@ -1,7 +1,7 @@
-//! One round of copying: what has changed is read from a file system in use, and written to a stream.
+//! One round of replication: what has changed is read from a file system in use, and written to a stream.
 //!
-//! Most is read while the file system is in use. What is written meanwhile is read again, until little is left. For that
-//! the file system stands still.
+//! Most is read while the file system is in use. What is written meanwhile is read again, until little is left. For
+//! that the file system is frozen.
 
 use std::io::{self, Write};
 use std::time::{Duration, Instant};
@@ -9,18 +9,18 @@ use std::time::{Duration, Instant};
 use crate::stream::{MAX_PIECE, PieceWriter};
 use crate::{ImageReader, Range, Ranges};
 
-/// With more than this the file system does not stand still yet.
+/// With more than this the file system is not frozen yet.
 const MOST_FROZEN: u64 = 4 * 1024 * 1024;
 /// Who writes faster than this can send waits a little in the end.
 const ROUNDS: usize = 5;
 /// More than this is never read into memory.
 const MOST_KEPT: u64 = 256 * 1024 * 1024;
-/// Where it is not less after so many rounds, there is no copy of this time.
+/// Where it is not less after so many rounds, there is no snapshot this time.
 const MOST_ROUNDS: usize = 30;
 
 /// A mounted file system whose writes are noted.
 pub trait Live {
-    /// The file system stands still while this exists.
+    /// The file system is frozen while this exists.
     type Standstill;
 
     /// What was written since the last time. An error where that is not known: the images have to be compared.
@@ -51,7 +51,7 @@ pub struct Sent {
     /// The other end has it only when it says so.
     pub ranges: Ranges,
     pub bytes: u64,
-    /// How long the file system stood still.
+    /// How long the file system was frozen.
     pub pause: Duration,
 }
 
@@ -125,7 +125,7 @@ fn attempt(
     let read = |range: Range| Ok((range.offset, image.read(range)?.to_vec()));
     let last: io::Result<Vec<(u64, Vec<u8>)>> = ranges.iter(MAX_PIECE).map(read).collect();
     let snapshot_time = now();
-    // Anybody with the right can end a standstill.
+    // Any privileged process can thaw it.
     let late = live.take()?;
     if !late.is_empty() {
         missing.add_all(&late);

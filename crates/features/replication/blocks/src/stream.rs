@@ -1,11 +1,11 @@
-//! How parts of an image travel, and lie beside a copy until they are written into it.
+//! How parts of an image travel, and are stored beside a replica until they are written into it.
 //!
 //! ```text
 //! piece:  offset u64 | length u32 | kind u8 | length bytes, or none where all are zero
-//! end:    moment u64 | 0 u32 | END u8
+//! end:    time   u64 | 0 u32 | END u8
 //! ```
-//! Numbers are little-endian, the moment is in milliseconds since 1970. Without the end it is half a stream, and worth
-//! nothing.
+//! Numbers are little-endian, the snapshot time is in milliseconds since 1970. Without the end it is half a stream, and
+//! worth nothing.
 
 use std::io::{self, Read, Write};
 
@@ -55,7 +55,7 @@ impl<W: Write> PieceWriter<W> {
         Ok(())
     }
 
-    /// Says that this was all, and of which moment the whole is.
+    /// Ends the stream, with the time of the snapshot.
     ///
     /// # Errors
     /// The other end is gone.

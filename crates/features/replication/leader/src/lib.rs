@@ -1,9 +1,10 @@
-//! Volumes with copies: on which nodes each lies, and who may write to it. It runs on the leader only.
+//! Replicated volumes: which nodes store each, and which one may write to it. It runs on the leader only.
 //!
-//! Such a volume is one of the store, with a [`ReplicaSet`] as a note. The scheduler places its task, and the ledger follows.
+//! Such a volume is one of the store, with a [`ReplicaSet`] as a note. The scheduler places its task, and the replica
+//! set follows.
 //!
-//! - `run`: writes the next ledger, which [`skep_lease::plan`] makes, when the store or a report changes.
-//! - `server`: tells the nodes, and hears their requests and reports.
+//! - `run`: writes the next replica set, which [`skep_lease::plan`] makes, when the store or a report changes.
+//! - `server`: sends the nodes their assignments, and receives their requests and reports.
 
 mod metrics;
 mod run;
@@ -27,11 +28,11 @@ use tokio::sync::{Notify, watch};
 
 pub use self::service::ReplicationLeader;
 
-/// What the leader knows of volumes with copies beside the store.
+/// What the leader knows of replicated volumes beside the store.
 #[derive(Debug)]
 struct ReplicatedVolumes {
     store: Store,
-    /// As the nodes are told, by id.
+    /// As sent to the nodes, by id.
     assignments: watch::Sender<BTreeMap<String, VolumeAssignment>>,
     heard: Mutex<Heard>,
     /// Something was added to [`Heard::marked`].
@@ -42,19 +43,19 @@ struct ReplicatedVolumes {
 struct Heard {
     /// By volume.
     reports: BTreeMap<String, Reports>,
-    /// The ports that copies are sent to, by node.
+    /// The ports that replicas are sent to, by node.
     addrs: BTreeMap<String, SocketAddr>,
     /// Volumes to look at.
     marked: BTreeSet<String>,
 }
 
-/// The figures of one volume.
+/// The metrics of one volume.
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct ReplicaMetrics {
     pub volume: String,
-    /// On how many nodes it lies, no older than promised.
+    /// How many nodes store it within the maximum lag.
     pub copies: u32,
-    /// The age of the newest copy, in milliseconds.
+    /// The age of the newest replica, in milliseconds.
     pub age: Option<u64>,
     pub has_problem: bool,
 }
@@ -77,7 +78,7 @@ impl ReplicatedVolumes {
         reports.unwrap_or_default()
     }
 
-    /// Adds how its copies are to a volume that a client gets.
+    /// Adds the replication status to a volume that a client gets.
     pub fn describe(&self, volume: &mut Volume) {
         if let Err(error) = ReplicaSet::of(volume) {
             let status = serde_json::json!({"Problem": error.to_string()});
@@ -91,7 +92,7 @@ impl ReplicatedVolumes {
         }
     }
 
-    /// What people should know of a running task's volumes: with which moment it began, and what is wrong with copies.
+    /// Warnings about a running task's volumes: the snapshot it began with after a failover, and problems of replicas.
     pub fn remarks(&self, task: &Task) -> Option<String> {
         if task.wanted_state() > TaskState::Complete {
             return None;
@@ -118,7 +119,7 @@ impl ReplicatedVolumes {
         (!remarks.is_empty()).then(|| remarks.join("; "))
     }
 
-    /// Of all volumes that lie somewhere.
+    /// The metrics of all volumes that have a primary.
     pub fn metrics(&self) -> Vec<ReplicaMetrics> {
         let view = self.store.view();
         let metrics = view.volumes().filter_map(|volume| {

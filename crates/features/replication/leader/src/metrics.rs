@@ -1,4 +1,4 @@
-//! Metrics of volumes with copies. Only the leader has them.
+//! Metrics of replicated volumes. Only the leader has them.
 
 use skep_manager::metrics::{MetricFamily, gauge_by};
 

@@ -1,4 +1,4 @@
-//! Writes the ledgers of volumes with copies, when the store or a report changes.
+//! Writes the replica sets of replicated volumes, when the store or a report changes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -19,7 +19,7 @@ use tracing::{debug, error, warn};
 
 use super::{ReplicatedVolumes, assignment_of, read};
 
-/// How long a node may be down or drained before its copies are made elsewhere: longer than it takes to restart.
+/// How long a node may be down or drained before its replicas are made elsewhere: longer than it takes to restart.
 const AWAY_DELAY: Duration = Duration::from_secs(5 * 60);
 /// How long to wait before the store is written to again.
 const WRITE_RETRY_DELAY: Duration = Duration::from_millis(200);
@@ -27,7 +27,7 @@ const WRITE_RETRY_DELAY: Duration = Duration::from_millis(200);
 struct Planner {
     copies: Arc<ReplicatedVolumes>,
     users: VolumeUsers,
-    /// Nodes that are down or drained, with the time from which their copies are replaced.
+    /// Nodes that are down or drained, with the time from which their replicas are replaced.
     away: BTreeMap<String, Instant>,
 }
 
@@ -157,7 +157,8 @@ impl Planner {
             });
     }
 
-    /// The ledger that a volume should have, if that is another one. The inner none: the volume is to be forgotten.
+    /// The replica set that a volume should have, if that is another one. The inner none: the volume is to be
+    /// forgotten.
     fn change(&self, view: &View, id: &str) -> Option<Option<ReplicaSet>> {
         let volume = view.volume(id)?;
         let (replica_set, copies) = read(volume)?;
@@ -188,7 +189,7 @@ impl Planner {
     }
 }
 
-/// Stores a volume's ledger.
+/// Stores a volume's replica set.
 pub(super) fn write(tx: &mut Tx, id: &str, replica_set: &ReplicaSet) -> Result<(), TxError> {
     let before = tx.volume(id).and_then(|it| read(it)).map(|it| it.0);
     let volume = tx.edit_volume(id, |volume| replica_set.write(volume))?;

@@ -16,7 +16,7 @@ use tonic::{Request, Response, Status};
 
 use super::{ReplicatedVolumes, read, run};
 
-/// A report is kept in memory, and shown to people.
+/// A report is kept in memory, and shown to users.
 const MAX_MESSAGE_BYTES: usize = 64 * 1024;
 
 /// The service. It uses what the leader knows while this manager leads.
@@ -92,7 +92,7 @@ impl copies_server::Copies for CopiesServer {
 }
 
 impl ReplicatedVolumes {
-    /// Takes up a report, if the volume lies on that node.
+    /// Records a report, if the volume is stored on that node.
     fn hear(&self, volume: &str, node: String, report: Report) {
         let assignments = self.assignments.borrow();
         let assignment = assignments.get(volume);
@@ -119,7 +119,7 @@ impl ReplicatedVolumes {
             return Ok(());
         };
         let primary = replica_set.primary().unwrap_or_default();
-        // A takeover loses changes. A holder that is there, or on its way back, has them.
+        // A failover loses changes. A primary that is there, or on its way back, has them.
         let is_lost = tx
             .node(primary)
             .is_none_or(|it| nodes::state(it) == State::Down)

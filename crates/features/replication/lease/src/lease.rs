@@ -1,8 +1,8 @@
-//! The terms of a loan, as managers keep them.
+//! The lease of a volume, as managers store it.
 
 use serde::{Deserialize, Serialize};
 
-/// Who may write to a volume, and who may take over. Nodes are called by their ids.
+/// Which node may write to a volume, and to which it may fail over. Nodes are named by their ids.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Lease {
     /// Grows with each change.
@@ -10,20 +10,20 @@ pub struct Lease {
     pub epoch: u64,
     #[serde(rename = "holder")]
     pub primary: String,
-    /// The node that may take over when the holder is silent.
+    /// The node to which the volume may fail over when the primary stops answering.
     #[serde(rename = "lender")]
     pub standby: Option<String>,
-    /// The holder has taken over: the one before it may not know that yet.
+    /// The primary was set by a failover: the previous one may not know that yet.
     pub is_taken: bool,
 }
 
-/// How a node wants the terms changed.
+/// How a node wants the lease changed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Request {
-    /// The holder wants nobody to be able to take over, or the lender gives up its right.
+    /// The primary wants no failover to be possible, or the standby resigns.
     #[serde(rename = "Alone")]
     ClearStandby,
-    /// The holder lets a node take over. Only if the terms still have this number.
+    /// The primary names a standby. Only if the lease still has this epoch.
     #[serde(rename = "LendBy")]
     SetStandby {
         #[serde(rename = "number")]
@@ -31,14 +31,14 @@ pub enum Request {
         #[serde(rename = "lender")]
         standby: String,
     },
-    /// The holder has stopped writing, and gives the volume to another node.
+    /// The primary has stopped writing, and gives the volume to another node.
     #[serde(rename = "PassOn")]
     HandOver {
         #[serde(rename = "number")]
         epoch: u64,
         to: String,
     },
-    /// The lender takes over.
+    /// The standby becomes the primary.
     #[serde(rename = "TakeOver")]
     FailOver {
         #[serde(rename = "number")]
@@ -47,7 +47,7 @@ pub enum Request {
 }
 
 impl Lease {
-    /// The first terms of a volume.
+    /// The first lease of a volume.
     #[must_use]
     pub fn first(primary: &str) -> Self {
         Self {
@@ -58,10 +58,10 @@ impl Lease {
         }
     }
 
-    /// The terms after a node's request. None if the node may not ask for that, or comes too late.
+    /// The lease after a node's request. None if the node may not ask for that, or comes too late.
     ///
-    /// [`Request::ClearStandby`] needs no number, because it takes nothing from the holder and gives nobody anything. It changes
-    /// the number also where nothing else changes: requests that are still on their way come too late then.
+    /// [`Request::ClearStandby`] needs no epoch, because it takes nothing from the primary and gives no node anything.
+    /// It increments the epoch also where nothing else changes, which invalidates requests in flight.
     #[must_use]
     pub fn after(&self, node: &str, request: &Request) -> Option<Self> {
         let is_primary = self.primary == node;
@@ -94,7 +94,7 @@ impl Lease {
         }
     }
 
-    /// The terms after a person has given the volume to a node with an old copy, because the holder is lost for good.
+    /// The lease after a user has forced a failover to an old replica, because the primary is lost for good.
     #[must_use]
     pub fn given_up(&self, to: &str) -> Self {
         Self {

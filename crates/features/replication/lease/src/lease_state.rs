@@ -1,4 +1,4 @@
-//! One node's part in the loan of one volume: as its holder, as its lender, or as neither.
+//! One node's state for the lease of one volume: as its primary, as its standby, or as neither.
 
 use std::time::Duration;
 
@@ -6,26 +6,26 @@ use serde::{Deserialize, Serialize};
 
 use crate::{LEASE_DURATION, LEASE_GRACE, Lease, RENEW_INTERVAL, Request, STANDBY_TIMEOUT};
 
-/// What a node remembers over its end. It is on disk before the messages that came with it leave.
+/// What a node keeps across restarts. It is on disk before the messages that came with it are sent.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Saved {
-    /// The newest terms that the node has heard of.
+    /// The newest lease that the node knows.
     #[serde(rename = "terms")]
     pub lease: Option<Lease>,
-    /// What the node has asked the managers for as the holder, and may have got.
+    /// What the node has asked the managers for as the primary, and may have got.
     pub offer: Option<Offer>,
-    /// The node has taken over, and those who relied on its promises have ended.
+    /// The volume has failed over to this node, and the grants that it gave have expired.
     pub has_entered: bool,
 }
 
-/// Another node may have got the right to take over, or the volume itself.
+/// Another node may have become the standby, or the primary.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Offer {
-    /// It can only have come about with terms of this number. Terms with a higher one prove that it has not, or say so.
+    /// The offer can only be accepted in this epoch. A lease with a higher one shows whether it was.
     #[serde(rename = "number")]
     pub epoch: u64,
     pub to: String,
-    /// The volume was given away. Otherwise the other node may take over.
+    /// The volume was handed over. Otherwise the other node was to become the standby.
     pub is_whole: bool,
 }
 
@@ -41,7 +41,8 @@ pub enum Writing {
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Message {
-    /// To another node: promise not to take over. [`LeaseState::grant`] there, [`LeaseState::granted`] here.
+    /// To another node: request a grant, which rules out a failover while it lasts. [`LeaseState::grant`] there,
+    /// [`LeaseState::granted`] here.
     Ask { to: String, epoch: u64 },
     /// To the managers.
     Change(Request),
@@ -54,24 +55,24 @@ struct Grant {
     asked: Duration,
 }
 
-/// The state of a node's part. Times are those of one clock that never stands still, from any beginning.
+/// A node's lease state. Times are from one clock that never stops, with any origin.
 #[derive(Debug, Clone)]
 pub struct LeaseState {
     node: String,
     saved: Saved,
-    /// What this node knows of promises begins here: it may have given one just before.
+    /// This node knows of no grants before this time: it may have given one just before.
     begun: Duration,
-    /// The last promise that this node got.
+    /// The last grant that this node got.
     grant: Option<Grant>,
-    /// When this node last promised anything.
+    /// When this node last gave a grant.
     gave: Option<Duration>,
-    /// This node promises nothing for terms up to this number any more: it is taking over.
+    /// This node gives no more grants up to this epoch: it has requested a failover.
     closed: u64,
     last_ask: Option<Duration>,
 }
 
 impl LeaseState {
-    /// The part of a node that starts, with what it had saved.
+    /// The state of a node that starts, with what it had saved.
     #[must_use]
     pub fn new(node: &str, saved: Saved, now: Duration) -> Self {
         Self {
@@ -100,7 +101,7 @@ impl LeaseState {
         self.lease().is_some_and(|lease| lease.primary == self.node)
     }
 
-    /// Hears of terms. Old ones change nothing.
+    /// Records a lease. An older one changes nothing.
     pub fn learn(&mut self, lease: &Lease) {
         if self.lease().is_none_or(|known| known.epoch < lease.epoch) {
             self.saved.lease = Some(lease.clone());
@@ -117,7 +118,7 @@ impl LeaseState {
             .filter(|offer| offer.epoch >= known)
     }
 
-    /// The node that may take over, as far as this one can tell.
+    /// The standby, as far as this node can tell.
     fn standby(&self) -> Option<(&str, u64)> {
         if let Some(offer) = self.offer() {
             return Some((&offer.to, offer.epoch + 1));
@@ -135,7 +136,7 @@ impl LeaseState {
         if self.offer().is_some_and(|offer| offer.is_whole) {
             return Writing::Forbidden;
         }
-        // The one before may rely on what this node has promised it.
+        // The previous primary may still rely on a grant of this node.
         if lease.is_taken && !self.saved.has_entered && !self.have_grants_expired(now) {
             return Writing::Forbidden;
         }
@@ -150,15 +151,15 @@ impl LeaseState {
         }
     }
 
-    /// Whether nobody relies on a promise of this node any more.
+    /// Whether no node relies on a grant of this node any more.
     fn have_grants_expired(&self, now: Duration) -> bool {
         now >= self.gave.unwrap_or(self.begun).max(self.begun) + LEASE_GRACE
     }
 
-    /// Another node asks this one not to take over. True is a promise.
+    /// Another node asks for a grant. Returns whether it is given.
     pub fn grant(&mut self, primary: &str, epoch: u64, now: Duration) -> bool {
         let fits = self.lease().is_none_or(|lease| {
-            // The terms that the holder is about to ask for are one ahead of those that are known here.
+            // The lease that the primary is about to request is one epoch ahead of the one known here.
             lease.epoch < epoch
                 || lease.epoch == epoch
                     && lease.primary == primary
@@ -172,7 +173,7 @@ impl LeaseState {
         gives
     }
 
-    /// Another node has promised what this one had asked for at the time `asked`.
+    /// Another node has given the grant that this one requested at the time `asked`.
     pub fn granted(&mut self, by: &str, epoch: u64, asked: Duration) {
         let is_newer = self
             .grant
@@ -202,14 +203,14 @@ impl LeaseState {
         }))
     }
 
-    /// Wants the volume back that it has passed on, because the other node does not begin. It is too late if that has it.
+    /// Withdraws a handover, because the other node does not start. It is too late if that is the primary already.
     #[must_use]
     pub fn take_back(&self) -> Message {
         Message::Change(Request::ClearStandby)
     }
 
-    /// What is due. To be called several times a second. `copy` is a node whose copy is young enough for a takeover;
-    /// `can_fail_over` says that of this node's own copy.
+    /// Returns the messages that are due. To be called several times a second. `replica` is a node whose replica is
+    /// fresh enough for a failover; `can_fail_over` says that of this node's own replica.
     pub fn tick(
         &mut self,
         replica: Option<&str>,
@@ -253,7 +254,7 @@ impl LeaseState {
         if now >= last + STANDBY_TIMEOUT || replica != Some(&standby) {
             messages.push(Message::Change(Request::ClearStandby));
         } else if let Some(offer) = offer.filter(|_| heard.is_some()) {
-            // Never without a promise: whatever ends writing in time would not know of a time.
+            // Never without a grant: the watchdog would have no deadline.
             messages.push(Message::Change(Request::SetStandby {
                 epoch: offer.epoch,
                 standby,
@@ -262,7 +263,7 @@ impl LeaseState {
         messages
     }
 
-    /// Has a node with a copy become the lender: it promises first, so that writing never has to stop.
+    /// Makes a node with a replica the standby. It gives a grant first, so that writing never has to stop.
     fn find_standby(
         &mut self,
         lease: &Lease,

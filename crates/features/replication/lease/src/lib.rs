@@ -1,23 +1,23 @@
-//! Who may write to a volume that has copies: one node at a time, whatever happens.
+//! The write lease of a replicated volume: one node writes at a time, whatever happens.
 //!
-//! The managers keep the [`Lease`] of each volume's loan: the node that holds it, and another one that has a copy and may
-//! take over, the *lender*. Each change gives them the next number.
+//! The managers store each volume's [`Lease`]: the *primary*, which writes, and the *standby*, a replica to which the
+//! volume may fail over. Each change increments the *epoch*.
 //!
-//! - Without a lender nobody can take over, and the holder writes without limit.
-//! - With one, the holder writes as long as the lender's last promise lasts. It asks for a new one every second. The
-//!   lender takes over when its promise has run out, by its own clock and with a margin.
+//! - Without a standby there is no failover, and the primary writes without a time limit.
+//! - With one, the primary writes as long as the standby's last *grant* lasts. It asks for a new one every second. The
+//!   standby requests a failover when its grant has expired, by its own clock and with a margin.
 //!
-//! So no clock of a manager matters, and a swarm without managers goes on: they are only needed to change the terms. If
-//! the lender falls silent, the holder has the managers strike it off.
+//! So no manager's clock matters, and a swarm without managers keeps running: they are only needed to change the lease.
+//! If the standby stops answering, the primary has the managers clear it.
 //!
-//! - [`lease`]: what managers write down, and who may change it how.
-//! - [`lease_state`]: one node's part in one loan.
-//! - [`replica_set`]: the terms, and on which nodes the volume lies. [`plan`] makes the next one.
+//! - [`lease`]: what managers store, and who may change it how.
+//! - [`lease_state`]: one node's state machine for one lease.
+//! - [`replica_set`]: the lease, and the nodes that store the volume. [`plan`] computes the next one.
 //! - [`messages`]: what managers and nodes tell each other.
-//! - [`options`]: what people ask of such a volume, and [`status`]: what they are told of it.
+//! - [`options`]: the driver's options, and [`status`]: the status that users see.
 //!
-//! **Invariants.** No clock, no I/O, no randomness: time is an argument. What [`LeaseState::saved`] says is on disk before a
-//! message leaves. `tests/sim` plays thousands of bad days and looks for two writers.
+//! **Invariants.** No clock, no I/O, no randomness: time is an argument. What [`LeaseState::saved`] says is on disk
+//! before a message leaves. `tests/sim` plays thousands of bad days and looks for two writers.
 
 pub mod lease;
 pub mod lease_state;
@@ -36,12 +36,12 @@ pub use skep_objects::records::notes::VolumeRecord;
 
 use std::time::Duration;
 
-/// How long a promise lasts for the holder, from when it asked.
+/// How long a grant lasts for the primary, from when it asked.
 pub const LEASE_DURATION: Duration = Duration::from_secs(5);
-/// How long the lender keeps it, from when it was given: clocks may run apart by a tenth, and the end of all writing takes
-/// a moment.
+/// How long the standby honours a grant, from when it gave it: clocks may drift apart by a tenth, and fencing takes
+/// time.
 pub const LEASE_GRACE: Duration = Duration::from_millis(5750);
-/// Between two requests by which the holder has its loan prolonged.
+/// Between two requests by which the primary renews its lease.
 pub const RENEW_INTERVAL: Duration = Duration::from_secs(1);
-/// A lender that is silent for this long is struck off.
+/// A standby that does not answer for this long is cleared from the lease.
 pub const STANDBY_TIMEOUT: Duration = Duration::from_millis(2500);

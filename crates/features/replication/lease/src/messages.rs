@@ -1,4 +1,4 @@
-//! What managers and nodes tell each other of volumes with copies.
+//! What managers and nodes tell each other of replicated volumes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -11,14 +11,14 @@ use crate::{Lease, ReplicaSet, Request};
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Hello {
     pub session_id: String,
-    /// The port that other nodes send copies to.
+    /// The port that other nodes send replicas to.
     pub addr: SocketAddr,
 }
 
 /// All that a node has to know.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Assignments {
-    /// The volumes that lie on it.
+    /// The volumes that are stored on it.
     pub volumes: Vec<VolumeAssignment>,
     /// The names of all, so that it makes no volume of its own that passes for one of them.
     pub names: BTreeSet<String>,
@@ -35,7 +35,7 @@ pub struct VolumeAssignment {
     pub name: String,
     pub labels: BTreeMap<String, String>,
     pub options: BTreeMap<String, String>,
-    /// Somebody has removed it: all nodes delete what they have.
+    /// The volume was removed: all nodes delete their data.
     pub is_removed: bool,
     #[serde(rename = "ledger")]
     pub replica_set: ReplicaSet,
@@ -50,7 +50,7 @@ pub enum NodeMessage {
     Change {
         volume: String,
         request: Request,
-        /// That of the node's copy, if it has a whole one.
+        /// The snapshot time of the node's replica, if it is complete.
         #[serde(rename = "moment")]
         snapshot_time: Option<u64>,
     },
@@ -60,41 +60,41 @@ pub enum NodeMessage {
     },
 }
 
-/// How a volume is on a node. The leader keeps it in memory. Moments are in milliseconds since 1970.
+/// How a volume is on a node. The leader keeps it in memory. Snapshot times are in milliseconds since 1970.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Report {
-    /// The newest that it knows: managers that were restored from a backup know older ones.
+    /// The newest lease that it knows: managers that were restored from a backup know an older one.
     #[serde(rename = "terms")]
     pub lease: Option<Lease>,
     pub has_image: bool,
-    /// That of the node's copy, if it has a whole one.
+    /// The snapshot time of the node's replica, if it is complete.
     #[serde(rename = "moment")]
     pub snapshot_time: Option<u64>,
     /// Why it cannot have the volume.
     pub problem: Option<String>,
-    /// It has deleted what it had, as it was told to.
+    /// The node has deleted its data, as assigned.
     pub is_gone: bool,
     /// Volumes in which it keeps changes that no other node got.
     pub set_aside: Vec<String>,
-    /// What the holder knows of the copies, by node.
+    /// What the primary knows of the replicas, by node.
     #[serde(rename = "copies")]
     pub replicas: BTreeMap<String, ReplicaReport>,
 }
 
-/// A copy as the holder sees it.
+/// A replica as the primary sees it.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct ReplicaReport {
     #[serde(rename = "moment")]
     pub snapshot_time: Option<u64>,
-    /// It is no older than promised.
+    /// The replica is within the maximum lag.
     pub is_fresh: bool,
     /// Why the last try to bring it up to date failed.
     pub failure: Option<String>,
     /// What was sent since this node began to write.
     pub sent_bytes: u64,
-    /// How long writers waited for the last copy.
+    /// How long writers waited for the last snapshot.
     pub pause_millis: u64,
 }
 

@@ -16,16 +16,16 @@ const DEFAULT_EVERY: Duration = Duration::from_secs(10);
 /// The options, checked.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct VolumeOptions {
-    /// On how many nodes the volume lies.
+    /// How many nodes store the volume.
     pub copies: u8,
     /// The size of the file system. None: that of the disk on which it is made.
     pub size: Option<u64>,
-    /// The age of a copy at most.
+    /// The maximum replication lag.
     pub every: Duration,
 }
 
 impl VolumeOptions {
-    /// Reads the options that a person gave.
+    /// Parses the options that a user gave.
     ///
     /// # Errors
     /// Why they cannot be honoured.

@@ -1,14 +1,14 @@
-//! The next ledger of a volume with copies. A pure function.
+//! The next replica set of a replicated volume. A pure function.
 
 use std::net::SocketAddr;
 
 use crate::messages::Reports;
 use crate::{Lease, Member, ReplicaSet, Request, status};
 
-/// Members beyond the number of copies. Where that many cannot have the volume, more would not help.
+/// Members beyond the number of replicas. Where that many cannot have the volume, more would not help.
 const MOST_SPARE: usize = 2;
 
-/// A node as far as it matters for the place of copies.
+/// A node as far as it matters for the place of replicas.
 #[derive(Debug, Clone, Default)]
 pub struct NodeFacts {
     pub host: String,
@@ -17,7 +17,7 @@ pub struct NodeFacts {
     pub architecture: String,
     pub is_down: bool,
     pub is_drained: bool,
-    /// It has been down or drained for long, or cannot have volumes with copies any more.
+    /// It has been down or drained for long, or cannot have replicated volumes any more.
     pub is_spent: bool,
 }
 
@@ -25,7 +25,7 @@ pub struct NodeFacts {
 pub trait Surroundings {
     /// None for a node that was removed.
     fn node(&self, id: &str) -> Option<NodeFacts>;
-    /// The best node for one more copy.
+    /// The best node for one more replica.
     fn spare(&self, replica_set: &ReplicaSet) -> Option<String>;
 }
 
@@ -81,7 +81,7 @@ impl Situation<'_> {
         self.reports.get(&member.node).is_some_and(|it| it.is_gone)
     }
 
-    /// Takes up terms that were made after the backup from which the managers were restored.
+    /// Adopts a lease that is newer than the backup from which the managers were restored.
     fn catch_up(&self, replica_set: &mut ReplicaSet) {
         let known = self.reports.values().filter_map(|it| it.lease.as_ref());
         let epoch = replica_set.lease.as_ref().map_or(0, |lease| lease.epoch);
@@ -156,7 +156,7 @@ impl Situation<'_> {
         refuge.map(|member| member.node.clone())
     }
 
-    /// Who removes the holder from the swarm says that it is lost for good: the newest copy goes on, however old.
+    /// Removing the primary from the swarm declares it lost for good: fails over to the newest replica, however old.
     fn replace_removed_primary(&self, replica_set: &mut ReplicaSet) {
         let lease = replica_set.lease.clone();
         let Some(lease) = lease.filter(|lease| self.swarm.node(&lease.primary).is_none()) else {
@@ -170,7 +170,7 @@ impl Situation<'_> {
             .collect();
         let copies = reports.into_iter().flatten();
         let copies = copies.filter_map(|(node, report)| Some((node, report.snapshot_time?)));
-        // Only the lender knows how long the holder may still write.
+        // Only the standby knows how long the primary may still write.
         let best = copies.max_by_key(|(node, at)| (lease.standby.as_ref() == Some(node), *at));
         if let Some((next, at)) = best.map(|(node, at)| (lease.given_up(node), at)) {
             replica_set.set_lease(next, Some(at));
@@ -188,7 +188,7 @@ impl Situation<'_> {
             && self.swarm.node(&member.node).is_some_and(|it| !it.is_spent)
     }
 
-    /// Whether a member has a copy that the volume can rely on.
+    /// Whether a member has a replica that the volume can rely on.
     fn is_good(&self, replica_set: &ReplicaSet, member: &Member) -> bool {
         let has_replica = self
             .reports
@@ -198,7 +198,7 @@ impl Situation<'_> {
         self.is_fit(member) && !member.is_down && has_replica && is_fresh
     }
 
-    /// Has copies made where some are missing. One is given up only when enough others are up to date.
+    /// Has replicas made where some are missing. One is given up only when enough others are up to date.
     fn keep_count(&self, replica_set: &mut ReplicaSet) {
         let primary = replica_set.primary().unwrap_or_default().to_owned();
         loop {
@@ -244,7 +244,7 @@ impl Situation<'_> {
     }
 }
 
-/// Strikes the lender off, and makes all requests come too late that are on their way.
+/// Clears the standby and increments the epoch, which invalidates all requests in flight.
 fn bump_epoch(replica_set: &mut ReplicaSet) {
     let lease = replica_set.lease.as_ref();
     replica_set.lease = lease.and_then(|lease| lease.after(&lease.primary, &Request::ClearStandby));

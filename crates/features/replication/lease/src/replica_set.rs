@@ -1,6 +1,6 @@
-//! What managers write down of a volume with copies: the terms of its loan, and on which nodes it lies.
+//! What managers store of a replicated volume: its lease, and the nodes that have a replica.
 //!
-//! It is a note beside the volume in the store, as JSON. Nothing in it changes with each copy.
+//! It is a note beside the volume in the store, as JSON. Nothing in it changes with each snapshot.
 
 use std::net::SocketAddr;
 
@@ -21,13 +21,14 @@ pub struct ReplicaSet {
     /// None before the first task: the volume is made where that runs.
     #[serde(rename = "terms")]
     pub lease: Option<Lease>,
-    /// The first holder has made the image. From then on nobody makes an empty one, and before it nobody writes.
+    /// The first primary has created the image. From then on no node creates an empty one, and before it no node
+    /// writes.
     pub is_made: bool,
-    /// The nodes that have the volume or are to get it, the holder among them.
+    /// The nodes that have the volume or are to get it, the primary among them.
     pub members: Vec<Member>,
-    /// The node of its task. The holder passes the volume on to it.
+    /// The node of its task. The primary hands the volume over to it.
     pub wanted: Option<String>,
-    /// That of the first holder: what a database writes is for one kind of processor.
+    /// That of the first primary: what a database writes is for one kind of processor.
     pub architecture: String,
     #[serde(rename = "takeover")]
     pub failover: Option<Failover>,
@@ -41,19 +42,19 @@ pub struct Member {
     pub host: String,
     pub addr: Option<SocketAddr>,
     pub is_down: bool,
-    /// It is to delete its copy, and is forgotten when it has.
+    /// It is to delete its replica, and is forgotten when it has.
     pub is_leaving: bool,
-    /// When it was the holder last, another node went on without it, with a copy of this moment.
+    /// When it last was the primary, the volume failed over to a replica with this snapshot time.
     pub taken_at: Option<u64>,
 }
 
-/// The last time that a node went on without the holder.
+/// The last failover.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Failover {
-    /// The name of the holder's host.
+    /// The name of the primary's host.
     pub from: String,
-    /// The moment of the copy, in milliseconds since 1970.
+    /// The snapshot time of the replica, in milliseconds since 1970.
     pub at: u64,
     /// The task that began with it.
     pub task: Option<String>,
@@ -91,7 +92,7 @@ impl ReplicaSet {
         self.member(node).map_or(node, |member| &member.host)
     }
 
-    /// Does what a node asks for, if it may. `snapshot_time` is that of the node's copy.
+    /// Does what a node asks for, if it may. `snapshot_time` is that of the node's replica.
     pub fn grant(&mut self, node: &str, request: &Request, snapshot_time: Option<u64>) {
         let needs_replica = match request {
             Request::ClearStandby => node,
@@ -106,7 +107,8 @@ impl ReplicaSet {
         }
     }
 
-    /// `taken_at` is the moment with which the new holder goes on, if the one before has not passed the volume on.
+    /// `taken_at` is the snapshot time with which the new primary continues, if the previous one did not hand the
+    /// volume over.
     pub fn set_lease(&mut self, lease: Lease, taken_at: Option<u64>) {
         let before = self.primary().map(str::to_owned);
         if let Some(before) = before.filter(|before| *before != lease.primary) {
@@ -123,20 +125,20 @@ impl ReplicaSet {
     }
 }
 
-/// Whether an image that a node wrote to may have what the next writer lacks. `own` is its moment, if a copy got all of
-/// it. `taken_at` is that of the copy with which another node went on, if it did not pass the volume on.
+/// Whether an image that a node wrote to may have changes that the next primary lacks. `own` is its snapshot time, if a
+/// replica got all of it. `taken_at` is that of the replica to which the volume failed over, if it was not handed over.
 #[must_use]
 pub fn has_changes_of_its_own(own: Option<u64>, taken_at: Option<u64>) -> bool {
     own.is_none() || taken_at.is_some() && taken_at != own
 }
 
-/// Whether a volume of the swarm is one with copies, and no storage driver's.
+/// Whether a volume of the swarm is a replicated one, and no storage driver's.
 #[must_use]
 pub fn is_replicated(volume: &Volume) -> bool {
     ReplicaSet::is_on(volume)
 }
 
-/// The options of a volume with copies.
+/// The options of a replicated volume.
 #[must_use]
 pub fn options_of(volume: &Volume) -> Option<VolumeOptions> {
     VolumeOptions::parse(&volume.spec.as_ref()?.driver.as_ref()?.options).ok()
@@ -158,7 +160,7 @@ pub fn driver_of(mount: &Mount) -> Option<&Driver> {
     driver.filter(|driver| mount.r#type() == Type::Volume && !driver.name.is_empty())
 }
 
-/// Whether a driver and its options ask for a volume with copies. The options may be wrong.
+/// Whether a driver and its options ask for a replicated volume. The options may be wrong.
 #[must_use]
 pub fn asks_for_replication(driver: &Driver) -> bool {
     driver.name == DRIVER && driver.options.get("copies").is_some_and(|it| it != "1")

@@ -1,4 +1,4 @@
-//! What people are told of a volume with copies. Moments are in milliseconds since 1970.
+//! The status that users see of a replicated volume. Snapshot times are in milliseconds since 1970.
 
 use std::time::{Duration, UNIX_EPOCH};
 
@@ -8,10 +8,10 @@ use skep_objects::api::encode::rfc3339_nano;
 use crate::messages::{ReplicaReport, Reports};
 use crate::{Member, ReplicaSet};
 
-/// The last moment of the year 9999.
+/// The last millisecond of the year 9999.
 const MAX_TIME: u64 = 253_402_300_799_999;
 
-/// A moment as the API writes times.
+/// A snapshot time as the API writes times.
 #[must_use]
 pub fn time(snapshot_time: u64) -> String {
     rfc3339_nano((UNIX_EPOCH + Duration::from_millis(snapshot_time.min(MAX_TIME))).into())
@@ -42,14 +42,14 @@ fn seen<'a>(
     reports.get(replica_set.primary()?)?.replicas.get(node)
 }
 
-/// The moment of a node's copy, by the node itself or by the holder.
+/// The snapshot time of a node's replica, by the node itself or by the primary.
 #[must_use]
 pub fn snapshot_time_of(replica_set: &ReplicaSet, node: &str, reports: &Reports) -> Option<u64> {
     let own = reports.get(node).and_then(|report| report.snapshot_time);
     own.max(seen(replica_set, node, reports).and_then(|seen| seen.snapshot_time))
 }
 
-/// Whether the holder says that a node's copy is no older than promised.
+/// Whether the primary says that a node's replica is within the maximum lag.
 #[must_use]
 pub fn is_fresh(replica_set: &ReplicaSet, node: &str, reports: &Reports) -> bool {
     seen(replica_set, node, reports).is_some_and(|seen| seen.is_fresh)

@@ -1,4 +1,4 @@
-//! Where a volume lies after its task, its nodes and their reports have changed.
+//! Where a volume is stored after its task, its nodes and their reports have changed.
 
 #![allow(clippy::unwrap_used)] // a test
 
@@ -8,7 +8,7 @@ use skep_lease::messages::{ReplicaReport, Report, Reports};
 use skep_lease::plan::{NodeFacts, Situation, Surroundings};
 use skep_lease::{Lease, Member, ReplicaSet};
 
-/// Nodes a, b and c, and a volume with two copies.
+/// Nodes a, b and c, and a volume with two replicas.
 struct Swarm {
     nodes: BTreeMap<&'static str, NodeFacts>,
     reports: Reports,
@@ -29,7 +29,7 @@ impl Surroundings for Swarm {
 }
 
 impl Swarm {
-    /// The volume is written to on a, and b has a copy of the moment 5.
+    /// The volume is written to on a, and b has a replica with the snapshot time 5.
     fn settled() -> Self {
         let mut swarm = Self {
             nodes: ["a", "b", "c"].map(|id| (id, NodeFacts::default())).into(),
@@ -68,7 +68,7 @@ impl Swarm {
         situation.next(self.replica_set.clone())
     }
 
-    /// The members: the holder with a star, those that leave with a minus.
+    /// The members: the primary with a star, those that leave with a minus.
     fn plan(&mut self) -> String {
         self.replica_set = self.next(false).unwrap();
         assert_eq!(

@@ -1,4 +1,4 @@
-//! Single rules of the loans, where a simulation would have to wait long for the case.
+//! Single rules of the leases, where a simulation would have to wait long for the case.
 
 #![allow(clippy::unwrap_used)] // a test
 
@@ -11,7 +11,7 @@ fn seconds(seconds: u64) -> Duration {
     Duration::from_secs(seconds)
 }
 
-/// A holder that was killed after it had written down its offer, and before that had left.
+/// A primary that was killed after it had written down its offer, and before that had left.
 fn killed() -> LeaseState {
     let saved = Saved {
         lease: Some(Lease::first("one")),

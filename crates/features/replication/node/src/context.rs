@@ -1,4 +1,4 @@
-//! What all volumes with copies of a node share.
+//! What all replicated volumes of a node share.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -26,14 +26,14 @@ pub(super) struct Context {
     pub volumes: Volumes,
     /// The folder with a file for each volume.
     pub records: PathBuf,
-    /// The folder with a socket for each guard.
+    /// The folder with a socket for each watchdog.
     pub sockets: PathBuf,
     pub runtime: Handle,
     /// The way to the managers, while there is a session.
     pub managers: Mutex<Option<Channel>>,
     /// A volume has another report.
     pub news: Notify,
-    /// Held while orders are taken up, and while a volume that they do not list is forgotten.
+    /// Held while assignments are applied, and while a volume that they do not list is forgotten.
     pub listing: Mutex<()>,
     pub stop: CancellationToken,
     pub threads: TaskTracker,

@@ -1,6 +1,7 @@
-//! This node's part in a volume's loan, by the clock and over the network: `skep_lease` decides.
+//! Drives a volume's lease on this node, by the clock and over the network: `skep_lease` decides.
 //!
-//! The order is that of the simulation: the record goes to the disk, the guard hears the limit, and then messages leave.
+//! The order is that of the simulation: the record goes to the disk, the watchdog gets the deadline, and then messages
+//! are sent.
 
 use std::sync::{Arc, mpsc};
 use std::time::Duration;
@@ -13,10 +14,10 @@ use super::volume::Volume;
 use super::wire::{Answer, Call, Wire};
 
 const TICK: Duration = Duration::from_millis(100);
-/// A promise that takes longer is worth next to nothing.
+/// A grant that takes longer is worth next to nothing.
 const ASK_TIMEOUT: Duration = Duration::from_secs(4);
-/// A lender that has not heard the holder since its own start waits this long: after a power cut of all nodes, the
-/// holder has more than its copy.
+/// A standby that has not heard the primary since its own start waits this long: after a power cut of all nodes, the
+/// primary has more than its replica.
 const START_TIMEOUT: Duration = Duration::from_secs(30);
 
 struct Ask {
@@ -30,7 +31,7 @@ struct LeaseLoop<'a> {
     volume: &'a Volume,
     asks: mpsc::Sender<Ask>,
     begun: Duration,
-    /// Whether there was a guard, and this node could write, at the last look.
+    /// Whether there was a watchdog, and this node could write, at the last look.
     seen: (bool, bool),
     resigned: Option<Duration>,
     problem: Option<String>,
@@ -75,7 +76,7 @@ impl LeaseLoop<'_> {
             .lease()
             .and_then(|lease| lease.standby.clone());
         let fresh = replicas.iter().filter(|(node, replica)| {
-            // A daemon that ends leaves its task running: nobody may take over then.
+            // A daemon that stops leaves its task running: there must be no failover then.
             let is_standby = standby.as_ref() == Some(node);
             replica.is_fresh && !is_used && (is_standby || replica.failure.is_none())
         });
@@ -83,7 +84,7 @@ impl LeaseLoop<'_> {
         let has_waited = state.heard.is_some() || now >= self.begun + START_TIMEOUT;
         let can_fail_over =
             has_replica && has_waited && !state.record.is_behind && !volume.is_ending();
-        // A holder without an image keeps silent, so that the lender takes over.
+        // A primary without an image does not renew its lease, so that the volume fails over.
         let mut messages = match state.lease_state.is_primary() && !has_image {
             true => Vec::new(),
             false => state
@@ -136,7 +137,7 @@ impl LeaseLoop<'_> {
     }
 }
 
-/// Asks for promises, over a connection that no copy holds up.
+/// Requests grants, over a connection that no transfer of blocks holds up.
 fn ask_all(volume: &Volume, asks: &mpsc::Receiver<Ask>) {
     let mut known: Option<(String, Wire)> = None;
     while let Ok(ask) = asks.recv() {
@@ -171,7 +172,7 @@ fn ask_all(volume: &Volume, asks: &mpsc::Receiver<Ask>) {
     }
 }
 
-/// Another node asks this one not to take over. True is a promise.
+/// Another node asks for a grant. Returns whether it is given.
 pub(super) fn grant(volume: &Volume, primary: &str, epoch: u64, is_fresh: bool) -> bool {
     let mut state = volume.state.lock();
     let now = watchdog::now();

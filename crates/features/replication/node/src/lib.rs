@@ -1,17 +1,18 @@
-//! Volumes with copies on this node: written here and sent to others, or received. docs/internals/replicated-volumes.md has
-//! the reasons.
+//! Replicated volumes on this node: written here and sent to others, or received. docs/internals/replicated-volumes.md
+//! has the reasons.
 //!
-//! - `managers`: hears their orders, and tells them how the volumes are.
+//! - `managers`: receives their assignments, and reports the state of the volumes.
 //! - `volume`: what the threads of one volume share, and what of it is on disk.
-//! - `lease`: the thread that has the loan prolonged, or takes over.
-//! - `reconciler`: the thread that brings the image to what the ledger says; `primary` is its work where this node writes.
+//! - `lease`: the thread that renews the lease, or requests a failover.
+//! - `reconciler`: the thread that brings the image to what the replica set says; `primary` is its work where this node
+//!   writes.
 //! - `original`: the image that is written to, and what was written.
-//! - `sender`, `receiver`, `wire`: copies and promises between two nodes.
+//! - `sender`, `receiver`, `wire`: replicas and grants between two nodes.
 //!
 //! They are threads because nearly all they do waits for a disk.
 //!
-//! **Invariants.** An image is mounted only with a guard that knows the end of the loan. An image that may have changes
-//! which the next writer lacks is never written over or deleted, unless the volume is removed.
+//! **Invariants.** An image is mounted only with a watchdog that knows the end of the lease. An image that may have
+//! changes which the next writer lacks is never written over or deleted, unless the volume is removed.
 
 mod context;
 mod lease;
@@ -48,11 +49,11 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(5);
 /// The same for a node that leaves the swarm.
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// The volumes with copies of a node.
+/// The replicated volumes of a node.
 struct ReplicationNode {
     context: Arc<Context>,
     all: AllVolumes,
-    /// Wakes the keepers when a container has given a volume back.
+    /// Wakes the reconcilers when a container has given a volume back.
     users: JoinHandle<()>,
 }
 
@@ -141,7 +142,7 @@ impl ReplicationNode {
         self.all.lock().values().cloned().collect()
     }
 
-    /// Takes up what the managers say. Blocks.
+    /// Applies the managers' assignments. Blocks.
     fn apply(&self, assignments: Assignments) {
         let turn = self.context.listing.lock();
         let listed: BTreeSet<&String> = assignments

@@ -1,4 +1,4 @@
-//! Hears the managers' orders for volumes with copies, and tells them how the volumes are.
+//! Receives the managers' assignments of replicated volumes, and reports the state of the volumes.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

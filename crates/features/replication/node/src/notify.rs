@@ -16,7 +16,7 @@ impl Notify {
         self.waiters.notify_all();
     }
 
-    /// Waits for a ring, unless there was one since the last wait with `heard`.
+    /// Waits for a notification, unless there was one since the last wait with `heard`.
     pub fn wait(&self, heard: &mut u64, longest: Duration) {
         let mut generation = self.generation.lock();
         if *generation == *heard {

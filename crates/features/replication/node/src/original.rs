@@ -1,4 +1,4 @@
-//! The image on the node that may write, mounted or at rest, and what each copy has missed of it.
+//! The image on the node that may write, mounted or at rest, and what each replica has missed of it.
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
@@ -15,21 +15,21 @@ use skep_runtime::image_disk::{self, Frozen, LoopDevice, watchdog};
 
 use super::context::wall_clock;
 
-/// Of a copy that has missed more, nothing is noted any more: the images are compared.
+/// Of a replica that has missed more, nothing is noted any more: the images are compared.
 const MOST_MISSED: u64 = 4 << 30;
 
 pub(super) struct Original {
     pub image: PathBuf,
     data: PathBuf,
     pub size: u64,
-    /// Held to mount, to unmount, and while the file system stands still.
+    /// Held to mount, to unmount, and while the file system is frozen.
     turn: Mutex<()>,
     inner: Mutex<Inner>,
 }
 
 struct Inner {
     disk: Disk,
-    /// The moment of the image, while it is as it came from another node or went to one.
+    /// The snapshot time of the image, while it is as it came from another node or went to one.
     origin: Option<u64>,
     followers: BTreeMap<u64, Missed>,
     count: u64,
@@ -40,7 +40,7 @@ enum Disk {
         device: LoopDevice,
         written: Written,
     },
-    /// Nothing has been written since this moment.
+    /// Nothing has been written since this time.
     Resting(u64),
     /// The image is none of this one's business any more.
     Closed,
@@ -53,23 +53,23 @@ struct Missed {
     is_unknown: bool,
 }
 
-/// One copy's view of the image. What is written from its beginning on is noted for it.
+/// One replica's view of the image. What is written from its beginning on is noted for it.
 pub(super) struct Follower {
     pub original: Arc<Original>,
     id: u64,
-    /// A copy of this moment has missed nothing but what is noted.
+    /// A replica at this snapshot has missed nothing but what is noted.
     pub origin: Option<u64>,
 }
 
 /// The file system as `send` sees it, for one round of a follower.
 pub(super) struct Round<'a> {
     follower: &'a Follower,
-    /// The moment of the last standstill, and when that was by the loan's clock.
+    /// The snapshot time of the last freeze, and when that was by the lease's clock.
     pub still: Cell<Option<(u64, Duration)>>,
 }
 
 impl Original {
-    /// An image that is not mounted. `origin` is its moment, if it has one.
+    /// An image that is not mounted. `origin` is its snapshot time, if it has one.
     pub fn at_rest(image: PathBuf, data: PathBuf, origin: Option<u64>) -> io::Result<Arc<Self>> {
         let inner = Inner {
             disk: Disk::Resting(origin.unwrap_or_else(wall_clock)),
@@ -99,7 +99,7 @@ impl Original {
         LoopDevice::under(&self.data)?.ok_or_else(|| io::Error::other("nothing is mounted"))
     }
 
-    /// The moment since which nothing was written; none while it is mounted.
+    /// The snapshot time since which nothing was written; none while it is mounted.
     pub fn resting(&self) -> Option<u64> {
         match self.inner.lock().disk {
             Disk::Resting(at) => Some(at),

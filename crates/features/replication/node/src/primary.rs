@@ -1,5 +1,5 @@
-//! The keeper's work on the node that holds a volume: mounts it while it may be written to, has the copies kept up to
-//! date, and passes it on when its task is elsewhere.
+//! The reconciler's work on the primary: mounts the volume while the lease is valid, keeps the replicas up to date, and
+//! hands the volume over when its task is elsewhere.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -25,19 +25,19 @@ use super::volume::Volume;
 
 const NO_LEASE: &str = "this node has no lease: it reaches neither the managers nor the standby";
 
-/// A volume that this node holds. Dropping it ends the copying, and leaves a mount as it is.
+/// A volume whose primary is this node. Dropping it stops replication, and leaves a mount as it is.
 pub(super) struct Primary {
     volume: Arc<Volume>,
     original: Arc<Original>,
     senders: BTreeMap<String, CancellationToken>,
-    /// The number of the terms under which the managers were asked to give the volume to another node.
+    /// The epoch in which the managers were asked to hand the volume over.
     passed: Option<u64>,
     /// Set from the exit of the watchdog until the volume is mounted with a new one.
     fenced: Option<skep_supervisor::Degradation>,
 }
 
 impl Primary {
-    /// Takes the image as it is: a copy, what an earlier daemon has mounted, or what a crash has left.
+    /// Takes the image as it is: a replica, what an earlier daemon has mounted, or what a crash has left.
     pub fn begin(volume: &Arc<Volume>) -> Result<Self, String> {
         let (image, data) = (volume.place.image(), volume.place.data());
         let watchdog = Watchdog::find(&volume.watchdog_socket()).filter(|_| is_mounted(&data));
@@ -66,7 +66,7 @@ impl Primary {
         self.send_to_members(assignment)?;
         if self.original.resting().is_none() && volume.state.lock().watchdog.is_none() {
             volume.place.set_gate(Err(NO_LEASE.to_owned()));
-            // The guard has done it, unless it failed or was killed.
+            // The watchdog has done it, unless it failed or was killed.
             if fence(&volume) {
                 warn!(volume.name = %volume.name, "replicated volume fenced, because it might fail over to another node");
             }
@@ -110,7 +110,7 @@ impl Primary {
         Ok(is_open.then_some(()).ok_or_else(|| NO_LEASE.to_owned()))
     }
 
-    /// A file system that has given up, as on a full host, stays so until it is mounted anew.
+    /// A file system that has given up, as on a full host, stays so until it is mounted again.
     fn unmount_if_failed(&self) -> Result<(), String> {
         let place = &self.volume.place;
         let is_read_only = |it: rustix::fs::StatVfs| it.f_flag.contains(StatVfsMountFlags::RDONLY);
@@ -127,7 +127,7 @@ impl Primary {
         Ok(())
     }
 
-    /// Whether the daemon can end without harm: nobody can take over, or who can has everything.
+    /// Whether the daemon can stop safely: there is no standby, or the replicas have everything.
     pub fn is_ready_to_end(&self) -> bool {
         let Some(at) = self.original.resting() else {
             return self
@@ -144,7 +144,7 @@ impl Primary {
             && self.is_noted(at)
     }
 
-    /// Whether the image's own moment is on disk, as far as any copy has it.
+    /// Whether the image's own snapshot time is on disk, as far as any replica has it.
     fn is_noted(&self, at: u64) -> bool {
         let own = ReplicaImage::at(&self.volume.place.dir()).snapshot();
         let replicas = self.volume.replicas();
@@ -194,9 +194,9 @@ impl Primary {
         replica
             .become_original()
             .map_err(|error| error.to_string())?;
-        // A copy has holes where the image had zeros. Without the room it is still of use.
+        // A replica has holes where the image had zeros. Without the space it is still of use.
         let _ = volume.place.reserve(volume.options.size);
-        // Only one connection to a guard is heard at a time.
+        // Only one connection to a watchdog is heard at a time.
         volume.state.lock().watchdog = None;
         let name = volume.name.clone();
         let failed = move |status| {
@@ -235,7 +235,7 @@ impl Primary {
             .map_or(0, |it| it.epoch);
         let replicas = volume.replicas();
         if !self.is_noted(at) {
-            // From here on it is as good as that copy, and need not be compared or set aside.
+            // From here on it is as good as that replica, and need not be compared or set aside.
             let noted = ReplicaImage::at(&volume.place.dir()).confirm(Snapshot { epoch, at });
             noted.map_err(|error| error.to_string())?;
         }
@@ -250,7 +250,7 @@ impl Primary {
             let message = state.lease_state.hand_over(to);
             volume.save(&mut state)?;
             drop(state);
-            // The loan's thread repeats it until the managers have heard.
+            // The lease's thread repeats it until the managers have heard.
             self.passed = Some(epoch);
             if let Some(Message::Change(request)) = message {
                 volume.request(request);

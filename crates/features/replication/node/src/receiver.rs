@@ -1,4 +1,4 @@
-//! Answers the node that writes: gives promises, and takes in what has changed.
+//! Answers the primary: gives lease grants, and receives changed blocks.
 
 use std::io::{self, ErrorKind, Write as _};
 use std::sync::Arc;
@@ -51,7 +51,7 @@ fn answer(wire: &mut Wire, node: &str, all: &AllVolumes) -> io::Result<Answer> {
             let volume = find(&volume)?;
             wire.stop = admit(&volume, node)?;
             let files = volume.files.lock();
-            // The keeper may have had the files meanwhile.
+            // The reconciler may have had the files meanwhile.
             if wire.stop.is_cancelled() {
                 return Err(io::Error::other(NOT_HERE));
             }
@@ -64,7 +64,7 @@ fn answer(wire: &mut Wire, node: &str, all: &AllVolumes) -> io::Result<Answer> {
     }
 }
 
-/// Lets the holder begin a round, and ends one that it has given up.
+/// Lets the primary begin a round, and ends one that it has given up.
 fn admit(volume: &Volume, node: &str) -> io::Result<CancellationToken> {
     let mut state = volume.state.lock();
     let is_primary = state
@@ -111,7 +111,7 @@ fn round(volume: &Volume, wire: &mut Wire) -> io::Result<Snapshot> {
     Ok(snapshot)
 }
 
-/// The copy, with all that was received written into it. For who has the volume's files.
+/// The replica, with all that was received written into it. For who has the volume's files.
 pub(super) fn open(volume: &Volume) -> Result<ReplicaImage, ReplicaError> {
     let replica = ReplicaImage::open(&volume.place.dir());
     let snapshot = replica.as_ref().ok().and_then(ReplicaImage::snapshot);
@@ -129,7 +129,7 @@ fn receive(
     let is_whole = parcel.base == Base::Nothing;
     let needed = match (is_whole, volume.options.size) {
         (true, size) => size.unwrap_or(bytes),
-        // Changes lie beside the image before they are written into it.
+        // Changes are stored beside the image before they are written into it.
         (false, Some(_)) => bytes,
         (false, None) => bytes.saturating_mul(2),
     };

@@ -1,4 +1,4 @@
-//! The thread that brings a volume's image to what the ledger says, and tells how it is.
+//! The thread that brings a volume's image to what the replica set says, and tells how it is.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,7 +16,7 @@ use super::primary::{self, Primary};
 use super::receiver;
 use super::volume::{AllVolumes, Volume};
 
-/// Copies grow old without an event, and what has failed is tried again.
+/// Replicas grow old without an event, and what has failed is tried again.
 const RECONCILE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// What this node is to a volume.
@@ -24,7 +24,7 @@ const RECONCILE_INTERVAL: Duration = Duration::from_secs(1);
 enum Role {
     Primary,
     Replica,
-    /// Its copy is not needed any more.
+    /// Its replica is not needed any more.
     Leaving,
     /// The volume is removed, with all that is in it.
     Removed,
@@ -37,7 +37,7 @@ struct Reconciler<'a> {
     primary: Option<Primary>,
     /// The role whose work is done, as long as nothing changes.
     settled: Option<Role>,
-    /// Copies of which the log has said that they are behind.
+    /// Replicas of which the log has said that they are behind.
     behind: Vec<String>,
 }
 
@@ -50,7 +50,7 @@ pub(super) fn run(volume: &Arc<Volume>, all: &AllVolumes) {
         behind: Vec::new(),
     };
     let (place, mut heard) = (&volume.place, 0);
-    // Only who has written to an image has it without a moment, whatever became of the record.
+    // Only who has written to an image has it without a snapshot time, whatever became of the record.
     if place.is_placed()
         && place.image().exists()
         && ReplicaImage::at(&place.dir()).snapshot().is_none()
@@ -184,14 +184,14 @@ impl Reconciler<'_> {
             }
         };
         let gate = primary.step(assignment).inspect_err(|_| {
-            // Dropping the holding rings, and the next try would begin at once.
+            // Dropping `Primary` notifies this thread, and the next attempt would begin at once.
             std::thread::sleep(RECONCILE_INTERVAL);
         })?;
         self.primary = Some(primary);
         Ok(gate)
     }
 
-    /// Makes the image a copy, a volume of its own, or nothing. It is not mounted.
+    /// Makes the image a replica, a volume of its own, or nothing. It is not mounted.
     fn give_up(&self, role: Role, assignment: &VolumeAssignment) -> Result<(), String> {
         let volume = self.volume;
         let _files = volume.files.lock();
@@ -218,7 +218,7 @@ impl Reconciler<'_> {
         }
         let mut state = volume.state.lock();
         state.record.is_original = false;
-        // A full disk must not keep a copy from being deleted.
+        // A full disk must not keep a replica from being deleted.
         volume.save(&mut state).or_else(|why| match role {
             Role::Replica => Err(why),
             _ => Ok(()),
@@ -265,7 +265,7 @@ impl Reconciler<'_> {
         let (replica_set, name) = (&assignment.replica_set, &volume.name);
         let mut shown = status::of(replica_set, volume.options.copies, &reports, wall_clock());
         if let Some(shown) = shown.as_object_mut().filter(|_| self.primary.is_none()) {
-            // Only the holder and the managers know of all copies.
+            // Only the primary and the managers know of all replicas.
             shown.remove("Problem");
         }
         volume.place.set_status(shown);
@@ -304,7 +304,7 @@ impl Reconciler<'_> {
     }
 }
 
-/// Why a task cannot have the volume on a node that does not hold it.
+/// Why a task cannot mount the volume on a node that is not its primary.
 fn whereabouts(replica_set: &ReplicaSet, snapshot_time: Option<u64>) -> String {
     let primary = replica_set
         .primary()

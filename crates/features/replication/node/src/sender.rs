@@ -1,4 +1,4 @@
-//! The thread that keeps one other node's copy up to date.
+//! The thread that keeps one other node's replica up to date.
 
 use std::io::{self, Read as _};
 use std::sync::Arc;
@@ -16,7 +16,7 @@ use super::original::Follower;
 use super::volume::Volume;
 use super::wire::{Answer, Call, IMAGE_TIMEOUT, STALL_TIMEOUT, Wire, out_of_turn};
 
-/// Moments that were sent and not confirmed. Of more the first ones are forgotten.
+/// Snapshot times that were sent and not confirmed. Of more the first ones are forgotten.
 const MOST_KNOWN: usize = 16;
 
 pub(super) struct Sender {
@@ -24,7 +24,7 @@ pub(super) struct Sender {
     node: String,
     follower: Follower,
     stop: CancellationToken,
-    /// A copy of one of these moments lacks only `missing`, and what the follower has noted.
+    /// A replica at one of these snapshots lacks only `missing`, and what the follower has noted.
     known: Vec<u64>,
     missing: Ranges,
     /// The last round came as far as reading the image.
@@ -34,7 +34,7 @@ pub(super) struct Sender {
 /// A round that the other node has confirmed.
 struct Confirmed {
     at: u64,
-    /// When the copy lacked nothing, by the loan's clock.
+    /// When the replica lacked nothing, by the lease's clock.
     whole: Duration,
     bytes: u64,
     pause: Duration,
@@ -84,7 +84,7 @@ impl Sender {
                 Ok(confirmed) => {
                     calling.reset();
                     reading.reset();
-                    // Half of the time is for the next round, so that no copy is older than promised.
+                    // Half of the time is for the next round, so that no replica exceeds the maximum lag.
                     confirmed.whole + self.volume.options.every / 2
                 }
                 Err(_) if self.has_read => watchdog::now() + reading.next_delay(),
@@ -165,7 +165,7 @@ impl Sender {
         })
     }
 
-    /// Finds out what the other node's copy is to this image, and makes `missing` fit to it.
+    /// Finds out what the other node's replica is to this image, and makes `missing` fit to it.
     fn base(
         &mut self,
         wire: &mut Wire,
@@ -204,14 +204,14 @@ impl Sender {
         Ok(Base::Any)
     }
 
-    /// Ends the round without a standstill if nothing was written.
+    /// Ends the round without a freeze if nothing was written.
     fn confirm_unchanged(&mut self, wire: &mut Wire, epoch: u64) -> io::Result<Option<Confirmed>> {
         let (whole, resting) = (watchdog::now(), self.follower.original.resting());
         let at = resting.unwrap_or_else(wall_clock);
         let round = self.follower.round();
         round.sync()?;
         self.missing.add_all(&round.take()?);
-        // The end of each standstill writes the superblock, which has one mark. A large image has coarser marks.
+        // The end of each freeze writes the superblock, which has one mark. A large image has coarser marks.
         let harmless = match resting {
             Some(_) => 0,
             None => BLOCK.max(self.follower.original.size >> 24),
@@ -231,7 +231,7 @@ impl Sender {
         }))
     }
 
-    /// Waits until the other node says that its copy is of this moment. It may be so also if that is never heard.
+    /// Waits until the other node says that its replica is at this snapshot. It may be so also if that is never heard.
     fn await_snapshot(&mut self, wire: &mut Wire, at: u64) -> io::Result<()> {
         if self.known.len() >= MOST_KNOWN {
             self.known.remove(1);

@@ -25,7 +25,7 @@ const SPARE_BYTES: u64 = 64 << 20;
 /// By their ids.
 pub(super) type AllVolumes = Arc<Mutex<BTreeMap<String, Arc<Volume>>>>;
 
-/// What a node remembers of a volume over its end: `<data root>/volume-copies/<id>.json`.
+/// What a node keeps of a volume across restarts: `<data root>/volume-copies/<id>.json`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub(super) struct Record {
@@ -35,7 +35,7 @@ pub(super) struct Record {
     lease: Saved,
     /// This node has written to the image, and has not made sure since that others have all of it.
     pub is_original: bool,
-    /// The holder has said last that the copy here is older than promised.
+    /// The primary last said that the replica here exceeds the maximum lag.
     pub is_behind: bool,
 }
 
@@ -45,15 +45,15 @@ pub(super) struct Volume {
     pub name: String,
     pub options: VolumeOptions,
     pub place: ReplicatedVolume,
-    /// Never held for long: promises wait for it.
+    /// Never held for long: grants wait for it.
     pub state: Mutex<State>,
     pub facts: Mutex<Facts>,
-    /// What the managers are told. None before the keeper has looked.
+    /// The report for the managers. None before the reconciler's first pass.
     pub report: Mutex<Option<Report>>,
-    /// Held by who changes the files of a copy.
+    /// Held by who changes the files of a replica.
     pub files: Mutex<()>,
     pub notify: Notify,
-    /// A container may have ended since the keeper last looked.
+    /// A container may have ended since the reconciler last looked.
     pub has_user_left: AtomicBool,
     is_ending: AtomicBool,
     pub ready_to_end: CancellationToken,
@@ -67,9 +67,9 @@ pub(super) struct State {
     /// The managers name this node for the volume, or have not been heard yet.
     pub is_listed: bool,
     pub watchdog: Option<Watchdog>,
-    /// Set while the image is a copy that may be written over. Cancelling it ends the round that is being received.
+    /// Set while the image is a replica that may be written over. Cancelling it ends the round that is being received.
     pub round: Option<CancellationToken>,
-    /// When the holder last asked for a promise.
+    /// When the primary last asked for a grant.
     pub heard: Option<Duration>,
 }
 
@@ -77,11 +77,11 @@ pub(super) struct State {
 #[derive(Debug, Default)]
 pub(super) struct Facts {
     pub has_image: bool,
-    /// That of the copy here, if it is whole.
+    /// That of the replica here, if it is whole.
     pub snapshot_time: Option<u64>,
     /// Why the last changes could not be taken in.
     pub refusal: Option<String>,
-    /// The copies on other nodes, each with the time at which it had everything.
+    /// The replicas on other nodes, each with the time at which it had everything.
     pub replicas: BTreeMap<String, (ReplicaReport, Option<Duration>)>,
 }
 
@@ -149,7 +149,7 @@ impl Volume {
         }))
     }
 
-    /// Takes up what the managers say.
+    /// Applies an assignment from the managers.
     pub fn take(&self, assignment: VolumeAssignment) {
         let mut state = self.state.lock();
         state.is_listed = true;
@@ -169,7 +169,7 @@ impl Volume {
                 .for_each(|it| state.lease_state.learn(it));
             state.record.assignment = assignment;
         }
-        // If it fails, the loan's thread tries again and says why.
+        // If it fails, the lease's thread tries again and says why.
         let _ = self.save(&mut state);
         state.update_watchdog();
         drop(state);
@@ -233,7 +233,7 @@ impl Volume {
         Ok(())
     }
 
-    /// Asks the managers for other terms.
+    /// Asks the managers to change the lease.
     pub fn request(&self, request: Request) {
         self.context.tell_soon(NodeMessage::Change {
             volume: self.id.clone(),
@@ -242,7 +242,7 @@ impl Volume {
         });
     }
 
-    /// The copies on other nodes as they are now.
+    /// The replicas on other nodes as they are now.
     pub fn replicas(&self) -> BTreeMap<String, ReplicaReport> {
         let (facts, now) = (self.facts.lock(), watchdog::now());
         let replicas = facts.replicas.iter().map(|(node, (replica, whole))| {
@@ -265,7 +265,7 @@ impl State {
         self.lease_state.writing(watchdog::now()) != Writing::Forbidden
     }
 
-    /// Tells the guard until when writing may go on. Without one nothing is mounted, or the keeper ends it.
+    /// Gives the watchdog the deadline for writing. Without a watchdog nothing is mounted, or the reconciler fences it.
     pub fn update_watchdog(&mut self) {
         let Some(watchdog) = &mut self.watchdog else {
             return;

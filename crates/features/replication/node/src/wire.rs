@@ -33,7 +33,7 @@ pub(super) enum Call {
         volume: String,
         #[serde(rename = "number")]
         epoch: u64,
-        /// Whether the copy is young enough for a takeover.
+        /// Whether the replica is fresh enough for a failover.
         is_fresh: bool,
     },
     Round {
@@ -54,7 +54,7 @@ pub(super) enum Call {
 pub(super) enum Answer {
     #[serde(rename = "Promise")]
     Grant(bool),
-    /// The moment of the copy.
+    /// The snapshot time of the replica.
     Has(Option<Snapshot>),
     /// So many bytes follow.
     Hashes(u64),

@@ -20,11 +20,11 @@ use crate::settings::ApiVersion;
 /// The first version of the API with cluster volumes. Older clients neither see nor remove any.
 const SINCE: ApiVersion = ApiVersion(1, 42);
 
-/// How long the removal of a volume with copies waits for the nodes, and how often it looks.
+/// How long the removal of a replicated volume waits for the nodes, and how often it looks.
 const REMOVAL_PATIENCE: Duration = Duration::from_secs(15);
 const REMOVAL_LOOK: Duration = Duration::from_millis(50);
 
-/// Whether the client is to see a volume. All know those with copies, which are mounted as any other.
+/// Whether the client is to see a volume. All know replicated ones, which are mounted as any other.
 fn is_known(call: &Call, volume: &proto::Volume) -> bool {
     call.version >= SINCE || is_replicated(volume)
 }
@@ -64,7 +64,7 @@ pub async fn list(call: &Call, filters: &Filters) -> Result<Vec<Volume>> {
         listed => listed?.volumes,
     };
     known.retain(|volume| is_known(call, volume));
-    // A volume with copies is never a leftover: who removes all that dangle must not get it.
+    // A replicated volume is never a leftover: who removes all that dangle must not get it.
     let is_unused = |it: &proto::Volume| it.publish_status.is_empty() && !is_replicated(it);
     let known = known
         .iter()
@@ -98,7 +98,7 @@ pub async fn create(
     Ok(volume::from_volume(&created.unwrap_or_default()))
 }
 
-/// Whether a request is for a volume with copies, and this node is a manager.
+/// Whether a request is for a replicated volume, and this node is a manager.
 pub async fn asks_for_replication(call: &Call, request: &VolumeCreate) -> bool {
     if !skep_lease::replica_set::asks_for_replication(&driver_of(request)) {
         return false;

@@ -1,4 +1,4 @@
-//! Has a task wait for its volumes with copies: until this node may write, and the task before it has ended.
+//! Has a task wait for its replicated volumes: until this node may write, and the task before it has ended.
 
 use std::time::Duration;
 
@@ -15,7 +15,7 @@ const REPORT_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long it waits for the same reason before it begins again.
 const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Whether a task's volume is one with copies, and no storage driver's.
+/// Whether a task's volume is a replicated one, and no storage driver's.
 pub(super) fn is_replicated(task: &Task, volume: &VolumeAttachment) -> bool {
     let mut mounts = skep_lease::replica_set::mounts(task.spec.as_deref()).iter();
     mounts.any(|mount| mount.target == volume.target && mount.r#type() == Type::Volume)

@@ -1,5 +1,5 @@
-//! What the control API checks and does for volumes with copies. Such a volume has one writer, so that whatever would run
-//! two tasks with it is refused.
+//! What the control API checks and does for replicated volumes. Such a volume has one writer, so that whatever would
+//! run two tasks with it is refused.
 
 use skep_lease::VolumeRecord as _;
 use skep_lease::replica_set::{self, asks_for_replication, driver_of, mounts};
@@ -23,7 +23,7 @@ fn invalid(name: &str, why: impl std::fmt::Display) -> ControlError {
     ControlError::Invalid(format!("volume {name}: {why}"))
 }
 
-/// Stores a volume with copies, or returns the one that has this name and these options. It is made where its first task
+/// Stores a replicated volume, or returns the one that has this name and these options. It is made where its first task
 /// runs.
 pub fn create(tx: &mut Tx, annotations: Annotations, driver: Driver) -> Answer<Volume> {
     let name = annotations.name.clone();
@@ -90,7 +90,7 @@ fn service_with<'a>(view: &'a View, name: &str, but: Option<&str>) -> Option<&'a
     view.services().map(|service| &**service).find(has)
 }
 
-/// Checks a service's volumes with copies, and stores those that are new. `id` is the service's. The store must still
+/// Checks a service's replicated volumes, and stores those that are new. `id` is the service's. The store must still
 /// have its old spec: a volume that this mounts has data on the nodes.
 pub fn declare(tx: &mut Tx, spec: &ServiceSpec, id: &str) -> Answer<()> {
     for mount in mounts(spec.task.as_deref()) {
@@ -104,7 +104,7 @@ pub fn declare(tx: &mut Tx, spec: &ServiceSpec, id: &str) -> Answer<()> {
             }
             (Some(known), mount::Type::Volume) => check_same(known, driver)?,
             _ => {
-                // A node would refuse it later, for each task anew.
+                // A node would refuse it later, for each task again.
                 let own = driver.filter(|driver| driver.name == DRIVER);
                 let options = own.map(|driver| VolumeOptions::parse(&driver.options));
                 options.transpose().map_err(|why| invalid(name, why))?;

@@ -1,4 +1,4 @@
-//! The nodes for a task with volumes that have copies. It runs where they lie if it can. If not, they follow it.
+//! The nodes for a task with replicated volumes. It runs where they are stored if it can. If not, they follow it.
 
 use std::collections::BTreeSet;
 
@@ -47,7 +47,7 @@ impl ReplicatedChoice {
     }
 }
 
-/// The nodes to try first, the best set first: those that write, those that can take over, those with a copy.
+/// The nodes to try first, the best set first: primaries, standbys, nodes with a replica.
 pub fn preferred(choices: &[ReplicatedChoice]) -> Vec<BTreeSet<String>> {
     let made = || {
         choices

@@ -27,7 +27,7 @@ pub struct VolumeChoices {
     /// Why a mount can have none.
     problem: Option<String>,
     attached: Attached,
-    /// The mounts of volumes with copies.
+    /// The mounts of replicated volumes.
     replicated: Vec<ReplicatedChoice>,
     /// The nodes that come into question; none for all.
     only: Option<BTreeSet<String>>,
@@ -60,7 +60,7 @@ struct Candidate {
     is_for_one_task: bool,
 }
 
-/// The mounts of a task that want cluster volumes, or volumes with copies.
+/// The mounts of a task that want cluster volumes, or replicated volumes.
 pub fn cluster_mounts(task: &Task, view: &View) -> Vec<Mount> {
     let runtime = task.spec.as_ref().and_then(|spec| spec.runtime.as_ref());
     let Some(Runtime::Container(container)) = runtime else {

@@ -1,4 +1,4 @@
-//! Finds volumes with copies, and the nodes that can have one.
+//! Finds replicated volumes, and the nodes that can have one.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -7,7 +7,7 @@ use skep_lease::{DRIVER, OBSTACLE_LABEL, replica_set};
 use skep_objects::swarmkit::{Node, Volume, node_status};
 use skep_store::{StoreObject as _, View};
 
-/// The volume with copies that has this name.
+/// The replicated volume that has this name.
 pub fn named<'a>(view: &'a View, name: &str) -> Option<&'a Arc<Volume>> {
     let mut found = view.by_name::<Volume>(name);
     found.find(|volume| volume.name() == name && replica_set::is_replicated(volume))
@@ -50,7 +50,7 @@ pub fn can_have(node: &Node, wanted: &str) -> bool {
     blocker(node).is_none() && (wanted.is_empty() || architecture(node) == wanted)
 }
 
-/// The architectures with enough nodes for so many copies, or why there is none.
+/// The architectures with enough nodes for so many replicas, or why there is none.
 pub fn architectures_for(view: &View, copies: u8) -> Result<Vec<String>, String> {
     let (mut able, mut reasons) = (BTreeMap::<&str, usize>::new(), Vec::new());
     for node in view.nodes() {

@@ -24,7 +24,7 @@ const MAX_MARKS: u64 = (4 * 1024 * 1024 - PAGE as u64) * 8;
 const BLOCK_SHIFT: u8 = 12;
 /// The kernel skips a program that it has interrupted on the same processor. Another copy of it still runs.
 const PROGRAMS: usize = 3;
-/// The longest range that is told in one piece, in bytes.
+/// The longest range that is reported in one piece, in bytes.
 const LONGEST: u64 = 1024 * 1024;
 
 /// The marks of one device. They end with this.

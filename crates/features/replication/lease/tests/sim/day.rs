@@ -11,7 +11,7 @@ use skep_lease::{Lease, LeaseState, Message, Request, Saved};
 use crate::node::{Limit, Node};
 
 pub const NODES: [&str; 3] = ["one", "two", "three"];
-/// How often a node looks at its part.
+/// How often a node's lease state ticks.
 const TICK: u64 = 200;
 
 fn ms(ms: u64) -> Duration {
@@ -38,7 +38,7 @@ pub enum Event {
         from: usize,
         request: usize,
     },
-    /// Terms arrive at a node, by their number.
+    /// A lease arrives at a node, by its epoch.
     Lease {
         to: usize,
         epoch: u64,
@@ -259,7 +259,7 @@ impl Day {
 
     fn tick(&mut self, node: usize) {
         let clock = self.clock(node);
-        // A copy is there whenever another node is. The one that is the lender is preferred.
+        // A replica is there whenever another node is. The one that is the standby is preferred.
         let standby = self.nodes[node]
             .lease_state
             .lease()
@@ -349,7 +349,7 @@ impl Day {
                 self.at(self.now + long, Event::Return(node));
             }
             1 if !self.nodes[node].is_off => {
-                // While it stands still it writes nothing, and after it its second process looks at the clock first.
+                // While it stands still it writes nothing, and after it its watchdog looks at the clock first.
                 self.nodes[node].away = self.now + long;
             }
             2 => self.managers_away = self.now + long,

@@ -1,4 +1,4 @@
-//! Plays bad days of a volume's loan, and looks for two nodes that write. A seed determines the day.
+//! Plays bad days of a volume's lease, and looks for two nodes that write. A seed determines the day.
 //!
 //! Messages are lost, late and doubled; links break; clocks run apart by up to a tenth; nodes stand still, are killed and
 //! return with what they had saved; daemons are killed between any two steps while writing goes on; managers are away, or

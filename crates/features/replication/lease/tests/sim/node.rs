@@ -1,4 +1,4 @@
-//! A node of the simulation: its part in the loan, its clock, and the process that ends its writing in time.
+//! A node of the simulation: its lease state, its clock, and its watchdog.
 
 use std::time::Duration;
 
@@ -15,7 +15,7 @@ pub struct Node {
     /// Until then it stands still, or is off.
     pub away: u64,
     pub is_off: bool,
-    /// Until when it writes, as its second process knows. That outlives the daemon.
+    /// Until when it writes, as its watchdog knows. That outlives the daemon.
     pub writes: Limit,
 }
 
@@ -28,7 +28,7 @@ pub enum Limit {
 }
 
 impl Node {
-    /// Tells the second process until when writing may go on. It begins where it may.
+    /// Tells the watchdog until when writing may go on. It begins where it may.
     pub fn write(&mut self, clock: Duration, now: u64) {
         match self.lease_state.writing(clock) {
             Writing::Allowed => self.writes = Limit::None,
