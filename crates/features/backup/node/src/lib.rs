@@ -5,13 +5,13 @@ mod command;
 mod credentials;
 mod host;
 mod make;
+mod policy;
+mod policy_labels;
 mod process;
 mod records;
 mod restore;
 mod schedule;
 mod status;
-mod wish;
-mod wishes;
 
 use std::collections::BTreeMap;
 use std::io;
@@ -28,8 +28,8 @@ use skep_supervisor::{Degradation, StatusHandle, supervise};
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
+use self::policy::Wish;
 use self::records::{Record, Records};
-use self::wish::Wish;
 
 pub use host::{BackupConfig, BackupHost, LastBackup};
 pub use process::{ROLE, main};

@@ -5,8 +5,8 @@ use skep_image::Progress;
 use skep_restic::{Moment, Outcome, Place, Replicas, Retention, Task};
 use tokio_util::sync::CancellationToken;
 
+use super::policy::Wish;
 use super::records::{OwedCommand, Record};
-use super::wish::Wish;
 use super::{BackupFailure, Backups, Made, Result, Target, close, command, process, told};
 
 /// How often the room of old backups is freed: that reads all folders of all backups.

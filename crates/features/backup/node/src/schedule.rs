@@ -15,8 +15,8 @@ use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
 use super::make::By;
-use super::wish::Wish;
-use super::wishes::Wishes;
+use super::policy::Wish;
+use super::policy_labels::Wishes;
 use super::{BackupFailure, Backups};
 
 /// Backups at a time. More would only be in each other's way.

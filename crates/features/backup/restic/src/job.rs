@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use crate::destination::{Credentials, Place};
 use crate::error::{BackupError, FailureKind, Result};
 use crate::ids::IdMap;
-use crate::place::{Credentials, Place};
 use crate::repository::{Choice, Replicas, Repository, Snapshot};
 use crate::retention::Retention;
 use crate::write::{Progress, Source};

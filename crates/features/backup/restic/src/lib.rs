@@ -7,43 +7,43 @@
 //!
 //! - `client`, `worker` - the daemon's side of a job, and the process that does it.
 //! - `job` - what can be asked for.
-//! - `prune` - removes old backups; `retention`, `keep` - which these are; `schedule` - when new ones are due.
+//! - `prune` - removes old backups; `retention`, `retention_policy` - which these are; `schedule` - when new ones are due.
 //! - `read`, `write` - restores, and makes backups.
 //! - `repository` - keys, packs, indexes, locks and snapshots.
-//! - `store` - folders and servers that keep files; `place` - how people name them.
+//! - `store` - folders and servers that keep files; `destination` - how people name them.
 //! - `parallel`, `ids`, `chunker`, `format`, `error`.
 
 mod chunker;
 mod client;
+mod destination;
 mod error;
 mod format;
 #[doc(hidden)]
 pub mod fuzz;
 mod ids;
 mod job;
-mod keep;
 mod parallel;
-mod place;
 mod progress;
 mod prune;
 mod read;
 mod repository;
 mod retention;
+mod retention_policy;
 mod schedule;
 mod store;
 pub mod worker;
 mod write;
 
 pub use client::Running;
+pub use destination::{Credentials, Place, VARIABLES};
 pub use error::{BackupError, FailureKind};
 pub use format::moment::Moment;
 pub use ids::{IdMap, IdRange};
 pub use job::{Backup, Event, Job, Outcome, Task};
-pub use keep::Keep;
-pub use place::{Credentials, Place, VARIABLES};
 pub use read::put_in_place;
 pub use repository::{Choice, Replicas};
 pub use retention::Retention;
+pub use retention_policy::Keep;
 pub use schedule::Schedule;
 pub use write::Progress;
 

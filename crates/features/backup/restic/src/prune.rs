@@ -5,13 +5,13 @@ use std::sync::Arc;
 
 use crate::error::{BackupError, Result};
 use crate::format::id::Id;
-use crate::keep::Keep;
 use crate::parallel;
 use crate::repository::{
     BlobKind, BlobReader, Index, IndexFile, IndexedPack, Lock, LockKind, PackEntry, Repository,
     SealedBlob, Snapshot, StoredPacks, index_files,
 };
 use crate::retention::Retention;
+use crate::retention_policy::Keep;
 use crate::store::FileKind;
 use crate::write::{Packer, Progress};
 

@@ -6,8 +6,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::format::id::Id;
 use crate::format::moment::Moment;
-use crate::keep::Keep;
 use crate::repository::{History, Origin, Replicas, Snapshot};
+use crate::retention_policy::Keep;
 
 /// What the daemon knows about the volume whose old backups are removed.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]

@@ -8,10 +8,10 @@ use skep_objects::skep_v1::FrontCertificate;
 use skep_store::records::{Json, Record};
 use skep_store::{Store, View};
 
-use super::authority::Authority;
 use super::budget::Permit;
+use super::ca::Authority;
+use super::challenge::Proof;
 use super::leaf::Leaf;
-use super::proof::Proof;
 use super::server::FrontStates;
 use super::stored;
 

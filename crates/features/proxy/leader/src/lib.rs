@@ -1,26 +1,26 @@
 //! Names that services answer by. The leader reads them from labels, and makes or orders their certificates. Every node
 //! gets all: any node can serve any name.
 //!
-//! - `names`: what services' labels ask for; `report` says it to people; `removed_traefik`: settings that outlast their service.
+//! - `routing`: what services' labels ask for; `report` says it to people; `removed_traefik`: settings that outlast their service.
 //! - `certify`: the loop that obtains certificates; `service`: plugs it into the manager.
 //! - `wanted`: which names need a certificate; `attempts`: orders that failed; `budget`: limits on orders.
 //! - `stored`: certificates in the store; `unreadable`: those that cannot be decoded; `leaf`: what one says of itself.
-//! - `authority`: whom to ask; `acme`: orders certificates there; `proof`, `dns`: shows that names are ours; `web`: the
+//! - `ca`: whom to ask; `acme`: orders certificates there; `challenge`, `dns`: shows that names are ours; `web`: the
 //!   way to it.
 //! - `server`: tells the nodes; `closed_ports`: what they cannot open.
 
 mod acme;
 mod attempts;
-mod authority;
 mod budget;
+mod ca;
 mod certify;
+mod challenge;
 mod closed_ports;
 mod dns;
 mod leaf;
-mod names;
-mod proof;
 mod removed_traefik;
 mod report;
+mod routing;
 mod server;
 mod service;
 mod stored;

@@ -8,7 +8,7 @@ use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
 
 use super::leaf::Leaf;
-use super::{names, stored};
+use super::{routing, stored};
 
 /// The names of one service. Its fields are written as the Engine API writes them.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
@@ -35,7 +35,7 @@ impl ServiceNames {
     /// The names of the service with this id.
     #[must_use]
     pub fn of(view: &View, service: &str) -> Self {
-        let (sites, _) = names::sites(view);
+        let (sites, _) = routing::sites(view);
         let certificates = stored::all(view).all;
         let addresses = sites.addresses().into_iter();
         let own = addresses.filter(|address| address.service_ids.contains(service));
@@ -74,5 +74,5 @@ impl ServiceNames {
 /// What is wrong with names, by the services' ids.
 #[must_use]
 pub fn troubles(view: &View) -> BTreeMap<String, String> {
-    names::read(view).troubles
+    routing::read(view).troubles
 }

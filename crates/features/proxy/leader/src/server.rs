@@ -16,7 +16,7 @@ use tokio_stream::wrappers::WatchStream;
 use tonic::{Request, Response, Status, Streaming};
 
 use super::closed_ports;
-use super::names::Names;
+use super::routing::Names;
 
 /// A node that is cut off does not hold up an order for longer.
 const ALL_KNOW: Duration = Duration::from_secs(5);

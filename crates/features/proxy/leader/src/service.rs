@@ -58,7 +58,7 @@ impl LeaderService for ProxyLeader {
     }
 
     fn on_service_removal(&self, tx: &mut Tx, service: &Service) -> Result<(), TxError> {
-        names::keep_traefik_settings(tx, service)
+        routing::keep_traefik_settings(tx, service)
     }
 
     fn on_swarm_update(&self, tx: &mut Tx) -> Result<(), TxError> {

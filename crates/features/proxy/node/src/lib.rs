@@ -3,10 +3,10 @@
 //! The managers say which services have names, and give the certificates; the endpoint tables say where tasks are.
 //!
 //! - `tables`: what of it the front door is to serve.
-//! - `door`: a thread that tells the process, and starts and ends it; `access_log`: the file that the process writes.
+//! - `process`: a thread that tells the process, and starts and ends it; `access_log`: the file that the process writes.
 
 mod access_log;
-mod door;
+mod process;
 mod tables;
 
 use std::convert::Infallible;
@@ -23,7 +23,7 @@ use tokio::sync::{Mutex, watch};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Status;
 
-use door::{Order, Served};
+use process::{Order, Served};
 use tables::Tables;
 
 /// How long a node that leaves the swarm waits for its front door to close.
@@ -54,7 +54,7 @@ pub fn start(context: &ServiceContext<'_>, status: StatusHandle) -> Arc<dyn Node
     let (serves, served) = watch::channel(Served::default());
     Arc::new(FrontDoor {
         tables: Mutex::default(),
-        orders: door::spawn(config.exec_root.clone(), Some(log), serves, status.clone()),
+        orders: process::spawn(config.exec_root.clone(), Some(log), serves, status.clone()),
         served,
         executor: Arc::clone(context.executor),
         status,

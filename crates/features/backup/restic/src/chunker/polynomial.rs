@@ -11,7 +11,7 @@ impl Polynomial {
     /// are in it.
     pub(crate) fn random() -> Self {
         loop {
-            let bits = u64::from_le_bytes(crate::format::seal::random());
+            let bits = u64::from_le_bytes(crate::format::crypto::random());
             let candidate = Self((bits & ((1 << DEGREE) - 1)) | (1 << DEGREE) | 1);
             if candidate.is_irreducible() {
                 return candidate;

@@ -56,7 +56,7 @@ mod tests {
         );
         assert!(decompress(&compressed, text.len() - 1).is_err());
         let noise: Vec<u8> = (0..8)
-            .flat_map(|_| crate::format::seal::random::<32768>())
+            .flat_map(|_| crate::format::crypto::random::<32768>())
             .collect();
         assert_eq!(compress(&noise), None);
         assert_eq!(compress(b"short"), None);

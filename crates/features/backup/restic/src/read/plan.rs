@@ -136,7 +136,7 @@ impl Planning<'_> {
 /// How long a piece is when it is opened.
 fn length(place: BlobPlace) -> u64 {
     match place.uncompressed_length {
-        0 => u64::from(place.length).saturating_sub(crate::format::seal::OVERHEAD as u64),
+        0 => u64::from(place.length).saturating_sub(crate::format::crypto::OVERHEAD as u64),
         length => u64::from(length),
     }
 }

@@ -12,10 +12,10 @@ use skep_backoff::Backoff;
 
 use super::{Config, failure, key_file};
 use crate::chunker::Polynomial;
+use crate::destination::Place;
 use crate::error::{BackupError, Result};
+use crate::format::crypto::{SealKey, random};
 use crate::format::id::Id;
-use crate::format::seal::{SealKey, random};
-use crate::place::Place;
 use crate::store::{FileKind, Store};
 
 /// How long another host may take from writing its key to writing `config`.

@@ -3,8 +3,8 @@
 use serde::{Deserialize, Serialize};
 
 use crate::format::base64_bytes;
+use crate::format::crypto::{SealKey, random};
 use crate::format::moment::Moment;
-use crate::format::seal::{SealKey, random};
 
 /// 32 MB and a tenth of a second for each password that somebody tries.
 const COST: u32 = 1 << 15;

@@ -257,7 +257,7 @@ fn others(repository: &Repository, kind: LockKind, own: &str) -> Result<Option<S
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::place::{Credentials, Place};
+    use crate::destination::{Credentials, Place};
 
     #[test]
     fn a_lock_that_has_expired_or_is_gone_is_not_renewed() {

@@ -27,11 +27,11 @@ use serde::{Deserialize, Serialize};
 
 use self::create::{CREATE_TIMEOUT, Creation};
 use crate::chunker::Polynomial;
+use crate::destination::{Credentials, Place};
 use crate::error::{BackupError, Result};
+use crate::format::crypto::SealKey;
 use crate::format::id::Id;
-use crate::format::seal::SealKey;
 use crate::format::zstd;
-use crate::place::{Credentials, Place};
 use crate::store::{self, FileKind, Store};
 
 pub(crate) use blobs::BlobReader;

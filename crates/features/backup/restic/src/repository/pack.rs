@@ -7,8 +7,8 @@
 use serde::{Deserialize, Serialize};
 
 use super::Repository;
+use crate::format::crypto::SealKey;
 use crate::format::id::Id;
-use crate::format::seal::SealKey;
 
 /// A pack of so many bytes takes no more pieces.
 pub(crate) const FULL: usize = 16 << 20;

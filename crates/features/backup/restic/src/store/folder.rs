@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use skep_files::{Durability, NewFile};
 
 use super::{FileKind, Store};
-use crate::format::seal::random;
+use crate::format::crypto::random;
 
 #[derive(Debug)]
 pub(crate) struct Folder(PathBuf);

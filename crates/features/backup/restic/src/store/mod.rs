@@ -7,8 +7,8 @@ mod sftp;
 use std::io;
 use std::ops::Range;
 
+use crate::destination::{Credentials, Place, PlaceKind};
 use crate::error::Result;
-use crate::place::{Credentials, Place, PlaceKind};
 
 /// What files of a repository are for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -13,13 +13,13 @@ use time::OffsetDateTime;
 use tokio_util::sync::CancellationToken;
 
 use crate::attempts::Attempt;
-use crate::authority::Authority;
 use crate::budget::{Permit, Refusal};
-use crate::names::Names;
+use crate::ca::Authority;
+use crate::routing::Names;
 use crate::server::FrontStates;
 use crate::stored::StoredCertificate;
 use crate::unreadable::Unreadable;
-use crate::{acme, attempts, closed_ports, names, stored, wanted};
+use crate::{acme, attempts, closed_ports, routing, stored, wanted};
 
 /// Certificates are looked at this often at least: the clock may have been set.
 const LOOK: Duration = Duration::from_secs(60 * 60);
@@ -35,7 +35,7 @@ pub async fn run(
 ) {
     // Nodes get their first state as soon as the names are read. Without certificates it would replace theirs.
     states.set_certificates(stored::all(&store.view()));
-    let names = names::run(store.clone(), Arc::clone(&states), stop.clone());
+    let names = routing::run(store.clone(), Arc::clone(&states), stop.clone());
     let certificates = stop.run_until_cancelled(certify(&store, &states, status));
     tokio::join!(names, certificates);
 }

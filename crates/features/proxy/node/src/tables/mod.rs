@@ -8,7 +8,7 @@ use skep_objects::skep_v1::{
 };
 use skep_proxy::table::Table;
 
-use super::door::Order;
+use super::process::Order;
 
 #[derive(Debug, Default)]
 pub(super) struct Tables {

@@ -22,8 +22,8 @@ use skep_backoff::Backoff;
 use self::answer::{Listing, Refusal, bad_listing};
 use self::sign::Keys;
 use super::{FileKind, Store};
+use crate::destination::{Bucket, Credentials};
 use crate::error::{BackupError, Result};
-use crate::place::{Bucket, Credentials};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(15);
 /// For a pack over a slow line.

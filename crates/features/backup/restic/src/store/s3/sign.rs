@@ -6,8 +6,8 @@ use http::Method;
 use reqwest::Url;
 use rusty_s3::{Bucket, S3Action};
 
+use crate::destination::Credentials;
 use crate::error::{BackupError, Result};
-use crate::place::Credentials;
 
 /// Each attempt is signed again, so this only has to cover clock skew. It is S3's own limit for that.
 const SIGNATURE_LIFETIME: Duration = Duration::from_secs(15 * 60);

@@ -10,7 +10,7 @@ use std::time::Duration;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
 use super::packet::{self, Answer, Entry, Outgoing};
-use crate::place::SshFolder;
+use crate::destination::SshFolder;
 
 /// Every server takes packets of this length.
 const CHUNK: usize = 32 << 10;

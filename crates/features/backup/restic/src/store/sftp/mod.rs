@@ -13,7 +13,7 @@ use skep_backoff::Backoff;
 
 use self::connection::Connection;
 use super::{FileKind, Store};
-use crate::place::SshFolder;
+use crate::destination::SshFolder;
 
 /// A connection that broke is made anew so often.
 const TRIES: u32 = 5;

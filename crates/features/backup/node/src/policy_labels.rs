@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use skep_engine::{Engine, Filters, ListOptions};
 use skep_objects::api::events::Event;
 
-use super::wish::{LABEL, Labels};
+use super::policy::{LABEL, Labels};
 
 /// Labels by volume, kept up with the engine's events.
 #[derive(Debug, Default)]
