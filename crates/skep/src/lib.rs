@@ -26,7 +26,7 @@ pub enum Role {
     /// `skep shim DIR`: the parent of one container.
     Shim,
     /// `skep front-door`: the process that answers for services with names. Daemons start it.
-    FrontDoor,
+    ReverseProxy,
     /// `skep backup-worker`: the process that makes or restores one backup. Daemons start it.
     BackupWorker,
     /// `skep volume-guard DIR`: the process that ends the writing to a volume with copies in time. Daemons start it.
@@ -65,7 +65,7 @@ impl Role {
         match args.get(1).map(String::as_str) {
             Some("daemon") => Role::Daemon,
             Some("shim") => Role::Shim,
-            Some("front-door") => Role::FrontDoor,
+            Some("front-door") => Role::ReverseProxy,
             Some(skep_backup::ROLE) => Role::BackupWorker,
             Some(skep_runtime::image_disk::guard::ROLE) => Role::VolumeGuard,
             Some("oci") => Role::Oci,
@@ -77,7 +77,7 @@ impl Role {
 }
 
 /// Serves until the daemon says that it is over. Whatever goes wrong is for the daemon's log.
-pub fn front_door() -> std::process::ExitCode {
+pub fn reverse_proxy() -> std::process::ExitCode {
     observe::log::init_in_child();
     match skep_proxy::run(skep_objects::commit()) {
         Ok(()) => std::process::ExitCode::SUCCESS,

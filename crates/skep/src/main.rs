@@ -23,7 +23,7 @@ fn main() -> ExitCode {
             }
             None => ExitCode::FAILURE,
         },
-        skep::Role::FrontDoor => skep::front_door(),
+        skep::Role::ReverseProxy => skep::reverse_proxy(),
         skep::Role::BackupWorker => skep_backup::main(),
         skep::Role::VolumeGuard => match args.get(2) {
             Some(dir) => skep_runtime::image_disk::guard::main(std::path::Path::new(dir)),

@@ -24,7 +24,7 @@ fn cluster() -> Cluster {
     cluster
 }
 
-fn add_person(manager: &Host, name: &str, role: &str) {
+fn add_user(manager: &Host, name: &str, role: &str) {
     let add = [
         "dashboard",
         "user",
@@ -97,13 +97,13 @@ fn builders_push(host: &Host, registry: &str) {
 }
 
 #[test]
-fn what_is_pushed_to_a_node_is_for_the_swarm_and_its_people() {
+fn what_is_pushed_to_a_node_is_for_the_swarm_and_its_users() {
     let cluster = cluster();
     let [manager, worker] = &cluster.hosts[..] else {
         panic!("two hosts");
     };
-    add_person(manager, "ann", "operates");
-    add_person(manager, "bob", "looks");
+    add_user(manager, "ann", "operates");
+    add_user(manager, "bob", "looks");
     let registry = format!("{}:5000", manager.address);
     let shop = format!("{registry}/shop:1");
     manager.docker(&["tag", "shop", &shop]).ok();
@@ -205,56 +205,59 @@ fn an_image_goes_from_one_daemon_to_another_with_what_is_missing_alone() {
 }
 
 #[test]
-fn all_doors_of_the_registry_answer_what_was_pushed_last_to_any() {
+fn all_registry_endpoints_serve_what_was_pushed_last_to_any() {
     let mut cluster = Cluster::standard()
         .daemon_flag("--registry=:5000")
         .start(env!("CARGO_BIN_EXE_skep"))
         .unwrap();
     let hosts = &cluster.hosts;
-    add_person(&hosts[0], "ann", "operates");
-    let doors = [0, 1].map(|host| format!("{}:5000", hosts[host].address));
+    add_user(&hosts[0], "ann", "operates");
+    let endpoints = [0, 1].map(|host| format!("{}:5000", hosts[host].address));
     let archive = images::busybox().unwrap();
     let import = ["import", "-", "base"];
     hosts[0].docker_with_input(&import, &archive).ok();
-    for door in &doors {
+    for endpoint in &endpoints {
         eventually("the registry answers", || {
-            let login = login(&hosts[0], door, "ann", PASSWORD);
+            let login = login(&hosts[0], endpoint, "ann", PASSWORD);
             (login.code == 0).then_some(()).ok_or(login.stderr)
         });
     }
     // Pushes in turn, to one and to the other, under one tag. Each is seen by the other door at once.
     let mut digests = Vec::new();
     for (round, pushed_to) in [0, 1, 0, 1].into_iter().enumerate() {
-        let name = format!("{}/team/web:Latest", doors[pushed_to]);
+        let name = format!("{}/team/web:Latest", endpoints[pushed_to]);
         let change = format!("ENV ROUND={round}");
         let made = ["import", "-c", &change, "-", &name];
         hosts[0].docker_with_input(&made, &archive).ok();
         let pushed = hosts[0].docker(&["push", &name]).ok();
         let digest = pushed.split_once("digest: ").unwrap().1;
         let digest = digest.split(' ').next().unwrap().to_owned();
-        for door in &doors {
-            let source = format!("docker://{door}/team/web:Latest");
+        for endpoint in &endpoints {
+            let source = format!("docker://{endpoint}/team/web:Latest");
             let inspect = ["inspect", "--tls-verify=false", &source];
             let inspected = printed(skopeo(&hosts[0], &inspect));
             assert!(
                 inspected.contains(&digest),
-                "{door}, round {round}: {inspected}"
+                "{endpoint}, round {round}: {inspected}"
             );
         }
         digests.push(digest);
     }
     // The content comes by either door too, to a host that has nothing of it, and to the door's own host.
     let last = digests.last().unwrap();
-    for (host, door) in [(3, 0), (0, 0), (1, 0), (3, 1)] {
-        let name = format!("{}/team/web:Latest", doors[door]);
+    for (host, endpoint) in [(3, 0), (0, 0), (1, 0), (3, 1)] {
+        let name = format!("{}/team/web:Latest", endpoints[endpoint]);
         let pulled = hosts[host].docker(&["pull", &name]).ok();
-        assert!(pulled.contains(last.as_str()), "{host} {door}: {pulled}");
+        assert!(
+            pulled.contains(last.as_str()),
+            "{host} {endpoint}: {pulled}"
+        );
         let show = ["run", "--rm", &name, "sh", "-c", "echo $ROUND"];
         assert_eq!(hosts[host].docker(&show).ok(), "3");
     }
     // An index at one door of images that were pushed to the other, and a removal.
-    let index = format!("{}/team/web:first", doors[0]);
-    let source = format!("docker://{}/team/web@{}", doors[1], digests[0]);
+    let index = format!("{}/team/web:first", endpoints[0]);
+    let source = format!("docker://{}/team/web@{}", endpoints[1], digests[0]);
     let copy = ["copy", "--src-tls-verify=false", "--dest-tls-verify=false"];
     let target = format!("docker://{index}");
     printed(skopeo(
@@ -263,15 +266,15 @@ fn all_doors_of_the_registry_answer_what_was_pushed_last_to_any() {
     ));
     let delete = ["delete", "--tls-verify=false", &target];
     printed(skopeo(&hosts[0], &delete));
-    for door in &doors {
-        let list = format!("docker://{door}/team/web");
+    for endpoint in &endpoints {
+        let list = format!("docker://{endpoint}/team/web");
         let tags = printed(skopeo(
             &hosts[0],
             &["list-tags", "--tls-verify=false", &list],
         ));
         assert!(tags.contains("Latest") && !tags.contains("first"), "{tags}");
     }
-    a_tag_is_resolved_while_its_address_is_down(&mut cluster, &doors[0]);
+    a_tag_is_resolved_while_its_address_is_down(&mut cluster, &endpoints[0]);
 }
 
 fn a_tag_is_resolved_while_its_address_is_down(cluster: &mut Cluster, address: &str) {

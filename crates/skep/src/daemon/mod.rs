@@ -157,9 +157,9 @@ fn run(flags: &FlagValues) -> Result<(), StartError> {
 async fn leave(config: EngineConfig) -> Result<(), StartError> {
     let root = config.data_root.clone();
     let socket = config.exec_root.join(skep_proxy::SOCKET);
-    if let Ok(mut door) = skep_proxy::Control::connect(&socket) {
+    if let Ok(mut proxy) = skep_proxy::Control::connect(&socket) {
         // One that does not hear it is gone.
-        let _ = door.ask(&skep_proxy::Command::Leave);
+        let _ = proxy.send(&skep_proxy::Command::Shutdown);
     }
     Engine::tear_down(config)
         .await

@@ -16,7 +16,7 @@ use super::images::Operation;
 /// JSON in base64, as `X-Registry-Auth` is.
 pub(super) const CREDENTIALS_HEADER: &str = "x-skep-backup-credentials";
 
-fn target(call: &Call, volume: Option<&str>, place: &str) -> Result<Target> {
+fn target(call: &Call, volume: Option<&str>, destination: &str) -> Result<Target> {
     let given = BASE64_STANDARD.decode(call.header(CREDENTIALS_HEADER));
     let read = given.map(|text| match text.is_empty() {
         true => Ok(Credentials::default()),
@@ -28,7 +28,7 @@ fn target(call: &Call, volume: Option<&str>, place: &str) -> Result<Target> {
             "header {CREDENTIALS_HEADER} is not JSON in base64"
         )));
     };
-    Ok(call.api.backups.target(volume, place, credentials)?)
+    Ok(call.api.backups.target(volume, destination, credentials)?)
 }
 
 /// Does `work` until the client goes. What it leaves then is taken away by the time that it returns.

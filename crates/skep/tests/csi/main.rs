@@ -114,7 +114,7 @@ fn a_volume_follows_its_task_from_node_to_node() {
     assert!(listed.ends_with("in use (1 node)"), "{listed}");
 
     let at = index_of(&site, &first);
-    driver_and_daemon_start_anew(&mut site, &storage, at);
+    driver_and_daemon_restart(&mut site, &storage, at);
     the_volume_grows(&site, &storage);
 
     manager(&site, &format!("node update --availability drain {first}"));
@@ -141,7 +141,7 @@ fn a_volume_follows_its_task_from_node_to_node() {
     nothing_is_left(&site, &storage, &first);
 }
 
-fn driver_and_daemon_start_anew(site: &mut Site, storage: &Storage, at: usize) {
+fn driver_and_daemon_restart(site: &mut Site, storage: &Storage, at: usize) {
     // A daemon that dies and comes back changes nothing for the task, and asks the driver for nothing that is not so.
     storage.take_calls();
     site.cluster.hosts[at].kill();

@@ -58,7 +58,7 @@ pub mod support {
     pub use crate::endpoints::exposed_port;
     pub use crate::engines::Engines;
     pub use crate::leader_part::LeaderPart;
-    pub use crate::named::{is_served_by_name, labels, labels_of_swarm, readers};
+    pub use crate::named::{is_routed_by_domain, labels, labels_of_swarm, readers};
     pub use crate::node_change::affects_tasks;
     pub use crate::orchestrator::service::{availability, meets_constraints};
 }

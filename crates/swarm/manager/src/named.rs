@@ -30,8 +30,8 @@ pub fn readers(view: &View) -> Settings {
 }
 
 /// Whether the front doors lead to it, so that its tasks have to be reached from all nodes.
-pub fn is_served_by_name(service: &Service, readers: &Settings) -> bool {
-    labels(service).is_some_and(|labels| skep_routes::is_served(labels, readers))
+pub fn is_routed_by_domain(service: &Service, readers: &Settings) -> bool {
+    labels(service).is_some_and(|labels| skep_routes::is_routed(labels, readers))
 }
 
 /// Whether other labels count since this event. That concerns every service.

@@ -9,7 +9,7 @@ use skep_objects::api::exec::{ExecCreate, ExecStart};
 /// A dump of a large database takes its time.
 const TIMEOUT: Duration = Duration::from_secs(6 * 60 * 60);
 /// What is told of the output of one that failed.
-const TOLD_BYTES: usize = 500;
+const MAX_OUTPUT_BYTES: usize = 500;
 
 /// Runs a command with the container's shell. An error says what it wrote last.
 pub(super) async fn run(engine: &Engine, container: &str, command: &str) -> Result<(), String> {
@@ -25,22 +25,25 @@ async fn run_to_end(engine: &Engine, container: &str, command: &str) -> Result<(
         cmd: Some(shell.into()),
         ..ExecCreate::default()
     };
-    let told = |error: skep_engine::EngineError| error.to_string();
-    let id = engine.exec_create(container, request).await.map_err(told)?;
+    let to_text = |error: skep_engine::EngineError| error.to_string();
+    let id = engine
+        .exec_create(container, request)
+        .await
+        .map_err(to_text)?;
     let streams = engine.exec_start(&id, &ExecStart::default()).await;
     let mut said = Vec::new();
-    if let Some(mut streams) = streams.map_err(told)? {
+    if let Some(mut streams) = streams.map_err(to_text)? {
         // Nothing is typed.
         drop(streams.input.take());
         while let Some(piece) = streams.output.next().await {
             if let Ok((_, bytes)) = piece {
                 said.extend_from_slice(&bytes);
-                let more = said.len().saturating_sub(TOLD_BYTES);
+                let more = said.len().saturating_sub(MAX_OUTPUT_BYTES);
                 said.drain(..more);
             }
         }
     }
-    let ended = engine.exec_inspect(&id).map_err(told)?;
+    let ended = engine.exec_inspect(&id).map_err(to_text)?;
     match ended.exit_code {
         Some(0) => Ok(()),
         code => {

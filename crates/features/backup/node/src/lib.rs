@@ -28,7 +28,7 @@ use skep_supervisor::{Degradation, StatusHandle, supervise};
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
-use self::policy::Wish;
+use self::policy::BackupPolicy;
 use self::records::{Record, Records};
 
 pub use host::{BackupConfig, BackupHost, LastBackup};
@@ -60,7 +60,7 @@ pub enum BackupFailure {
     #[error("the command {which} the backup failed: {why}")]
     Command { which: &'static str, why: String },
     #[error("no place for backups is given, and daemon.json has no backup-to")]
-    NoPlace,
+    NoDestination,
     #[error("backup-credentials of daemon.json: {0}")]
     Credentials(String),
     /// There is a new backup, but it lacks files or the retention failed.
@@ -83,7 +83,7 @@ impl BackupFailure {
                 FailureKind::Internal => ErrorKind::Internal,
             },
             Self::Busy(_) | Self::InUse { .. } => ErrorKind::Conflict,
-            Self::NoPlace => ErrorKind::InvalidArgument,
+            Self::NoDestination => ErrorKind::InvalidArgument,
             Self::Command { .. }
             | Self::Credentials(_)
             | Self::Start(_)
@@ -97,7 +97,7 @@ impl BackupFailure {
 /// Where backups are, and what opens them.
 #[derive(Debug, Clone)]
 pub struct Target {
-    pub place: String,
+    pub destination: String,
     pub credentials: Credentials,
 }
 
@@ -131,18 +131,18 @@ struct Inner {
     /// Volumes that are backed up or restored.
     busy: Mutex<BTreeMap<String, Moment>>,
     /// What labels ask for, by volume.
-    wishes: Mutex<BTreeMap<String, Wish>>,
+    policies: Mutex<BTreeMap<String, BackupPolicy>>,
     records: Records,
 }
 
 /// Has a volume for itself until it is dropped.
 #[derive(Debug)]
-struct Turn(Backups, String);
+struct VolumeLock(Backups, String);
 
-impl Drop for Turn {
+impl Drop for VolumeLock {
     fn drop(&mut self) {
         self.0.0.busy.lock().remove(&self.1);
-        self.0.tell();
+        self.0.update_metrics();
     }
 }
 
@@ -155,7 +155,7 @@ impl Backups {
             status,
             failures: Mutex::default(),
             busy: Mutex::default(),
-            wishes: Mutex::default(),
+            policies: Mutex::default(),
             records,
         }))
     }
@@ -172,15 +172,15 @@ impl Backups {
         })
     }
 
-    fn turn(&self, volume: &str) -> Result<Turn> {
+    fn lock_volume(&self, volume: &str) -> Result<VolumeLock> {
         let mut busy = self.0.busy.lock();
         if busy.contains_key(volume) {
             return Err(BackupFailure::Busy(volume.to_owned()));
         }
         busy.insert(volume.to_owned(), Moment::now());
         drop(busy);
-        self.tell();
-        Ok(Turn(self.clone(), volume.to_owned()))
+        self.update_metrics();
+        Ok(VolumeLock(self.clone(), volume.to_owned()))
     }
 
     /// Where a backup goes or comes from: as somebody says, or as labels and daemon.json do. What opens it is what they
@@ -191,28 +191,30 @@ impl Backups {
     pub fn target(
         &self,
         volume: Option<&str>,
-        place: &str,
+        destination: &str,
         credentials: Credentials,
     ) -> Result<Target> {
         let config = self.0.host.config();
-        let wishes = self.0.wishes.lock();
-        let wish = volume.and_then(|volume| wishes.get(volume));
-        let wished = wish
-            .map(|wish| wish.place.as_str())
+        let policies = self.0.policies.lock();
+        let policy = volume.and_then(|volume| policies.get(volume));
+        let of_policy = policy
+            .map(|policy| policy.destination.as_str())
             .filter(|it| !it.is_empty());
-        let place = Some(place).filter(|place| !place.is_empty()).or(wished);
-        let place = place.or(config.backup_to.as_deref());
-        let place = place.ok_or(BackupFailure::NoPlace)?;
+        let destination = Some(destination)
+            .filter(|destination| !destination.is_empty())
+            .or(of_policy);
+        let destination = destination.or(config.backup_to.as_deref());
+        let destination = destination.ok_or(BackupFailure::NoDestination)?;
         let has = |name| credentials.get(name).is_some();
-        let needs_no_file =
-            has("RESTIC_PASSWORD") && (!place.starts_with("s3:") || has("AWS_SECRET_ACCESS_KEY"));
+        let needs_no_file = has("RESTIC_PASSWORD")
+            && (!destination.starts_with("s3:") || has("AWS_SECRET_ACCESS_KEY"));
         let credentials = match config.backup_credentials.as_deref().map(credentials::read) {
             Some(Ok(stored)) => credentials.or(&stored),
             Some(Err(error)) if !needs_no_file => return Err(error),
             _ => credentials,
         };
         Ok(Target {
-            place: place.to_owned(),
+            destination: destination.to_owned(),
             credentials,
         })
     }
@@ -277,7 +279,7 @@ impl Backups {
         ];
         let given = variables.into_iter().filter(|(_, value)| !value.is_empty());
         Job {
-            place: target.place,
+            destination: target.destination,
             credentials: target.credentials,
             task,
             environment: given
@@ -307,7 +309,7 @@ impl Backups {
     }
 }
 
-fn told(progress: &Progress, what: &str, volume: &str, files: u64, bytes: u64) {
+fn report_progress(progress: &Progress, what: &str, volume: &str, files: u64, bytes: u64) {
     progress.bytes(volume, &format!("{what}, {files} files"), bytes, 0);
 }
 

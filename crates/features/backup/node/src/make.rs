@@ -2,12 +2,14 @@
 
 use skep_engine::{Filters, ListOptions};
 use skep_image::Progress;
-use skep_restic::{Moment, Outcome, Place, Replicas, Retention, Task};
+use skep_restic::{Destination, Moment, Outcome, Replicas, Retention, Task};
 use tokio_util::sync::CancellationToken;
 
-use super::policy::Wish;
-use super::records::{OwedCommand, Record};
-use super::{BackupFailure, Backups, Made, Result, Target, close, command, process, told};
+use super::policy::BackupPolicy;
+use super::records::{PendingHook, Record};
+use super::{
+    BackupFailure, Backups, Made, Result, Target, close, command, process, report_progress,
+};
 
 /// How often the room of old backups is freed: that reads all folders of all backups.
 const PRUNE_SECONDS: i64 = 20 * 60 * 60;
@@ -32,9 +34,9 @@ impl Backups {
         progress: &Progress,
         cancelled: CancellationToken,
     ) -> Result<Made> {
-        let wish = self.0.wishes.lock().get(volume).cloned();
-        let wish = wish.unwrap_or_default();
-        self.make_by(By::Hand, volume, &wish, Ok(target), progress, cancelled)
+        let policy = self.0.policies.lock().get(volume).cloned();
+        let policy = policy.unwrap_or_default();
+        self.make_by(By::Hand, volume, &policy, Ok(target), progress, cancelled)
             .await
     }
 
@@ -44,12 +46,12 @@ impl Backups {
         &self,
         by: By,
         volume: &str,
-        wish: &Wish,
+        policy: &BackupPolicy,
         target: Result<Target>,
         progress: &Progress,
         cancelled: CancellationToken,
     ) -> Result<Made> {
-        let _turn = self.turn(volume)?;
+        let _lock = self.lock_volume(volume)?;
         let mut before = self.record_of(volume).await?;
         if before.local_id.is_empty() {
             before.local_id = Moment::now().to_string();
@@ -60,14 +62,15 @@ impl Backups {
         };
         // The schedule and the status are about the labels' destination only.
         let is_elsewhere = by == By::Hand
-            && Place::parse(&wish.place).is_ok()
-            && (target.as_ref()).is_ok_and(|it| !Place::is_same(&it.place, &wish.place));
+            && Destination::parse(&policy.destination).is_ok()
+            && (target.as_ref())
+                .is_ok_and(|it| !Destination::is_same(&it.destination, &policy.destination));
         let attempt = async {
             let target = target?;
-            if !Place::is_same(&record.place, &target.place) {
+            if !Destination::is_same(&record.destination, &target.destination) {
                 (record.repository, record.pruned) = (String::new(), None);
             }
-            record.place.clone_from(&target.place);
+            record.destination.clone_from(&target.destination);
             let known = record.repository.clone();
             let expected = Some(known.clone()).filter(|it| by == By::Schedule && !it.is_empty());
             let replicas = self.replicas(volume).await?;
@@ -79,15 +82,17 @@ impl Backups {
                 progress,
                 cancelled,
             );
-            let (mut made, repository) = self.with_commands(volume, wish, &before, store).await?;
+            let (mut made, repository) = self.with_commands(volume, policy, &before, store).await?;
             let retention = Retention {
                 replicas,
                 created: Moment::parse(&record.volume_created),
                 is_known_repository: known == repository,
             };
             record.repository = repository;
-            if Place::is_same(&target.place, &wish.place) && made.missing.is_none() {
-                let forgot = self.forget(&made, wish, retention, target, &mut record);
+            if Destination::is_same(&target.destination, &policy.destination)
+                && made.missing.is_none()
+            {
+                let forgot = self.forget(&made, policy, retention, target, &mut record);
                 if let Err(error) = forgot.await {
                     tracing::error!(volume.name = %volume, %error, "old backups of a volume are not removed");
                     made.retention_error = Some(format!("old backups are not removed: {error}"));
@@ -113,7 +118,7 @@ impl Backups {
         if made.is_ok() {
             self.0.status.succeeded();
         }
-        self.tell();
+        self.update_metrics();
         made
     }
 
@@ -135,7 +140,7 @@ impl Backups {
             ids: self.ids(),
             repository,
         };
-        let tell = |files, bytes| told(progress, "Backing up", volume, files, bytes);
+        let tell = |files, bytes| report_progress(progress, "Backing up", volume, files, bytes);
         let done = process::run(self.job(target.clone(), task), tell, progress, cancelled).await;
         close(content).await;
         match done? {
@@ -169,11 +174,11 @@ impl Backups {
     async fn with_commands<T>(
         &self,
         volume: &str,
-        wish: &Wish,
+        policy: &BackupPolicy,
         record: &Record,
         work: impl Future<Output = Result<T>>,
     ) -> Result<T> {
-        let has_any = !wish.before.is_empty() || !wish.after.is_empty();
+        let has_any = !policy.before.is_empty() || !policy.after.is_empty();
         let container = match has_any {
             true => self.container_of(volume).await?,
             false => None,
@@ -184,14 +189,14 @@ impl Backups {
         };
         let failed = |which, why| BackupFailure::Command { which, why };
         let mut record = record.clone();
-        if !wish.after.is_empty() {
-            record.owed = Some(OwedCommand {
+        if !policy.after.is_empty() {
+            record.owed = Some(PendingHook {
                 container: container.clone(),
-                command: wish.after.clone(),
+                command: policy.after.clone(),
             });
             self.0.records.set(volume, record.clone());
         }
-        let prepared = match wish.before.as_str() {
+        let prepared = match policy.before.as_str() {
             "" => Ok(()),
             before => command::run(&self.0.engine, &container, before).await,
         };
@@ -199,11 +204,14 @@ impl Backups {
             Ok(()) => work.await,
             Err(why) => Err(failed("before", why)),
         };
-        let after = self.run_owed(&mut record).await;
+        let after = self.run_pending_hook(&mut record).await;
         done.and_then(|done| after.map(|()| done).map_err(|why| failed("after", why)))
     }
 
-    pub(super) async fn run_owed(&self, record: &mut Record) -> std::result::Result<(), String> {
+    pub(super) async fn run_pending_hook(
+        &self,
+        record: &mut Record,
+    ) -> std::result::Result<(), String> {
         match record.owed.take() {
             Some(owed) => command::run(&self.0.engine, &owed.container, &owed.command).await,
             None => Ok(()),
@@ -225,13 +233,13 @@ impl Backups {
     async fn forget(
         &self,
         made: &Made,
-        wish: &Wish,
+        policy: &BackupPolicy,
         retention: Retention,
         target: Target,
         record: &mut Record,
     ) -> Result<()> {
         let may_remove = retention.is_known_repository || retention.replicas.is_some();
-        if wish.keep.is_empty() || !may_remove {
+        if policy.keep.is_empty() || !may_remove {
             return Ok(());
         }
         let now = Moment::now();
@@ -239,7 +247,7 @@ impl Backups {
         let task = Task::Forget {
             made: made.backup.id.clone(),
             earlier: made.earlier.clone(),
-            keep: wish.keep.clone(),
+            keep: policy.keep.clone(),
             retention,
             prune: age.is_none_or(|age| age > PRUNE_SECONDS),
         };

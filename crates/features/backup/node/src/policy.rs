@@ -4,16 +4,16 @@ use std::collections::BTreeMap;
 
 pub(super) use skep_objects::BACKUP_LABEL as LABEL;
 use skep_objects::{BACKUP_AFTER_LABEL, BACKUP_BEFORE_LABEL, BACKUP_KEEP_LABEL, BACKUP_TO_LABEL};
-use skep_restic::{Keep, Place, Schedule};
+use skep_restic::{Destination, RetentionPolicy, Schedule};
 
 pub(super) type Labels = BTreeMap<String, String>;
 
 /// When a volume is backed up, where to, and what runs around that.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Wish {
+pub struct BackupPolicy {
     /// As it was written, for people.
     pub schedule: String,
-    pub place: String,
+    pub destination: String,
     pub keep: String,
     /// Commands for the shell of the container that has the volume.
     pub before: String,
@@ -23,16 +23,18 @@ pub struct Wish {
     pub problem: Option<String>,
 }
 
-impl Wish {
+impl BackupPolicy {
     /// `None` if no backups are asked for.
-    pub fn read(labels: &Labels, default_place: Option<&str>) -> Option<Self> {
+    pub fn read(labels: &Labels, default_destination: Option<&str>) -> Option<Self> {
         let get = |name: &str| labels.get(name).map(|value| value.trim().to_owned());
         let schedule = get(LABEL).filter(|text| !matches!(text.as_str(), "" | "false" | "none"))?;
         let part = |name: &str| get(name).unwrap_or_default();
-        let mut wish = Self {
-            place: match part(BACKUP_TO_LABEL) {
-                place if place.is_empty() => default_place.unwrap_or_default().to_owned(),
-                place => place,
+        let mut policy = Self {
+            destination: match part(BACKUP_TO_LABEL) {
+                destination if destination.is_empty() => {
+                    default_destination.unwrap_or_default().to_owned()
+                }
+                destination => destination,
             },
             keep: part(BACKUP_KEEP_LABEL),
             before: part(BACKUP_BEFORE_LABEL),
@@ -40,11 +42,11 @@ impl Wish {
             schedule,
             ..Self::default()
         };
-        match wish.check(labels) {
-            Ok(due) => wish.due = Some(due),
-            Err(problem) => wish.problem = Some(problem),
+        match policy.check(labels) {
+            Ok(due) => policy.due = Some(due),
+            Err(problem) => policy.problem = Some(problem),
         }
-        Some(wish)
+        Some(policy)
     }
 
     fn check(&self, labels: &Labels) -> Result<Schedule, String> {
@@ -59,17 +61,17 @@ impl Wish {
         {
             return Err(format!("unknown label {unknown}"));
         }
-        if self.place.is_empty() {
+        if self.destination.is_empty() {
             let text =
                 "no place for backups: set the label skep.backup.to, or backup-to in daemon.json";
             return Err(text.to_owned());
         }
-        let told = |error: skep_restic::BackupError| error.to_string();
-        Place::parse(&self.place).map_err(told)?;
+        let to_text = |error: skep_restic::BackupError| error.to_string();
+        Destination::parse(&self.destination).map_err(to_text)?;
         if !self.keep.is_empty() {
-            self.keep.parse::<Keep>().map_err(told)?;
+            self.keep.parse::<RetentionPolicy>().map_err(to_text)?;
         }
-        self.schedule.parse().map_err(told)
+        self.schedule.parse().map_err(to_text)
     }
 }
 
@@ -79,17 +81,17 @@ mod tests {
 
     #[test]
     fn a_label_that_makes_no_sense_is_a_problem_with_its_reason() {
-        let read = |labels: &[(&str, &str)], place| {
+        let read = |labels: &[(&str, &str)], destination| {
             let labels = labels.iter();
             let labels =
                 labels.map(|(name, value)| (format!("skep.backup{name}"), (*value).to_owned()));
-            Wish::read(&labels.collect(), place)
+            BackupPolicy::read(&labels.collect(), destination)
         };
         let problem = |labels: &[(&str, &str)]| read(labels, Some("/b")).unwrap().problem.unwrap();
         assert_eq!(read(&[(".keep", "1d")], None), None);
         assert_eq!(read(&[("", "none")], Some("/b")), None);
-        let wish = read(&[("", "@daily"), (".keep", "7d")], Some("/b")).unwrap();
-        assert!(wish.due.is_some() && wish.problem.is_none() && wish.place == "/b");
+        let policy = read(&[("", "@daily"), (".keep", "7d")], Some("/b")).unwrap();
+        assert!(policy.due.is_some() && policy.problem.is_none() && policy.destination == "/b");
         assert!(problem(&[("", "daily")]).contains("\"daily\" is no schedule"));
         assert!(problem(&[("", "@daily"), (".keep", "ever")]).contains("\"ever\""));
         assert!(problem(&[("", "@daily"), (".until", "x")]).contains("skep.backup.until"));

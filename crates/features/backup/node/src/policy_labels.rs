@@ -10,7 +10,7 @@ use super::policy::{LABEL, Labels};
 
 /// Labels by volume, kept up with the engine's events.
 #[derive(Debug, Default)]
-pub(super) struct Wishes {
+pub(super) struct PolicyLabels {
     volumes: BTreeMap<String, Labels>,
     /// By the time at which a container was made, so that the newest comes last.
     containers: BTreeMap<(String, String), Vec<(String, Labels)>>,
@@ -22,7 +22,7 @@ fn of_backups(labels: Option<Labels>) -> Labels {
     labels
 }
 
-impl Wishes {
+impl PolicyLabels {
     pub(super) async fn load(engine: &Engine) -> Self {
         let mut all = Self::default();
         if let Ok(list) = engine.volumes().list(&Filters::default()).await {
@@ -58,7 +58,7 @@ impl Wishes {
     }
 
     /// Tells whether the event may have changed something.
-    pub(super) async fn hear(&mut self, engine: &Engine, event: &Event) -> bool {
+    pub(super) async fn on_event(&mut self, engine: &Engine, event: &Event) -> bool {
         let id = &event.actor.id;
         match (event.kind.as_str(), event.action.as_str()) {
             ("volume", "create") => {

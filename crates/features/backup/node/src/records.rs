@@ -10,7 +10,7 @@ use skep_restic::{Backup, Moment};
 
 /// What is still to run in a container after a backup.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct OwedCommand {
+pub struct PendingHook {
     pub container: String,
     pub command: String,
 }
@@ -31,13 +31,14 @@ pub struct Record {
     pub failures: u32,
     /// The last one that was made.
     pub backup: Option<Backup>,
-    pub place: String,
+    #[serde(rename = "place")]
+    pub destination: String,
     /// Tells whether the place still has the same backups.
     pub repository: String,
     /// When the room of old ones was freed.
     pub pruned: Option<Moment>,
     /// Written before a backup begins, so that a crash does not leave a database locked.
-    pub owed: Option<OwedCommand>,
+    pub owed: Option<PendingHook>,
 }
 
 #[derive(Debug)]

@@ -10,7 +10,7 @@ use skep_objects::api::volume::VolumeCreate;
 use skep_restic::{Backup, Choice, Outcome, Task, put_in_place};
 use tokio_util::sync::CancellationToken;
 
-use super::{BackupFailure, Backups, Result, Target, close, process, told};
+use super::{BackupFailure, Backups, Result, Target, close, process, report_progress};
 
 /// Beside the content of a volume, or in it where that is on another file system.
 const BESIDE: &str = "_restoring";
@@ -40,7 +40,7 @@ impl Backups {
         cancelled: CancellationToken,
     ) -> Result<Backup> {
         let volume = &request.volume;
-        let _turn = self.turn(volume)?;
+        let _lock = self.lock_volume(volume)?;
         let volumes = self.0.engine.volumes();
         let is_new = match volumes.inspect(volume).await {
             Err(error) if error.kind() == ErrorKind::NotFound => true,
@@ -95,7 +95,9 @@ impl Backups {
                 };
                 let (part, path) = (request.part.clone(), content.path().to_owned());
                 match placed {
-                    Ok(()) => place(staged.clone(), path, part).await.map(|()| backup),
+                    Ok(()) => move_into_volume(staged.clone(), path, part)
+                        .await
+                        .map(|()| backup),
                     Err(error) => Err(error),
                 }
             }
@@ -126,7 +128,8 @@ impl Backups {
             into: staged.to_owned(),
             ids: self.ids(),
         };
-        let tell = |files, bytes| told(progress, "Restoring", &request.volume, files, bytes);
+        let tell =
+            |files, bytes| report_progress(progress, "Restoring", &request.volume, files, bytes);
         match process::run(self.job(target, task), tell, progress, cancelled).await? {
             Outcome::Restored(backup) => Ok(backup),
             _ => Err(BackupFailure::Broken),
@@ -152,7 +155,7 @@ impl Backups {
     }
 }
 
-async fn place(staged: PathBuf, volume: PathBuf, part: PathBuf) -> Result<()> {
+async fn move_into_volume(staged: PathBuf, volume: PathBuf, part: PathBuf) -> Result<()> {
     let work = move || put_in_place(&staged, &volume, &part);
     let placed = tokio::task::spawn_blocking(work).await;
     placed

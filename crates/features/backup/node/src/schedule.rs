@@ -15,18 +15,18 @@ use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
 use super::make::By;
-use super::policy::Wish;
-use super::policy_labels::Wishes;
+use super::policy::BackupPolicy;
+use super::policy_labels::PolicyLabels;
 use super::{BackupFailure, Backups};
 
 /// Backups at a time. More would only be in each other's way.
-const AT_ONCE: usize = 2;
+const MAX_CONCURRENT: usize = 2;
 /// A backup that takes longer no longer counts, so that a command or a server that hangs does not stop the others.
 const SLOT_TIME: Duration = Duration::from_secs(5 * 60);
 /// The host's clock may be set, or sleep: what is due is looked at again after so long.
 const MAX_SLEEP: Duration = Duration::from_secs(60 * 60);
 /// After a failure, the next try comes after so long, and then after three times as long each.
-const RETRY: time::Duration = time::Duration::minutes(5);
+const RETRY_DELAY: time::Duration = time::Duration::minutes(5);
 /// How long backups may take to end with the daemon.
 const END_TIMEOUT: Duration = Duration::from_secs(8);
 
@@ -34,13 +34,13 @@ const END_TIMEOUT: Duration = Duration::from_secs(8);
 pub(super) async fn run(backups: Backups, stop: CancellationToken) {
     let engine = &backups.0.engine;
     let (_, mut events) = engine.events().subscribe();
-    let mut wishes = Wishes::load(engine).await;
+    let mut sources = PolicyLabels::load(engine).await;
     let mut gates = engine.volumes().gates();
     let started = OffsetDateTime::now_utc();
     let mut running = JoinSet::new();
     let mut busy = BTreeMap::new();
-    backups.pay_debts().await;
-    backups.read(&wishes);
+    backups.run_pending_hooks().await;
+    backups.read(&sources);
     loop {
         let due = backups.due(started, &busy).await;
         let now = OffsetDateTime::now_utc();
@@ -70,16 +70,16 @@ pub(super) async fn run(backups: Backups, stop: CancellationToken) {
             }
             event = events.recv() => match event {
                 Ok(event) => {
-                    if wishes.hear(engine, &event).await {
+                    if sources.on_event(engine, &event).await {
                         if event.kind == "volume" && event.action == "destroy" {
                             backups.0.records.remove(&event.actor.id);
                         }
-                        backups.read(&wishes);
+                        backups.read(&sources);
                     }
                 }
                 Err(RecvError::Lagged(_)) => {
-                    wishes = Wishes::load(engine).await;
-                    backups.read(&wishes);
+                    sources = PolicyLabels::load(engine).await;
+                    backups.read(&sources);
                 }
                 Err(RecvError::Closed) => break,
             },
@@ -96,7 +96,7 @@ fn until_free_slot(busy: &BTreeMap<String, Instant>, now: Instant) -> Duration {
         .values()
         .map(|begun| (*begun + SLOT_TIME).saturating_duration_since(now));
     let left: Vec<Duration> = left.filter(|left| !left.is_zero()).collect();
-    match left.len() < AT_ONCE {
+    match left.len() < MAX_CONCURRENT {
         true => Duration::ZERO,
         false => left.into_iter().min().unwrap_or_default(),
     }
@@ -104,25 +104,25 @@ fn until_free_slot(busy: &BTreeMap<String, Instant>, now: Instant) -> Duration {
 
 impl Backups {
     /// Takes over what labels ask for.
-    fn read(&self, wishes: &Wishes) {
+    fn read(&self, sources: &PolicyLabels) {
         let config = self.0.host.config();
-        let place = config.backup_to.as_deref();
-        let labels = wishes.labels();
-        let read = labels
-            .iter()
-            .filter_map(|(volume, labels)| Some((volume.clone(), Wish::read(labels, place)?)));
-        let read: BTreeMap<String, Wish> = read.collect();
-        let mut known = self.0.wishes.lock();
-        for (volume, wish) in &read {
-            if let Some(problem) = &wish.problem
-                && known.get(volume) != Some(wish)
+        let destination = config.backup_to.as_deref();
+        let labels = sources.labels();
+        let read = labels.iter().filter_map(|(volume, labels)| {
+            Some((volume.clone(), BackupPolicy::read(labels, destination)?))
+        });
+        let read: BTreeMap<String, BackupPolicy> = read.collect();
+        let mut known = self.0.policies.lock();
+        for (volume, policy) in &read {
+            if let Some(problem) = &policy.problem
+                && known.get(volume) != Some(policy)
             {
                 tracing::error!(volume.name = %volume, error = %problem, "volume is not backed up, its labels make no sense");
             }
         }
         *known = read;
         drop(known);
-        self.tell();
+        self.update_metrics();
     }
 
     /// Volumes with the moments at which their backups are due, the next one first.
@@ -131,14 +131,14 @@ impl Backups {
         started: OffsetDateTime,
         busy: &BTreeMap<String, Instant>,
     ) -> Vec<(OffsetDateTime, String)> {
-        let wishes = self.0.wishes.lock().clone();
+        let policies = self.0.policies.lock().clone();
         let mut due = Vec::new();
-        for (volume, wish) in wishes {
+        for (volume, policy) in policies {
             // The node that writes to a volume with copies backs it up.
             if busy.contains_key(&volume) || self.0.engine.volumes().is_closed(&volume) {
                 continue;
             }
-            if let Ok(moment) = self.next_run(&volume, &wish, started).await {
+            if let Ok(moment) = self.next_run(&volume, &policy, started).await {
                 due.extend(moment.map(|moment| (moment, volume)));
             }
         }
@@ -150,10 +150,10 @@ impl Backups {
     pub(super) async fn next_run(
         &self,
         volume: &str,
-        wish: &Wish,
+        policy: &BackupPolicy,
         started: OffsetDateTime,
     ) -> Result<Option<OffsetDateTime>, EngineError> {
-        let Some(schedule) = &wish.due else {
+        let Some(schedule) = &policy.due else {
             return Ok(None);
         };
         let record = self.record_of(volume).await?;
@@ -171,17 +171,17 @@ impl Backups {
             return Ok(regular);
         }
         let factor = 3_i32.saturating_pow(record.failures.min(10) - 1);
-        let again = last + RETRY * factor;
+        let again = last + RETRY_DELAY * factor;
         Ok(Some(regular.map_or(again, |next| next.min(again))))
     }
 
     /// Makes a backup that is due, and returns the volume's name.
     async fn run_due(self, volume: String, stop: CancellationToken) -> String {
-        let wish = self.0.wishes.lock().get(&volume).cloned();
-        let Some(wish) = wish else { return volume };
+        let policy = self.0.policies.lock().get(&volume).cloned();
+        let Some(policy) = policy else { return volume };
         let target = self.target(Some(&volume), "", skep_restic::Credentials::default());
         let progress = Progress::none();
-        let made = self.make_by(By::Schedule, &volume, &wish, target, &progress, stop);
+        let made = self.make_by(By::Schedule, &volume, &policy, target, &progress, stop);
         let mut made = std::pin::pin!(made);
         let made = match tokio::time::timeout(SLOT_TIME, &mut made).await {
             Ok(made) => made,
@@ -207,9 +207,9 @@ impl Backups {
     }
 
     /// Runs the commands that a killed daemon could not run after its backups.
-    async fn pay_debts(&self) {
+    async fn run_pending_hooks(&self) {
         for (volume, mut record) in self.0.records.owing() {
-            if let Err(error) = self.run_owed(&mut record).await {
+            if let Err(error) = self.run_pending_hook(&mut record).await {
                 tracing::warn!(volume.name = %volume, %error, "command after a backup that was broken off has failed");
             }
             self.0.records.set(&volume, record);

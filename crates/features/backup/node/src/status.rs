@@ -34,22 +34,22 @@ struct Status {
 impl Backups {
     /// Adds what is known of its backups to what is said of a volume.
     pub async fn describe(&self, volume: &mut Volume) {
-        let wish = self.0.wishes.lock().get(&volume.name).cloned();
+        let policy = self.0.policies.lock().get(&volume.name).cloned();
         let record = self.0.records.get(&volume.name, &volume.created_at);
-        if wish.is_none() && record.begun.is_none() {
+        if policy.is_none() && record.begun.is_none() {
             return;
         }
-        let wish = wish.unwrap_or_default();
+        let policy = policy.unwrap_or_default();
         let now = OffsetDateTime::now_utc();
-        let next = self.next_run(&volume.name, &wish, now).await;
+        let next = self.next_run(&volume.name, &policy, now).await;
         let status = Status {
-            to: match wish.place.is_empty() {
-                true => record.place,
-                false => wish.place,
+            to: match policy.destination.is_empty() {
+                true => record.destination,
+                false => policy.destination,
             },
-            schedule: wish.schedule,
-            keep: wish.keep,
-            error: wish.problem.or(record.error),
+            schedule: policy.schedule,
+            keep: policy.keep,
+            error: policy.problem.or(record.error),
             last_try: record.begun,
             last: record.backup,
             next: next.ok().flatten().map(Moment::from),
@@ -64,16 +64,16 @@ impl Backups {
     }
 
     /// Updates the metrics and the service's status, for all volumes that have backups, or should.
-    pub(super) fn tell(&self) {
-        let wishes = self.0.wishes.lock().clone();
+    pub(super) fn update_metrics(&self) {
+        let policies = self.0.policies.lock().clone();
         let mut all = self.0.records.all();
-        for volume in wishes.keys() {
+        for volume in policies.keys() {
             all.entry(volume.clone()).or_default();
         }
         let busy = self.0.busy.lock().clone();
         let mut failures = Vec::new();
         let last = all.into_iter().map(|(volume, record)| {
-            let policy = wishes.get(&volume);
+            let policy = policies.get(&volume);
             let error = policy.and_then(|it| it.problem.clone()).or(record.error);
             // Whoever starts a backup by hand sees its error.
             if let Some(error) = error.as_ref().filter(|_| policy.is_some()) {

@@ -7,7 +7,7 @@ use skep_files::FileError;
 #[derive(Debug, thiserror::Error)]
 pub enum BackupError {
     #[error("{0:?} is no place for backups: {1}")]
-    Place(String, String),
+    Destination(String, String),
     /// What is needed to get in is missing or makes no sense.
     #[error("{0}")]
     Credentials(String),
@@ -29,7 +29,7 @@ pub enum BackupError {
     )]
     CreationUnfinished(String),
     #[error("{0:?} does not say how long backups are kept: write it as in 7d,4w,12m")]
-    Keep(String),
+    RetentionPolicy(String),
     #[error(
         "{0:?} is no schedule: write @hourly, @daily, @weekly, @monthly, @every 6h or the five fields of cron"
     )]
@@ -42,26 +42,26 @@ pub enum BackupError {
     NoSafeDefault(String),
     #[error("{0} is not in the backup of {1}")]
     NotInBackup(String, String),
-    #[error("the backups in {place} are locked by {by}")]
-    Locked { place: String, by: String },
+    #[error("the backups in {destination} are locked by {by}")]
+    Locked { destination: String, by: String },
     #[error("the lock on the repository in {0} has expired or was removed")]
     LockLost(String),
     #[error("{0}; if no backup is running, remove this lock file")]
     UnreadableLock(Box<BackupError>),
     /// A listing lacks a file that is known to exist, so it may lack others.
-    #[error("the listing of {place} is incomplete: it lacks {name}")]
-    NotListed { name: String, place: String },
-    #[error("{action} {name} in {place}: {source}")]
+    #[error("the listing of {destination} is incomplete: it lacks {name}")]
+    NotListed { name: String, destination: String },
+    #[error("{action} {name} in {destination}: {source}")]
     Store {
         action: &'static str,
         name: String,
-        place: String,
+        destination: String,
         source: io::Error,
     },
-    #[error("{name} in {place} is damaged: {why}")]
+    #[error("{name} in {destination} is damaged: {why}")]
     Damaged {
         name: String,
-        place: String,
+        destination: String,
         why: String,
     },
     #[error(transparent)]
@@ -92,8 +92,8 @@ impl BackupError {
     #[must_use]
     pub fn kind(&self) -> FailureKind {
         match self {
-            Self::Place(..)
-            | Self::Keep(_)
+            Self::Destination(..)
+            | Self::RetentionPolicy(_)
             | Self::Schedule(_)
             | Self::Credentials(_)
             | Self::WrongPassword(_)

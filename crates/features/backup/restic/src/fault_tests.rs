@@ -13,7 +13,7 @@ use crate::error::BackupError;
 use crate::repository::{Choice, Lock, LockKind, Repository, Snapshot};
 use crate::store::{self, FileKind, Store};
 use crate::write::{self, Progress, Source};
-use crate::{Credentials, IdMap, Place, prune, read};
+use crate::{Credentials, Destination, IdMap, prune, read};
 
 #[derive(Debug, Clone, Copy, Default)]
 enum ConditionalWrite {
@@ -90,13 +90,14 @@ impl Store for Faulty {
 }
 
 fn create(dir: &Path, faults: &Arc<Faults>) -> (Arc<Repository>, bool) {
-    let place = Place::parse(&dir.join("repository").display().to_string()).unwrap();
+    let destination = Destination::parse(&dir.join("repository").display().to_string()).unwrap();
     let store = Faulty {
-        folder: store::open(&place, &Credentials::default()).unwrap(),
+        folder: store::open(&destination, &Credentials::default()).unwrap(),
         faults: faults.clone(),
         key_writes: AtomicUsize::new(0),
     };
-    let (repository, is_own) = Repository::create_in(Box::new(store), &place, "secret").unwrap();
+    let (repository, is_own) =
+        Repository::create_in(Box::new(store), &destination, "secret").unwrap();
     (Arc::new(repository), is_own)
 }
 

@@ -4,7 +4,7 @@ use serde_json::json;
 
 use crate::format::id::Id;
 use crate::repository::{Choice, Origin, Replicas, Snapshot};
-use crate::{Keep, Moment, Retention};
+use crate::{Moment, Retention, RetentionPolicy};
 
 /// Snapshots of `/db` an hour apart, from words such as `a:local`, `b:X` (replicated, with the id X), `a:old` (untagged)
 /// and `a:restic`. `a:local2` is of another local volume. A `!` at the end marks an incomplete one.
@@ -75,7 +75,7 @@ fn a_restore_takes_the_newest_backup_of_the_volume_or_refuses_to_guess() {
 
 /// The numbers of the snapshots that are removed after the last one.
 fn expired(all: &[Snapshot], keep: &str, retention: &Retention) -> Vec<u8> {
-    let keep: Keep = keep.parse().unwrap();
+    let keep: RetentionPolicy = keep.parse().unwrap();
     let ids = retention.expired(&keep, all.last().unwrap(), all);
     ids.iter().rev().map(|id| id.bytes()[0]).collect()
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use crate::destination::{Credentials, Place};
+use crate::destination::{Credentials, Destination};
 use crate::error::{BackupError, FailureKind, Result};
 use crate::ids::IdMap;
 use crate::repository::{Choice, Replicas, Repository, Snapshot};
@@ -15,7 +15,8 @@ use crate::{host_name, prune, read, write};
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Job {
-    pub place: String,
+    #[serde(rename = "place")]
+    pub destination: String,
     pub credentials: Credentials,
     pub task: Task,
     /// Variables for its process: proxies.
@@ -138,7 +139,7 @@ impl Backup {
 impl Job {
     /// Does it. Blocks.
     pub(crate) fn run(&self, progress: &Progress) -> Result<Outcome> {
-        let place = Place::parse(&self.place)?;
+        let destination = Destination::parse(&self.destination)?;
         match &self.task {
             Task::Backup {
                 volume,
@@ -156,16 +157,16 @@ impl Job {
                     replicas: replicas.as_ref(),
                     ids,
                 };
-                self.back_up(&place, &source, repository.as_deref(), progress)
+                self.back_up(&destination, &source, repository.as_deref(), progress)
             }
             Task::Restore {
                 choice,
                 part,
                 into,
                 ids,
-            } => self.restore(&place, choice, (part, into), ids, progress),
+            } => self.restore(&destination, choice, (part, into), ids, progress),
             Task::List => {
-                let repository = Repository::open(&place, &self.credentials)?;
+                let repository = Repository::open(&destination, &self.credentials)?;
                 let all = Snapshot::all(&repository)?;
                 Ok(Outcome::List(all.iter().map(Backup::of).collect()))
             }
@@ -176,7 +177,7 @@ impl Job {
                 retention,
                 prune,
             } => {
-                let repository = Arc::new(Repository::open(&place, &self.credentials)?);
+                let repository = Arc::new(Repository::open(&destination, &self.credentials)?);
                 let backups = prune::forget(&repository, made, &keep.parse()?, retention)?;
                 let is_pruned = *prune && prune::prune(&repository, made, earlier, progress)?;
                 Ok(Outcome::Forgot { backups, is_pruned })
@@ -186,16 +187,18 @@ impl Job {
 
     fn back_up(
         &self,
-        place: &Place,
+        destination: &Destination,
         source: &Source<'_>,
         known: Option<&str>,
         progress: &Progress,
     ) -> Result<Outcome> {
         let (repository, is_first) = match known {
-            None => Repository::open_or_create(place, &self.credentials)?,
-            Some(_) => match Repository::open(place, &self.credentials) {
+            None => Repository::open_or_create(destination, &self.credentials)?,
+            Some(_) => match Repository::open(destination, &self.credentials) {
                 // As when a share is not mounted: the disk below it would fill with backups.
-                Err(BackupError::NoRepository(place)) => return Err(BackupError::Gone(place)),
+                Err(BackupError::NoRepository(destination)) => {
+                    return Err(BackupError::Gone(destination));
+                }
                 opened => (opened?, false),
             },
         };
@@ -213,13 +216,13 @@ impl Job {
 
     fn restore(
         &self,
-        place: &Place,
+        destination: &Destination,
         choice: &Choice,
         (part, into): (&Path, &Path),
         ids: &IdMap,
         progress: &Progress,
     ) -> Result<Outcome> {
-        let repository = Arc::new(Repository::open(place, &self.credentials)?);
+        let repository = Arc::new(Repository::open(destination, &self.credentials)?);
         let snapshot = read::restore(&repository, choice, part, into, ids, progress)?;
         Ok(Outcome::Restored(Backup::of(&snapshot)))
     }

@@ -35,7 +35,7 @@ pub mod worker;
 mod write;
 
 pub use client::Running;
-pub use destination::{Credentials, Place, VARIABLES};
+pub use destination::{Credentials, Destination, VARIABLES};
 pub use error::{BackupError, FailureKind};
 pub use format::moment::Moment;
 pub use ids::{IdMap, IdRange};
@@ -43,7 +43,7 @@ pub use job::{Backup, Event, Job, Outcome, Task};
 pub use read::put_in_place;
 pub use repository::{Choice, Replicas};
 pub use retention::Retention;
-pub use retention_policy::Keep;
+pub use retention_policy::RetentionPolicy;
 pub use schedule::Schedule;
 pub use write::Progress;
 

@@ -7,11 +7,11 @@ use crate::error::{BackupError, Result};
 use crate::format::id::Id;
 use crate::parallel;
 use crate::repository::{
-    BlobKind, BlobReader, Index, IndexFile, IndexedPack, Lock, LockKind, PackEntry, Repository,
-    SealedBlob, Snapshot, StoredPacks, index_files,
+    BlobKind, BlobReader, EncryptedBlob, Index, IndexFile, IndexedPack, Lock, LockKind, PackEntry,
+    Repository, Snapshot, StoredPacks, index_files,
 };
 use crate::retention::Retention;
-use crate::retention_policy::Keep;
+use crate::retention_policy::RetentionPolicy;
 use crate::store::FileKind;
 use crate::write::{Packer, Progress};
 
@@ -19,15 +19,15 @@ use crate::write::{Packer, Progress};
 const SMALL_PACKS: usize = 16;
 const SMALL: u64 = 4 << 20;
 /// No index has many more pieces.
-const INDEX_PIECES: usize = 40_000;
+const MAX_INDEX_BLOBS: usize = 40_000;
 
-type Piece = (BlobKind, Id);
+type Blob = (BlobKind, Id);
 
 /// Removes the backups that are not kept after the one with the id `made`, and returns how many these were.
 pub(crate) fn forget(
     repository: &Repository,
     made: &str,
-    keep: &Keep,
+    keep: &RetentionPolicy,
     retention: &Retention,
 ) -> Result<usize> {
     let (all, made) = Snapshot::all_with(repository, made)?;
@@ -71,16 +71,17 @@ pub(crate) fn prune(
         }
     }
     let sorted = Sorted::of(packs.into_values(), |pack, entry| {
-        let piece = (entry.kind, entry.id);
+        let blob = (entry.kind, entry.id);
         // The same piece may be in another pack, too.
-        let place = index.find(entry.kind, entry.id);
-        let is_here = place.is_some_and(|place| index.pack_id(place.pack) == Some(pack.id));
-        is_here && used.contains(&piece)
+        let location = index.find(entry.kind, entry.id);
+        let is_here =
+            location.is_some_and(|location| index.pack_id(location.pack) == Some(pack.id));
+        is_here && used.contains(&blob)
     });
     let kept: HashSet<Id> = sorted.kept.iter().map(|pack| pack.id).collect();
     if sorted.changes || !missing.is_empty() {
         // At each moment, an index has all that is used.
-        pack_anew(repository, &lock, &sorted.anew, progress)?;
+        repack(repository, &lock, &sorted.to_repack, progress)?;
         for packs in in_files(sorted.kept) {
             lock.verify()?;
             repository.write_json(FileKind::Index, &IndexFile { packs })?;
@@ -106,7 +107,7 @@ fn used(
     snapshots: &[Snapshot],
     index: &Index,
     progress: &Progress,
-) -> Result<HashSet<Piece>> {
+) -> Result<HashSet<Blob>> {
     let reader = BlobReader::new(repository, index);
     let mut used = HashSet::new();
     for snapshot in snapshots {
@@ -142,7 +143,7 @@ fn used(
 struct Sorted {
     kept: Vec<IndexedPack>,
     /// With the pieces that are used.
-    anew: Vec<(Id, Vec<PackEntry>)>,
+    to_repack: Vec<(Id, Vec<PackEntry>)>,
     changes: bool,
 }
 
@@ -163,7 +164,7 @@ impl Sorted {
             if needed.is_empty() {
                 sorted.changes = true;
             } else if needed_bytes * 2 < all {
-                sorted.anew.push((pack.id, needed));
+                sorted.to_repack.push((pack.id, needed));
             } else if all < SMALL {
                 small.push((pack, needed));
             } else {
@@ -173,19 +174,19 @@ impl Sorted {
         match small.len() > SMALL_PACKS {
             true => {
                 let small = small.into_iter().map(|(pack, needed)| (pack.id, needed));
-                sorted.anew.extend(small);
+                sorted.to_repack.extend(small);
             }
             false => sorted
                 .kept
                 .extend(small.into_iter().map(|(pack, _)| pack.clone())),
         }
-        sorted.changes |= !sorted.anew.is_empty();
+        sorted.changes |= !sorted.to_repack.is_empty();
         sorted
     }
 }
 
 /// Puts pieces into new packs, sealed as they are.
-fn pack_anew(
+fn repack(
     repository: &Repository,
     lock: &Lock,
     packs: &[(Id, Vec<PackEntry>)],
@@ -199,12 +200,12 @@ fn pack_anew(
         let pack = repository.read(FileKind::Pack, &name, None)?;
         for entry in entries {
             let start = entry.offset as usize;
-            let sealed = pack.get(start..start + entry.length as usize);
+            let encrypted = pack.get(start..start + entry.length as usize);
             let cut = || repository.damaged(&FileKind::Pack.path(&name), "it is cut off");
-            packer.push(&SealedBlob {
+            packer.push(&EncryptedBlob {
                 id: entry.id,
                 kind: entry.kind,
-                sealed: sealed.ok_or_else(cut)?.to_vec(),
+                encrypted: encrypted.ok_or_else(cut)?.to_vec(),
                 uncompressed_length: entry.uncompressed_length,
             })?;
         }
@@ -215,13 +216,13 @@ fn pack_anew(
 
 /// Packs as files of the index have them.
 fn in_files(packs: Vec<IndexedPack>) -> Vec<Vec<IndexedPack>> {
-    let (mut files, mut pieces) = (vec![Vec::new()], 0);
+    let (mut files, mut blobs) = (vec![Vec::new()], 0);
     for pack in packs {
-        if pieces > INDEX_PIECES {
+        if blobs > MAX_INDEX_BLOBS {
             files.push(Vec::new());
-            pieces = 0;
+            blobs = 0;
         }
-        pieces += pack.blobs.len();
+        blobs += pack.blobs.len();
         if let Some(file) = files.last_mut() {
             file.push(pack);
         }

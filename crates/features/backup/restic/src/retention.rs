@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use crate::format::id::Id;
 use crate::format::moment::Moment;
 use crate::repository::{History, Origin, Replicas, Snapshot};
-use crate::retention_policy::Keep;
+use crate::retention_policy::RetentionPolicy;
 
 /// What the daemon knows about the volume whose old backups are removed.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -22,7 +22,12 @@ pub struct Retention {
 
 impl Retention {
     /// The snapshots to remove after `made`. `all` are those of the repository, the oldest first.
-    pub(crate) fn expired(&self, keep: &Keep, made: &Snapshot, all: &[Snapshot]) -> Vec<Id> {
+    pub(crate) fn expired(
+        &self,
+        keep: &RetentionPolicy,
+        made: &Snapshot,
+        all: &[Snapshot],
+    ) -> Vec<Id> {
         if made.is_incomplete() {
             return Vec::new();
         }

@@ -10,7 +10,7 @@ use crate::format::moment::Moment;
 
 /// For how many of each, the last backup is kept.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Keep(Vec<(Unit, usize)>);
+pub struct RetentionPolicy(Vec<(Unit, usize)>);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Unit {
@@ -22,7 +22,7 @@ enum Unit {
     Year,
 }
 
-impl FromStr for Keep {
+impl FromStr for RetentionPolicy {
     type Err = BackupError;
 
     fn from_str(text: &str) -> Result<Self, BackupError> {
@@ -30,7 +30,7 @@ impl FromStr for Keep {
         let rules = rules.filter(|rules| rules.iter().any(|(_, count)| *count > 0));
         rules
             .map(Self)
-            .ok_or_else(|| BackupError::Keep(text.to_owned()))
+            .ok_or_else(|| BackupError::RetentionPolicy(text.to_owned()))
     }
 }
 
@@ -68,7 +68,7 @@ impl Unit {
     }
 }
 
-impl Keep {
+impl RetentionPolicy {
     /// Which of these backups are kept, the newest first. As in restic, a rule that has not reached its count keeps the
     /// oldest backup too.
     pub(crate) fn of(&self, newest_first: &[Moment]) -> Vec<bool> {
@@ -107,7 +107,7 @@ mod tests {
         ];
         let moments = moments.map(|text| Moment::parse(text).unwrap());
         let check = |rule: &str, expect: &[usize]| {
-            let kept = rule.parse::<Keep>().unwrap().of(&moments);
+            let kept = rule.parse::<RetentionPolicy>().unwrap().of(&moments);
             let kept = kept.iter().enumerate().filter(|(_, kept)| **kept);
             let kept: Vec<usize> = kept.map(|(number, _)| number).collect();
             assert_eq!(kept, expect, "{rule}");
@@ -120,10 +120,16 @@ mod tests {
         check("9y", &[0, 7]);
         check("3h", &[0, 1, 2]);
         let one_day = &moments[..2];
-        assert_eq!("7d".parse::<Keep>().unwrap().of(one_day), [true, true]);
-        assert_eq!("1d".parse::<Keep>().unwrap().of(one_day), [true, false]);
+        assert_eq!(
+            "7d".parse::<RetentionPolicy>().unwrap().of(one_day),
+            [true, true]
+        );
+        assert_eq!(
+            "1d".parse::<RetentionPolicy>().unwrap().of(one_day),
+            [true, false]
+        );
         for wrong in ["", "0d", "7x", "d", "-1d", "7d,,", "1.5d"] {
-            assert!(wrong.parse::<Keep>().is_err(), "{wrong}");
+            assert!(wrong.parse::<RetentionPolicy>().is_err(), "{wrong}");
         }
     }
 }

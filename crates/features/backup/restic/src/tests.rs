@@ -25,7 +25,7 @@ impl Fixture {
     fn job(&self, task: Task) -> Job {
         let password = ("RESTIC_PASSWORD".to_owned(), "secret".to_owned());
         Job {
-            place: self.path("repo").display().to_string(),
+            destination: self.path("repo").display().to_string(),
             credentials: Credentials::of([password]),
             task,
             environment: Vec::new(),
@@ -289,7 +289,7 @@ fn a_lock_that_a_killed_process_left_is_in_nobodys_way() {
     let mut child = Command::new("true").spawn().unwrap();
     child.wait().unwrap();
     let repository = repository::Repository::open(
-        &Place::parse(&fixture.path("repo").display().to_string()).unwrap(),
+        &Destination::parse(&fixture.path("repo").display().to_string()).unwrap(),
         &fixture.job(Task::List).credentials,
     )
     .unwrap();

@@ -5,7 +5,7 @@ use std::time::Duration;
 use crate::messages as m;
 
 /// How long a driver may take to say what it is.
-const QUESTION_TIMEOUT: Duration = Duration::from_secs(10);
+const IDENTITY_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a storage system may take to create, attach or grow a volume. A call that takes longer is made again, and
 /// drivers then go on with what they began.
 const CONTROLLER_TIMEOUT: Duration = Duration::from_secs(60);
@@ -35,9 +35,9 @@ macro_rules! calls {
 }
 
 calls! {
-    Identity.GetPluginInfo(GetPluginInfoRequest) -> GetPluginInfoResponse within QUESTION_TIMEOUT;
-    Identity.GetPluginCapabilities(GetPluginCapabilitiesRequest) -> GetPluginCapabilitiesResponse within QUESTION_TIMEOUT;
-    Controller.ControllerGetCapabilities(ControllerGetCapabilitiesRequest) -> ControllerGetCapabilitiesResponse within QUESTION_TIMEOUT;
+    Identity.GetPluginInfo(GetPluginInfoRequest) -> GetPluginInfoResponse within IDENTITY_TIMEOUT;
+    Identity.GetPluginCapabilities(GetPluginCapabilitiesRequest) -> GetPluginCapabilitiesResponse within IDENTITY_TIMEOUT;
+    Controller.ControllerGetCapabilities(ControllerGetCapabilitiesRequest) -> ControllerGetCapabilitiesResponse within IDENTITY_TIMEOUT;
     Controller.CreateVolume(CreateVolumeRequest) -> CreateVolumeResponse within CONTROLLER_TIMEOUT;
     Controller.DeleteVolume(DeleteVolumeRequest) -> Done within CONTROLLER_TIMEOUT;
     Controller.ControllerPublishVolume(ControllerPublishVolumeRequest) -> ControllerPublishVolumeResponse within CONTROLLER_TIMEOUT;
@@ -45,8 +45,8 @@ calls! {
     Controller.ControllerExpandVolume(ControllerExpandVolumeRequest) -> ControllerExpandVolumeResponse within CONTROLLER_TIMEOUT;
     Controller.CreateSnapshot(CreateSnapshotRequest) -> CreateSnapshotResponse within CONTROLLER_TIMEOUT;
     Controller.DeleteSnapshot(DeleteSnapshotRequest) -> Done within CONTROLLER_TIMEOUT;
-    Node.NodeGetInfo(NodeGetInfoRequest) -> NodeGetInfoResponse within QUESTION_TIMEOUT;
-    Node.NodeGetCapabilities(NodeGetCapabilitiesRequest) -> NodeGetCapabilitiesResponse within QUESTION_TIMEOUT;
+    Node.NodeGetInfo(NodeGetInfoRequest) -> NodeGetInfoResponse within IDENTITY_TIMEOUT;
+    Node.NodeGetCapabilities(NodeGetCapabilitiesRequest) -> NodeGetCapabilitiesResponse within IDENTITY_TIMEOUT;
     Node.NodeStageVolume(NodeStageVolumeRequest) -> Done within NODE_TIMEOUT;
     Node.NodeUnstageVolume(NodeUnstageVolumeRequest) -> Done within NODE_TIMEOUT;
     Node.NodePublishVolume(NodePublishVolumeRequest) -> Done within NODE_TIMEOUT;

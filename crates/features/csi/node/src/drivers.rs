@@ -263,8 +263,8 @@ async fn follow(folder: PathBuf, places: Places, plugins: Plugins, known: watch:
                 asked.spawn(async move {
                     let number = candidate.number;
                     match introduce(socket.clone(), candidate).await {
-                        Some(driver) => News::Answers(Arc::new(driver), number),
-                        None => News::Gone(socket, number),
+                        Some(driver) => DriverEvent::Answers(Arc::new(driver), number),
+                        None => DriverEvent::Gone(socket, number),
                     }
                 });
             }
@@ -285,27 +285,27 @@ async fn follow(folder: PathBuf, places: Places, plugins: Plugins, known: watch:
             },
             Ok(()) = plugin_changes.changed() => {}
             Some(news) = asked.join_next() => match news {
-                Ok(News::Answers(driver, number)) if sockets.get(&driver.socket) == Some(&number) => {
+                Ok(DriverEvent::Answers(driver, number)) if sockets.get(&driver.socket) == Some(&number) => {
                     let socket = driver.socket.clone();
                     known.send_modify(|known| drop(known.insert(socket.clone(), driver)));
                     asked.spawn(async move {
                         wait_for_end(&socket).await;
-                        News::Gone(socket, number)
+                        DriverEvent::Gone(socket, number)
                     });
                 }
-                Ok(News::Gone(socket, number)) if sockets.get(&socket) == Some(&number) => {
+                Ok(DriverEvent::Gone(socket, number)) if sockets.get(&socket) == Some(&number) => {
                     // Should it still be there, it is asked anew.
                     sockets.remove(&socket);
                     known.send_if_modified(|known| known.remove(&socket).is_some());
                 }
-                Ok(News::Answers(..) | News::Gone(..)) | Err(_) => {}
+                Ok(DriverEvent::Answers(..) | DriverEvent::Gone(..)) | Err(_) => {}
             }
         }
     }
 }
 
 /// What becomes of a socket, with its number.
-enum News {
+enum DriverEvent {
     Answers(Arc<NodeDriver>, u64),
     /// Nobody listens there.
     Gone(PathBuf, u64),

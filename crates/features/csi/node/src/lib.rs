@@ -35,7 +35,7 @@ pub use self::step::Secrets;
 use self::step::Wanted;
 
 /// How long a task waits for a volume before it says why it waits.
-const MOUNT_PATIENCE: Duration = Duration::from_secs(5);
+const MOUNT_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a node that leaves the swarm waits for volumes whose driver does not answer.
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long after its order to stop a driver may hear that the node is drained.
@@ -45,7 +45,7 @@ const RELEASE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Who knows which containers have a volume.
 #[async_trait]
-pub trait VolumeHolders: Send + Sync + 'static {
+pub trait VolumeUsers: Send + Sync + 'static {
     /// Waits until no container that runs has this volume.
     async fn have_ended(&self, volume_id: &str);
 }
@@ -57,7 +57,7 @@ pub struct NodeVolumes(Arc<Inner>);
 struct Inner {
     drivers: Drivers,
     records: Records,
-    holders: Arc<dyn VolumeHolders>,
+    users: Arc<dyn VolumeUsers>,
     volumes: Mutex<BTreeMap<String, Volume>>,
     /// Volumes that were given back, until a manager has heard of it.
     given_back: Mutex<Vec<String>>,
@@ -87,14 +87,14 @@ impl NodeVolumes {
         root: PathBuf,
         sockets: PathBuf,
         plugins: Plugins,
-        holders: Arc<dyn VolumeHolders>,
+        users: Arc<dyn VolumeUsers>,
     ) -> Self {
         let records = Records::new(root.join("records"));
         let known = records.load();
         let volumes = Self(Arc::new(Inner {
             drivers: Drivers::spawn(sockets, root, plugins),
             records,
-            holders,
+            users,
             volumes: Mutex::default(),
             given_back: Mutex::default(),
             changed: Notify::new(),
@@ -188,7 +188,7 @@ impl NodeVolumes {
                 }
             }
         };
-        if let Ok(Some(path)) = tokio::time::timeout(MOUNT_PATIENCE, waited).await {
+        if let Ok(Some(path)) = tokio::time::timeout(MOUNT_TIMEOUT, waited).await {
             return Ok(path);
         }
         let volumes = self.0.volumes.lock();

@@ -74,7 +74,7 @@ impl Mounting {
         let mut drivers = self.volumes.drivers().watch();
         loop {
             drop(drivers.borrow_and_update());
-            self.heed_the_end_of_its_driver();
+            self.reset_if_driver_ended();
             let wanted = self.orders.borrow_and_update().clone();
             let action = step::next(&wanted, &self.have);
             if action == Action::Idle {
@@ -108,7 +108,7 @@ impl Mounting {
 
     /// What a driver has mounted may end with it, so its successor is asked for all of it again. Until then, no task
     /// gets the folder, which may be empty.
-    fn heed_the_end_of_its_driver(&mut self) {
+    fn reset_if_driver_ended(&mut self) {
         let drivers = self.volumes.drivers();
         if self.driver.take_if(|last| !drivers.has(last)).is_some() {
             self.have.stage = Stage::Unsure;
@@ -220,7 +220,7 @@ impl Mounting {
 
     async fn unpublish(&mut self) -> Result<(), String> {
         self.progress.send_replace(Progress::default());
-        self.volumes.0.holders.have_ended(&self.id).await;
+        self.volumes.0.users.have_ended(&self.id).await;
         let (driver, record) = self.driver()?;
         let request = NodeUnpublishVolumeRequest {
             volume_id: record.volume_id,

@@ -178,8 +178,8 @@ mod tests {
         assert_eq!(follow(&mut have, &wanted("sda")), [Expand]);
         assert_eq!(follow(&mut have, &Wanted::Unknown), []);
         // It was detached and attached again meanwhile.
-        let anew = [Unpublish, Unstage, Record, DoStage, Publish, Expand];
-        assert_eq!(follow(&mut have, &wanted("sdb")), anew);
+        let again = [Unpublish, Unstage, Record, DoStage, Publish, Expand];
+        assert_eq!(follow(&mut have, &wanted("sdb")), again);
         // The daemon starts again, and does not know how far it was.
         have.stage = Stage::Unsure;
         assert_eq!(follow(&mut have, &Wanted::Nothing), [Unpublish, Unstage]);

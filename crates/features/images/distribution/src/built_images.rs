@@ -14,9 +14,9 @@ use skep_objects::swarmkit::node_status::State;
 use skep_supervisor::StatusHandle;
 
 /// Tasks on other nodes bring a new image there by themselves: they have so long.
-const PAUSE: Duration = Duration::from_secs(10);
+const REPLICATION_DELAY: Duration = Duration::from_secs(10);
 /// How often it is looked whether the node with the other copy is still there.
-const PERIOD: Duration = Duration::from_secs(300);
+const CHECK_INTERVAL: Duration = Duration::from_secs(300);
 
 /// Runs until dropped. `client` is one of this daemon's API, which leads to other nodes.
 pub async fn replicate_built_images(
@@ -27,8 +27,8 @@ pub async fn replicate_built_images(
 ) {
     let mut changes = images.changes();
     loop {
-        let _ = tokio::time::timeout(PERIOD, changes.changed()).await;
-        tokio::time::sleep(PAUSE).await;
+        let _ = tokio::time::timeout(CHECK_INTERVAL, changes.changed()).await;
+        tokio::time::sleep(REPLICATION_DELAY).await;
         changes.borrow_and_update();
         // On other nodes nobody can create a service.
         if node.hands_images_on() {

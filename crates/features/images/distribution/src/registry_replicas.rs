@@ -19,7 +19,7 @@ use tokio::sync::Notify;
 use super::tags;
 
 /// How often it is looked whether nodes with copies are still there.
-const PERIOD: Duration = Duration::from_secs(300);
+const CHECK_INTERVAL: Duration = Duration::from_secs(300);
 /// A node that was gone for so long has lost its copies.
 const LOST_AFTER: Duration = Duration::from_secs(900);
 
@@ -88,7 +88,7 @@ impl RegistryReplicas {
                 }
             }
             status.succeeded();
-            let _ = tokio::time::timeout(PERIOD, self.changed.notified()).await;
+            let _ = tokio::time::timeout(CHECK_INTERVAL, self.changed.notified()).await;
         }
     }
 

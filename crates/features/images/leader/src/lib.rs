@@ -26,7 +26,7 @@ use holders::{Holders, Part, PartsReport};
 use needs::{ImageNames, image_of};
 
 /// How long after an election nodes are waited for that have said nothing yet.
-const HEARING_TIMEOUT: Duration = Duration::from_secs(2);
+const FIRST_REPORT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// What the leader knows of the nodes' images.
 #[derive(Debug)]
@@ -70,8 +70,8 @@ impl ImageParts {
                 reported.await;
             }
         };
-        if self.began.elapsed() < HEARING_TIMEOUT {
-            let _ = timeout_at(self.began + HEARING_TIMEOUT, all).await;
+        if self.began.elapsed() < FIRST_REPORT_TIMEOUT {
+            let _ = timeout_at(self.began + FIRST_REPORT_TIMEOUT, all).await;
         }
     }
 

@@ -16,7 +16,7 @@ use super::{ImageExchange, part_of};
 /// How long the managers may take. Without them the registry is asked.
 const LOCATE_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long it may take until the managers know of an image that was made here.
-const TELL_TIMEOUT: Duration = Duration::from_secs(1);
+const REPORT_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl ImageExchange {
     async fn ask(&self, digest: &str, small: bool, failed: &[String]) -> Option<Neighbour> {
@@ -99,7 +99,7 @@ impl Neighbours for ImageExchange {
             if *told.borrow() < now {
                 self.hurry.notify_one();
             }
-            let _ = timeout(TELL_TIMEOUT, told.wait_for(|told| *told >= now)).await;
+            let _ = timeout(REPORT_TIMEOUT, told.wait_for(|told| *told >= now)).await;
         }
         .boxed()
     }

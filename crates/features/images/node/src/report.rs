@@ -16,7 +16,7 @@ use super::{ImageExchange, part_of};
 /// Parts that are told, those of the newest images first.
 const MAX_PARTS: usize = 5000;
 /// Changes within this time after a report are told together, unless somebody waits.
-const GATHER: Duration = Duration::from_millis(200);
+const BATCH_DELAY: Duration = Duration::from_millis(200);
 
 /// The managers are no longer to be asked.
 struct Leave<'a>(&'a ImageExchange);
@@ -71,7 +71,7 @@ impl ImageExchange {
                 known = Some(now);
             }
             self.told.send_replace(change);
-            let next = Instant::now() + GATHER;
+            let next = Instant::now() + BATCH_DELAY;
             let changed = async {
                 tokio::select! {
                     changed = changes.changed() => changed.is_ok(),

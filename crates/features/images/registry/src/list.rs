@@ -11,7 +11,7 @@ use crate::answer::{Answer, Response};
 use crate::call::{Call, at_digest};
 use crate::error::RegistryError;
 use crate::manifest::{OCI_INDEX, PushedDocument};
-use crate::registry::{Registry, Shelf};
+use crate::registry::{Backend, Registry};
 use crate::shared_tags::is_tag;
 
 /// Names that are given at a time when the client asks for more, or for all of the repositories.
@@ -26,14 +26,14 @@ impl Registry {
         let repository = call.repository(name)?;
         call.check(Action::Pull, &repository).await?;
         let full_name = repository.canonical_name();
-        let tags: BTreeSet<String> = match self.shelf {
-            Shelf::Images => {
+        let tags: BTreeSet<String> = match self.backend {
+            Backend::Images => {
                 let tags = self.images.tag_names().into_iter();
                 let ours = tags.filter(|tag| tag.canonical_name() == full_name);
                 ours.filter_map(|tag| tag.tag().map(str::to_owned))
                     .collect()
             }
-            Shelf::Repositories => {
+            Backend::Repositories => {
                 let own = self
                     .images
                     .with_repository(&full_name, |it| it.tags.keys().cloned().collect());
@@ -49,7 +49,7 @@ impl Registry {
                 }
             }
         };
-        if tags.is_empty() && self.shelf == Shelf::Images {
+        if tags.is_empty() && self.backend == Backend::Images {
             return Err(RegistryError::unknown(name));
         }
         let (tags, link) = page(call, &format!("{name}/tags/list"), tags);
@@ -58,15 +58,15 @@ impl Registry {
 
     pub(crate) async fn catalog(&self, call: &Call<'_>) -> Result<Response, RegistryError> {
         call.access.check(Action::List, None).await?;
-        let names: BTreeSet<String> = match self.shelf {
-            Shelf::Images => {
+        let names: BTreeSet<String> = match self.backend {
+            Backend::Images => {
                 let domain = call.domain.as_deref();
                 let domain = domain.unwrap_or(skep_objects::reference::DEFAULT_DOMAIN);
                 let tags = self.images.tag_names().into_iter();
                 let ours = tags.filter(|tag| tag.domain() == domain);
                 ours.map(|tag| tag.path().to_owned()).collect()
             }
-            Shelf::Repositories => match &self.tags {
+            Backend::Repositories => match &self.tags {
                 Some(tags) => tags.repositories().await?,
                 None => {
                     let names = self.images.repository_names().into_iter();

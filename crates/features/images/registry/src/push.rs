@@ -8,7 +8,7 @@ use crate::answer::{Answer, CONTENT_DIGEST, Response};
 use crate::call::{Call, Content, at, at_digest, read_manifest};
 use crate::error::{ErrorCode, RegistryError};
 use crate::manifest::PushedDocument;
-use crate::registry::{Registry, Shelf};
+use crate::registry::{Backend, Registry};
 
 impl Registry {
     pub(crate) async fn put_manifest(
@@ -29,14 +29,14 @@ impl Registry {
             return Err(RegistryError::new(ErrorCode::DigestInvalid, why));
         }
         let missing = |error| RegistryError::of_image(ErrorCode::ManifestBlobUnknown, &error);
-        let digest = match self.shelf {
-            Shelf::Images => {
+        let digest = match self.backend {
+            Backend::Images => {
                 let received = self
                     .images
                     .receive(&reference, &document.media_type, content);
                 received.await.map_err(missing)?
             }
-            Shelf::Repositories => {
+            Backend::Repositories => {
                 let repository = reference.canonical_name();
                 let record = PushedManifest {
                     is_copy: self.takes_copies,
@@ -138,9 +138,9 @@ impl Registry {
 
     /// Containers may need the engine's images: its own API removes them.
     fn check_removes(&self) -> Result<(), RegistryError> {
-        match self.shelf {
-            Shelf::Repositories => Ok(()),
-            Shelf::Images => Err(RegistryError::unsupported(
+        match self.backend {
+            Backend::Repositories => Ok(()),
+            Backend::Images => Err(RegistryError::unsupported(
                 "removing images of an engine by this way",
             )),
         }

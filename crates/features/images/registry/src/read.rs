@@ -9,7 +9,7 @@ use crate::answer::{Answer, CONTENT_DIGEST, Response};
 use crate::call::{Call, at, at_digest};
 use crate::error::{ErrorCode, RegistryError};
 use crate::range::{AskedPart, asked_part};
-use crate::registry::{Registry, Shelf};
+use crate::registry::{Backend, Registry};
 
 impl Registry {
     pub(crate) async fn manifest(
@@ -25,12 +25,12 @@ impl Registry {
         }
         call.check(Action::Pull, &reference).await?;
         let unknown = |error| RegistryError::of_image(ErrorCode::ManifestUnknown, &error);
-        let found = match self.shelf {
-            Shelf::Images => {
+        let found = match self.backend {
+            Backend::Images => {
                 let served = self.images.served_manifest(&reference, takes_index(call));
                 served.await.map_err(unknown)?
             }
-            Shelf::Repositories => {
+            Backend::Repositories => {
                 let repository = call.repository(name)?;
                 let found = self.pushed_manifest(&repository, tag_or_digest).await?;
                 found.ok_or_else(|| {
@@ -48,9 +48,9 @@ impl Registry {
 
     /// Whether a blob can be read from a repository. The engine's images are one store.
     pub(crate) fn has_blob(&self, repository: &Reference, digest: &str) -> bool {
-        match self.shelf {
-            Shelf::Images => true,
-            Shelf::Repositories => {
+        match self.backend {
+            Backend::Images => true,
+            Backend::Repositories => {
                 let name = repository.canonical_name();
                 let has_it = |repository: &skep_image::Repository| repository.has_blob(digest);
                 self.images.with_repository(&name, has_it) == Some(true)

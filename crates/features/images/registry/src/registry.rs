@@ -23,7 +23,7 @@ const MAX_WRITERS: usize = 64;
 
 /// The two kinds of content that a registry can have.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Shelf {
+pub(crate) enum Backend {
     /// The engine's images. What is pushed becomes one of them.
     Images,
     /// What was pushed, byte for byte, whatever it is.
@@ -34,7 +34,7 @@ pub(crate) enum Shelf {
 #[derive(Debug, Clone)]
 pub struct Registry {
     pub(crate) images: Images,
-    pub(crate) shelf: Shelf,
+    pub(crate) backend: Backend,
     /// Whether other nodes bring what clients have pushed to them.
     pub(crate) takes_copies: bool,
     pub(crate) writers: Arc<Semaphore>,
@@ -45,12 +45,12 @@ pub struct Registry {
 impl Registry {
     /// The images of an engine, by the names that they have there.
     pub fn new(images: Images) -> Self {
-        Self::of(images, Shelf::Images, false)
+        Self::of(images, Backend::Images, false)
     }
 
     /// A registry of its own, beside the engine's images. It shares the blobs with them.
     pub fn of_repositories(images: Images) -> Self {
-        Self::of(images, Shelf::Repositories, false)
+        Self::of(images, Backend::Repositories, false)
     }
 
     /// A registry that other hosts have too: all of them answer the same.
@@ -63,13 +63,13 @@ impl Registry {
 
     /// The same registry, for nodes that keep here what was pushed to them.
     pub fn of_copies(images: Images) -> Self {
-        Self::of(images, Shelf::Repositories, true)
+        Self::of(images, Backend::Repositories, true)
     }
 
-    fn of(images: Images, shelf: Shelf, takes_copies: bool) -> Self {
+    fn of(images: Images, backend: Backend, takes_copies: bool) -> Self {
         Self {
             images,
-            shelf,
+            backend,
             takes_copies,
             writers: Arc::new(Semaphore::new(MAX_WRITERS)),
             tags: None,
@@ -87,9 +87,9 @@ impl Registry {
         let query = Query::parse(head.uri.query().unwrap_or_default());
         let call = Call {
             method: head.method,
-            domain: match self.shelf {
-                Shelf::Images => query.get("ns").map(str::to_owned),
-                Shelf::Repositories => Some(OWN_REGISTRY.to_owned()),
+            domain: match self.backend {
+                Backend::Images => query.get("ns").map(str::to_owned),
+                Backend::Repositories => Some(OWN_REGISTRY.to_owned()),
             },
             headers: head.headers,
             query,

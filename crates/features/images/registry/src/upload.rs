@@ -18,7 +18,7 @@ use crate::range::first_byte;
 use crate::registry::Registry;
 
 /// How long a request waits until it may write.
-const TURN_TIMEOUT: Duration = Duration::from_secs(30);
+const WRITE_PERMIT_TIMEOUT: Duration = Duration::from_secs(30);
 const UPLOAD_ID: HeaderName = HeaderName::from_static("docker-upload-uuid");
 
 impl Registry {
@@ -103,16 +103,16 @@ impl Registry {
 
     /// Adds the request's body to an upload; gives how much is there then.
     async fn take(&self, call: &Call<'_>, id: &str, body: Content) -> Result<u64, RegistryError> {
-        let _turn = self.turn().await?;
+        let _permit = self.write_permit().await?;
         let at = call.header(header::CONTENT_RANGE).map(first_byte);
         let at = at.transpose()?;
         let taken = self.images.append_upload(id, at, body).await;
         taken.map_err(refused)
     }
 
-    async fn turn(&self) -> Result<SemaphorePermit<'_>, RegistryError> {
-        let turn = tokio::time::timeout(TURN_TIMEOUT, self.writers.acquire()).await;
-        turn.ok().and_then(Result::ok).ok_or_else(|| {
+    async fn write_permit(&self) -> Result<SemaphorePermit<'_>, RegistryError> {
+        let write_permit = tokio::time::timeout(WRITE_PERMIT_TIMEOUT, self.writers.acquire()).await;
+        write_permit.ok().and_then(Result::ok).ok_or_else(|| {
             let why = "too many clients push at the same time";
             RegistryError::new(ErrorCode::TooManyRequests, why)
                 .with_header(header::RETRY_AFTER, "5")

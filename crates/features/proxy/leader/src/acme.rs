@@ -9,8 +9,8 @@ use skep_store::records::{Json, Record};
 use skep_store::{Store, View};
 
 use super::budget::Permit;
-use super::ca::Authority;
-use super::challenge::Proof;
+use super::ca::CaConfig;
+use super::challenge::ChallengeSolver;
 use super::leaf::Leaf;
 use super::server::FrontStates;
 use super::stored;
@@ -35,23 +35,23 @@ use super::web::Web;
 pub(super) async fn order(
     store: &Store,
     states: &FrontStates,
-    authority: &Authority,
+    ca: &CaConfig,
     names: &[String],
     failures: u32,
     permit: Permit,
 ) -> Result<FrontCertificate, String> {
-    let Some(directory) = &authority.directory else {
+    let Some(directory) = &ca.directory else {
         return Err("the swarm orders no certificates".to_owned());
     };
     let failed = |error: instant_acme::Error| format!("{directory}: {error}");
     let ready = async {
-        let account = account(store, &store.view(), authority, directory).await?;
+        let account = account(store, &store.view(), ca, directory).await?;
         let identifiers: Vec<Identifier> = names.iter().cloned().map(Identifier::Dns).collect();
         let order = account.new_order(&NewOrder::new(&identifiers)).await;
         let mut order = order.map_err(failed)?;
-        let mut proof = Proof::new(states, authority.dns.as_deref(), failures);
-        let proven = proof.give(&mut order).await;
-        proof.take_back().await;
+        let mut solver = ChallengeSolver::new(states, ca.dns.as_deref(), failures);
+        let proven = solver.solve(&mut order).await;
+        solver.clean_up().await;
         proven.map_err(|error| format!("{directory}: {error}"))?;
         Ok::<Order, String>(order)
     };
@@ -80,7 +80,7 @@ pub(super) async fn order(
 async fn account(
     store: &Store,
     view: &View,
-    authority: &Authority,
+    ca: &CaConfig,
     directory: &str,
 ) -> Result<Account, String> {
     let failed = |error: instant_acme::Error| format!("{directory}: {error}");
@@ -89,13 +89,13 @@ async fn account(
     if let Some(StoredAccount(credentials)) = stored {
         return builder.from_credentials(credentials).await.map_err(failed);
     }
-    let contact: Vec<&str> = authority.contact.iter().map(String::as_str).collect();
+    let contact: Vec<&str> = ca.contact.iter().map(String::as_str).collect();
     let wanted = NewAccount {
         contact: &contact,
         terms_of_service_agreed: true,
         only_return_existing: false,
     };
-    let key = authority.account_key.as_ref();
+    let key = ca.account_key.as_ref();
     let key = key.map(|(id, key)| ExternalAccountKey::new(id.clone(), key));
     let opened = builder
         .create(&wanted, directory.to_owned(), key.as_ref())

@@ -5,10 +5,10 @@ use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 use instant_acme::LetsEncrypt;
 use skep_manager::support::labels_of_swarm;
 use skep_objects::{ACME_DNS_LABEL, ACME_EMAIL_LABEL, ACME_KEY_ID_LABEL, ACME_SERVER_LABEL};
-use skep_routes::Account;
+use skep_routes::AcmeAccount;
 use skep_store::View;
 
-pub(super) struct Authority {
+pub(super) struct CaConfig {
     /// None: names get certificates that are made here.
     pub directory: Option<String>,
     /// Where the authority may write to.
@@ -19,9 +19,9 @@ pub(super) struct Authority {
     pub account_key: Option<(String, Vec<u8>)>,
 }
 
-impl Authority {
+impl CaConfig {
     /// What a Traefik in the swarm says counts where the swarm's own labels say nothing.
-    pub fn of(view: &View, account: &Account) -> Self {
+    pub fn of(view: &View, account: &AcmeAccount) -> Self {
         let labels = view.the_cluster().and_then(|it| labels_of_swarm(it));
         let label = |name: &str| labels.and_then(|labels| labels.get(name)).cloned();
         let directory = label(ACME_SERVER_LABEL).or_else(|| account.server.clone());

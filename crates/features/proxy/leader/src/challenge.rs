@@ -8,28 +8,28 @@ use rcgen::{CertificateParams, CustomExtension, KeyPair};
 use skep_objects::skep_v1::FrontCertificate;
 
 use super::dns::Records;
-use super::server::{FrontStates, Proofs};
+use super::server::{Challenges, FrontStates};
 
-pub(super) struct Proof<'a> {
+pub(super) struct ChallengeSolver<'a> {
     states: &'a FrontStates,
     records: Option<Records>,
     failures: u32,
-    shown: Proofs,
+    shown: Challenges,
 }
 
-impl<'a> Proof<'a> {
+impl<'a> ChallengeSolver<'a> {
     /// `dns` sets records, where there is somebody who does.
     pub fn new(states: &'a FrontStates, dns: Option<&str>, failures: u32) -> Self {
         Self {
             states,
             records: dns.map(Records::new),
             failures,
-            shown: Proofs::default(),
+            shown: Challenges::default(),
         }
     }
 
     /// Shows what the authority looks for, and waits until it has looked.
-    pub async fn give(&mut self, order: &mut Order) -> Result<(), String> {
+    pub async fn solve(&mut self, order: &mut Order) -> Result<(), String> {
         let failed = |error: instant_acme::Error| error.to_string();
         let mut authorizations = order.authorizations();
         while let Some(authorization) = authorizations.next().await {
@@ -57,8 +57,8 @@ impl<'a> Proof<'a> {
                     self.shown.texts.insert(token, text);
                 }
             }
-            self.states.prove(self.shown.clone());
-            self.states.all_know().await;
+            self.states.set_challenges(self.shown.clone());
+            self.states.wait_for_acks().await;
             challenge.set_ready().await.map_err(failed)?;
         }
         match order
@@ -94,8 +94,8 @@ impl<'a> Proof<'a> {
     }
 
     /// Nobody has to see it any longer.
-    pub async fn take_back(self) {
-        self.states.prove(Proofs::default());
+    pub async fn clean_up(self) {
+        self.states.set_challenges(Challenges::default());
         if let Some(records) = self.records {
             records.clear().await;
         }

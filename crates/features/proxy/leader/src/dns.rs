@@ -13,11 +13,11 @@ use tokio::time::Instant;
 use super::web::Web;
 
 /// Programs wait for their provider, and some until all of its servers know.
-const SET: Duration = Duration::from_secs(180);
+const PROVIDER_TIMEOUT: Duration = Duration::from_secs(180);
 /// How long a record may take until it is seen here. Then the authority has to see it itself.
-const SEEN: Duration = Duration::from_secs(30);
-const LOOK_AGAIN: Duration = Duration::from_secs(2);
-const ANSWER: Duration = Duration::from_secs(2);
+const PROPAGATION_TIMEOUT: Duration = Duration::from_secs(30);
+const POLL_INTERVAL: Duration = Duration::from_secs(2);
+const QUERY_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Records that were set, and are to be taken away.
 #[derive(Debug)]
@@ -40,9 +40,9 @@ impl Records {
         let name = format!("_acme-challenge.{name}.");
         self.set.push((name.clone(), value.to_owned()));
         self.call("present", &name, value).await?;
-        let give_up = Instant::now() + SEEN;
+        let give_up = Instant::now() + PROPAGATION_TIMEOUT;
         while Instant::now() < give_up && !is_seen(&name, value).await {
-            tokio::time::sleep(LOOK_AGAIN).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
         Ok(())
     }
@@ -67,7 +67,7 @@ impl Records {
             let body = serde_json::json!({ "fqdn": name, "value": value });
             Web::new()?.tell(&address, &body).await
         };
-        let called = tokio::time::timeout(SET, called).await;
+        let called = tokio::time::timeout(PROVIDER_TIMEOUT, called).await;
         let called = called.unwrap_or_else(|_| Err("no answer within three minutes".to_owned()));
         // Everybody who may see a service sees this error, and an address can have a password or a token.
         let setter = if setter.starts_with('/') {
@@ -105,7 +105,7 @@ async fn is_seen(name: &str, value: &str) -> bool {
         let Some(server) = words.next().and_then(|word| word.parse().ok()) else {
             continue;
         };
-        let asked = tokio::time::timeout(ANSWER, ask(server, name)).await;
+        let asked = tokio::time::timeout(QUERY_TIMEOUT, ask(server, name)).await;
         if let Ok(Some(values)) = asked
             && values.iter().any(|it| it == value)
         {

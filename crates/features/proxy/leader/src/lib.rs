@@ -28,5 +28,5 @@ mod unreadable;
 mod wanted;
 mod web;
 
-pub use report::{Place, ServiceNames};
+pub use report::{ServiceAddress, ServiceNames};
 pub use service::ProxyLeader;

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
-use skep_routes::Labelled;
+use skep_routes::ServiceInfo;
 use skep_store::records::{Json, NamedRecord, Record, UnreadableRecord};
 use skep_store::{Tx, TxError, View};
 
@@ -32,7 +32,7 @@ impl NamedRecord for RemovedTraefik {
 
 impl RemovedTraefik {
     /// Stores the settings of a service that is being removed, instead of those that it had replaced.
-    pub(super) fn keep(tx: &mut Tx, traefik: Labelled) -> Result<(), TxError> {
+    pub(super) fn keep(tx: &mut Tx, traefik: ServiceInfo) -> Result<(), TxError> {
         Self::forget(tx, |kept| kept.is_replaced_by(&traefik))?;
         let kept = Self {
             name: traefik.name,
@@ -54,8 +54,8 @@ impl RemovedTraefik {
     /// Those that no Traefik among `services` has replaced.
     pub(super) fn in_force(
         view: &View,
-        services: &[Labelled],
-    ) -> Result<Vec<Labelled>, UnreadableRecord> {
+        services: &[ServiceInfo],
+    ) -> Result<Vec<ServiceInfo>, UnreadableRecord> {
         let traefiks = || {
             services
                 .iter()
@@ -66,13 +66,13 @@ impl RemovedTraefik {
         Ok(all.into_iter().map(Self::into_service).collect())
     }
 
-    fn is_replaced_by(&self, traefik: &Labelled) -> bool {
+    fn is_replaced_by(&self, traefik: &ServiceInfo) -> bool {
         let is_published = |port| traefik.published.values().any(|it| it == port);
         self.name == traefik.name || self.published.values().any(is_published)
     }
 
-    fn into_service(self) -> Labelled {
-        Labelled {
+    fn into_service(self) -> ServiceInfo {
+        ServiceInfo {
             id: self.name(),
             name: self.name,
             image: self.image,
@@ -81,7 +81,7 @@ impl RemovedTraefik {
             files: self.files,
             mounts: self.mounts,
             published: self.published,
-            ..Labelled::default()
+            ..ServiceInfo::default()
         }
     }
 }

@@ -14,7 +14,7 @@ use super::{routing, stored};
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct ServiceNames {
-    pub places: Vec<Place>,
+    pub places: Vec<ServiceAddress>,
     /// Labels that are not understood, and certificates that are missing, with the next try.
     pub trouble: String,
 }
@@ -22,7 +22,7 @@ pub struct ServiceNames {
 /// An address by which clients reach a service.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "PascalCase")]
-pub struct Place {
+pub struct ServiceAddress {
     /// `https://shop.example.com`
     pub address: String,
     /// Who certifies the name: empty before somebody does, `skep` for one that was made here.
@@ -58,7 +58,7 @@ impl ServiceNames {
                 }
                 None => Default::default(),
             };
-            Place {
+            ServiceAddress {
                 address: address.url,
                 certificate,
                 expires,
@@ -66,13 +66,13 @@ impl ServiceNames {
         };
         Self {
             places: own.map(place).collect(),
-            trouble: troubles(view).remove(service).unwrap_or_default(),
+            trouble: problems(view).remove(service).unwrap_or_default(),
         }
     }
 }
 
 /// What is wrong with names, by the services' ids.
 #[must_use]
-pub fn troubles(view: &View) -> BTreeMap<String, String> {
-    routing::read(view).troubles
+pub fn problems(view: &View) -> BTreeMap<String, String> {
+    routing::read(view).problems
 }

@@ -5,14 +5,16 @@ use std::sync::Arc;
 
 use skep_manager::support::exposed_port;
 use skep_manager::support::ingress_network;
-use skep_manager::support::{is_served_by_name, labels, labels_of_swarm, readers};
+use skep_manager::support::{is_routed_by_domain, labels, labels_of_swarm, readers};
 use skep_objects::skep_v1::{FrontBackend, FrontSites};
 use skep_objects::swarmkit::{
     Config, ConfigReference, ContainerSpec, Service, TaskState, config_reference, mount,
     port_config, secret_reference, task_spec::Runtime,
 };
 use skep_objects::{HTTP_PAGE_LABEL, MIDDLEWARES_LABEL};
-use skep_routes::{Account, Labelled, OWN_LABELS, Problem, Settings, Sites, Wanted};
+use skep_routes::{
+    AcmeAccount, CertificateRequest, Problem, ROUTE_LABELS, Routing, ServiceInfo, Settings,
+};
 use skep_store::records::Record as _;
 use skep_store::{Event, Object, Store, StoreObject as _, Tx, TxError, View};
 use tokio_util::sync::CancellationToken;
@@ -24,13 +26,13 @@ use super::unreadable::Unreadable;
 use super::{attempts, stored};
 
 #[derive(Debug, Default)]
-pub(super) struct Names {
-    pub told: FrontSites,
-    pub certificates: BTreeSet<Wanted>,
+pub(super) struct RouteState {
+    pub sites: FrontSites,
+    pub certificates: BTreeSet<CertificateRequest>,
     /// What a Traefik in the swarm says of the authority.
-    pub account: Account,
+    pub account: AcmeAccount,
     /// What is wrong, by the services' ids.
-    pub troubles: BTreeMap<String, String>,
+    pub problems: BTreeMap<String, String>,
     /// Services whose tasks have yet to say at which port they answer.
     portless: BTreeSet<String>,
 }
@@ -38,15 +40,15 @@ pub(super) struct Names {
 /// Tells the front doors what services' labels ask for, until `stop` is cancelled.
 pub async fn run(store: Store, states: Arc<FrontStates>, stop: CancellationToken) {
     let (_, mut watch) = store.watch();
-    let mut told = BTreeMap::new();
+    let mut logged = BTreeMap::new();
     loop {
         let names = read(&store.view());
-        for (service, trouble) in &names.troubles {
-            if told.get(service) != Some(trouble) {
-                tracing::warn!(service.id = %service, reason = %trouble, "a service is not served by name as its labels ask");
+        for (service, problem) in &names.problems {
+            if logged.get(service) != Some(problem) {
+                tracing::warn!(service.id = %service, reason = %problem, "a service is not served by name as its labels ask");
             }
         }
-        told.clone_from(&names.troubles);
+        logged.clone_from(&names.problems);
         let portless = names.portless.clone();
         states.set_names(names);
         loop {
@@ -72,7 +74,7 @@ fn concerns(event: &Event, portless: &BTreeSet<String>) -> bool {
         ..Settings::default()
     };
     let is_meant = |service: &Service| {
-        is_served_by_name(service, &all)
+        is_routed_by_domain(service, &all)
             || container(service).is_some_and(|it| skep_routes::is_traefik(&it.image, &it.args))
     };
     match event {
@@ -113,7 +115,7 @@ fn concerns(event: &Event, portless: &BTreeSet<String>) -> bool {
 }
 
 /// What all services' labels ask for.
-pub(super) fn read(view: &View) -> Names {
+pub(super) fn read(view: &View) -> RouteState {
     let (mut sites, services) = sites(view);
     let mut portless = BTreeSet::new();
     for (name, backend) in &sites.backends {
@@ -146,7 +148,7 @@ pub(super) fn read(view: &View) -> Names {
         };
         (name.clone(), told)
     });
-    let told = FrontSites {
+    let encoded = FrontSites {
         // Plain data, which can always be written.
         table: serde_json::to_string(&sites.table).unwrap_or_default(),
         backends: backends.collect(),
@@ -154,9 +156,9 @@ pub(super) fn read(view: &View) -> Names {
             .map(|it| it.id.clone())
             .unwrap_or_default(),
     };
-    Names {
-        told,
-        troubles: troubles(view, &sites, &services),
+    RouteState {
+        sites: encoded,
+        problems: problems(view, &sites, &services),
         certificates: sites.certificates,
         account: sites.account,
         portless,
@@ -164,7 +166,7 @@ pub(super) fn read(view: &View) -> Names {
 }
 
 fn no_port(service_id: &str, labels: Option<&BTreeMap<String, String>>) -> Problem {
-    let own = OWN_LABELS
+    let own = ROUTE_LABELS
         .iter()
         .find(|own| labels.is_some_and(|it| it.contains_key(**own)));
     let (label, text) = match own {
@@ -182,16 +184,16 @@ fn no_port(service_id: &str, labels: Option<&BTreeMap<String, String>>) -> Probl
 }
 
 /// The services that have a part in it, with what of them counts.
-pub(super) fn sites(view: &View) -> (Sites, BTreeMap<String, Labelled>) {
+pub(super) fn sites(view: &View) -> (Routing, BTreeMap<String, ServiceInfo>) {
     let mut settings = settings(view);
     let services = view.services().filter_map(|service| {
         let spec = container(service);
         let is_traefik = settings.reads_traefik
             && spec.is_some_and(|spec| skep_routes::is_traefik(&spec.image, &spec.args));
-        let is_meant = is_traefik || is_served_by_name(service, &settings);
+        let is_meant = is_traefik || is_routed_by_domain(service, &settings);
         is_meant.then(|| labelled(view, service, spec.filter(|_| is_traefik)))
     });
-    let mut services: Vec<Labelled> = services.collect();
+    let mut services: Vec<ServiceInfo> = services.collect();
     match RemovedTraefik::in_force(view, &services) {
         Ok(removed) => services.extend(removed),
         // Nobody knows which routes it restricts. `swarm doctor` names the record.
@@ -215,10 +217,10 @@ pub fn keep_traefik_settings(tx: &mut Tx, service: &Service) -> Result<(), TxErr
 }
 
 /// Labels that are wrong, certificates that are missing and ports that are in use, in one line for each service.
-fn troubles(
+fn problems(
     view: &View,
-    sites: &Sites,
-    services: &BTreeMap<String, Labelled>,
+    sites: &Routing,
+    services: &BTreeMap<String, ServiceInfo>,
 ) -> BTreeMap<String, String> {
     let removed = services
         .values()
@@ -227,7 +229,7 @@ fn troubles(
         .map(|it| it.name.as_str())
         .collect::<Vec<_>>()
         .join(", ");
-    let mut troubles: BTreeMap<String, Vec<String>> = BTreeMap::new();
+    let mut problems: BTreeMap<String, Vec<String>> = BTreeMap::new();
     for problem in &sites.problems {
         let mut text = format!("label {}: {}", problem.label, problem.text);
         if problem.label == "traefik" && !removed.is_empty() {
@@ -235,7 +237,7 @@ fn troubles(
                 "{text} (the settings of the removed service {removed} stay in force until --http-labels is set without traefik)"
             );
         }
-        troubles
+        problems
             .entry(problem.service_id.clone())
             .or_default()
             .push(text);
@@ -245,7 +247,7 @@ fn troubles(
         .filter(|it| !it.cause.is_empty());
     for attempt in failed {
         for id in services_of(sites, &attempt.names) {
-            troubles.entry(id).or_default().push(attempt.explain());
+            problems.entry(id).or_default().push(attempt.explain());
         }
     }
     let unreadable = Unreadable::of(view);
@@ -258,22 +260,22 @@ fn troubles(
             "the stored record {record:?} cannot be decoded: no certificate is ordered for {names}"
         );
         for id in services_of(sites, &wanted.names) {
-            troubles.entry(id).or_default().push(text.clone());
+            problems.entry(id).or_default().push(text.clone());
         }
     }
     for (port, text) in closed_ports::explain(view) {
         for id in sites.services_at(port) {
-            troubles.entry(id).or_default().push(text.clone());
+            problems.entry(id).or_default().push(text.clone());
         }
     }
-    let joined = troubles
+    let joined = problems
         .into_iter()
         .map(|(id, texts)| (id, texts.join("; ")));
     joined.filter(|(id, _)| !id.is_empty()).collect()
 }
 
 /// Ids of the services that answer by one of these names.
-fn services_of(sites: &Sites, names: &[String]) -> BTreeSet<String> {
+fn services_of(sites: &Routing, names: &[String]) -> BTreeSet<String> {
     let routes = sites.addresses().into_iter();
     let routes = routes.filter(|address| names.contains(&address.host));
     routes.flat_map(|address| address.service_ids).collect()
@@ -287,7 +289,7 @@ fn container(service: &Service) -> Option<&ContainerSpec> {
 }
 
 /// `traefik` is set where the service is one, because its arguments and files count too.
-fn labelled(view: &View, service: &Service, traefik: Option<&ContainerSpec>) -> Labelled {
+fn labelled(view: &View, service: &Service, traefik: Option<&ContainerSpec>) -> ServiceInfo {
     let endpoint = service
         .spec
         .as_ref()
@@ -302,12 +304,12 @@ fn labelled(view: &View, service: &Service, traefik: Option<&ContainerSpec>) -> 
             .filter(|port| *port != 0)?;
         Some((u16::try_from(port.target_port).ok()?, outer))
     });
-    let mut labelled = Labelled {
+    let mut labelled = ServiceInfo {
         id: service.id.clone(),
         name: service.name().to_owned(),
         labels: labels(service).cloned().unwrap_or_default(),
         published: published.collect(),
-        ..Labelled::default()
+        ..ServiceInfo::default()
     };
     if let Some(traefik) = traefik {
         labelled.image.clone_from(&traefik.image);

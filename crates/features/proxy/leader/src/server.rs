@@ -16,17 +16,17 @@ use tokio_stream::wrappers::WatchStream;
 use tonic::{Request, Response, Status, Streaming};
 
 use super::closed_ports;
-use super::routing::Names;
+use super::routing::RouteState;
 
 /// A node that is cut off does not hold up an order for longer.
-const ALL_KNOW: Duration = Duration::from_secs(5);
+const ACK_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// What the front doors are to serve.
 #[derive(Debug)]
 pub struct FrontStates {
     store: Store,
-    told: watch::Sender<Told>,
-    names: watch::Sender<Option<Arc<Names>>>,
+    published: watch::Sender<Published>,
+    names: watch::Sender<Option<Arc<RouteState>>>,
     /// The version that each node serves.
     nodes: Mutex<BTreeMap<String, u64>>,
     acknowledged: watch::Sender<()>,
@@ -34,42 +34,42 @@ pub struct FrontStates {
 
 /// Its parts are compared by their place: a node gets those that it does not have.
 #[derive(Debug, Clone, Default)]
-struct Told {
+struct Published {
     version: u64,
     sites: Arc<FrontSites>,
     certificates: Arc<FrontCertificates>,
-    proofs: Arc<Proofs>,
+    challenges: Arc<Challenges>,
 }
 
 /// What an authority is shown while it looks whether names are ours.
 #[derive(Debug, Clone, Default, PartialEq)]
-pub(super) struct Proofs {
+pub(super) struct Challenges {
     /// By token, for questions over HTTP.
     pub texts: BTreeMap<String, String>,
     /// For questions over TLS.
     pub certificates: FrontCertificates,
 }
 
-impl Told {
+impl Published {
     /// What a node has to hear that knows `before`.
     fn since(&self, before: Option<&Self>) -> FrontState {
         let has = |is_same: fn(&Self, &Self) -> bool| before.is_some_and(|it| is_same(self, it));
         let has_sites = has(|one, other| Arc::ptr_eq(&one.sites, &other.sites));
         let has_certificates = has(|one, other| {
             Arc::ptr_eq(&one.certificates, &other.certificates)
-                && one.proofs.certificates == other.proofs.certificates
+                && one.challenges.certificates == other.challenges.certificates
         });
         let certificates = || {
             let mut certificates = FrontCertificates::clone(&self.certificates);
-            let proofs = self.proofs.certificates.all.iter().cloned();
-            certificates.all.extend(proofs);
+            let challenges = self.challenges.certificates.all.iter().cloned();
+            certificates.all.extend(challenges);
             certificates
         };
         FrontState {
             version: self.version,
             certificates: (!has_certificates).then(certificates),
             sites: (!has_sites).then(|| FrontSites::clone(&self.sites)),
-            challenges: self.proofs.texts.clone().into_iter().collect(),
+            challenges: self.challenges.texts.clone().into_iter().collect(),
         }
     }
 }
@@ -82,9 +82,9 @@ impl FrontStates {
         let version = since.map_or(0, |since| u64::try_from(since.as_millis()).unwrap_or(0));
         Arc::new(Self {
             store,
-            told: watch::Sender::new(Told {
+            published: watch::Sender::new(Published {
                 version,
-                ..Told::default()
+                ..Published::default()
             }),
             names: watch::Sender::default(),
             nodes: Mutex::default(),
@@ -93,20 +93,20 @@ impl FrontStates {
     }
 
     /// What services' labels ask for, once it was read.
-    pub(super) fn names(&self) -> watch::Receiver<Option<Arc<Names>>> {
+    pub(super) fn names(&self) -> watch::Receiver<Option<Arc<RouteState>>> {
         self.names.subscribe()
     }
 
     /// What is wrong with the routes of a service.
-    pub fn trouble(&self, service: &str) -> Option<String> {
-        self.names.borrow().as_ref()?.troubles.get(service).cloned()
+    pub fn problem(&self, service: &str) -> Option<String> {
+        self.names.borrow().as_ref()?.problems.get(service).cloned()
     }
 
-    pub(super) fn set_names(&self, names: Names) {
-        self.change(|told| {
-            let differs = *told.sites != names.told;
+    pub(super) fn set_names(&self, names: RouteState) {
+        self.change(|published| {
+            let differs = *published.sites != names.sites;
             if differs {
-                told.sites = Arc::new(names.told.clone());
+                published.sites = Arc::new(names.sites.clone());
             }
             differs
         });
@@ -114,29 +114,29 @@ impl FrontStates {
     }
 
     pub(super) fn set_certificates(&self, certificates: FrontCertificates) {
-        self.change(|told| {
-            let differs = *told.certificates != certificates;
+        self.change(|published| {
+            let differs = *published.certificates != certificates;
             if differs {
-                told.certificates = Arc::new(certificates);
+                published.certificates = Arc::new(certificates);
             }
             differs
         });
     }
 
     /// Has every node answer an authority's questions.
-    pub(super) fn prove(&self, proofs: Proofs) {
-        self.change(|told| {
-            let differs = *told.proofs != proofs;
+    pub(super) fn set_challenges(&self, challenges: Challenges) {
+        self.change(|published| {
+            let differs = *published.challenges != challenges;
             if differs {
-                told.proofs = Arc::new(proofs);
+                published.challenges = Arc::new(challenges);
             }
             differs
         });
     }
 
     /// Returns when every node serves what was told last.
-    pub(super) async fn all_know(&self) {
-        let version = self.told.borrow().version;
+    pub(super) async fn wait_for_acks(&self) {
+        let version = self.published.borrow().version;
         let mut acknowledged = self.acknowledged.subscribe();
         let all = async {
             while self.nodes.lock().values().any(|known| *known < version) {
@@ -145,13 +145,13 @@ impl FrontStates {
                 }
             }
         };
-        let _ = tokio::time::timeout(ALL_KNOW, all).await;
+        let _ = tokio::time::timeout(ACK_TIMEOUT, all).await;
     }
 
-    fn change(&self, change: impl FnOnce(&mut Told) -> bool) {
-        self.told.send_if_modified(|told| {
-            let differs = change(told);
-            told.version += u64::from(differs);
+    fn change(&self, change: impl FnOnce(&mut Published) -> bool) {
+        self.published.send_if_modified(|published| {
+            let differs = change(published);
+            published.version += u64::from(differs);
             differs
         });
     }
@@ -199,10 +199,10 @@ impl front_server::Front for FrontServer {
         let mut names = states.names();
         let read = names.wait_for(Option::is_some).await.map(drop);
         read.map_err(|_| Status::aborted("this manager leads no longer"))?;
-        let news = WatchStream::new(states.told.subscribe());
-        let news = news.scan(None::<Told>, |before, told| {
-            let state = told.since(before.as_ref());
-            *before = Some(told);
+        let news = WatchStream::new(states.published.subscribe());
+        let news = news.scan(None::<Published>, |before, published| {
+            let state = published.since(before.as_ref());
+            *before = Some(published);
             std::future::ready(Some(Ok(state)))
         });
         // An order waits until it has acknowledged what it is about to hear.
@@ -248,27 +248,27 @@ mod tests {
             }],
         };
         states.set_certificates(certificates("a"));
-        let first = states.told.borrow().clone();
+        let first = states.published.borrow().clone();
         let heard = first.since(None);
         assert!(heard.sites.is_some() && heard.certificates.is_some());
-        states.prove(Proofs {
+        states.set_challenges(Challenges {
             texts: BTreeMap::from([("token".to_owned(), "text".to_owned())]),
-            ..Proofs::default()
+            ..Challenges::default()
         });
-        let second = states.told.borrow().clone();
+        let second = states.published.borrow().clone();
         let heard = second.since(Some(&first));
         assert!(heard.sites.is_none() && heard.certificates.is_none());
         assert_eq!(heard.version, first.version + 1);
         assert_eq!(heard.challenges.len(), 1);
-        states.prove(Proofs {
+        states.set_challenges(Challenges {
             certificates: certificates("b"),
-            ..Proofs::default()
+            ..Challenges::default()
         });
-        let third = states.told.borrow().clone();
+        let third = states.published.borrow().clone();
         let heard = third.since(Some(&second));
         assert_eq!(heard.certificates.map(|it| it.all.len()), Some(2));
         // Nothing has changed: nobody is told.
         states.set_certificates(certificates("a"));
-        assert_eq!(states.told.borrow().version, third.version);
+        assert_eq!(states.published.borrow().version, third.version);
     }
 }

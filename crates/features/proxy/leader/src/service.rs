@@ -69,7 +69,7 @@ impl LeaderService for ProxyLeader {
     }
 
     fn task_warning(&self, task: &Task) -> Option<String> {
-        self.0.get().ok()?.trouble(&task.service_id)
+        self.0.get().ok()?.problem(&task.service_id)
     }
 
     fn problems(&self, view: &View) -> Vec<Problem> {
@@ -88,7 +88,7 @@ impl LeaderService for ProxyLeader {
                 about,
             })
         };
-        report::troubles(view)
+        report::problems(view)
             .into_iter()
             .filter_map(problem)
             .collect()

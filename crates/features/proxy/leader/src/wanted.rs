@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use skep_objects::skep_v1::FrontCertificate;
-use skep_routes::{Authority, Wanted};
+use skep_routes::{Authority, CertificateRequest};
 use skep_store::View;
 
 use super::leaf::Leaf;
@@ -13,10 +13,10 @@ use super::stored;
 /// was made here does for public names only while there is no authority.
 pub(super) fn missing<'a>(
     view: &View,
-    wanted: &'a BTreeSet<Wanted>,
-    has_authority: bool,
+    wanted: &'a BTreeSet<CertificateRequest>,
+    has_ca: bool,
     now: i64,
-) -> Vec<&'a Wanted> {
+) -> Vec<&'a CertificateRequest> {
     let stored = stored::named(view)
         .into_iter()
         .map(|(_, certificate)| certificate);
@@ -32,8 +32,8 @@ pub(super) fn missing<'a>(
             _ => known.extend(certificate.names),
         }
     }
-    let is_missing = |wanted: &&Wanted| {
-        let does = wanted.from == Authority::SelfSigned || !has_authority;
+    let is_missing = |wanted: &&CertificateRequest| {
+        let does = wanted.from == Authority::SelfSigned || !has_ca;
         let has = |name: &String| known.contains(name) || does && made_here.contains(name);
         let is_known = |name: &String| {
             let below = || {
@@ -49,7 +49,11 @@ pub(super) fn missing<'a>(
 
 /// Record names of stored certificates whose names no service has any more, or a fresh one of an authority has too. An authority
 /// counts how often it is asked, so those that it gave stay until they end: a service may come back.
-pub(super) fn unwanted(view: &View, wanted: &BTreeSet<Wanted>, now: i64) -> Vec<String> {
+pub(super) fn unwanted(
+    view: &View,
+    wanted: &BTreeSet<CertificateRequest>,
+    now: i64,
+) -> Vec<String> {
     let mut names: BTreeSet<&String> = wanted.iter().flat_map(|wanted| &wanted.names).collect();
     let is_over = |it: &FrontCertificate| it.expires == i64::MAX || it.expires < now;
     let stored = stored::named(view);

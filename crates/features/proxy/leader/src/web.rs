@@ -9,7 +9,7 @@ use http_body_util::BodyExt as _;
 use instant_acme::{BodyWrapper, BytesResponse, Error, HttpClient};
 
 /// Authorities answer within seconds.
-const ANSWER: Duration = Duration::from_secs(30);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Certificates of the authority's own server are checked by the system's authorities.
 pub(super) struct Web(reqwest::Client);
@@ -28,7 +28,7 @@ impl Web {
         let client = reqwest::Client::builder()
             .user_agent("skep")
             .tls_backend_preconfigured(tls)
-            .timeout(ANSWER)
+            .timeout(REQUEST_TIMEOUT)
             .build();
         client.map(Self).map_err(|error| error.to_string())
     }

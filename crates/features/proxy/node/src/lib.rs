@@ -27,11 +27,11 @@ use process::{Order, Served};
 use tables::Tables;
 
 /// How long a node that leaves the swarm waits for its front door to close.
-const CLOSE: Duration = Duration::from_secs(2);
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long a manager may take to send the first route table.
 const TABLE_TIMEOUT: Duration = Duration::from_secs(10);
 
-struct FrontDoor {
+struct ReverseProxy {
     tables: Mutex<Tables>,
     /// None if its thread could not be started.
     orders: Option<Arc<mpsc::Sender<Order>>>,
@@ -52,7 +52,7 @@ pub fn start(context: &ServiceContext<'_>, status: StatusHandle) -> Arc<dyn Node
     let config = context.engine.config();
     let log = config.data_root.join("front/access.log");
     let (serves, served) = watch::channel(Served::default());
-    Arc::new(FrontDoor {
+    Arc::new(ReverseProxy {
         tables: Mutex::default(),
         orders: process::spawn(config.exec_root.clone(), Some(log), serves, status.clone()),
         served,
@@ -62,7 +62,7 @@ pub fn start(context: &ServiceContext<'_>, status: StatusHandle) -> Arc<dyn Node
 }
 
 #[async_trait]
-impl NodeService for FrontDoor {
+impl NodeService for ReverseProxy {
     async fn run_session(self: Arc<Self>, session: &ManagerSession) -> Status {
         let follow = async {
             let subscribed = tokio::time::timeout(TABLE_TIMEOUT, subscribe(session)).await;
@@ -86,11 +86,11 @@ impl NodeService for FrontDoor {
     async fn leave(self: Arc<Self>) {
         let (closed, is_closed) = tokio::sync::oneshot::channel();
         self.order(Order::Close(closed));
-        let _ = tokio::time::timeout(CLOSE, is_closed).await;
+        let _ = tokio::time::timeout(SHUTDOWN_TIMEOUT, is_closed).await;
     }
 }
 
-impl FrontDoor {
+impl ReverseProxy {
     /// Hands over what has changed. Whoever holds the tables does it, so that nothing is told in another order.
     fn tell(&self, tables: &mut Tables) {
         for order in tables.take_orders() {
@@ -204,7 +204,7 @@ mod tests {
         let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         let address = format!("http://{}", silent.local_addr().unwrap());
         let channel = Channel::from_shared(address).unwrap().connect_lazy();
-        let proxy = Arc::new(FrontDoor {
+        let proxy = Arc::new(ReverseProxy {
             tables: Mutex::default(),
             orders: None,
             served: watch::channel(Served::default()).1,

@@ -25,9 +25,9 @@ use tokio::sync::{oneshot, watch};
 use super::access_log::AccessLog;
 
 /// What did not work is tried again after this time: another program may have had the port.
-const RETRY: Duration = Duration::from_secs(5);
+const RETRY_DELAY: Duration = Duration::from_secs(5);
 /// How often the size of the access log is looked at.
-const LOG_LOOK: Duration = Duration::from_secs(60);
+const LOG_CHECK_INTERVAL: Duration = Duration::from_secs(60);
 const BACKLOG: i32 = 4_096;
 
 #[derive(Debug)]
@@ -60,7 +60,7 @@ pub(super) struct Served {
 }
 
 #[derive(Debug, thiserror::Error)]
-enum DoorError {
+enum ProcessError {
     #[error(transparent)]
     Control(#[from] ControlError),
     #[error("start the front door")]
@@ -82,7 +82,7 @@ pub(super) fn spawn(
 ) -> Option<Arc<mpsc::Sender<Order>>> {
     let (sender, orders) = mpsc::channel();
     let sender = Arc::new(sender);
-    let door = Door {
+    let process = ProxyProcess {
         home,
         log: AccessLog::new(log),
         sender: Arc::downgrade(&sender),
@@ -93,12 +93,12 @@ pub(super) fn spawn(
         control: None,
         exit: None,
         restarts: Restarts::new(status.clone()),
-        news: News::default(),
+        pending: Pending::default(),
         failure: None,
         status,
     };
     let thread = std::thread::Builder::new().name("front door".to_owned());
-    let started = thread.spawn(move || door.run(&orders, &serves));
+    let started = thread.spawn(move || process.run(&orders, &serves));
     if let Err(error) = started {
         tracing::error!(%error, "services with names are not served, because no thread can be started");
         return None;
@@ -107,7 +107,7 @@ pub(super) fn spawn(
 }
 
 #[derive(Debug)]
-struct Door {
+struct ProxyProcess {
     status: StatusHandle,
     /// What failed in the last try to start or update the process.
     failure: Option<(String, Degradation)>,
@@ -124,24 +124,24 @@ struct Door {
     /// Wakes this thread. Weak, because the thread ends with the last sender.
     sender: Weak<mpsc::Sender<Order>>,
     /// What the process has not heard yet.
-    news: News,
+    pending: Pending,
 }
 
 #[derive(Debug, Default)]
-struct News {
+struct Pending {
     table: bool,
     certificates: bool,
     tasks: BTreeMap<String, BTreeSet<SocketAddr>>,
 }
 
-impl Door {
+impl ProxyProcess {
     fn run(mut self, orders: &Receiver<Order>, serves: &watch::Sender<Served>) {
         let mut retry = None;
         loop {
             let has_log = self.table.as_ref().is_some_and(|table| table.log.is_some());
             let order = match (retry, has_log) {
                 (Some(delay), _) => orders.recv_timeout(delay),
-                (None, true) => orders.recv_timeout(LOG_LOOK),
+                (None, true) => orders.recv_timeout(LOG_CHECK_INTERVAL),
                 (None, false) => orders.recv().map_err(|_| RecvTimeoutError::Disconnected),
             };
             let mut closed = Vec::new();
@@ -156,7 +156,7 @@ impl Door {
             if self.exit.as_ref().is_some_and(ExitWatch::has_exited) {
                 self.schedule_restart();
             }
-            retry = self.serve().err().map(|error| self.complain(&error));
+            retry = self.serve().err().map(|error| self.report_failure(&error));
             if retry.is_none() {
                 self.failure = None;
             }
@@ -169,7 +169,7 @@ impl Door {
     }
 
     /// Logs an error once. Returns the delay before the next try.
-    fn complain(&mut self, error: &DoorError) -> Duration {
+    fn report_failure(&mut self, error: &ProcessError) -> Duration {
         let text = match std::error::Error::source(error) {
             Some(source) => format!("{error}: {source}"),
             None => error.to_string(),
@@ -179,9 +179,9 @@ impl Door {
             self.failure = Some((text.clone(), self.status.degrade(text)));
         }
         match error {
-            DoorError::Control(_) | DoorError::Start(_) => self.schedule_restart(),
-            DoorError::CrashLoop(remaining) => *remaining,
-            DoorError::Log(_) | DoorError::Port(..) => RETRY,
+            ProcessError::Control(_) | ProcessError::Start(_) => self.schedule_restart(),
+            ProcessError::CrashLoop(remaining) => *remaining,
+            ProcessError::Log(_) | ProcessError::Port(..) => RETRY_DELAY,
         }
     }
 
@@ -202,16 +202,16 @@ impl Door {
     }
 
     /// Connects to a process, and watches it.
-    fn connect(&mut self) -> Result<(), DoorError> {
+    fn connect(&mut self) -> Result<(), ProcessError> {
         let remaining = self.restarts.remaining(Instant::now());
         if !remaining.is_zero() {
-            return Err(DoorError::CrashLoop(remaining));
+            return Err(ProcessError::CrashLoop(remaining));
         }
         let control = self.reach()?;
         let sender = self.sender.clone();
         let wake = move || drop(sender.upgrade().map(|it| it.send(Order::Check)));
         let exit = ExitWatch::spawn(&self.home.join(SOCKET), wake);
-        self.exit = Some(exit.map_err(DoorError::Start)?);
+        self.exit = Some(exit.map_err(ProcessError::Start)?);
         self.control = Some(control);
         Ok(())
     }
@@ -220,31 +220,31 @@ impl Door {
         match order {
             Order::Serve(table) => {
                 self.table = Some(*table);
-                self.news.table = true;
-                self.news.tasks.clear();
+                self.pending.table = true;
+                self.pending.tasks.clear();
             }
             Order::Move { service, tasks } => {
                 let services = self.table.as_mut().map(|table| &mut table.services);
                 if let Some(known) = services.and_then(|it| it.get_mut(&service)) {
                     known.tasks.clone_from(&tasks);
                 }
-                self.news.tasks.insert(service, tasks);
+                self.pending.tasks.insert(service, tasks);
             }
             Order::Certify(certificates) => {
                 self.certificates = Some(certificates);
-                self.news.certificates = true;
+                self.pending.certificates = true;
             }
             Order::Answer {
                 challenges,
                 version,
             } => {
-                self.news.table |= self.challenges != challenges;
+                self.pending.table |= self.challenges != challenges;
                 self.challenges = challenges;
                 self.served.version = version;
             }
             Order::Close(done) => {
                 self.table = Some(Table::default());
-                self.news.table = true;
+                self.pending.table = true;
                 closed.push(done);
             }
             Order::Check => {}
@@ -252,7 +252,7 @@ impl Door {
     }
 
     /// Brings the process to what is to be served.
-    fn serve(&mut self) -> Result<(), DoorError> {
+    fn serve(&mut self) -> Result<(), ProcessError> {
         let Some(table) = &mut self.table else {
             return Ok(());
         };
@@ -262,62 +262,62 @@ impl Door {
         table.challenges.clone_from(&self.challenges);
         if self.control.is_none() {
             self.connect()?;
-            self.news.table = true;
-            self.news.certificates = true;
+            self.pending.table = true;
+            self.pending.certificates = true;
             self.log.begin();
         }
         let (Some(control), Some(table)) = (&mut self.control, &self.table) else {
             return Ok(());
         };
-        if self.news.certificates
+        if self.pending.certificates
             && let Some(certificates) = &self.certificates
         {
-            control.ask(&Command::Certificates(certificates.clone()))?;
-            self.news.certificates = false;
+            control.send(&Command::Certificates(certificates.clone()))?;
+            self.pending.certificates = false;
         }
         let file = table.log.and_then(|_| self.log.next_file().transpose());
         if let Some(Ok(file)) = &file {
             control.log_to(file)?;
         }
-        if self.news.table {
-            control.ask(&Command::Table(Box::new(table.clone())))?;
-            self.news.table = false;
-            self.news.tasks.clear();
+        if self.pending.table {
+            control.send(&Command::Table(Box::new(table.clone())))?;
+            self.pending.table = false;
+            self.pending.tasks.clear();
         }
-        for (service, tasks) in std::mem::take(&mut self.news.tasks) {
-            control.ask(&Command::Tasks { service, tasks })?;
+        for (service, tasks) in std::mem::take(&mut self.pending.tasks) {
+            control.send(&Command::Tasks { service, tasks })?;
         }
         // Last, so that a new process accepts no connection before it has routes and certificates.
         self.open_ports()?;
-        file.transpose().map(drop).map_err(DoorError::Log)
+        file.transpose().map(drop).map_err(ProcessError::Log)
     }
 
     /// The process that is there, if it is of this version; else a new one, while the old one finishes its requests.
-    fn reach(&mut self) -> Result<Control, DoorError> {
+    fn reach(&mut self) -> Result<Control, ProcessError> {
         let socket = self.home.join(SOCKET);
         if let Ok(mut control) = Control::connect(&socket) {
-            let described = control.ask(&Command::Describe);
+            let described = control.send(&Command::Describe);
             if matches!(&described, Ok(Reply::Description { version, .. }) if version == skep_objects::commit())
             {
                 return Ok(control);
             }
-            let _ = control.ask(&Command::Leave);
+            let _ = control.send(&Command::Shutdown);
         }
-        start(&socket).map_err(DoorError::Start)?;
+        start(&socket).map_err(ProcessError::Start)?;
         Ok(Control::connect(&socket)?)
     }
 
-    fn open_ports(&mut self) -> Result<(), DoorError> {
+    fn open_ports(&mut self) -> Result<(), ProcessError> {
         let Some(control) = &mut self.control else {
             return Ok(());
         };
-        let Reply::Description { ports, .. } = control.ask(&Command::Describe)? else {
+        let Reply::Description { ports, .. } = control.send(&Command::Describe)? else {
             return Ok(());
         };
         let entries = self.table.iter().flat_map(|table| table.entries.keys());
         let wanted: BTreeSet<u16> = entries.copied().collect();
         for port in ports.difference(&wanted) {
-            control.ask(&Command::Close(*port))?;
+            control.send(&Command::Close(*port))?;
         }
         let mut failed = Ok(());
         self.served.closed_ports.clear();
@@ -327,7 +327,7 @@ impl Door {
                 // The others are served meanwhile.
                 Err(error) => {
                     self.served.closed_ports.push((*port).into());
-                    failed = Err(DoorError::Port(*port, error));
+                    failed = Err(ProcessError::Port(*port, error));
                 }
             }
         }
@@ -335,16 +335,16 @@ impl Door {
     }
 
     /// Ends the process, also one that an earlier daemon started.
-    fn end(&mut self) -> Result<(), DoorError> {
+    fn end(&mut self) -> Result<(), ProcessError> {
         let socket = self.home.join(SOCKET);
         self.exit = None;
         let known = self.control.take();
         let known = known.or_else(|| Control::connect(&socket).ok());
         if let Some(mut control) = known {
-            control.ask(&Command::Leave)?;
+            control.send(&Command::Shutdown)?;
         }
         remove(&socket);
-        self.news = News::default();
+        self.pending = Pending::default();
         self.served.closed_ports.clear();
         Ok(())
     }

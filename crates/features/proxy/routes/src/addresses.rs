@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use skep_proxy::table::{Middleware, Rule, Target};
 
-use crate::Sites;
+use crate::Routing;
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Address {
@@ -14,7 +14,7 @@ pub struct Address {
     pub service_ids: BTreeSet<String>,
 }
 
-impl Sites {
+impl Routing {
     /// All addresses. Redirects and disabled routes have none.
     #[must_use]
     pub fn addresses(&self) -> Vec<Address> {

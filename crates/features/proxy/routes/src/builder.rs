@@ -5,14 +5,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use skep_proxy::table::{Entry, Middleware, Route, Rule, Service, Stream, Table, Target, ToHttps};
 
 use crate::domains::check_domain;
-use crate::{Account, Authority, Backend, Labelled, Problem, Sites, Wanted};
+use crate::{AcmeAccount, Authority, Backend, CertificateRequest, Problem, Routing, ServiceInfo};
 
 pub(crate) const HTTP: u16 = 80;
 pub(crate) const HTTPS: u16 = 443;
 
 #[derive(Debug, Default)]
 pub(crate) struct Builder {
-    sites: Sites,
+    sites: Routing,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -37,7 +37,7 @@ pub(crate) fn hosts_in(text: &str) -> impl Iterator<Item = &str> {
 }
 
 impl Builder {
-    pub fn problem(&mut self, service: &Labelled, label: &str, text: impl Into<String>) {
+    pub fn problem(&mut self, service: &ServiceInfo, label: &str, text: impl Into<String>) {
         self.problem_of(&service.id, label, text);
     }
 
@@ -100,7 +100,7 @@ impl Builder {
         }
     }
 
-    pub fn account(&mut self) -> &mut Account {
+    pub fn account(&mut self) -> &mut AcmeAccount {
         &mut self.sites.account
     }
 
@@ -109,11 +109,13 @@ impl Builder {
         let mut names: Vec<String> = names.iter().map(|name| (*name).to_owned()).collect();
         names.dedup();
         if !names.is_empty() {
-            self.sites.certificates.insert(Wanted { names, from });
+            self.sites
+                .certificates
+                .insert(CertificateRequest { names, from });
         }
     }
 
-    pub fn finish(mut self) -> Sites {
+    pub fn finish(mut self) -> Routing {
         // Without routes, no port is opened.
         if self.sites.table.routes.is_empty() && self.sites.table.streams.is_empty() {
             self.sites.table.entries.clear();

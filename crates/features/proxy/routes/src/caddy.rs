@@ -6,7 +6,7 @@ use skep_proxy::table::{HeaderChange, Middleware, Redirect, Rule, Service};
 
 use crate::builder::{Builder, HTTP, HTTPS, Listener};
 use crate::domains::{check_domain, issuer};
-use crate::{Authority, Backend, Labelled};
+use crate::{Authority, Backend, ServiceInfo};
 
 /// `caddy`, `caddy_0`, `caddy.reverse_proxy`
 pub(crate) fn is_site(label: &str) -> bool {
@@ -22,7 +22,7 @@ pub(crate) fn ports(labels: &BTreeMap<String, String>) -> BTreeSet<u16> {
         .collect()
 }
 
-pub(crate) fn read(service: &Labelled, builder: &mut Builder) {
+pub(crate) fn read(service: &ServiceInfo, builder: &mut Builder) {
     let mut sites: BTreeMap<&str, BTreeMap<&str, &str>> = BTreeMap::new();
     for (label, value) in &service.labels {
         let (site, directive) = label.split_once('.').unwrap_or((label, ""));
@@ -44,7 +44,7 @@ pub(crate) fn read(service: &Labelled, builder: &mut Builder) {
 type LabelError = (String, String);
 
 fn site(
-    service: &Labelled,
+    service: &ServiceInfo,
     label: &str,
     directives: &BTreeMap<&str, &str>,
     builder: &mut Builder,

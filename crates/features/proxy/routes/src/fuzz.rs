@@ -1,6 +1,6 @@
 //! Entry points for the fuzzer only.
 
-use crate::{Labelled, Settings, read};
+use crate::{ServiceInfo, Settings, read};
 
 /// Labels of one service, a line each, and the same text as a file with middlewares.
 pub fn sites(bytes: &[u8]) {
@@ -9,12 +9,12 @@ pub fn sites(bytes: &[u8]) {
     };
     let labels = text.lines().filter_map(|line| line.split_once('='));
     let labels = labels.map(|(label, value)| (label.to_owned(), value.to_owned()));
-    let service = Labelled {
+    let service = ServiceInfo {
         id: "a".to_owned(),
         name: "a".to_owned(),
         labels: labels.collect(),
         arguments: text.lines().map(str::to_owned).collect(),
-        ..Labelled::default()
+        ..ServiceInfo::default()
     };
     let settings = Settings {
         reads_traefik: true,

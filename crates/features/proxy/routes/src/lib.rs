@@ -32,7 +32,7 @@ pub use addresses::Address;
 pub use settings::Settings;
 
 /// The labels of services that are skep's own.
-pub const OWN_LABELS: [&str; 3] = [
+pub const ROUTE_LABELS: [&str; 3] = [
     own::LABEL,
     streams::TLS_LABEL,
     streams::TLS_PASSTHROUGH_LABEL,
@@ -40,7 +40,7 @@ pub const OWN_LABELS: [&str; 3] = [
 
 /// The parts of a service that routing depends on.
 #[derive(Clone, Debug, Default)]
-pub struct Labelled {
+pub struct ServiceInfo {
     pub id: String,
     pub name: String,
     pub labels: BTreeMap<String, String>,
@@ -60,20 +60,20 @@ pub struct Labelled {
 }
 
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct Sites {
-    /// Without tasks: [`Sites::backends`] says whose they are.
+pub struct Routing {
+    /// Without tasks: [`Routing::backends`] says whose they are.
     pub table: Table,
     /// By the name that the table has for a service.
     pub backends: BTreeMap<String, Backend>,
-    pub certificates: BTreeSet<Wanted>,
+    pub certificates: BTreeSet<CertificateRequest>,
     /// The ACME account from a Traefik's arguments.
-    pub account: Account,
+    pub account: AcmeAccount,
     pub problems: Vec<Problem>,
 }
 
 /// ACME settings that apply unless the swarm's own labels set them.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Account {
+pub struct AcmeAccount {
     pub server: Option<String>,
     pub email: Option<String>,
 }
@@ -88,7 +88,7 @@ pub struct Backend {
 
 /// A certificate that is needed, for all these domains.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Wanted {
+pub struct CertificateRequest {
     pub names: Vec<String>,
     pub from: Authority,
 }
@@ -111,7 +111,7 @@ pub struct Problem {
 
 /// Reads all services at once, because names of middlewares and services belong to the whole swarm.
 #[must_use]
-pub fn read(services: &[Labelled], settings: &Settings) -> Sites {
+pub fn read(services: &[ServiceInfo], settings: &Settings) -> Routing {
     let mut builder = Builder::default();
     for service in services {
         own::read(service, &mut builder);
@@ -130,7 +130,7 @@ pub fn read(services: &[Labelled], settings: &Settings) -> Sites {
     sites
 }
 
-/// Validates the value of one of [`OWN_LABELS`].
+/// Validates the value of one of [`ROUTE_LABELS`].
 ///
 /// # Errors
 /// A message for the user who wrote the label.
@@ -143,8 +143,8 @@ pub fn check(label: &str, value: &str) -> Result<(), String> {
 
 /// Whether a service uses the reverse proxy. Its tasks then need an address that every node reaches.
 #[must_use]
-pub fn is_served(labels: &BTreeMap<String, String>, settings: &Settings) -> bool {
-    OWN_LABELS.iter().any(|label| labels.contains_key(*label))
+pub fn is_routed(labels: &BTreeMap<String, String>, settings: &Settings) -> bool {
+    ROUTE_LABELS.iter().any(|label| labels.contains_key(*label))
         || settings.reads_traefik && traefik::is_routed(labels)
         || settings.reads_caddy && labels.keys().any(|label| caddy::is_site(label))
 }

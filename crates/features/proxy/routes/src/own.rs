@@ -6,7 +6,7 @@ use skep_proxy::table::{Middleware, Redirect, Rule, Service};
 
 use crate::builder::{Builder, HTTP, HTTPS, Listener};
 use crate::domains::{check_domain, issuer, read_port};
-use crate::{Backend, Labelled};
+use crate::{Backend, ServiceInfo};
 
 pub(crate) const LABEL: &str = skep_objects::HTTP_LABEL;
 
@@ -31,7 +31,7 @@ pub(crate) fn ports(value: &str) -> BTreeSet<u16> {
     domains.iter().filter_map(|domain| domain.port).collect()
 }
 
-pub(crate) fn read(service: &Labelled, builder: &mut Builder) {
+pub(crate) fn read(service: &ServiceInfo, builder: &mut Builder) {
     let Some(value) = service.labels.get(LABEL) else {
         return;
     };
@@ -85,7 +85,7 @@ pub(crate) fn read(service: &Labelled, builder: &mut Builder) {
     }
 }
 
-fn target(service: &Labelled, port: Option<u16>) -> String {
+fn target(service: &ServiceInfo, port: Option<u16>) -> String {
     match port {
         Some(port) => format!("{}:{port}", service.name),
         None => service.name.clone(),

@@ -8,7 +8,7 @@ use skep_proxy::table::{Service, Stream, Target};
 
 use crate::builder::{Builder, HTTPS};
 use crate::domains::{check_domain, issuer, read_port};
-use crate::{Backend, Labelled};
+use crate::{Backend, ServiceInfo};
 
 #[derive(Debug, PartialEq, Eq)]
 struct TcpRoute {
@@ -27,7 +27,7 @@ pub(crate) fn ports(value: &str) -> BTreeSet<u16> {
     named.iter().filter_map(|named| named.port).collect()
 }
 
-pub(crate) fn read(service: &Labelled, builder: &mut Builder) {
+pub(crate) fn read(service: &ServiceInfo, builder: &mut Builder) {
     for label in [TLS_LABEL, TLS_PASSTHROUGH_LABEL] {
         let Some(value) = service.labels.get(label) else {
             continue;

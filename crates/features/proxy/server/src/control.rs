@@ -38,9 +38,11 @@ pub enum Command {
     Log,
     /// Returns the open ports and the version.
     Describe,
-    Figures,
+    #[serde(rename = "figures")]
+    Metrics,
     /// Stops accepting connections, and exits after the last one.
-    Leave,
+    #[serde(rename = "leave")]
+    Shutdown,
 }
 
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -53,7 +55,8 @@ pub enum Reply {
         version: String,
     },
     /// In Prometheus' text format.
-    Figures(String),
+    #[serde(rename = "figures")]
+    Metrics(String),
     Refused(String),
 }
 
@@ -62,7 +65,7 @@ pub enum ControlError {
     #[error("connect to the reverse proxy at {0}")]
     Connect(String, #[source] io::Error),
     #[error("send a command to the reverse proxy")]
-    Ask(#[source] io::Error),
+    Send(#[source] io::Error),
     #[error("the reverse proxy rejected the command: {0}")]
     Refused(String),
 }
@@ -89,7 +92,7 @@ impl Control {
 
     /// # Errors
     /// The process is gone, or refuses.
-    pub fn ask(&mut self, command: &Command) -> Result<Reply, ControlError> {
+    pub fn send(&mut self, command: &Command) -> Result<Reply, ControlError> {
         self.exchange(command, None)
     }
 
@@ -115,12 +118,12 @@ impl Control {
         command: &Command,
         descriptor: Option<BorrowedFd<'_>>,
     ) -> Result<Reply, ControlError> {
-        send(&mut self.0, command, descriptor).map_err(ControlError::Ask)?;
-        let reply = receive(&mut self.0).map_err(ControlError::Ask)?;
+        send(&mut self.0, command, descriptor).map_err(ControlError::Send)?;
+        let reply = receive(&mut self.0).map_err(ControlError::Send)?;
         match reply.map(|(reply, _)| reply) {
             Some(Reply::Refused(reason)) => Err(ControlError::Refused(reason)),
             Some(reply) => Ok(reply),
-            None => Err(ControlError::Ask(io::ErrorKind::UnexpectedEof.into())),
+            None => Err(ControlError::Send(io::ErrorKind::UnexpectedEof.into())),
         }
     }
 }

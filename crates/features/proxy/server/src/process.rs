@@ -13,7 +13,7 @@ use crate::control::{Command, Reply, receive, send};
 use crate::shared::Shared;
 use crate::worker::{self, Ports, WorkerConfig};
 
-/// Serves until it receives [`Command::Leave`]. The control socket is its standard input, so that it needs no privilege
+/// Serves until it receives [`Command::Shutdown`]. The control socket is its standard input, so that it needs no privilege
 /// to create one.
 ///
 /// # Errors
@@ -136,8 +136,8 @@ impl Controller {
                 let version = self.version.clone();
                 return Ok(Reply::Description { ports, version });
             }
-            Command::Figures => return Ok(Reply::Figures(self.shared.metrics())),
-            Command::Leave => {
+            Command::Metrics => return Ok(Reply::Metrics(self.shared.metrics())),
+            Command::Shutdown => {
                 self.shutdown.send_replace(true);
             }
         }

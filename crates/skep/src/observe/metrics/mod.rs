@@ -132,9 +132,9 @@ impl Metrics {
 /// Figures of services that answer by name. There are none where no front door runs.
 fn names(socket: &Path) -> String {
     let asked = skep_proxy::Control::connect(socket)
-        .and_then(|mut door| door.ask(&skep_proxy::Command::Figures));
+        .and_then(|mut proxy| proxy.send(&skep_proxy::Command::Metrics));
     match asked {
-        Ok(skep_proxy::Reply::Figures(text)) => text,
+        Ok(skep_proxy::Reply::Metrics(text)) => text,
         _ => String::new(),
     }
 }

@@ -223,7 +223,8 @@ fn min_api_version(given: &FlagValues) -> Result<ApiVersion, ConfigError> {
 fn backup_to(given: &FlagValues) -> Result<Option<String>, ConfigError> {
     let place = given.value("backup-to").filter(|place| !place.is_empty());
     if let Some(place) = &place {
-        skep_restic::Place::parse(place).map_err(|error| wrong("backup-to", error.to_string()))?;
+        skep_restic::Destination::parse(place)
+            .map_err(|error| wrong("backup-to", error.to_string()))?;
     }
     Ok(place)
 }

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use async_trait::async_trait;
 use parking_lot::Mutex;
-use skep_csi_node::VolumeHolders;
+use skep_csi_node::VolumeUsers;
 use skep_engine::{CreateContainer, Engine, Phase};
 use skep_objects::CSI_SOCKET_LABEL as SOCKET_LABEL;
 use skep_objects::api::container as api;
@@ -51,7 +51,7 @@ impl VolumeTasks {
 }
 
 #[async_trait]
-impl VolumeHolders for VolumeTasks {
+impl VolumeUsers for VolumeTasks {
     async fn have_ended(&self, volume_id: &str) {
         for name in self.containers_with(volume_id) {
             let Ok(mut status) = self.engine.watch_container(&name) else {

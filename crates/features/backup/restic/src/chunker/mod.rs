@@ -82,18 +82,18 @@ impl Chunker {
 mod tests {
     use super::*;
 
-    fn pieces(chunker: &Chunker, mut content: &[u8]) -> Vec<Vec<u8>> {
-        let mut pieces = Vec::new();
+    fn chunks(chunker: &Chunker, mut content: &[u8]) -> Vec<Vec<u8>> {
+        let mut chunks = Vec::new();
         while let Some(length) = chunker.cut(content) {
-            pieces.push(content[..length].to_vec());
+            chunks.push(content[..length].to_vec());
             content = &content[length..];
         }
-        pieces.push(content.to_vec());
-        pieces
+        chunks.push(content.to_vec());
+        chunks
     }
 
     #[test]
-    fn a_change_leaves_most_pieces_as_they_were() {
+    fn a_change_leaves_most_chunks_as_they_were() {
         let chunker = Chunker::new(Polynomial(0x003D_A335_8B4D_C173));
         let mut state = 1_u64;
         let mut content: Vec<u8> = (0..24 << 20)
@@ -104,13 +104,13 @@ mod tests {
                 (state >> 56) as u8
             })
             .collect();
-        let before = pieces(&chunker, &content);
+        let before = chunks(&chunker, &content);
         assert!(before.len() > 8, "{}", before.len());
         let lengths = before.iter().rev().skip(1).map(Vec::len);
         assert!(lengths.clone().all(|length| (MIN..=MAX).contains(&length)));
         content.insert(12 << 20, 7);
-        let after = pieces(&chunker, &content);
-        let new = after.iter().filter(|piece| !before.contains(piece));
+        let after = chunks(&chunker, &content);
+        let new = after.iter().filter(|chunk| !before.contains(chunk));
         assert!(new.count() <= 2);
     }
 }

@@ -10,13 +10,13 @@ use crate::error::{BackupError, Result};
 
 /// A place as it was given, and what that means.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Place {
+pub struct Destination {
     text: String,
-    pub(crate) kind: PlaceKind,
+    pub(crate) kind: DestinationKind,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum PlaceKind {
+pub(crate) enum DestinationKind {
     Folder(PathBuf),
     S3(Bucket),
     Sftp(SshFolder),
@@ -125,12 +125,12 @@ fn unquote(value: &str) -> &str {
     inside('"').or_else(|| inside('\'')).unwrap_or(value)
 }
 
-impl Place {
+impl Destination {
     /// # Errors
     /// It is none, or of a kind that is not supported.
     pub fn parse(text: &str) -> Result<Self> {
         let kind =
-            parse(text).map_err(|why| BackupError::Place(text.to_owned(), why.to_owned()))?;
+            parse(text).map_err(|why| BackupError::Destination(text.to_owned(), why.to_owned()))?;
         Ok(Self {
             text: text.to_owned(),
             kind,
@@ -144,16 +144,16 @@ impl Place {
     }
 }
 
-fn parse(text: &str) -> std::result::Result<PlaceKind, &'static str> {
+fn parse(text: &str) -> std::result::Result<DestinationKind, &'static str> {
     if let Some(rest) = text.strip_prefix("s3:") {
-        return bucket(rest).map(PlaceKind::S3);
+        return bucket(rest).map(DestinationKind::S3);
     }
     if let Some(rest) = text.strip_prefix("sftp:") {
-        return ssh_folder(rest).map(PlaceKind::Sftp);
+        return ssh_folder(rest).map(DestinationKind::Sftp);
     }
     let path = PathBuf::from(text.strip_prefix("local:").unwrap_or(text));
     match path.is_absolute() {
-        true => Ok(PlaceKind::Folder(path)),
+        true => Ok(DestinationKind::Folder(path)),
         false => Err("give the whole path of a folder, s3://BUCKET/PATH or sftp://USER@HOST/PATH"),
     }
 }
@@ -217,7 +217,7 @@ fn ssh_folder(text: &str) -> std::result::Result<SshFolder, &'static str> {
     })
 }
 
-impl fmt::Display for Place {
+impl fmt::Display for Destination {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.text)
     }

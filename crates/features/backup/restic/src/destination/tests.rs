@@ -1,7 +1,7 @@
 use super::*;
 
-fn kind(text: &str) -> PlaceKind {
-    Place::parse(text).unwrap().kind
+fn kind(text: &str) -> DestinationKind {
+    Destination::parse(text).unwrap().kind
 }
 
 #[test]
@@ -12,7 +12,7 @@ fn a_bucket_is_given_with_or_without_its_server() {
             name: name.to_owned(),
             prefix: prefix.to_owned(),
         };
-        assert_eq!(kind(text), PlaceKind::S3(expect), "{text}");
+        assert_eq!(kind(text), DestinationKind::S3(expect), "{text}");
     };
     check("s3://backups", None, "backups", "");
     check("s3://backups/host1/", None, "backups", "host1");
@@ -33,7 +33,7 @@ fn a_folder_of_another_host_is_relative_to_its_home_or_not() {
             port,
             path: path.to_owned(),
         };
-        assert_eq!(kind(text), PlaceKind::Sftp(expect), "{text}");
+        assert_eq!(kind(text), DestinationKind::Sftp(expect), "{text}");
     };
     check("sftp:u@nas:backups", "u@nas", None, "backups");
     check("sftp:nas:/srv/b", "nas", None, "/srv/b");
@@ -43,8 +43,8 @@ fn a_folder_of_another_host_is_relative_to_its_home_or_not() {
 }
 
 #[test]
-fn what_is_no_place_is_refused() {
-    assert_eq!(kind("/srv/b"), PlaceKind::Folder("/srv/b".into()));
+fn an_invalid_destination_is_refused() {
+    assert_eq!(kind("/srv/b"), DestinationKind::Folder("/srv/b".into()));
     for text in [
         "",
         "b",
@@ -56,7 +56,7 @@ fn what_is_no_place_is_refused() {
         "sftp:-oX:b",
         "sftp://h:x/b",
     ] {
-        assert!(Place::parse(text).is_err(), "{text}");
+        assert!(Destination::parse(text).is_err(), "{text}");
     }
 }
 

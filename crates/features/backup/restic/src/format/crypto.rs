@@ -22,11 +22,11 @@ pub(crate) const OVERHEAD: usize = NONCE + TAG;
 
 /// The content was changed, or sealed with another key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct NotSealedByThis;
+pub(crate) struct AuthenticationFailed;
 
 /// What content is sealed with. It has no `Debug`.
 #[derive(Clone, Serialize, Deserialize)]
-pub(crate) struct SealKey {
+pub(crate) struct CryptoKey {
     mac: MacKey,
     #[serde(with = "base64_bytes")]
     encrypt: [u8; 32],
@@ -49,7 +49,7 @@ pub(crate) fn random<const N: usize>() -> [u8; N] {
     bytes
 }
 
-impl SealKey {
+impl CryptoKey {
     pub(crate) fn random() -> Self {
         Self::of(&random())
     }
@@ -67,7 +67,7 @@ impl SealKey {
     }
 
     /// Appends the sealed content.
-    pub(crate) fn seal_into(&self, content: &[u8], out: &mut Vec<u8>) {
+    pub(crate) fn encrypt_into(&self, content: &[u8], out: &mut Vec<u8>) {
         let nonce: [u8; NONCE] = random();
         out.reserve(content.len() + OVERHEAD);
         out.extend_from_slice(&nonce);
@@ -78,22 +78,24 @@ impl SealKey {
         out.extend_from_slice(&tag);
     }
 
-    pub(crate) fn seal(&self, content: &[u8]) -> Vec<u8> {
+    pub(crate) fn encrypt(&self, content: &[u8]) -> Vec<u8> {
         let mut out = Vec::new();
-        self.seal_into(content, &mut out);
+        self.encrypt_into(content, &mut out);
         out
     }
 
-    pub(crate) fn open(&self, sealed: &[u8]) -> Result<Vec<u8>, NotSealedByThis> {
-        let (nonce, rest) = sealed.split_first_chunk::<NONCE>().ok_or(NotSealedByThis)?;
-        let (content, tag) = rest.split_last_chunk::<TAG>().ok_or(NotSealedByThis)?;
+    pub(crate) fn decrypt(&self, encrypted: &[u8]) -> Result<Vec<u8>, AuthenticationFailed> {
+        let (nonce, rest) = encrypted
+            .split_first_chunk::<NONCE>()
+            .ok_or(AuthenticationFailed)?;
+        let (content, tag) = rest.split_last_chunk::<TAG>().ok_or(AuthenticationFailed)?;
         let expected = self.tag(nonce, content);
         let differs = expected
             .iter()
             .zip(tag)
             .fold(0, |sum, (a, b)| sum | (a ^ b));
         if differs != 0 {
-            return Err(NotSealedByThis);
+            return Err(AuthenticationFailed);
         }
         let mut content = content.to_vec();
         self.stream(nonce).apply_keystream(&mut content);
@@ -120,19 +122,22 @@ mod tests {
 
     #[test]
     fn what_was_changed_is_not_opened() {
-        let key = SealKey::random();
+        let key = CryptoKey::random();
         for length in [0, 1, 16, 100] {
             let content = vec![7; length];
-            let sealed = key.seal(&content);
-            assert_eq!(sealed.len(), length + OVERHEAD);
-            assert_eq!(key.open(&sealed), Ok(content));
-            for at in 0..sealed.len() {
-                let mut changed = sealed.clone();
+            let encrypted = key.encrypt(&content);
+            assert_eq!(encrypted.len(), length + OVERHEAD);
+            assert_eq!(key.decrypt(&encrypted), Ok(content));
+            for at in 0..encrypted.len() {
+                let mut changed = encrypted.clone();
                 changed[at] ^= 1;
-                assert_eq!(key.open(&changed), Err(NotSealedByThis));
+                assert_eq!(key.decrypt(&changed), Err(AuthenticationFailed));
             }
-            assert_eq!(SealKey::random().open(&sealed), Err(NotSealedByThis));
+            assert_eq!(
+                CryptoKey::random().decrypt(&encrypted),
+                Err(AuthenticationFailed)
+            );
         }
-        assert_eq!(key.open(&[0; OVERHEAD - 1]), Err(NotSealedByThis));
+        assert_eq!(key.decrypt(&[0; OVERHEAD - 1]), Err(AuthenticationFailed));
     }
 }

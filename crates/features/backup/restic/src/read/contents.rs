@@ -5,7 +5,7 @@ use std::os::unix::fs::FileExt as _;
 
 use skep_files::FileError;
 
-use super::plan::{Piece, Plan};
+use super::plan::{Blob, Plan};
 use crate::error::Result;
 use crate::parallel;
 use crate::repository::BlobReader;
@@ -21,22 +21,23 @@ const PAGE: usize = 4096;
 
 pub(super) fn write(reader: &BlobReader<'_>, plan: &Plan, progress: &Progress) -> Result<()> {
     let mut runs = Vec::new();
-    for (pack, pieces) in &plan.packs {
-        let mut pieces: Vec<&Piece> = pieces.iter().collect();
-        pieces.sort_by_key(|piece| piece.place.offset);
-        let mut run: Vec<&Piece> = Vec::new();
-        for piece in pieces {
+    for (pack, blobs) in &plan.packs {
+        let mut blobs: Vec<&Blob> = blobs.iter().collect();
+        blobs.sort_by_key(|blob| blob.location.offset);
+        let mut run: Vec<&Blob> = Vec::new();
+        for blob in blobs {
             if let (Some(first), Some(last)) = (run.first(), run.last()) {
-                let end = last.place.offset + last.place.length;
+                let end = last.location.offset + last.location.length;
                 let (gap, all) = (
-                    piece.place.offset.saturating_sub(end),
-                    (piece.place.offset + piece.place.length).saturating_sub(first.place.offset),
+                    blob.location.offset.saturating_sub(end),
+                    (blob.location.offset + blob.location.length)
+                        .saturating_sub(first.location.offset),
                 );
                 if gap > GAP || all > MOST {
                     runs.push((*pack, std::mem::take(&mut run)));
                 }
             }
-            run.push(piece);
+            run.push(blob);
         }
         runs.push((*pack, run));
     }
@@ -50,22 +51,22 @@ fn write_run(
     reader: &BlobReader<'_>,
     plan: &Plan,
     pack: u32,
-    run: &[&Piece],
+    run: &[&Blob],
     progress: &Progress,
 ) -> Result<()> {
     let (Some(first), Some(last)) = (run.first(), run.last()) else {
         return Ok(());
     };
-    let start = first.place.offset;
-    let part = u64::from(start)..u64::from(last.place.offset) + u64::from(last.place.length);
+    let start = first.location.offset;
+    let part = u64::from(start)..u64::from(last.location.offset) + u64::from(last.location.length);
     let name = reader.index.pack(pack);
-    let sealed = reader.repository.read(FileKind::Pack, &name, Some(part))?;
-    for piece in run {
+    let encrypted = reader.repository.read(FileKind::Pack, &name, Some(part))?;
+    for blob in run {
         progress.check()?;
-        let from = (piece.place.offset - start) as usize;
-        let sealed = sealed.get(from..from + piece.place.length as usize);
-        let content = reader.open(piece.id, piece.place, sealed.unwrap_or_default())?;
-        for (file, offset) in &piece.goes_to {
+        let from = (blob.location.offset - start) as usize;
+        let encrypted = encrypted.get(from..from + blob.location.length as usize);
+        let content = reader.open(blob.id, blob.location, encrypted.unwrap_or_default())?;
+        for (file, offset) in &blob.goes_to {
             let (path, _) = &plan.made[*file];
             let opened = File::options().write(true).open(path);
             let written = opened.and_then(|file| write_at(&file, &content, *offset));

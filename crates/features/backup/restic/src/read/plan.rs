@@ -12,7 +12,7 @@ use crate::error::Result;
 use crate::format::id::Id;
 use crate::format::name;
 use crate::format::tree::{Node, NodeKind};
-use crate::repository::{BlobKind, BlobPlace, BlobReader};
+use crate::repository::{BlobKind, BlobLocation, BlobReader};
 use crate::write::Progress;
 
 /// What is restored: paths are below no folder that a container sees.
@@ -20,15 +20,15 @@ pub(super) struct Plan {
     /// Everything that was made, folders before what is in them, without the pieces of files.
     pub made: Vec<(PathBuf, Node)>,
     /// For each pack, the pieces that are needed.
-    pub packs: BTreeMap<u32, Vec<Piece>>,
+    pub packs: BTreeMap<u32, Vec<Blob>>,
     /// Other names of files.
     links: Vec<(PathBuf, PathBuf)>,
 }
 
 /// A piece, and all places that it goes to.
-pub(super) struct Piece {
+pub(super) struct Blob {
     pub id: Id,
-    pub place: BlobPlace,
+    pub location: BlobLocation,
     /// Numbers of `made`, and where in the file.
     pub goes_to: Vec<(usize, u64)>,
 }
@@ -38,7 +38,7 @@ struct Planning<'a> {
     progress: &'a Progress,
     plan: Plan,
     /// Where each piece is in the plan.
-    pieces: HashMap<Id, (u32, usize)>,
+    blobs: HashMap<Id, (u32, usize)>,
     /// By device and inode, the first name of each file with several.
     linked: HashMap<(u64, u64), PathBuf>,
 }
@@ -58,7 +58,7 @@ impl Plan {
                 packs: BTreeMap::new(),
                 links: Vec::new(),
             },
-            pieces: HashMap::new(),
+            blobs: HashMap::new(),
             linked: HashMap::new(),
         };
         planning.add(node, into.to_owned())?;
@@ -89,7 +89,7 @@ impl Planning<'_> {
         let content = node.content.take();
         create(&node, &path)?;
         if node.kind == NodeKind::File {
-            self.pieces(&content.unwrap_or_default())?;
+            self.blobs(&content.unwrap_or_default())?;
         }
         let folder = path.clone();
         self.plan.made.push((path, node));
@@ -108,7 +108,7 @@ impl Planning<'_> {
     }
 
     /// Notes the pieces of the file that is made next.
-    fn pieces(&mut self, content: &[Id]) -> Result<()> {
+    fn blobs(&mut self, content: &[Id]) -> Result<()> {
         let (file, mut offset) = (self.plan.made.len(), 0);
         for id in content {
             let found = self.reader.index.find(BlobKind::Data, *id);
@@ -116,27 +116,27 @@ impl Planning<'_> {
                 let repository = self.reader.repository;
                 repository.damaged(&id.to_string(), "it is in no index")
             };
-            let place = found.ok_or_else(missing)?;
-            let pieces = self.plan.packs.entry(place.pack).or_default();
-            let (_, at) = self.pieces.entry(*id).or_insert_with(|| {
-                pieces.push(Piece {
+            let location = found.ok_or_else(missing)?;
+            let blobs = self.plan.packs.entry(location.pack).or_default();
+            let (_, at) = self.blobs.entry(*id).or_insert_with(|| {
+                blobs.push(Blob {
                     id: *id,
-                    place,
+                    location,
                     goes_to: Vec::new(),
                 });
-                (place.pack, pieces.len() - 1)
+                (location.pack, blobs.len() - 1)
             });
-            pieces[*at].goes_to.push((file, offset));
-            offset += length(place);
+            blobs[*at].goes_to.push((file, offset));
+            offset += length(location);
         }
         Ok(())
     }
 }
 
 /// How long a piece is when it is opened.
-fn length(place: BlobPlace) -> u64 {
-    match place.uncompressed_length {
-        0 => u64::from(place.length).saturating_sub(crate::format::crypto::OVERHEAD as u64),
+fn length(location: BlobLocation) -> u64 {
+    match location.uncompressed_length {
+        0 => u64::from(location.length).saturating_sub(crate::format::crypto::OVERHEAD as u64),
         length => u64::from(length),
     }
 }

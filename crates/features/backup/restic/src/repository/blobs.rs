@@ -6,7 +6,7 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 
 use super::Repository;
-use super::index::{BlobPlace, Index};
+use super::index::{BlobLocation, Index};
 use super::pack::BlobKind;
 use crate::error::Result;
 use crate::format::id::Id;
@@ -41,11 +41,11 @@ impl<'a> BlobReader<'a> {
             self.repository
                 .damaged(&id.to_string(), "it is in no index")
         };
-        let place = self.index.find(BlobKind::Tree, id).ok_or_else(missing)?;
-        let pack = self.pack(place.pack)?;
-        let (start, length) = (place.offset as usize, place.length as usize);
-        let sealed = pack.get(start..start + length).unwrap_or_default();
-        let content = self.open(id, place, sealed)?;
+        let location = self.index.find(BlobKind::Tree, id).ok_or_else(missing)?;
+        let pack = self.pack(location.pack)?;
+        let (start, length) = (location.offset as usize, location.length as usize);
+        let encrypted = pack.get(start..start + length).unwrap_or_default();
+        let content = self.open(id, location, encrypted)?;
         let tree = serde_json::from_slice(&content);
         tree.map_err(|error| self.repository.damaged(&id.to_string(), &error.to_string()))
     }
@@ -69,18 +69,18 @@ impl<'a> BlobReader<'a> {
     }
 
     /// What was sealed, checked against its name.
-    pub(crate) fn open(&self, id: Id, place: BlobPlace, sealed: &[u8]) -> Result<Vec<u8>> {
+    pub(crate) fn open(&self, id: Id, location: BlobLocation, encrypted: &[u8]) -> Result<Vec<u8>> {
         let damaged = |why: &str| {
-            let name = FileKind::Pack.path(&self.index.pack(place.pack));
+            let name = FileKind::Pack.path(&self.index.pack(location.pack));
             self.repository.damaged(&name, why)
         };
         let mut content = self
             .repository
             .key()
-            .open(sealed)
+            .decrypt(encrypted)
             .map_err(|_| damaged("a piece was changed"))?;
-        if place.uncompressed_length > 0 {
-            let length = (place.uncompressed_length as usize).min(MAX_BLOB);
+        if location.uncompressed_length > 0 {
+            let length = (location.uncompressed_length as usize).min(MAX_BLOB);
             content = zstd::decompress(&content, length).map_err(|why| damaged(&why))?;
         }
         match Id::of(&content) == id {

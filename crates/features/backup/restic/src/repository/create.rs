@@ -12,9 +12,9 @@ use skep_backoff::Backoff;
 
 use super::{Config, failure, key_file};
 use crate::chunker::Polynomial;
-use crate::destination::Place;
+use crate::destination::Destination;
 use crate::error::{BackupError, Result};
-use crate::format::crypto::{SealKey, random};
+use crate::format::crypto::{CryptoKey, random};
 use crate::format::id::Id;
 use crate::store::{FileKind, Store};
 
@@ -25,14 +25,14 @@ const MAX_RETRY: Duration = Duration::from_secs(2);
 
 pub(super) struct Creation<'a> {
     pub store: &'a dyn Store,
-    pub place: &'a Place,
+    pub destination: &'a Destination,
 }
 
 impl Creation<'_> {
     /// Returns when `config` exists, with the repository's id if this call tried to write it.
     pub(super) fn run(&self, password: &str, timeout: Duration) -> Result<Option<Id>> {
-        let key = SealKey::random();
-        let key_file = key_file::seal(&key, password);
+        let key = CryptoKey::random();
+        let key_file = key_file::encrypt(&key, password);
         let key_name = Id::of(&key_file).to_string();
         let start = Instant::now();
         // Its delays are random, so candidates that collided do not collide again.
@@ -44,13 +44,15 @@ impl Creation<'_> {
                 return Ok(None);
             }
             if has_data {
-                return Err(BackupError::ConfigLost(self.place.to_string()));
+                return Err(BackupError::ConfigLost(self.destination.to_string()));
             }
             if self.list(FileKind::Key)?.is_empty() && self.is_elected(&key_name, &key_file)? {
                 return self.write_config(&key, &key_name).map(Some);
             }
             if start.elapsed() >= timeout {
-                return Err(BackupError::CreationUnfinished(self.place.to_string()));
+                return Err(BackupError::CreationUnfinished(
+                    self.destination.to_string(),
+                ));
             }
             std::thread::sleep(backoff.next_delay());
         }
@@ -70,18 +72,18 @@ impl Creation<'_> {
         has_won.and(withdrawn).map(|()| false)
     }
 
-    fn write_config(&self, key: &SealKey, key_name: &str) -> Result<Id> {
+    fn write_config(&self, key: &CryptoKey, key_name: &str) -> Result<Id> {
         let config = Config {
             version: 2,
             id: Id::from_bytes(random()),
             chunker_polynomial: format!("{:x}", Polynomial::random().0),
         };
-        let sealed = key.seal(&serde_json::to_vec(&config).unwrap_or_default());
+        let encrypted = key.encrypt(&serde_json::to_vec(&config).unwrap_or_default());
         // The conditional write also guards against programs that take no part in the election. Stores that lack it
         // fail in too many ways to tell them apart.
-        if self.store.create_config(&sealed).is_err()
+        if self.store.create_config(&encrypted).is_err()
             && !self.has_config()?
-            && let Err(source) = self.store.write(FileKind::Config, "", &sealed)
+            && let Err(source) = self.store.write(FileKind::Config, "", &encrypted)
             && !self.has_config()?
         {
             // The key would block the next attempt.
@@ -102,7 +104,7 @@ impl Creation<'_> {
         match self.store.read(FileKind::Config, "", None) {
             Ok(_) => Ok(true),
             Err(error) if error.kind() == ErrorKind::NotFound => Ok(false),
-            Err(source) => Err(failure(self.place, "read", "config", source)),
+            Err(source) => Err(failure(self.destination, "read", "config", source)),
         }
     }
 
@@ -112,11 +114,12 @@ impl Creation<'_> {
 
     fn list(&self, kind: FileKind) -> Result<Vec<String>> {
         let files = self.store.list(kind);
-        let files = files.map_err(|source| failure(self.place, "list", kind.folder(), source))?;
+        let files =
+            files.map_err(|source| failure(self.destination, "list", kind.folder(), source))?;
         Ok(files.into_iter().map(|(name, _)| name).collect())
     }
 
     fn failed(&self, source: std::io::Error) -> BackupError {
-        failure(self.place, "make", "the first files", source)
+        failure(self.destination, "make", "the first files", source)
     }
 }

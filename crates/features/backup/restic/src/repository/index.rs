@@ -25,7 +25,7 @@ pub(crate) struct IndexedPack {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct BlobPlace {
+pub(crate) struct BlobLocation {
     /// A number for [`Index::pack`].
     pub pack: u32,
     pub offset: u32,
@@ -37,7 +37,7 @@ pub(crate) struct BlobPlace {
 #[derive(Debug, Default)]
 pub(crate) struct Index {
     packs: Vec<Id>,
-    blobs: HashMap<(BlobKind, Id), BlobPlace>,
+    blobs: HashMap<(BlobKind, Id), BlobLocation>,
 }
 
 /// The packs that the store has, with their sizes. An index may name others: packs get lost, or are pruned while a
@@ -85,13 +85,13 @@ impl Index {
         let number = u32::try_from(self.packs.len()).unwrap_or(u32::MAX);
         self.packs.push(pack.id);
         for entry in &pack.blobs {
-            let place = BlobPlace {
+            let location = BlobLocation {
                 pack: number,
                 offset: entry.offset,
                 length: entry.length,
                 uncompressed_length: entry.uncompressed_length,
             };
-            self.blobs.insert((entry.kind, entry.id), place);
+            self.blobs.insert((entry.kind, entry.id), location);
         }
     }
 
@@ -99,7 +99,7 @@ impl Index {
         self.blobs.contains_key(&(kind, id))
     }
 
-    pub(crate) fn find(&self, kind: BlobKind, id: Id) -> Option<BlobPlace> {
+    pub(crate) fn find(&self, kind: BlobKind, id: Id) -> Option<BlobLocation> {
         self.blobs.get(&(kind, id)).copied()
     }
 

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::format::base64_bytes;
-use crate::format::crypto::{SealKey, random};
+use crate::format::crypto::{CryptoKey, random};
 use crate::format::moment::Moment;
 
 /// 32 MB and a tenth of a second for each password that somebody tries.
@@ -29,7 +29,7 @@ struct KeyFile {
     data: Vec<u8>,
 }
 
-fn key_of(password: &str, file: &KeyFile) -> Option<SealKey> {
+fn key_of(password: &str, file: &KeyFile) -> Option<CryptoKey> {
     let memory = u64::from(file.cost) * u64::from(file.r) * 128;
     if file.kdf != "scrypt" || !file.cost.is_power_of_two() || memory > MAX_MEMORY || file.p > 16 {
         return None;
@@ -38,10 +38,10 @@ fn key_of(password: &str, file: &KeyFile) -> Option<SealKey> {
     let params = scrypt::Params::new(log, file.r, file.p).ok()?;
     let mut bytes = [0; 64];
     scrypt::scrypt(password.as_bytes(), &file.salt, &params, &mut bytes).ok()?;
-    Some(SealKey::of(&bytes))
+    Some(CryptoKey::of(&bytes))
 }
 
-pub(super) fn seal(key: &SealKey, password: &str) -> Vec<u8> {
+pub(super) fn encrypt(key: &CryptoKey, password: &str) -> Vec<u8> {
     let mut file = KeyFile {
         created: Moment::now(),
         username: "root".to_owned(),
@@ -55,14 +55,14 @@ pub(super) fn seal(key: &SealKey, password: &str) -> Vec<u8> {
     };
     let text = serde_json::to_vec(key).unwrap_or_default();
     if let Some(by_password) = key_of(password, &file) {
-        file.data = by_password.seal(&text);
+        file.data = by_password.encrypt(&text);
     }
     serde_json::to_vec(&file).unwrap_or_default()
 }
 
 /// The key, if the file is one and this is its password.
-pub(super) fn open(file: &[u8], password: &str) -> Option<SealKey> {
+pub(super) fn decrypt(file: &[u8], password: &str) -> Option<CryptoKey> {
     let file: KeyFile = serde_json::from_slice(file).ok()?;
-    let text = key_of(password, &file)?.open(&file.data).ok()?;
+    let text = key_of(password, &file)?.decrypt(&file.data).ok()?;
     serde_json::from_slice(&text).ok()
 }

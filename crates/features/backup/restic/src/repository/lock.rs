@@ -21,7 +21,7 @@ use crate::progress::Progress;
 use crate::store::FileKind;
 
 /// How often a lock says that it is still held.
-const REFRESH: Duration = Duration::from_secs(5 * 60);
+const REFRESH_INTERVAL: Duration = Duration::from_secs(5 * 60);
 /// A lock that said nothing for so long is left over.
 const STALE_SECONDS: i64 = 30 * 60;
 /// The holder gives up a lock that was not renewed for so long: before others take it for stale, with a margin for clocks.
@@ -29,9 +29,9 @@ const EXPIRY_SECONDS: i64 = 22 * 60;
 /// How long the one who has a repository alone is waited for.
 const WAIT_TIMEOUT: Duration = Duration::from_secs(10 * 60);
 /// A place for backups tells nobody when a file goes.
-const RETRY: Duration = Duration::from_secs(2);
+const RETRY_DELAY: Duration = Duration::from_secs(2);
 /// How long two that come at one moment may not see each other.
-const PAUSE: Duration = Duration::from_millis(200);
+const SETTLE_DELAY: Duration = Duration::from_millis(200);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum LockKind {
@@ -112,7 +112,7 @@ impl Held {
 
     fn lose(&self) -> BackupError {
         self.renewed.store(0, Ordering::Relaxed);
-        BackupError::LockLost(self.repository.place().to_string())
+        BackupError::LockLost(self.repository.destination().to_string())
     }
 
     /// Replaces the lock file. The old one must still exist after the new one is written: otherwise somebody may have
@@ -148,7 +148,7 @@ impl Lock {
                 None => {
                     let file = LockFile::own(kind);
                     let name = repository.write_json(FileKind::Lock, &file)?.to_string();
-                    std::thread::sleep(PAUSE);
+                    std::thread::sleep(SETTLE_DELAY);
                     match others(repository, kind, &name) {
                         Ok(None) => break (name, file.time),
                         seen => {
@@ -163,13 +163,13 @@ impl Lock {
             };
             if kind == LockKind::Alone || start.elapsed() > WAIT_TIMEOUT {
                 return Err(BackupError::Locked {
-                    place: repository.place().to_string(),
+                    destination: repository.destination().to_string(),
                     by: refused,
                 });
             }
             *progress.blocked_by.lock() = Some(refused);
             progress.check()?;
-            std::thread::sleep(RETRY);
+            std::thread::sleep(RETRY_DELAY);
         };
         let (end, ended) = channel();
         let held = Arc::new(Held {
@@ -180,7 +180,7 @@ impl Lock {
         });
         let shared = held.clone();
         let keep = move || {
-            while ended.recv_timeout(REFRESH) == Err(RecvTimeoutError::Timeout) {
+            while ended.recv_timeout(REFRESH_INTERVAL) == Err(RecvTimeoutError::Timeout) {
                 // It is tried again until the lock expires, which fails the holder's next check.
                 let _ = shared.renew();
             }
@@ -257,14 +257,18 @@ fn others(repository: &Repository, kind: LockKind, own: &str) -> Result<Option<S
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::destination::{Credentials, Place};
+    use crate::destination::{Credentials, Destination};
 
     #[test]
     fn a_lock_that_has_expired_or_is_gone_is_not_renewed() {
         let dir = tempfile::tempdir().unwrap();
-        let place = Place::parse(&dir.path().display().to_string()).unwrap();
+        let destination = Destination::parse(&dir.path().display().to_string()).unwrap();
         let credentials = Credentials::of([("RESTIC_PASSWORD".to_owned(), "secret".to_owned())]);
-        let repository = Arc::new(Repository::open_or_create(&place, &credentials).unwrap().0);
+        let repository = Arc::new(
+            Repository::open_or_create(&destination, &credentials)
+                .unwrap()
+                .0,
+        );
         let files = || repository.list(FileKind::Lock).unwrap();
         let is_lost = |result| matches!(result, Err(BackupError::LockLost(_)));
 

@@ -27,9 +27,9 @@ use serde::{Deserialize, Serialize};
 
 use self::create::{CREATE_TIMEOUT, Creation};
 use crate::chunker::Polynomial;
-use crate::destination::{Credentials, Place};
+use crate::destination::{Credentials, Destination};
 use crate::error::{BackupError, Result};
-use crate::format::crypto::SealKey;
+use crate::format::crypto::CryptoKey;
 use crate::format::id::Id;
 use crate::format::zstd;
 use crate::store::{self, FileKind, Store};
@@ -38,10 +38,10 @@ pub(crate) use blobs::BlobReader;
 pub use history::Replicas;
 pub(crate) use history::{History, Origin};
 pub(crate) use index::{
-    BlobPlace, Index, IndexFile, IndexedPack, StoredPacks, files as index_files,
+    BlobLocation, Index, IndexFile, IndexedPack, StoredPacks, files as index_files,
 };
 pub(crate) use lock::{Lock, LockKind};
-pub(crate) use pack::{BlobKind, OpenPack, PackEntry, SealedBlob};
+pub(crate) use pack::{BlobKind, EncryptedBlob, OpenPack, PackEntry};
 pub use snapshot::{Choice, Snapshot, Summary};
 
 /// Before compressed JSON comes this byte.
@@ -51,8 +51,8 @@ const MAX_JSON: usize = 512 << 20;
 
 pub(crate) struct Repository {
     store: Box<dyn Store>,
-    place: Place,
-    key: SealKey,
+    destination: Destination,
+    key: CryptoKey,
     config: Config,
 }
 
@@ -67,7 +67,7 @@ struct Config {
 impl std::fmt::Debug for Repository {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Repository")
-            .field("place", &self.place)
+            .field("destination", &self.destination)
             .finish_non_exhaustive()
     }
 }
@@ -75,62 +75,69 @@ impl std::fmt::Debug for Repository {
 impl Repository {
     /// # Errors
     /// There is none, the password is wrong, or the place cannot be read.
-    pub(crate) fn open(place: &Place, credentials: &Credentials) -> Result<Self> {
-        let store = store::open(place, credentials)?;
-        Self::open_in(store, place, credentials.password()?)
+    pub(crate) fn open(destination: &Destination, credentials: &Credentials) -> Result<Self> {
+        let store = store::open(destination, credentials)?;
+        Self::open_in(store, destination, credentials.password()?)
     }
 
     /// Opens a repository, or makes one where there is none.
-    pub(crate) fn open_or_create(place: &Place, credentials: &Credentials) -> Result<(Self, bool)> {
+    pub(crate) fn open_or_create(
+        destination: &Destination,
+        credentials: &Credentials,
+    ) -> Result<(Self, bool)> {
         let password = credentials.password()?;
-        let store = store::open(place, credentials)?;
-        match Self::open_in(store, place, password) {
+        let store = store::open(destination, credentials)?;
+        match Self::open_in(store, destination, password) {
             Err(BackupError::NoRepository(_)) => {}
             opened => return opened.map(|repository| (repository, false)),
         }
-        Self::create_in(store::open(place, credentials)?, place, password)
+        Self::create_in(
+            store::open(destination, credentials)?,
+            destination,
+            password,
+        )
     }
 
     /// Also tells whether this call created it, and not somebody else at the same time.
     pub(crate) fn create_in(
         store: Box<dyn Store>,
-        place: &Place,
+        destination: &Destination,
         password: &str,
     ) -> Result<(Self, bool)> {
         let creation = Creation {
             store: &*store,
-            place,
+            destination,
         };
         let created = creation.run(password, CREATE_TIMEOUT)?;
-        let opened = Self::open_in(store, place, password)?;
+        let opened = Self::open_in(store, destination, password)?;
         let is_own = created == Some(opened.id());
         Ok((opened, is_own))
     }
 
-    fn open_in(store: Box<dyn Store>, place: &Place, password: &str) -> Result<Self> {
-        let sealed = match store.read(FileKind::Config, "", None) {
+    fn open_in(store: Box<dyn Store>, destination: &Destination, password: &str) -> Result<Self> {
+        let encrypted = match store.read(FileKind::Config, "", None) {
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => {
-                return Err(BackupError::NoRepository(place.to_string()));
+                return Err(BackupError::NoRepository(destination.to_string()));
             }
-            read => read.map_err(|source| failure(place, "read", "config", source))?,
+            read => read.map_err(|source| failure(destination, "read", "config", source))?,
         };
         let damaged = |why: String| BackupError::Damaged {
             name: "config".to_owned(),
-            place: place.to_string(),
+            destination: destination.to_string(),
             why,
         };
         let keys = store.list(FileKind::Key);
-        for (name, _) in keys.map_err(|source| failure(place, "list", "keys", source))? {
+        for (name, _) in keys.map_err(|source| failure(destination, "list", "keys", source))? {
             let file = match store.read(FileKind::Key, &name, None) {
                 // Withdrawn by a host that lost the race to create the repository.
                 Err(error) if error.kind() == std::io::ErrorKind::NotFound => continue,
-                file => file.map_err(|source| failure(place, "read", "a key", source))?,
+                file => file.map_err(|source| failure(destination, "read", "a key", source))?,
             };
             // A key of another password, or of one who lost the race to make the repository.
-            let Some(key) = key_file::open(&file, password) else {
+            let Some(key) = key_file::decrypt(&file, password) else {
                 continue;
             };
-            let Ok(text) = key.open(&sealed) else {
+            let Ok(text) = key.decrypt(&encrypted) else {
                 continue;
             };
             let config: Config =
@@ -140,12 +147,12 @@ impl Repository {
             }
             return Ok(Self {
                 store,
-                place: place.clone(),
+                destination: destination.clone(),
                 key,
                 config,
             });
         }
-        Err(BackupError::WrongPassword(place.to_string()))
+        Err(BackupError::WrongPassword(destination.to_string()))
     }
 
     /// Tells a repository from others that were in the same place.
@@ -158,7 +165,7 @@ impl Repository {
         found.ok_or_else(|| self.damaged("config", "it says not how files are cut"))
     }
 
-    pub(crate) fn key(&self) -> &SealKey {
+    pub(crate) fn key(&self) -> &CryptoKey {
         &self.key
     }
 
@@ -169,7 +176,7 @@ impl Repository {
 
     pub(crate) fn list(&self, kind: FileKind) -> Result<Vec<(String, u64)>> {
         let listed = self.store.list(kind);
-        listed.map_err(|source| failure(&self.place, "list", kind.folder(), source))
+        listed.map_err(|source| failure(&self.destination, "list", kind.folder(), source))
     }
 
     pub(crate) fn read(
@@ -179,34 +186,37 @@ impl Repository {
         part: Option<Range<u64>>,
     ) -> Result<Vec<u8>> {
         let read = self.store.read(kind, name, part);
-        read.map_err(|source| failure(&self.place, "read", &kind.path(name), source))
+        read.map_err(|source| failure(&self.destination, "read", &kind.path(name), source))
     }
 
     pub(crate) fn write(&self, kind: FileKind, content: &[u8]) -> Result<Id> {
         let id = Id::of(content);
         let name = id.to_string();
         let written = self.store.write(kind, &name, content);
-        written.map_err(|source| failure(&self.place, "write", &kind.path(&name), source))?;
+        written.map_err(|source| failure(&self.destination, "write", &kind.path(&name), source))?;
         Ok(id)
     }
 
     /// Removes a file, if it is there.
     pub(crate) fn remove(&self, kind: FileKind, name: &str) -> Result<()> {
         match self.store.remove(kind, name) {
-            Err(source) if source.kind() != std::io::ErrorKind::NotFound => {
-                Err(failure(&self.place, "remove", &kind.path(name), source))
-            }
+            Err(source) if source.kind() != std::io::ErrorKind::NotFound => Err(failure(
+                &self.destination,
+                "remove",
+                &kind.path(name),
+                source,
+            )),
             _ => Ok(()),
         }
     }
 
     /// Reads JSON that is sealed.
     pub(crate) fn read_json<T: DeserializeOwned>(&self, kind: FileKind, name: &str) -> Result<T> {
-        let sealed = self.read(kind, name, None)?;
+        let encrypted = self.read(kind, name, None)?;
         let damaged = |why: &dyn ToString| self.damaged(&kind.path(name), &why.to_string());
         let mut text = self
             .key
-            .open(&sealed)
+            .decrypt(&encrypted)
             .map_err(|_| damaged(&"it was changed"))?;
         if text.first() == Some(&COMPRESSED) {
             text = zstd::decompress(&text[1..], MAX_JSON).map_err(|why| damaged(&why))?;
@@ -219,13 +229,13 @@ impl Repository {
         if let Some(compressed) = self.compress(&text) {
             text = [&[COMPRESSED], compressed.as_slice()].concat();
         }
-        self.write(kind, &self.key.seal(&text))
+        self.write(kind, &self.key.encrypt(&text))
     }
 
     pub(crate) fn damaged(&self, name: &str, why: &str) -> BackupError {
         BackupError::Damaged {
             name: name.to_owned(),
-            place: self.place.to_string(),
+            destination: self.destination.to_string(),
             why: why.to_owned(),
         }
     }
@@ -233,20 +243,25 @@ impl Repository {
     pub(crate) fn not_listed(&self, kind: FileKind, name: &str) -> BackupError {
         BackupError::NotListed {
             name: kind.path(name),
-            place: self.place.to_string(),
+            destination: self.destination.to_string(),
         }
     }
 
-    pub(crate) fn place(&self) -> &Place {
-        &self.place
+    pub(crate) fn destination(&self) -> &Destination {
+        &self.destination
     }
 }
 
-fn failure(place: &Place, action: &'static str, name: &str, source: std::io::Error) -> BackupError {
+fn failure(
+    destination: &Destination,
+    action: &'static str,
+    name: &str,
+    source: std::io::Error,
+) -> BackupError {
     BackupError::Store {
         action,
         name: name.to_owned(),
-        place: place.to_string(),
+        destination: destination.to_string(),
         source,
     }
 }

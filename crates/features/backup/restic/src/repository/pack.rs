@@ -7,7 +7,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::Repository;
-use crate::format::crypto::SealKey;
+use crate::format::crypto::CryptoKey;
 use crate::format::id::Id;
 
 /// A pack of so many bytes takes no more pieces.
@@ -49,14 +49,14 @@ pub(crate) struct OpenPack {
 
 /// A piece that is ready for a pack.
 #[derive(Debug)]
-pub(crate) struct SealedBlob {
+pub(crate) struct EncryptedBlob {
     pub id: Id,
     pub kind: BlobKind,
-    pub sealed: Vec<u8>,
+    pub encrypted: Vec<u8>,
     pub uncompressed_length: u32,
 }
 
-impl SealedBlob {
+impl EncryptedBlob {
     pub(crate) fn new(repository: &Repository, kind: BlobKind, id: Id, content: &[u8]) -> Self {
         let compressed = repository.compress(content);
         // Pieces of files are 8 MB at most, and folders far below 4 GB.
@@ -64,9 +64,9 @@ impl SealedBlob {
         Self {
             id,
             kind,
-            sealed: repository
+            encrypted: repository
                 .key()
-                .seal(compressed.as_deref().unwrap_or(content)),
+                .encrypt(compressed.as_deref().unwrap_or(content)),
             uncompressed_length: if compressed.is_some() { length } else { 0 },
         }
     }
@@ -74,21 +74,21 @@ impl SealedBlob {
 
 impl OpenPack {
     /// Adds a piece, and tells whether the pack is full.
-    pub(crate) fn push(&mut self, blob: &SealedBlob) -> bool {
+    pub(crate) fn push(&mut self, blob: &EncryptedBlob) -> bool {
         let position = |length: usize| u32::try_from(length).unwrap_or(u32::MAX);
         self.entries.push(PackEntry {
             id: blob.id,
             kind: blob.kind,
             offset: position(self.content.len()),
-            length: position(blob.sealed.len()),
+            length: position(blob.encrypted.len()),
             uncompressed_length: blob.uncompressed_length,
         });
-        self.content.extend_from_slice(&blob.sealed);
+        self.content.extend_from_slice(&blob.encrypted);
         self.content.len() >= FULL
     }
 
     /// Appends the list of pieces.
-    pub(crate) fn finish(mut self, key: &SealKey) -> (Vec<u8>, Vec<PackEntry>) {
+    pub(crate) fn finish(mut self, key: &CryptoKey) -> (Vec<u8>, Vec<PackEntry>) {
         let mut list = Vec::with_capacity(self.entries.len() * 41);
         for entry in &self.entries {
             let is_compressed = entry.uncompressed_length > 0;
@@ -104,7 +104,7 @@ impl OpenPack {
             list.extend_from_slice(entry.id.bytes());
         }
         let start = self.content.len();
-        key.seal_into(&list, &mut self.content);
+        key.encrypt_into(&list, &mut self.content);
         let length = u32::try_from(self.content.len() - start).unwrap_or(u32::MAX);
         self.content.extend_from_slice(&length.to_le_bytes());
         (self.content, self.entries)

@@ -62,16 +62,16 @@ impl Store for Overtaken {
 /// The backup that was there first, and what a reader finds who is overtaken.
 fn read_overtaken(is_stuck: bool) -> (Id, Result<Vec<Snapshot>>) {
     let dir = tempfile::tempdir().unwrap();
-    let place = Place::parse(&dir.path().display().to_string()).unwrap();
+    let destination = Destination::parse(&dir.path().display().to_string()).unwrap();
     let credentials = Credentials::of([("RESTIC_PASSWORD".to_owned(), "secret".to_owned())]);
-    let (other, _) = Repository::open_or_create(&place, &credentials).unwrap();
+    let (other, _) = Repository::open_or_create(&destination, &credentials).unwrap();
     let old = add_snapshot(&other);
     let store = Overtaken {
         other,
         first_list: OnceLock::new(),
         is_stuck,
     };
-    let repository = Repository::open_in(Box::new(store), &place, "secret").unwrap();
+    let repository = Repository::open_in(Box::new(store), &destination, "secret").unwrap();
     (old, Snapshot::all(&repository))
 }
 
@@ -93,13 +93,13 @@ fn a_backup_that_stays_listed_and_cannot_be_read_is_an_error() {
 #[test]
 fn no_repository_is_created_beside_a_key_without_a_config() {
     let dir = tempfile::tempdir().unwrap();
-    let place = Place::parse(&dir.path().display().to_string()).unwrap();
-    let store = store::open(&place, &Credentials::default()).unwrap();
+    let destination = Destination::parse(&dir.path().display().to_string()).unwrap();
+    let store = store::open(&destination, &Credentials::default()).unwrap();
     store.prepare().unwrap();
     store.write(FileKind::Key, "other", b"key").unwrap();
     let creation = Creation {
         store: &*store,
-        place: &place,
+        destination: &destination,
     };
     let created = creation.run("secret", std::time::Duration::ZERO);
     assert!(matches!(created, Err(BackupError::CreationUnfinished(_))));

@@ -7,7 +7,7 @@ mod sftp;
 use std::io;
 use std::ops::Range;
 
-use crate::destination::{Credentials, Place, PlaceKind};
+use crate::destination::{Credentials, Destination, DestinationKind};
 use crate::error::Result;
 
 /// What files of a repository are for.
@@ -69,15 +69,15 @@ pub(crate) trait Store: Send + Sync + std::fmt::Debug {
 }
 
 /// Connects to a place.
-pub(crate) fn open(place: &Place, credentials: &Credentials) -> Result<Box<dyn Store>> {
-    match &place.kind {
-        PlaceKind::Folder(path) => Ok(Box::new(folder::Folder::new(path))),
-        PlaceKind::S3(bucket) => Ok(Box::new(s3::S3::open(
-            &place.to_string(),
+pub(crate) fn open(destination: &Destination, credentials: &Credentials) -> Result<Box<dyn Store>> {
+    match &destination.kind {
+        DestinationKind::Folder(path) => Ok(Box::new(folder::Folder::new(path))),
+        DestinationKind::S3(bucket) => Ok(Box::new(s3::S3::open(
+            &destination.to_string(),
             bucket,
             credentials,
         )?)),
-        PlaceKind::Sftp(folder) => Ok(Box::new(sftp::Sftp::new(folder))),
+        DestinationKind::Sftp(folder) => Ok(Box::new(sftp::Sftp::new(folder))),
     }
 }
 

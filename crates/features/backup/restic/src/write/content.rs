@@ -95,14 +95,14 @@ impl Window {
         let meta = file.metadata()?;
         let is_sparse = std::os::unix::fs::MetadataExt::blocks(&meta) * 512 < meta.len();
         let mut hole = 0..0;
-        let mut pieces = Vec::new();
+        let mut blobs = Vec::new();
         loop {
             if is_sparse && self.offset >= hole.end {
                 hole = next_hole(file, self.offset, meta.len())?;
             }
             let length = if hole.start <= self.offset && self.offset + MIN as u64 <= hole.end {
                 // Zeros are cut as early as can be.
-                pieces.push(packer.add(BlobKind::Data, zeros())?);
+                blobs.push(packer.add(BlobKind::Data, zeros())?);
                 MIN
             } else {
                 self.fill(file, meta.len())?;
@@ -111,13 +111,13 @@ impl Window {
                     break;
                 }
                 let length = chunker.cut(content).unwrap_or(content.len());
-                pieces.push(packer.add(BlobKind::Data, &content[..length])?);
+                blobs.push(packer.add(BlobKind::Data, &content[..length])?);
                 length
             };
             self.skip(length);
             progress(length as u64)?;
         }
-        Ok((pieces, self.offset))
+        Ok((blobs, self.offset))
     }
 }
 

@@ -189,12 +189,12 @@ impl Storing<'_> {
         }
         let unchanged = job.before.as_ref().filter(|it| node.is_unchanged_since(it));
         let known = unchanged.and_then(|before| before.content.clone());
-        let is_stored = |pieces: &Vec<Id>| {
-            let mut pieces = pieces.iter();
-            pieces.all(|id| self.index.contains(BlobKind::Data, *id))
+        let is_stored = |blobs: &Vec<Id>| {
+            let mut blobs = blobs.iter();
+            blobs.all(|id| self.index.contains(BlobKind::Data, *id))
         };
-        if let Some(pieces) = known.filter(is_stored) {
-            node.content = Some(pieces);
+        if let Some(blobs) = known.filter(is_stored) {
+            node.content = Some(blobs);
             self.progress.add(1, node.size);
             return Ok(Some(node));
         }
@@ -203,10 +203,10 @@ impl Storing<'_> {
             self.progress.check()
         };
         match window.store(&file, &self.chunker, self.packer, &count) {
-            Ok((pieces, length)) => {
+            Ok((blobs, length)) => {
                 self.progress.add(1, 0);
                 // It may have grown meanwhile.
-                (node.content, node.size) = (Some(pieces), length);
+                (node.content, node.size) = (Some(blobs), length);
                 Ok(Some(node))
             }
             Err(ContentError::File(error)) => unread(error),

@@ -9,13 +9,13 @@ use parking_lot::Mutex;
 use crate::error::Result;
 use crate::format::id::Id;
 use crate::repository::{
-    BlobKind, Index, IndexFile, IndexedPack, Lock, OpenPack, PackEntry, Repository, SealedBlob,
+    BlobKind, EncryptedBlob, Index, IndexFile, IndexedPack, Lock, OpenPack, PackEntry, Repository,
 };
 use crate::store::FileKind;
 
 /// After as many pieces or so much time, an index is written: a backup that goes on after a crash needs not send again
 /// what is in one.
-const INDEX_PIECES: usize = 40_000;
+const MAX_INDEX_BLOBS: usize = 40_000;
 const INDEX_INTERVAL: Duration = Duration::from_secs(60);
 
 #[derive(Debug)]
@@ -36,7 +36,7 @@ pub(crate) struct Packer<'a> {
 #[derive(Debug)]
 struct Sent {
     packs: Vec<IndexedPack>,
-    pieces: usize,
+    blobs: usize,
     since: Instant,
 }
 
@@ -44,7 +44,7 @@ impl Sent {
     fn new() -> Self {
         Self {
             packs: Vec::new(),
-            pieces: 0,
+            blobs: 0,
             since: Instant::now(),
         }
     }
@@ -70,7 +70,7 @@ impl<'a> Packer<'a> {
         if self.index.contains(kind, id) || !self.new.lock().insert((kind, id)) {
             return Ok(id);
         }
-        let blob = SealedBlob::new(self.repository, kind, id, content);
+        let blob = EncryptedBlob::new(self.repository, kind, id, content);
         self.added
             .fetch_add(content.len() as u64, Ordering::Relaxed);
         self.push(&blob)?;
@@ -78,9 +78,9 @@ impl<'a> Packer<'a> {
     }
 
     /// Stores what is sealed already.
-    pub(crate) fn push(&self, blob: &SealedBlob) -> Result<()> {
-        let sealed = blob.sealed.len() as u64;
-        self.added_packed.fetch_add(sealed, Ordering::Relaxed);
+    pub(crate) fn push(&self, blob: &EncryptedBlob) -> Result<()> {
+        let encrypted = blob.encrypted.len() as u64;
+        self.added_packed.fetch_add(encrypted, Ordering::Relaxed);
         let full = {
             let mut open = self.open[blob.kind as usize].lock();
             match open.push(blob) {
@@ -105,9 +105,9 @@ impl<'a> Packer<'a> {
     fn note(&self, id: Id, blobs: Vec<PackEntry>) -> Result<()> {
         let due = {
             let mut sent = self.sent.lock();
-            sent.pieces += blobs.len();
+            sent.blobs += blobs.len();
             sent.packs.push(IndexedPack { id, blobs });
-            if sent.pieces < INDEX_PIECES && sent.since.elapsed() < INDEX_INTERVAL {
+            if sent.blobs < MAX_INDEX_BLOBS && sent.since.elapsed() < INDEX_INTERVAL {
                 return Ok(());
             }
             std::mem::replace(&mut *sent, Sent::new())

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use skep_manager::support::labels_of_swarm;
 use skep_objects::skep_v1::FrontCertificate;
-use skep_routes::{Authority as Certifier, Wanted};
+use skep_routes::{Authority as Certifier, CertificateRequest};
 use skep_store::records::Record as _;
 use skep_store::{Event, Object, Store};
 use skep_supervisor::StatusHandle;
@@ -14,17 +14,17 @@ use tokio_util::sync::CancellationToken;
 
 use crate::attempts::Attempt;
 use crate::budget::{Permit, Refusal};
-use crate::ca::Authority;
-use crate::routing::Names;
+use crate::ca::CaConfig;
+use crate::routing::RouteState;
 use crate::server::FrontStates;
 use crate::stored::StoredCertificate;
 use crate::unreadable::Unreadable;
 use crate::{acme, attempts, closed_ports, routing, stored, wanted};
 
 /// Certificates are looked at this often at least: the clock may have been set.
-const LOOK: Duration = Duration::from_secs(60 * 60);
+const CHECK_INTERVAL: Duration = Duration::from_secs(60 * 60);
 /// After a write that the store has refused.
-const STORE_AGAIN: Duration = Duration::from_secs(5);
+const STORE_RETRY_DELAY: Duration = Duration::from_secs(5);
 
 /// Tells the front doors what to serve, and keeps a certificate for each name, until `stop` is cancelled.
 pub async fn run(
@@ -53,7 +53,7 @@ async fn certify(store: &Store, states: &FrontStates, status: &StatusHandle) {
         let asked = names.borrow_and_update().clone();
         let pause = match asked {
             Some(asked) => next(store, states, &asked).await,
-            None => LOOK,
+            None => CHECK_INTERVAL,
         };
         states.set_certificates(stored::all(&store.view()));
         status.succeeded();
@@ -100,15 +100,16 @@ fn concerns(event: &Event) -> bool {
 }
 
 /// Makes or orders the certificate that is due. Returns how long there is nothing to do.
-async fn next(store: &Store, states: &FrontStates, asked: &Names) -> Duration {
+async fn next(store: &Store, states: &FrontStates, asked: &RouteState) -> Duration {
     let now = || OffsetDateTime::now_utc().unix_timestamp();
     let view = store.view();
-    let authority = Authority::of(&view, &asked.account);
+    let ca = CaConfig::of(&view, &asked.account);
     let wanted = &asked.certificates;
     let unwanted = wanted::unwanted(&view, wanted, now());
-    let mut missing = wanted::missing(&view, wanted, authority.directory.is_some(), now());
-    let is_for =
-        |attempt: &Attempt, wanted: &Wanted| stored::is_same_set(&attempt.names, &wanted.names);
+    let mut missing = wanted::missing(&view, wanted, ca.directory.is_some(), now());
+    let is_for = |attempt: &Attempt, wanted: &CertificateRequest| {
+        stored::is_same_set(&attempt.names, &wanted.names)
+    };
     // A failure is over when another certificate has the names.
     let matters = |attempt: &Attempt| match attempt.cause.is_empty() {
         true => wanted.iter().any(|it| is_for(attempt, it)),
@@ -124,24 +125,25 @@ async fn next(store: &Store, states: &FrontStates, asked: &Names) -> Duration {
     let unreadable = Unreadable::of(&view);
     missing.retain(|it| unreadable.about(&it.names).is_none());
     let attempts = attempts::all(&view);
-    let before = |wanted: &Wanted| attempts.iter().find(|it| is_for(it, wanted));
-    let next_try = |wanted: &Wanted| before(wanted).map_or(0, |attempt| attempt.next_try);
+    let before = |wanted: &CertificateRequest| attempts.iter().find(|it| is_for(it, wanted));
+    let next_try =
+        |wanted: &CertificateRequest| before(wanted).map_or(0, |attempt| attempt.next_try);
     let due = missing.iter().copied().filter(|it| next_try(it) <= now());
     // Those that are made here do not wait for an authority.
     let Some(due) = due.max_by(|one, other| one.from.cmp(&other.from)) else {
         let next_tries = missing.iter().map(|it| next_try(it));
         let next = next_tries.chain(wanted::next_renewal(&view, now())).min();
         let pause = next.map_or(i64::MAX, |at| at - now());
-        return Duration::from_secs(u64::try_from(pause).unwrap_or(0) + 1).min(LOOK);
+        return Duration::from_secs(u64::try_from(pause).unwrap_or(0) + 1).min(CHECK_INTERVAL);
     };
-    let Some(attempt) = make(store, states, &authority, due, before(due)).await else {
+    let Some(attempt) = make(store, states, &ca, due, before(due)).await else {
         return Duration::ZERO;
     };
     match attempts::keep(store, &attempt).await {
         Ok(()) => Duration::ZERO,
         Err(error) => {
             tracing::warn!(error, "an order of a certificate is not written down");
-            STORE_AGAIN
+            STORE_RETRY_DELAY
         }
     }
 }
@@ -150,13 +152,13 @@ async fn next(store: &Store, states: &FrontStates, asked: &Names) -> Duration {
 async fn make(
     store: &Store,
     states: &FrontStates,
-    authority: &Authority,
-    wanted: &Wanted,
+    ca: &CaConfig,
+    wanted: &CertificateRequest,
     before: Option<&Attempt>,
 ) -> Option<Attempt> {
     let now = || OffsetDateTime::now_utc().unix_timestamp();
     let names = &wanted.names;
-    let directory = authority
+    let directory = ca
         .directory
         .as_ref()
         .filter(|_| wanted.from == Certifier::Usual);
@@ -165,7 +167,7 @@ async fn make(
         Some(directory) => match Permit::reserve(store, directory, names, now()).await {
             Ok(permit) => {
                 let failures = before.map_or(0, |attempt| attempt.failures);
-                acme::order(store, states, authority, names, failures, permit).await
+                acme::order(store, states, ca, names, failures, permit).await
             }
             Err(Refusal::Store(error)) => Err(error),
             Err(Refusal::Exhausted(until)) => {

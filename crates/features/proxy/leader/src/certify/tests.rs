@@ -11,7 +11,7 @@ use crate::budget;
 
 struct Leader {
     store: Store,
-    asked: Names,
+    asked: RouteState,
     connections: Arc<AtomicUsize>,
 }
 
@@ -36,12 +36,14 @@ fn issued(of: &str, days_left: i64) -> FrontCertificate {
 impl Leader {
     async fn wanting(sets: &[&str], from: &Certifier) -> Self {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let mut asked = Names::default();
+        let mut asked = RouteState::default();
         asked.account.server = Some(format!("http://{}/", listener.local_addr().unwrap()));
-        asked.certificates.extend(sets.iter().map(|set| Wanted {
-            names: names(set),
-            from: from.clone(),
-        }));
+        asked
+            .certificates
+            .extend(sets.iter().map(|set| CertificateRequest {
+                names: names(set),
+                from: from.clone(),
+            }));
         let connections = Arc::new(AtomicUsize::new(0));
         let counted = Arc::clone(&connections);
         tokio::spawn(async move {

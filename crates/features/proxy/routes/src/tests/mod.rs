@@ -4,20 +4,20 @@ use skep_proxy::table::{Middleware, Redirect, Rule, Target};
 
 use super::*;
 
-fn service(name: &str, labels: &[(&str, &str)]) -> Labelled {
+fn service(name: &str, labels: &[(&str, &str)]) -> ServiceInfo {
     let labels = labels
         .iter()
         .map(|(label, value)| ((*label).to_owned(), (*value).to_owned()));
-    Labelled {
+    ServiceInfo {
         id: format!("id-{name}"),
         name: name.to_owned(),
         labels: labels.collect(),
         exposed_port: Some(80),
-        ..Labelled::default()
+        ..ServiceInfo::default()
     }
 }
 
-fn sites(services: &[Labelled]) -> Sites {
+fn sites(services: &[ServiceInfo]) -> Routing {
     let settings = Settings {
         reads_traefik: true,
         reads_caddy: true,
@@ -31,7 +31,7 @@ fn sites(services: &[Labelled]) -> Sites {
 }
 
 /// Port, with TLS or without, middlewares and the backend's port of each route.
-fn routes(sites: &Sites) -> Vec<(u16, bool, usize, Option<Option<u16>>)> {
+fn routes(sites: &Routing) -> Vec<(u16, bool, usize, Option<Option<u16>>)> {
     let backend = |target: &Target| match target {
         Target::Service(name) => Some(sites.backends[name].port),
         Target::Disabled => None,
@@ -48,7 +48,7 @@ fn routes(sites: &Sites) -> Vec<(u16, bool, usize, Option<Option<u16>>)> {
     routes.collect()
 }
 
-fn problems(sites: &Sites) -> Vec<String> {
+fn problems(sites: &Routing) -> Vec<String> {
     let problems = sites.problems.iter();
     problems
         .map(|it| format!("{}: {}", it.label, it.text))
@@ -66,7 +66,7 @@ fn a_domain_is_served_over_https_and_http_redirects_to_it() {
         ]
     );
     assert_eq!(problems(&sites), [""; 0]);
-    let wanted = Wanted {
+    let wanted = CertificateRequest {
         names: vec!["shop.example.com".to_owned()],
         from: Authority::Usual,
     };

@@ -5,40 +5,40 @@ use super::*;
 const ENTRY_POINTS: &str = "--entrypoints.web.address=:80 --entrypoints.websecure.address=:443";
 const CLIENT_AUTH: &str = "{clientAuth: {clientAuthType: RequireAndVerifyClientCert}}";
 
-fn traefik(arguments: &str) -> Labelled {
+fn traefik(arguments: &str) -> ServiceInfo {
     let arguments = ENTRY_POINTS.split(' ').chain(arguments.split_whitespace());
-    Labelled {
+    ServiceInfo {
         image: "traefik:v3.7".to_owned(),
         arguments: arguments.map(str::to_owned).collect(),
         ..service("proxy", &[])
     }
 }
 
-fn with_file(mut traefik: Labelled, path: &str, text: &str) -> Labelled {
+fn with_file(mut traefik: ServiceInfo, path: &str, text: &str) -> ServiceInfo {
     traefik.files.insert(path.to_owned(), text.to_owned());
     traefik
 }
 
-fn with_mount(mut traefik: Labelled, path: &str) -> Labelled {
+fn with_mount(mut traefik: ServiceInfo, path: &str) -> ServiceInfo {
     traefik.mounts.insert(path.to_owned());
     traefik
 }
 
-fn with_dynamic(arguments: &str, text: &str) -> Labelled {
+fn with_dynamic(arguments: &str, text: &str) -> ServiceInfo {
     let traefik = traefik(&format!(
         "--providers.file.filename=/dynamic.yml {arguments}"
     ));
     with_file(traefik, "dynamic.yml", text)
 }
 
-fn app(labels: &[(&str, &str)]) -> Labelled {
+fn app(labels: &[(&str, &str)]) -> ServiceInfo {
     let rule = [("traefik.http.routers.a.rule", "Host(`a.example`)")];
     service("a", &[&rule, labels].concat())
 }
 
 /// `open` are the ports at which `app` is served; `reason` is part of its error, or empty if it has none.
 #[track_caller]
-fn check(proxies: &[Labelled], app: Labelled, open: &[u16], reason: &str) {
+fn check(proxies: &[ServiceInfo], app: ServiceInfo, open: &[u16], reason: &str) {
     let sites = sites(&[proxies, &[app]].concat());
     let routes = sites.table.routes.iter().map(|it| (it.port, &it.target));
     let streams = sites.table.streams.iter().map(|it| (it.port, &it.target));
@@ -117,7 +117,7 @@ fn an_unknown_setting_disables_what_it_covers_wherever_it_is_written() {
 
 #[test]
 fn a_configuration_that_cannot_be_read_disables_routes_of_all_label_syntaxes() {
-    let started_by = |command: &[&str]| Labelled {
+    let started_by = |command: &[&str]| ServiceInfo {
         arguments: command.iter().map(|it| (*it).to_owned()).collect(),
         ..traefik("")
     };
@@ -344,7 +344,7 @@ fn ordinary_settings_disable_nothing() {
     let tls =
         "tls: {certificates: [{certFile: a, keyFile: b}], options: {default: {sniStrict: true}}}";
     let proxy = with_file(proxy, "/etc/traefik/dynamic/tls.yml", tls);
-    let companion = Labelled {
+    let companion = ServiceInfo {
         image: "traefik-forward-auth:2".to_owned(),
         arguments: vec!["--whitelist=eve@example.com".to_owned()],
         ..service("auth", &[])

@@ -9,7 +9,7 @@ use super::constraints::Constraint;
 use super::restrictions::{Ports, Restrictions, Scope};
 use super::static_file::{dynamic_files, given, has_web_port, is_proxy};
 use super::{allow_list, boolean, list, rule};
-use crate::Labelled;
+use crate::ServiceInfo;
 use crate::builder::{Builder, EntryPoints, HTTP, HTTPS};
 
 const STACK: &str = "com.docker.stack.namespace";
@@ -36,7 +36,7 @@ pub(super) struct Arguments {
 }
 
 impl Arguments {
-    pub fn read(services: &[Labelled], builder: &mut Builder) -> Self {
+    pub fn read(services: &[ServiceInfo], builder: &mut Builder) -> Self {
         let names = services.iter().map(|it| (it.name.clone(), it.id.clone()));
         let mut arguments = Self {
             entry_points: EntryPoints::default(),
@@ -50,10 +50,10 @@ impl Arguments {
             trusted: BTreeMap::new(),
             proxied: Vec::new(),
         };
-        let proxies: Vec<&Labelled> = services.iter().filter(|it| is_proxy(it)).collect();
+        let proxies: Vec<&ServiceInfo> = services.iter().filter(|it| is_proxy(it)).collect();
         // A Traefik that publishes nothing is internal if another one has port 80 or 443.
         let has_outer = proxies.iter().any(|it| has_web_port(it));
-        let (inner, outer): (Vec<&Labelled>, Vec<&Labelled>) = proxies
+        let (inner, outer): (Vec<&ServiceInfo>, Vec<&ServiceInfo>) = proxies
             .into_iter()
             .partition(|it| has_outer && it.published.is_empty());
         for given in inner.into_iter().filter_map(|it| given(it).ok()) {
@@ -90,7 +90,7 @@ impl Arguments {
     /// Its dynamic configuration cannot be read.
     fn take(
         &mut self,
-        service: &Labelled,
+        service: &ServiceInfo,
         given: &BTreeMap<String, String>,
         ports: &Ports,
         builder: &mut Builder,
@@ -168,7 +168,7 @@ impl Arguments {
 
     fn entry_point(
         &mut self,
-        service: &Labelled,
+        service: &ServiceInfo,
         name: &str,
         key: &str,
         value: &str,
@@ -251,7 +251,7 @@ impl Arguments {
     }
 
     /// Looks a service up by name, first in the stack of `near`, then in the whole swarm.
-    pub fn service_named(&self, near: &Labelled, name: &str) -> Option<&str> {
+    pub fn service_named(&self, near: &ServiceInfo, name: &str) -> Option<&str> {
         let in_stack = near
             .labels
             .get(STACK)
@@ -264,7 +264,7 @@ impl Arguments {
 }
 
 /// The ports of the nodes at which a Traefik serves.
-fn ports(service: &Labelled) -> BTreeSet<u16> {
+fn ports(service: &ServiceInfo) -> BTreeSet<u16> {
     match service.published.is_empty() {
         true => BTreeSet::from([HTTP, HTTPS]),
         false => service.published.values().copied().collect(),
@@ -273,7 +273,7 @@ fn ports(service: &Labelled) -> BTreeSet<u16> {
 
 /// The published port of a port in Traefik's container, or 0. If no port is published, the user has removed them to
 /// free them for the proxy, or Traefik uses the host's network.
-fn outside(service: &Labelled, port: u16) -> u16 {
+fn outside(service: &ServiceInfo, port: u16) -> u16 {
     let published = service.published.get(&port).copied();
     let is_usual = service.published.is_empty() && [HTTP, HTTPS].contains(&port);
     published.unwrap_or(if is_usual { port } else { 0 })

@@ -22,7 +22,7 @@ mod version1;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::Labelled;
+use crate::ServiceInfo;
 use crate::builder::{Builder, hosts_in};
 use arguments::Arguments;
 use middlewares::Middlewares;
@@ -32,10 +32,10 @@ use tree::Tree;
 
 pub(crate) use rule::range;
 
-pub(crate) fn read(services: &[Labelled], files: &[String], builder: &mut Builder) {
+pub(crate) fn read(services: &[ServiceInfo], files: &[String], builder: &mut Builder) {
     let mut arguments = Arguments::read(services, builder);
     arguments.open_entries(builder);
-    let trees: Vec<(&Labelled, Tree)> = services
+    let trees: Vec<(&ServiceInfo, Tree)> = services
         .iter()
         .filter(|service| is_exposed(service, &arguments, builder))
         .map(|service| (service, Tree::new(&service.labels)))
@@ -136,7 +136,7 @@ fn below<'a>(label: &'a str, start: &str) -> Option<&'a str> {
 }
 
 /// A service without a router label is never served, whatever the default is: that would expose databases.
-fn is_exposed(service: &Labelled, arguments: &Arguments, builder: &mut Builder) -> bool {
+fn is_exposed(service: &ServiceInfo, arguments: &Arguments, builder: &mut Builder) -> bool {
     let labels: BTreeMap<String, &String> = service
         .labels
         .iter()
@@ -221,7 +221,7 @@ mod tests {
 
     #[test]
     fn labels_decide_whether_a_service_is_routed_and_to_which_port() {
-        for (label, value, is_served, port) in [
+        for (label, value, expected, port) in [
             ("traefik.http.routers.a.rule", "Host(`a`)", true, None),
             (
                 "Traefik.HTTP.Services.a.LoadBalancer.Server.Port",
@@ -242,7 +242,7 @@ mod tests {
             ("traefik", "x", false, None),
         ] {
             let mut labels = BTreeMap::from([(label.to_owned(), value.to_owned())]);
-            assert_eq!(is_routed(&labels), is_served, "{label}");
+            assert_eq!(is_routed(&labels), expected, "{label}");
             assert_eq!(ports(&labels).into_iter().next(), port, "{label}");
             labels.insert("traefik.enable".to_owned(), "false".to_owned());
             assert!(!is_routed(&labels), "{label}");

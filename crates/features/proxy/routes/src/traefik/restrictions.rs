@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use skep_proxy::table::{Route, Rule, Target};
 
 use super::constraints::Constraint;
-use crate::Labelled;
+use crate::ServiceInfo;
 use crate::builder::Builder;
 
 #[derive(Debug, Default)]
@@ -87,13 +87,13 @@ impl Restrictions {
     }
 
     /// Whether the provider's constraints let a service be served at a port.
-    pub fn admits(&self, service: &Labelled, port: u16) -> bool {
+    pub fn admits(&self, service: &ServiceInfo, port: u16) -> bool {
         let mut constraints = self.constraints.iter();
         constraints.all(|(ports, it)| !ports.contains(port) || it.matches(&service.labels))
     }
 
     /// Whether the constraints of at least one Traefik select a service.
-    pub fn is_selected(&self, service: &Labelled) -> bool {
+    pub fn is_selected(&self, service: &ServiceInfo) -> bool {
         self.constraints
             .iter()
             .any(|(_, it)| it.matches(&service.labels))
@@ -121,7 +121,7 @@ impl Restrictions {
     /// reason to disable all of them.
     pub fn apply(
         &self,
-        service: &Labelled,
+        service: &ServiceInfo,
         own: Option<String>,
         builder: &mut Builder,
         read: impl FnOnce(&mut Builder),

@@ -11,10 +11,10 @@ use super::tree::{Keys, Tree};
 use super::{allow_list, boolean, list, rule};
 use crate::builder::{Builder, HTTPS, Listener, default_listeners};
 use crate::domains::issuer;
-use crate::{Authority, Backend, Labelled};
+use crate::{Authority, Backend, ServiceInfo};
 
 pub(super) fn read(
-    service: &Labelled,
+    service: &ServiceInfo,
     tree: &Tree,
     arguments: &Arguments,
     definitions: &Middlewares,
@@ -40,7 +40,7 @@ pub(super) fn read(
 }
 
 struct Router<'a> {
-    service: &'a Labelled,
+    service: &'a ServiceInfo,
     tree: &'a Tree,
     name: &'a str,
     keys: &'a Keys,

@@ -7,7 +7,7 @@ use skep_proxy::table::{HealthCheck, Scheme, Service, Sticky};
 use super::tree::{Keys, Tree};
 use super::{boolean, duration_ms, reference};
 use crate::builder::Builder;
-use crate::{Backend, Labelled};
+use crate::{Backend, ServiceInfo};
 
 /// Traefik's cookie name is a hash; skep's only has to be stable.
 const COOKIE: &str = "skep_task";
@@ -19,7 +19,7 @@ const CHECK_TIMEOUT_MS: u64 = 5_000;
 pub(super) struct Services(BTreeMap<String, Option<(Backend, Service)>>);
 
 impl Services {
-    pub fn add(&mut self, service: &Labelled, tree: &Tree, builder: &mut Builder) {
+    pub fn add(&mut self, service: &ServiceInfo, tree: &Tree, builder: &mut Builder) {
         for (name, keys) in &tree.services {
             let read = read(keys).map_err(|(key, text)| {
                 let label = format!("traefik.http.services.{name}.{key}");
@@ -47,7 +47,7 @@ impl Services {
 
     fn insert(
         &mut self,
-        service: &Labelled,
+        service: &ServiceInfo,
         name: &str,
         read: Option<(Backend, Service)>,
         builder: &mut Builder,

@@ -3,7 +3,7 @@
 
 use super::file::{flatten, get, parse};
 use super::tree::Keys;
-use crate::Labelled;
+use crate::ServiceInfo;
 use crate::builder::{HTTP, HTTPS};
 
 /// Where Traefik looks for its file if no argument says it, in its order.
@@ -20,7 +20,7 @@ const VARIABLES: [&str; 4] = [
 ];
 
 /// Whether a service is the proxy itself, and not a companion such as `traefik-forward-auth`.
-pub(super) fn is_proxy(service: &Labelled) -> bool {
+pub(super) fn is_proxy(service: &ServiceInfo) -> bool {
     let name = service.image.rsplit('/').next().unwrap_or_default();
     let has_file = |path: String| paths(service).any(|has| has == path);
     let names_file = |argument: &String| super::below(argument, "--configfile").is_some();
@@ -33,7 +33,7 @@ pub(super) fn is_proxy(service: &Labelled) -> bool {
         || crate::is_traefik(&service.image, &[]) && is_set_up_as_one
 }
 
-pub(super) fn has_web_port(service: &Labelled) -> bool {
+pub(super) fn has_web_port(service: &ServiceInfo) -> bool {
     service
         .published
         .values()
@@ -42,7 +42,7 @@ pub(super) fn has_web_port(service: &Labelled) -> bool {
 
 /// `--entrypoints.web.address=:80`, and `TRAEFIK_ENTRYPOINTS_WEB_ADDRESS=:80`, with keys in lower case. As in Traefik,
 /// the file goes before arguments, and those before variables.
-pub(super) fn given(service: &Labelled) -> Result<Keys, String> {
+pub(super) fn given(service: &ServiceInfo) -> Result<Keys, String> {
     let mut given: Keys = variables(service).collect();
     given.extend(arguments(&service.arguments)?);
     let is_there = |path: &String| paths(service).any(|has| is_within(path, &has));
@@ -66,7 +66,7 @@ pub(super) fn given(service: &Labelled) -> Result<Keys, String> {
 }
 
 /// The texts of its file provider.
-pub(super) fn dynamic_files(service: &Labelled, given: &Keys) -> Result<Vec<String>, String> {
+pub(super) fn dynamic_files(service: &ServiceInfo, given: &Keys) -> Result<Vec<String>, String> {
     let file = given.get("providers.file.filename");
     let mut meant: Vec<String> = file.map(|path| absolute(path)).into_iter().collect();
     if let Some(folder) = given.get("providers.file.directory").map(|it| absolute(it)) {
@@ -95,7 +95,7 @@ pub(super) fn dynamic_files(service: &Labelled, given: &Keys) -> Result<Vec<Stri
         .collect()
 }
 
-fn read<'a>(service: &'a Labelled, path: &str) -> Result<&'a str, String> {
+fn read<'a>(service: &'a ServiceInfo, path: &str) -> Result<&'a str, String> {
     if path.ends_with(".toml") && paths(service).any(|has| has == path) {
         return Err(format!("file {path} is TOML, and only YAML is supported"));
     }
@@ -159,7 +159,7 @@ fn entry_point_of_version_1(text: &str) -> Keys {
         .collect()
 }
 
-fn variables(service: &Labelled) -> impl Iterator<Item = (String, String)> {
+fn variables(service: &ServiceInfo) -> impl Iterator<Item = (String, String)> {
     let variables = service.environment.iter().filter_map(|variable| {
         let (key, value) = variable.strip_prefix("TRAEFIK_")?.split_once('=')?;
         Some((key.to_ascii_lowercase().replace('_', "."), value.to_owned()))
@@ -173,7 +173,7 @@ fn default_paths() -> impl Iterator<Item = String> {
 }
 
 /// Where the container has something that is not of its image.
-fn paths(service: &Labelled) -> impl Iterator<Item = String> {
+fn paths(service: &ServiceInfo) -> impl Iterator<Item = String> {
     service
         .files
         .keys()

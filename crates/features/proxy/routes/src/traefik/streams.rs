@@ -9,9 +9,14 @@ use super::tree::{Keys, Tree};
 use super::{boolean, list, rule};
 use crate::builder::Builder;
 use crate::domains::issuer;
-use crate::{Backend, Labelled};
+use crate::{Backend, ServiceInfo};
 
-pub(super) fn read(service: &Labelled, tree: &Tree, arguments: &Arguments, builder: &mut Builder) {
+pub(super) fn read(
+    service: &ServiceInfo,
+    tree: &Tree,
+    arguments: &Arguments,
+    builder: &mut Builder,
+) {
     for (name, keys) in &tree.streams.routers {
         if let Err((key, error)) = router(service, tree, name, keys, arguments, builder) {
             let label = format!("traefik.tcp.routers.{name}.{key}");
@@ -23,7 +28,7 @@ pub(super) fn read(service: &Labelled, tree: &Tree, arguments: &Arguments, build
 type LabelError = (&'static str, String);
 
 fn router(
-    service: &Labelled,
+    service: &ServiceInfo,
     tree: &Tree,
     name: &str,
     keys: &Keys,

@@ -9,7 +9,7 @@ use super::services::default_cookie;
 use super::{boolean, list, rule, templates};
 use crate::builder::{Builder, HTTPS, Listener, default_listeners};
 use crate::domains::issuer;
-use crate::{Backend, Labelled};
+use crate::{Backend, ServiceInfo};
 
 /// Known labels that have no effect on what is served.
 const IGNORED: [&str; 7] = [
@@ -22,7 +22,7 @@ const IGNORED: [&str; 7] = [
     "backend.loadbalancer.method",
 ];
 
-pub(super) fn read(service: &Labelled, arguments: &Arguments, builder: &mut Builder) {
+pub(super) fn read(service: &ServiceInfo, arguments: &Arguments, builder: &mut Builder) {
     for (segment, keys) in frontends(service) {
         let read = Frontend {
             service,
@@ -40,7 +40,7 @@ pub(super) fn read(service: &Labelled, arguments: &Arguments, builder: &mut Buil
 }
 
 /// The labels of each frontend: those without a segment name, and those with one (`traefik.web.port`).
-fn frontends(service: &Labelled) -> BTreeMap<String, BTreeMap<String, String>> {
+fn frontends(service: &ServiceInfo) -> BTreeMap<String, BTreeMap<String, String>> {
     let mut frontends: BTreeMap<String, BTreeMap<String, String>> = BTreeMap::new();
     let mut shared = BTreeMap::new();
     for (label, value) in &service.labels {
@@ -74,7 +74,7 @@ fn frontends(service: &Labelled) -> BTreeMap<String, BTreeMap<String, String>> {
 }
 
 struct Frontend<'a> {
-    service: &'a Labelled,
+    service: &'a ServiceInfo,
     segment: &'a str,
     keys: &'a BTreeMap<String, String>,
 }

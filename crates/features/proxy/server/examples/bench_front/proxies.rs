@@ -184,8 +184,8 @@ impl Proxy {
             target: Target::Service("bench".to_owned()),
         });
         let mut control = Control::connect(&socket)?;
-        control.ask(&Order::Certificates(vec![fixture.certificate.clone()]))?;
-        control.ask(&Order::Table(Box::new(table)))?;
+        control.send(&Order::Certificates(vec![fixture.certificate.clone()]))?;
+        control.send(&Order::Table(Box::new(table)))?;
         control.open(address.port(), &listener)?;
         Ok(Self {
             name: "skep",

@@ -9,7 +9,7 @@ use sha1::Sha1;
 /// A hash that takes longer to check is refused: 2^16 rounds are some seconds.
 const MAX_BCRYPT_COST: u32 = 16;
 
-pub(super) fn fits(password: &str, hash: &str) -> bool {
+pub(super) fn verify(password: &str, hash: &str) -> bool {
     let made = if let Some(rest) = hash.strip_prefix("$apr1$") {
         apr1(password, rest.split('$').next().unwrap_or_default())
     } else if hash.starts_with("{SHA}") {
@@ -110,7 +110,7 @@ mod tests {
 
     /// Written by Apache's `htpasswd -nb`, with `-B`, `-m` and `-s`, and by `openssl passwd -apr1`.
     #[test]
-    fn passwords_fit_the_hashes_that_htpasswd_writes() {
+    fn hashes_that_htpasswd_writes_are_verified() {
         for (password, hash) in [
             (
                 "test",
@@ -123,11 +123,11 @@ mod tests {
                 "$apr1$abcdefgh$5MT.bUwCwhCf2blpqTwiG/",
             ),
         ] {
-            assert!(fits(password, hash), "{hash}");
-            assert!(!fits("other", hash), "{hash}");
+            assert!(verify(password, hash), "{hash}");
+            assert!(!verify("other", hash), "{hash}");
         }
         for hash in ["", "plain", "$2y$99$abc", "$apr1$", "$2y$05$ä"] {
-            assert!(!fits("plain", hash), "{hash}");
+            assert!(!verify("plain", hash), "{hash}");
         }
     }
 
@@ -136,7 +136,7 @@ mod tests {
         let hash = "$2y$05$HfGp7nG96Ju5tJJeMqQItuImcAdyxzf5qMXF6QopzD.hv5WPppxVe";
         for (from, to) in [("$2y$", "$2a$"), ("$2y$", "$2b$"), ("QItu", "QItv")] {
             let hash = hash.replace(from, to);
-            assert!(fits("test", &hash) && !fits("other", &hash), "{hash}");
+            assert!(verify("test", &hash) && !verify("other", &hash), "{hash}");
         }
         let too_costly = hash.replace("$05$", "$17$");
         assert_eq!(verify_bcrypt("test", &too_costly), None);
@@ -145,7 +145,7 @@ mod tests {
     #[test]
     fn bcrypt_ignores_a_password_after_72_bytes() {
         let hash = "$2b$04$abcdefghijklmnopqrstuuBzzIgyKkz7xMWYSzkIjUSnxEQFQ0WNe";
-        assert!(fits(&"a".repeat(72), hash) && fits(&"a".repeat(100), hash));
-        assert!(!fits(&"a".repeat(71), hash));
+        assert!(verify(&"a".repeat(72), hash) && verify(&"a".repeat(100), hash));
+        assert!(!verify(&"a".repeat(71), hash));
     }
 }

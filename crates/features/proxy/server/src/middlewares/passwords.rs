@@ -14,7 +14,7 @@ use crate::context::RequestContext;
 use crate::response_body::ResponseBody;
 
 /// Passwords that were right, as keyed digests: a hash of bcrypt takes far longer than the request that it guards.
-const REMEMBERED: usize = 1_024;
+const MAX_CACHED: usize = 1_024;
 
 pub(crate) struct Passwords {
     hashes: HashMap<String, String>,
@@ -64,10 +64,10 @@ impl Passwords {
     ) -> Option<Response<ResponseBody>> {
         let given = parts.headers.get(header::AUTHORIZATION).and_then(read);
         let Some((user, password)) = given else {
-            return Some(this.refusal());
+            return Some(this.unauthorized());
         };
-        if !Self::is_right(this, &user, &password).await {
-            return Some(this.refusal());
+        if !Self::is_valid(this, &user, &password).await {
+            return Some(this.unauthorized());
         }
         if this.is_removed {
             parts.headers.remove(header::AUTHORIZATION);
@@ -84,7 +84,7 @@ impl Passwords {
         None
     }
 
-    async fn is_right(this: &Arc<Self>, user: &str, password: &str) -> bool {
+    async fn is_valid(this: &Arc<Self>, user: &str, password: &str) -> bool {
         let Some(hash) = this.hashes.get(user).cloned() else {
             return false;
         };
@@ -96,19 +96,19 @@ impl Passwords {
             return true;
         }
         let password = password.to_owned();
-        let checked = tokio::task::spawn_blocking(move || hashes::fits(&password, &hash));
-        let is_right = checked.await.unwrap_or(false);
-        if is_right {
+        let checked = tokio::task::spawn_blocking(move || hashes::verify(&password, &hash));
+        let is_valid = checked.await.unwrap_or(false);
+        if is_valid {
             let mut right = this.right.lock();
-            if right.len() >= REMEMBERED {
+            if right.len() >= MAX_CACHED {
                 right.clear();
             }
             right.insert(tag);
         }
-        is_right
+        is_valid
     }
 
-    fn refusal(&self) -> Response<ResponseBody> {
+    fn unauthorized(&self) -> Response<ResponseBody> {
         let mut answer = plain(StatusCode::UNAUTHORIZED);
         let wanted = format!("Basic realm=\"{}\"", self.realm);
         if let Ok(wanted) = HeaderValue::from_str(&wanted) {

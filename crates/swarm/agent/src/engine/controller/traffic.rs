@@ -64,7 +64,7 @@ impl EngineController {
             reads_caddy: true,
             ..skep_routes::Settings::default()
         };
-        if !skep_routes::is_served(labels, &settings) {
+        if !skep_routes::is_routed(labels, &settings) {
             return None;
         }
         let exposed = self.host.engine.exposed_ports(&self.name).ok()?;

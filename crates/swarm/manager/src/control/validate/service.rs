@@ -69,7 +69,7 @@ fn validate_extras(spec: &ServiceSpec) -> Validation {
     {
         return refuse(format!("ContainerSpec: {error}"));
     }
-    for label in skep_routes::OWN_LABELS {
+    for label in skep_routes::ROUTE_LABELS {
         if let Some(names) = labels.and_then(|labels| labels.get(label)) {
             let checked = skep_routes::check(label, names);
             checked.or_else(|error| refuse(format!("label {label}: {error}")))?;

@@ -63,7 +63,11 @@ struct Request<'a> {
 }
 
 impl S3 {
-    pub(crate) fn open(place: &str, bucket: &Bucket, credentials: &Credentials) -> Result<Self> {
+    pub(crate) fn open(
+        destination: &str,
+        bucket: &Bucket,
+        credentials: &Credentials,
+    ) -> Result<Self> {
         let given = |names: &[&str]| names.iter().find_map(|name| credentials.get(name));
         let region = given(&["AWS_REGION", "AWS_DEFAULT_REGION"]).unwrap_or("us-east-1");
         let server = bucket.endpoint.as_deref();
@@ -72,7 +76,8 @@ impl S3 {
             Some(server) => server.trim_end_matches('/').to_owned(),
             None => format!("https://s3.{region}.amazonaws.com"),
         };
-        let refuse = |why: &dyn ToString| BackupError::Place(place.to_owned(), why.to_string());
+        let refuse =
+            |why: &dyn ToString| BackupError::Destination(destination.to_owned(), why.to_string());
         let endpoint = Url::parse(&format!("{server}/")).map_err(|error| refuse(&error))?;
         let located = locate(&endpoint, &bucket.name, region).map_err(|why| refuse(&why))?;
         let runtime = tokio::runtime::Builder::new_multi_thread()
