@@ -82,7 +82,7 @@ pub fn reverse_proxy() -> std::process::ExitCode {
     match skep_proxy::run(skep_objects::commit()) {
         Ok(()) => std::process::ExitCode::SUCCESS,
         Err(error) => {
-            tracing::error!(%error, "the front door cannot serve");
+            tracing::error!(%error, "the reverse proxy failed");
             std::process::ExitCode::FAILURE
         }
     }

@@ -121,7 +121,7 @@ fn a_scheduled_backup_without_usable_credentials_shows_why_and_waits() {
     let metrics = get_in(&host.namespace, address, "/metrics").unwrap().text();
     assert!(metrics.contains("skep_volume_backup_failed{volume=\"data\"} 1"));
     let log = host.log_tail();
-    let failures = log.matches("volume is not backed up").count();
+    let failures = log.matches("volume backup failed").count();
     assert!((1..20).contains(&failures), "{log}");
     // A backup that brings its own credentials does not need the file.
     let (password, folder) = (host.dir.join("own-password"), host.dir.join("own-backups"));

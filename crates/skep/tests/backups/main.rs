@@ -233,7 +233,7 @@ fn labels_have_volumes_backed_up_with_commands_around_it() {
         }
     });
     let log = host.log_tail();
-    assert!(log.contains("volume is not backed up"), "{log}");
+    assert!(log.contains("volume backup failed"), "{log}");
     assert!(!log.contains("correct horse"), "{log}");
     site.lab.hosts[0].stop();
 }

@@ -105,7 +105,7 @@ fn alerts(said: &std::path::Path) {
             .filter_map(|one| Some(one["text"].as_str()?.to_owned()))
             .collect();
         let text = texts.join("\n");
-        text.contains("the problem of short is over")
+        text.contains("the problem of short is resolved")
             .then_some(text.clone())
             .ok_or(text)
     });
@@ -114,7 +114,11 @@ fn alerts(said: &std::path::Path) {
         1,
         "{text}"
     );
-    assert_eq!(count(&text, "the problem of short is over"), 1, "{text}");
+    assert_eq!(
+        count(&text, "the problem of short is resolved"),
+        1,
+        "{text}"
+    );
 }
 
 /// What each service and node uses, in lists and over time.

@@ -57,7 +57,7 @@ impl Changes {
         let over = self
             .over
             .iter()
-            .map(|one| format!("✅ the problem of {} is over", one.name));
+            .map(|one| format!("✅ the problem of {} is resolved", one.name));
         let lines: Vec<String> = begun.chain(over).collect();
         let text = lines.join("\n");
         json!({ "text": text, "content": text, "problems": self.begun, "over": self.over })
@@ -96,7 +96,7 @@ mod tests {
         let (changes, firing) = firing.compare(&[]);
         assert_eq!(
             changes.message()["text"],
-            "✅ the problem of db is over\n✅ the problem of web is over"
+            "✅ the problem of db is resolved\n✅ the problem of web is resolved"
         );
         assert_eq!(firing, Firing::default());
     }

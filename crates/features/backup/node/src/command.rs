@@ -14,7 +14,7 @@ const MAX_OUTPUT_BYTES: usize = 500;
 /// Runs a command with the container's shell. An error says what it wrote last.
 pub(super) async fn run(engine: &Engine, container: &str, command: &str) -> Result<(), String> {
     let ended = tokio::time::timeout(TIMEOUT, run_to_end(engine, container, command)).await;
-    ended.unwrap_or_else(|_| Err("it has not ended within 6 hours".to_owned()))
+    ended.unwrap_or_else(|_| Err("timed out after 6 hours".to_owned()))
 }
 
 async fn run_to_end(engine: &Engine, container: &str, command: &str) -> Result<(), String> {

@@ -20,7 +20,7 @@ pub(super) fn read(path: &Path) -> Result<Credentials> {
     let meta = file.metadata().map_err(|error| failed(&error))?;
     if meta.mode() & 0o077 != 0 {
         return Err(failed(&format!(
-            "others than its owner can read or write it: chmod 600 {shown}"
+            "it is accessible by group or others: chmod 600 {shown}"
         )));
     }
     let mut text = String::new();

@@ -48,7 +48,7 @@ pub enum BackupFailure {
     Job { kind: FailureKind, message: String },
     #[error("start a process for the backup: {0}")]
     Start(io::Error),
-    #[error("a backup or restore of volume {0} is under way")]
+    #[error("a backup or restore of volume {0} is in progress")]
     Busy(String),
     #[error("volume {volume} is in use by {users}: stop these containers, or use --force")]
     InUse { volume: String, users: String },
@@ -59,14 +59,14 @@ pub enum BackupFailure {
     },
     #[error("the command {which} the backup failed: {why}")]
     Command { which: &'static str, why: String },
-    #[error("no place for backups is given, and daemon.json has no backup-to")]
+    #[error("no backup destination is given, and daemon.json has no backup-to")]
     NoDestination,
     #[error("backup-credentials of daemon.json: {0}")]
     Credentials(String),
     /// There is a new backup, but it lacks files or the retention failed.
     #[error("backup {id} was made, but {problem}")]
     Partial { id: String, problem: String },
-    #[error("the backup's thread broke")]
+    #[error("the backup thread panicked")]
     Broken,
 }
 

@@ -94,8 +94,8 @@ impl Backups {
             {
                 let forgot = self.forget(&made, policy, retention, target, &mut record);
                 if let Err(error) = forgot.await {
-                    tracing::error!(volume.name = %volume, %error, "old backups of a volume are not removed");
-                    made.retention_error = Some(format!("old backups are not removed: {error}"));
+                    tracing::error!(volume.name = %volume, %error, "removing old backups of a volume failed");
+                    made.retention_error = Some(format!("removing old backups failed: {error}"));
                 }
             }
             Ok::<_, BackupFailure>(made)

@@ -63,7 +63,7 @@ impl BackupPolicy {
         }
         if self.destination.is_empty() {
             let text =
-                "no place for backups: set the label skep.backup.to, or backup-to in daemon.json";
+                "no backup destination: set the label skep.backup.to, or backup-to in daemon.json";
             return Err(text.to_owned());
         }
         let to_text = |error: skep_restic::BackupError| error.to_string();
@@ -92,10 +92,15 @@ mod tests {
         assert_eq!(read(&[("", "none")], Some("/b")), None);
         let policy = read(&[("", "@daily"), (".keep", "7d")], Some("/b")).unwrap();
         assert!(policy.due.is_some() && policy.problem.is_none() && policy.destination == "/b");
-        assert!(problem(&[("", "daily")]).contains("\"daily\" is no schedule"));
+        assert!(problem(&[("", "daily")]).contains("invalid schedule \"daily\""));
         assert!(problem(&[("", "@daily"), (".keep", "ever")]).contains("\"ever\""));
         assert!(problem(&[("", "@daily"), (".until", "x")]).contains("skep.backup.until"));
         let nowhere = read(&[("", "@daily")], None).unwrap();
-        assert!(nowhere.problem.unwrap().starts_with("no place"));
+        assert!(
+            nowhere
+                .problem
+                .unwrap()
+                .starts_with("no backup destination")
+        );
     }
 }

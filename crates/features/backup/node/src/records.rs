@@ -59,7 +59,7 @@ impl Records {
                     serde_json::from_slice(&text).map_err(|error| error.to_string())
                 });
                 all.unwrap_or_else(|error| {
-                    tracing::warn!(path = %path.display(), %error, "records of backups cannot be read, volumes are backed up anew");
+                    tracing::warn!(path = %path.display(), %error, "reading the backup records failed, volumes are backed up again");
                     BTreeMap::new()
                 })
             }
@@ -115,7 +115,7 @@ impl Records {
     fn save(&self, all: &BTreeMap<String, Record>) {
         let text = serde_json::to_vec(all).unwrap_or_default();
         if let Err(error) = replace(&self.path, &text, 0o600, Durability::Content) {
-            tracing::error!(path = %self.path.display(), %error, "record of a backup cannot be written");
+            tracing::error!(path = %self.path.display(), %error, "writing a backup record failed");
         }
     }
 }

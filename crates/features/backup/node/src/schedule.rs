@@ -117,7 +117,7 @@ impl Backups {
             if let Some(problem) = &policy.problem
                 && known.get(volume) != Some(policy)
             {
-                tracing::error!(volume.name = %volume, error = %problem, "volume is not backed up, its labels make no sense");
+                tracing::error!(volume.name = %volume, error = %problem, "volume backup failed: its labels are invalid");
             }
         }
         *known = read;
@@ -186,21 +186,21 @@ impl Backups {
         let made = match tokio::time::timeout(SLOT_TIME, &mut made).await {
             Ok(made) => made,
             Err(_) => {
-                tracing::warn!(volume.name = %volume, duration = ?SLOT_TIME, "backup of a volume has not ended yet");
+                tracing::warn!(volume.name = %volume, duration = ?SLOT_TIME, "volume backup is still running");
                 made.await
             }
         };
         match made {
             Ok(made) => match &made.missing {
-                None => tracing::info!(volume.name = %volume, "volume is backed up"),
+                None => tracing::info!(volume.name = %volume, "volume backup completed"),
                 Some(missing) => {
-                    tracing::error!(volume.name = %volume, error = %missing, "volume is not backed up completely");
+                    tracing::error!(volume.name = %volume, error = %missing, "volume backup failed for some files");
                 }
             },
             // Somebody does it by hand.
             Err(BackupFailure::Busy(_)) => tokio::time::sleep(Duration::from_secs(5)).await,
             Err(error) => {
-                tracing::error!(volume.name = %volume, %error, "volume is not backed up, it is tried again");
+                tracing::error!(volume.name = %volume, %error, "volume backup failed, and is retried");
             }
         }
         volume.clone()
@@ -210,7 +210,7 @@ impl Backups {
     async fn run_pending_hooks(&self) {
         for (volume, mut record) in self.0.records.owing() {
             if let Err(error) = self.run_pending_hook(&mut record).await {
-                tracing::warn!(volume.name = %volume, %error, "command after a backup that was broken off has failed");
+                tracing::warn!(volume.name = %volume, %error, "the after hook of an interrupted backup failed");
             }
             self.0.records.set(&volume, record);
         }

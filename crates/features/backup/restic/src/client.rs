@@ -33,7 +33,7 @@ impl Running {
         let command = command.arg(role).envs(job.environment.iter().cloned());
         let command = command.stdin(Stdio::piped());
         let mut child = command.stdout(Stdio::piped()).spawn()?;
-        let missing = || io::Error::other("no pipe to the process for backups");
+        let missing = || io::Error::other("no pipe to the backup worker");
         let mut input = child.stdin.take().ok_or_else(missing)?;
         let output = child.stdout.take().ok_or_else(missing)?;
         let mut line = serde_json::to_vec(job)?;
@@ -55,14 +55,14 @@ impl Running {
         match self.events.next_line().await {
             Ok(Some(line)) => {
                 let event = serde_json::from_str(&line);
-                event.unwrap_or_else(|error| failed(format!("the backup's process: {error}")))
+                event.unwrap_or_else(|error| failed(format!("backup worker: {error}")))
             }
             Ok(None) | Err(_) => {
                 let why = match self.child.wait().await {
                     Ok(status) => status.to_string(),
                     Err(error) => error.to_string(),
                 };
-                failed(format!("the backup's process ended early: {why}"))
+                failed(format!("the backup worker exited early: {why}"))
             }
         }
     }

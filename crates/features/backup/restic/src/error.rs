@@ -6,7 +6,7 @@ use skep_files::FileError;
 
 #[derive(Debug, thiserror::Error)]
 pub enum BackupError {
-    #[error("{0:?} is no place for backups: {1}")]
+    #[error("unsupported backup destination {0:?}: {1}")]
     Destination(String, String),
     /// What is needed to get in is missing or makes no sense.
     #[error("{0}")]
@@ -17,7 +17,7 @@ pub enum BackupError {
     NoRepository(String),
     /// The last backup went there.
     #[error(
-        "the backups in {0} are gone: is it mounted, and the right place? To begin anew there, make a backup by hand"
+        "the backups in {0} are gone: is it mounted, and the right destination? To start a new repository there, make a backup by hand"
     )]
     Gone(String),
     #[error(
@@ -28,10 +28,10 @@ pub enum BackupError {
         "the repository in {0} has keys but no config file: another backup is creating it, or was interrupted. If none is running, remove the files in its folder keys"
     )]
     CreationUnfinished(String),
-    #[error("{0:?} does not say how long backups are kept: write it as in 7d,4w,12m")]
+    #[error("invalid retention policy {0:?}: write it as in 7d,4w,12m")]
     RetentionPolicy(String),
     #[error(
-        "{0:?} is no schedule: write @hourly, @daily, @weekly, @monthly, @every 6h or the five fields of cron"
+        "invalid schedule {0:?}: write @hourly, @daily, @weekly, @monthly, @every 6h or the five fields of cron"
     )]
     Schedule(String),
     #[error("no backup {0}")]

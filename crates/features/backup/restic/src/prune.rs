@@ -201,7 +201,7 @@ fn repack(
         for entry in entries {
             let start = entry.offset as usize;
             let encrypted = pack.get(start..start + entry.length as usize);
-            let cut = || repository.damaged(&FileKind::Pack.path(&name), "it is cut off");
+            let cut = || repository.damaged(&FileKind::Pack.path(&name), "it is truncated");
             packer.push(&EncryptedBlob {
                 id: entry.id,
                 kind: entry.kind,

@@ -59,7 +59,7 @@ pub fn main() -> ExitCode {
             Err(RecvTimeoutError::Disconnected) => {
                 let event = Event::Failed {
                     kind: FailureKind::Internal,
-                    message: "the backup's process broke".to_owned(),
+                    message: "the backup worker panicked".to_owned(),
                 };
                 let _ = tell(&event);
                 return ExitCode::FAILURE;

@@ -251,7 +251,7 @@ impl Controller {
     async fn expand(&self, view: &View, volume: &Volume) -> Result<Answer, CallError> {
         if !self.can(csi::ControllerRpc::ExpandVolume) {
             return Err(CallError {
-                text: "the driver cannot make volumes larger".to_owned(),
+                text: "the driver does not support volume expansion".to_owned(),
                 is_final: true,
             });
         }

@@ -32,7 +32,7 @@ pub(super) async fn dial(
         .map_err(io::Error::other)?;
     if answer.status() != StatusCode::SWITCHING_PROTOCOLS {
         return Err(io::Error::other(format!(
-            "node {node} does not reach the driver: {}",
+            "node {node} cannot reach the driver: {}",
             answer.status()
         )));
     }

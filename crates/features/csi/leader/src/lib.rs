@@ -174,7 +174,7 @@ async fn attempt(
             write(&store, record).await.is_some()
         }
         Err(error) => {
-            warn!(volume.name = volume.name(), action = ?call, %error, "storage driver cannot do what a volume needs");
+            warn!(volume.name = volume.name(), action = ?call, %error, "storage driver call failed");
             let record =
                 |tx: &mut Tx| calls::record_failure(tx, &id, &call, &error.text, error.is_final);
             write(&store, record).await;
@@ -190,10 +190,10 @@ async fn write<T>(store: &Store, change: impl Fn(&mut Tx) -> Result<T, TxError>)
         match store.update(&change).await {
             Ok(written) => return Some(written),
             Err(UpdateError::Refused(error)) => {
-                warn!(%error, "change of a volume refused");
+                warn!(%error, "volume update was rejected");
                 return None;
             }
-            Err(UpdateError::Commit(error)) => debug!(%error, "change of a volume not stored"),
+            Err(UpdateError::Commit(error)) => debug!(%error, "storing a volume update failed"),
         }
         tokio::time::sleep(WRITE_RETRY_DELAY).await;
     }

@@ -43,7 +43,8 @@ pub(super) fn secrets(view: &View, volume: &Volume) -> Result<BTreeMap<String, S
             .ok_or_else(|| refuse(format!("secret {} not found", wanted.secret)))?;
         let data = secret.spec.as_ref().map_or(&[][..], |spec| &spec.data);
         let text = String::from_utf8(data.to_vec());
-        let text = text.map_err(|_| refuse(format!("secret {} is no text", wanted.secret)))?;
+        let text =
+            text.map_err(|_| refuse(format!("secret {} is not valid UTF-8", wanted.secret)))?;
         Ok((wanted.key, text))
     });
     found.collect()
@@ -63,7 +64,7 @@ pub(super) fn create(
     let wanted = wanted.and_then(capability::requirement);
     if wanted.is_some() && !has_topology {
         return Err(refuse(
-            "the driver knows no topology, so that the volume cannot have one".to_owned(),
+            "the driver does not support topology, so the volume cannot have one".to_owned(),
         ));
     }
     Ok(csi::CreateVolumeRequest {

@@ -39,7 +39,7 @@ impl Controller {
     ) -> Result<csi::Snapshot, CallError> {
         if !self.can(csi::ControllerRpc::CreateDeleteSnapshot) {
             return Err(CallError {
-                text: "the driver takes no snapshots".to_owned(),
+                text: "the driver does not support snapshots".to_owned(),
                 is_final: true,
             });
         }

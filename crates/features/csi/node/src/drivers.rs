@@ -280,7 +280,7 @@ async fn follow(folder: PathBuf, places: Places, plugins: Plugins, known: watch:
         });
         tokio::select! {
             changed = watch.changed() => if let Err(error) = changed {
-                warn!(%error, "folder of storage drivers is watched no longer");
+                warn!(%error, "watching the folder of storage drivers failed");
                 return;
             },
             Ok(()) = plugin_changes.changed() => {}

@@ -154,7 +154,7 @@ impl NodeVolumes {
         for (assignment, is_set) in changes {
             let id = assignment.id.clone();
             if !records::is_id(&id) {
-                warn!("volume with a strange id is ignored");
+                warn!("volume with an invalid id is ignored");
                 continue;
             }
             let wanted = match is_set {
@@ -272,7 +272,7 @@ impl NodeVolumes {
             .await
             .is_err()
         {
-            warn!("storage driver ends before all of its volumes are given back");
+            warn!("storage driver stops before all of its volumes are released");
         }
     }
 

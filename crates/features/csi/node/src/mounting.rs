@@ -118,7 +118,7 @@ impl Mounting {
 
     /// Takes one step. It may be taken again after an error.
     async fn perform(&mut self, action: Action, wanted: &Wanted) -> Result<(), String> {
-        debug!(volume.name = %self.id, ?action, "cluster volume takes a step on this node");
+        debug!(volume.name = %self.id, ?action, "running a cluster volume step on this node");
         let volume = match wanted {
             Wanted::Volume(volume) => Some(volume),
             Wanted::Unknown | Wanted::Nothing => None,
@@ -152,7 +152,7 @@ impl Mounting {
 
     fn record(&mut self, assignment: &VolumeAssignment) -> Result<(), String> {
         let written = self.volumes.0.records.write(assignment);
-        written.map_err(|error| format!("the volume cannot be written down: {error}"))?;
+        written.map_err(|error| format!("cannot write the volume's state file: {error}"))?;
         self.have.record = Some(assignment.clone());
         self.have.stage = Stage::Unsure;
         Ok(())
@@ -244,7 +244,7 @@ impl Mounting {
             remove_empty(&driver.places.staged_on_host.join(&self.id)).await?;
         }
         let removed = self.volumes.0.records.remove(&self.id);
-        removed.map_err(|error| format!("the volume cannot be forgotten: {error}"))?;
+        removed.map_err(|error| format!("cannot delete the volume's state file: {error}"))?;
         self.have.record = None;
         self.have.stage = Stage::Unsure;
         self.plugin = None;

@@ -55,7 +55,7 @@ async fn spread(client: &Client, node: &SwarmNode, copy: &LastCopy, status: &Sta
             }
             Err(error) => {
                 let image = &copy.image;
-                tracing::warn!(image, node.id = other, %error, "image cannot be copied to another node, the next one gets it");
+                tracing::warn!(image, node.id = other, %error, "replicating an image to a node failed, trying the next node");
             }
         }
     }

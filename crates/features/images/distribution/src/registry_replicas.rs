@@ -102,7 +102,7 @@ impl RegistryReplicas {
             let tags = path_of(&name).map(|path| known.remove(path).unwrap_or_default());
             let followed = tags.map(|tags| self.images.follow_tags(&name, &tags));
             if let Some(Err(error)) = followed {
-                tracing::warn!(image = name, %error, "tags of the registry cannot be written");
+                tracing::warn!(image = name, %error, "writing the registry's tags failed");
             }
         }
     }
@@ -143,7 +143,7 @@ impl RegistryReplicas {
             match self.bring(path, node, &wanted, known).await {
                 Ok(()) => copies += 1,
                 Err(error) => {
-                    tracing::warn!(image = path, node.id = node, %error, "image cannot be copied to another node, the next one gets it");
+                    tracing::warn!(image = path, node.id = node, %error, "replicating an image to a node failed, trying the next node");
                 }
             }
         }

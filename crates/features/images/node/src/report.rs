@@ -79,7 +79,7 @@ impl ImageExchange {
                 }
             };
             if !changed.await {
-                return Status::cancelled("there are no images any more");
+                return Status::cancelled("the image store is closed");
             }
             tokio::select! {
                 () = tokio::time::sleep_until(next) => {}

@@ -139,7 +139,7 @@ impl Access for NodeAccess<'_> {
             .store(images.is_some(), Ordering::Relaxed);
         let text = match &images {
             Some(_) if self.is_proven(reference) => return Ok(()),
-            Some(_) => "it came with credentials, and the node has no task that needs it",
+            Some(_) => "it was pulled with credentials, and the node has no task that needs it",
             None => "the managers do not know the node, or do not answer",
         };
         let images = images.unwrap_or_default();

@@ -42,7 +42,7 @@ impl Call<'_> {
         let reference = Reference::parse(&format!("{domain}/{name}"))
             .map_err(|error| invalid(format!("{name}: {error}")))?;
         match reference.tag().is_some() || reference.digest().is_some() {
-            true => Err(invalid(format!("{name} is no name of a repository"))),
+            true => Err(invalid(format!("invalid repository name {name}"))),
             false => Ok(reference),
         }
     }
@@ -66,7 +66,7 @@ pub(crate) async fn read_manifest(mut body: Content) -> Result<Vec<u8>, Registry
     let mut content = Vec::new();
     loop {
         let part = tokio::time::timeout(IDLE_TIMEOUT, body.next()).await;
-        let part = part.map_err(|_| broken("the manifest did not come in time".to_owned()))?;
+        let part = part.map_err(|_| broken("timed out reading the manifest".to_owned()))?;
         let Some(part) = part.transpose().map_err(broken)? else {
             return Ok(content);
         };
@@ -90,7 +90,7 @@ pub(crate) fn at(repository: &Reference, tag_or_digest: &str) -> Result<Referenc
 
 pub(crate) fn at_digest(repository: &Reference, digest: &str) -> Result<Reference, RegistryError> {
     let invalid = || {
-        let why = format!("{digest:?} is no digest by sha256");
+        let why = format!("{digest:?} is not a sha256 digest");
         RegistryError::new(ErrorCode::DigestInvalid, why)
     };
     match is_digest(digest) {

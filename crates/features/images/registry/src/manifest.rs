@@ -65,7 +65,7 @@ impl PushedDocument {
         let fields: Fields = serde_json::from_slice(content)
             .map_err(|error| invalid(format!("manifest: {error}")))?;
         if fields.schema_version != 2 {
-            let why = "only manifests of schema version 2 are taken";
+            let why = "only manifests of schema version 2 are supported";
             return Err(invalid(why.to_owned()));
         }
         let given = media_type.and_then(|given| given.split(';').next());
@@ -83,7 +83,7 @@ impl PushedDocument {
         let all = all.chain(fields.layers.iter().flatten());
         let mut all = all.chain(fields.manifests.iter().flatten());
         if let Some(bad) = all.find(|it| !is_digest(&it.digest)) {
-            return Err(invalid(format!("{:?} is no digest by sha256", bad.digest)));
+            return Err(invalid(format!("{:?} is not a sha256 digest", bad.digest)));
         }
         Ok(Self {
             media_type: media_type.to_owned(),

@@ -141,7 +141,7 @@ impl Registry {
         match self.backend {
             Backend::Repositories => Ok(()),
             Backend::Images => Err(RegistryError::unsupported(
-                "removing images of an engine by this way",
+                "removing images of an engine through this API",
             )),
         }
     }

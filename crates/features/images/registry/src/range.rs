@@ -48,7 +48,7 @@ pub(crate) fn first_byte(header: &str) -> Result<u64, RegistryError> {
     let first = range.split_once('-').map(|(first, _)| first.trim());
     let first = first.and_then(|first| first.parse().ok());
     first.ok_or_else(|| {
-        let why = format!("Content-Range: {header:?} is no range");
+        let why = format!("Content-Range: {header:?} is not a valid range");
         RegistryError::new(ErrorCode::BlobUploadInvalid, why)
     })
 }

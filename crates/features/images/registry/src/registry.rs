@@ -103,7 +103,7 @@ impl Registry {
         };
         let response = answered.unwrap_or_else(|error| {
             if error.status.is_server_error() {
-                tracing::warn!(%error, "registry cannot answer a request");
+                tracing::warn!(%error, "registry request failed");
             }
             error.response()
         });

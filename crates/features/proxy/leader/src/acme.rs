@@ -66,7 +66,7 @@ pub(super) async fn order(
     let key = order.finalize().await.map_err(failed)?;
     let chain = order.poll_certificate(&RetryPolicy::default()).await;
     let chain = chain.map_err(failed)?;
-    let leaf = Leaf::read(&chain).ok_or("the authority's certificate cannot be read")?;
+    let leaf = Leaf::read(&chain).ok_or("the CA's certificate cannot be read")?;
     Ok(FrontCertificate {
         names: names.to_vec(),
         expires: leaf.end,

@@ -40,11 +40,14 @@ impl<'a> ChallengeSolver<'a> {
             let name = name_of(&authorization);
             let way = self.way(&authorization, &name)?;
             let challenge = authorization.challenge(way.clone());
-            let mut challenge = challenge.ok_or("the authority has taken its question back")?;
+            let mut challenge = challenge.ok_or("the ACME challenge is no longer offered")?;
             let expected = challenge.key_authorization();
             match way {
                 ChallengeType::Dns01 => {
-                    let records = self.records.as_mut().ok_or("nobody sets records")?;
+                    let records = self
+                        .records
+                        .as_mut()
+                        .ok_or("no DNS provider is configured")?;
                     records.set(&name, &expected.dns_value()).await?;
                 }
                 ChallengeType::TlsAlpn01 => {
@@ -83,14 +86,14 @@ impl<'a> ChallengeSolver<'a> {
         }
         if ways.is_empty() {
             return Err(format!(
-                "*.{name} is certified by a DNS record only: say who sets it, with skep swarm update --acme-dns"
+                "*.{name} needs a DNS-01 challenge: configure a DNS provider with skep swarm update --acme-dns"
             ));
         }
         let is_offered = |way: &ChallengeType| asked.challenges.iter().any(|it| it.r#type == *way);
         let offered: Vec<ChallengeType> = ways.into_iter().filter(is_offered).collect();
         let turn = usize::try_from(self.failures).unwrap_or(0) % offered.len().max(1);
         let way = offered.into_iter().nth(turn);
-        way.ok_or_else(|| format!("no way to prove {name} that skep knows is offered"))
+        way.ok_or_else(|| format!("the CA offers no supported challenge for {name}"))
     }
 
     /// Nobody has to see it any longer.
@@ -122,7 +125,7 @@ async fn refusal(order: &mut Order) -> String {
         reasons.extend(errors.map(|error| format!("{name}: {error}")));
     }
     match reasons.is_empty() {
-        true => "it did not find this swarm at the name".to_owned(),
+        true => "the CA did not reach this swarm at the domain".to_owned(),
         false => reasons.join("; "),
     }
 }

@@ -44,7 +44,7 @@ pub(super) async fn note(store: &Store, node: &str, ports: &[u32]) {
     };
     // The node says it again with each try.
     if let Err(error) = store.update(write).await {
-        tracing::debug!(node.id = node, %error, "ports that a node cannot open are not written down");
+        tracing::debug!(node.id = node, %error, "storing a node's port conflicts failed");
     }
 }
 

@@ -51,7 +51,7 @@ impl Records {
     pub async fn clear(mut self) {
         for (name, value) in std::mem::take(&mut self.set) {
             if let Err(error) = self.call("cleanup", &name, &value).await {
-                tracing::warn!(names = %name, error, "a record for a certificate authority is still in the DNS");
+                tracing::warn!(names = %name, error, "removing a DNS-01 challenge record failed");
             }
         }
     }
@@ -75,7 +75,7 @@ impl Records {
         } else {
             "the --acme-dns endpoint"
         };
-        called.map_err(|error| format!("{setter} does not set the record {name}: {error}"))
+        called.map_err(|error| format!("{setter} failed to set the record {name}: {error}"))
     }
 }
 

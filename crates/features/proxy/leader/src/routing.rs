@@ -45,7 +45,7 @@ pub async fn run(store: Store, states: Arc<FrontStates>, stop: CancellationToken
         let names = read(&store.view());
         for (service, problem) in &names.problems {
             if logged.get(service) != Some(problem) {
-                tracing::warn!(service.id = %service, reason = %problem, "a service is not served by name as its labels ask");
+                tracing::warn!(service.id = %service, reason = %problem, "a service is not routed as its labels specify");
             }
         }
         logged.clone_from(&names.problems);

@@ -198,7 +198,7 @@ impl front_server::Front for FrontServer {
         // Before the labels were read, nobody knows what to serve: front doors go on as they are.
         let mut names = states.names();
         let read = names.wait_for(Option::is_some).await.map(drop);
-        read.map_err(|_| Status::aborted("this manager leads no longer"))?;
+        read.map_err(|_| Status::aborted("this manager is no longer the leader"))?;
         let news = WatchStream::new(states.published.subscribe());
         let news = news.scan(None::<Published>, |before, published| {
             let state = published.since(before.as_ref());

@@ -75,7 +75,7 @@ impl LeaderService for ProxyLeader {
     fn problems(&self, view: &View) -> Vec<Problem> {
         let problem = |(id, why): (String, String)| {
             let name = view.service(&id)?.name().to_owned();
-            let text = format!("{name} is not served by name as its labels ask");
+            let text = format!("{name} is not routed as its labels specify");
             let about = vec![Subject {
                 kind: "services".to_owned(),
                 id,

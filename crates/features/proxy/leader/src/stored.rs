@@ -83,7 +83,7 @@ pub(super) fn given(view: &View) -> Vec<FrontCertificate> {
             let (Some(text), Some(leaf)) = (text, leaf) else {
                 tracing::warn!(
                     secret.name = secret.name(),
-                    "a secret is labelled as a certificate, and has none in PEM"
+                    "a secret is labelled as a certificate, but contains no PEM certificate"
                 );
                 return None;
             };

@@ -63,7 +63,7 @@ pub(super) struct Served {
 enum ProcessError {
     #[error(transparent)]
     Control(#[from] ControlError),
-    #[error("start the front door")]
+    #[error("start the reverse proxy")]
     Start(#[source] io::Error),
     #[error("its process keeps exiting, and is restarted with a delay")]
     CrashLoop(Duration),
@@ -97,10 +97,10 @@ pub(super) fn spawn(
         failure: None,
         status,
     };
-    let thread = std::thread::Builder::new().name("front door".to_owned());
+    let thread = std::thread::Builder::new().name("reverse proxy".to_owned());
     let started = thread.spawn(move || process.run(&orders, &serves));
     if let Err(error) = started {
-        tracing::error!(%error, "services with names are not served, because no thread can be started");
+        tracing::error!(%error, "starting the reverse proxy's thread failed, routes are not served");
         return None;
     }
     Some(sender)
@@ -175,7 +175,7 @@ impl ProxyProcess {
             None => error.to_string(),
         };
         if self.failure.as_ref().is_none_or(|(last, _)| *last != text) {
-            tracing::warn!(error = %text, "services with names are not served on this node");
+            tracing::warn!(error = %text, "the reverse proxy failed, routes are not served on this node");
             self.failure = Some((text.clone(), self.status.degrade(text)));
         }
         match error {
@@ -353,7 +353,7 @@ impl ProxyProcess {
 fn remove(socket: &Path) {
     match std::fs::remove_file(socket) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => {
-            tracing::debug!(%error, "the socket of the front door is still there");
+            tracing::debug!(%error, "removing the reverse proxy's socket failed");
         }
         _ => {}
     }
@@ -377,7 +377,7 @@ fn start(socket: &Path) -> io::Result<()> {
         .process_group(0)
         .spawn()?;
     // It ends with its last connection. The kernel keeps its number until somebody has waited.
-    let waiter = std::thread::Builder::new().name("front door ends".to_owned());
+    let waiter = std::thread::Builder::new().name("proxy waiter".to_owned());
     let wait = move || match child.wait() {
         Ok(status) if !status.success() => {
             tracing::error!(pid = child.id(), reason = %status, "the reverse proxy process has failed");

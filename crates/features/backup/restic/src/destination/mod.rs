@@ -114,7 +114,7 @@ impl Credentials {
 
     pub(crate) fn password(&self) -> Result<&str> {
         self.get("RESTIC_PASSWORD").ok_or_else(|| {
-            let text = "backups are sealed with a password: give it with --password-file, in RESTIC_PASSWORD, or in the file that daemon.json names as backup-credentials";
+            let text = "backups are encrypted with a password: give it with --password-file, in RESTIC_PASSWORD, or in the file that daemon.json names as backup-credentials";
             BackupError::Credentials(text.to_owned())
         })
     }
@@ -154,7 +154,7 @@ fn parse(text: &str) -> std::result::Result<DestinationKind, &'static str> {
     let path = PathBuf::from(text.strip_prefix("local:").unwrap_or(text));
     match path.is_absolute() {
         true => Ok(DestinationKind::Folder(path)),
-        false => Err("give the whole path of a folder, s3://BUCKET/PATH or sftp://USER@HOST/PATH"),
+        false => Err("use an absolute path, s3://BUCKET/PATH or sftp://USER@HOST/PATH"),
     }
 }
 
@@ -164,20 +164,20 @@ fn bucket(text: &str) -> std::result::Result<Bucket, &'static str> {
         None => match text.strip_prefix("//") {
             Some(path) => (None, path),
             None => {
-                let (server, path) = text.split_once('/').ok_or("it names no bucket")?;
+                let (server, path) = text.split_once('/').ok_or("the bucket is missing")?;
                 (Some(format!("https://{server}")), path)
             }
         },
         Some((scheme @ ("http" | "https"), rest)) => {
-            let (server, path) = rest.split_once('/').ok_or("it names no bucket")?;
+            let (server, path) = rest.split_once('/').ok_or("the bucket is missing")?;
             (Some(format!("{scheme}://{server}")), path)
         }
-        Some(_) => return Err("its server speaks neither http nor https"),
+        Some(_) => return Err("the endpoint must use http or https"),
     };
     let (name, prefix) = path.split_once('/').unwrap_or((path, ""));
     let is_name = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '-' | '_');
     if name.is_empty() || !name.chars().all(is_name) {
-        return Err("it names no bucket");
+        return Err("the bucket is missing");
     }
     Ok(Bucket {
         endpoint,
@@ -189,18 +189,18 @@ fn bucket(text: &str) -> std::result::Result<Bucket, &'static str> {
 fn ssh_folder(text: &str) -> std::result::Result<SshFolder, &'static str> {
     let (host, port, path) = match text.strip_prefix("//") {
         None => {
-            let (host, path) = text.split_once(':').ok_or("it names no folder")?;
+            let (host, path) = text.split_once(':').ok_or("the path is missing")?;
             (host, None, path)
         }
         Some(rest) => {
-            let (host, path) = rest.split_once('/').ok_or("it names no folder")?;
+            let (host, path) = rest.split_once('/').ok_or("the path is missing")?;
             match host
                 .rsplit_once(':')
                 .filter(|(_, port)| !port.ends_with(']'))
             {
                 None => (host, None, path),
                 Some((host, port)) => {
-                    let port = port.parse().map_err(|_| "its port is no number")?;
+                    let port = port.parse().map_err(|_| "invalid port")?;
                     (host, Some(port), path)
                 }
             }
@@ -208,7 +208,7 @@ fn ssh_folder(text: &str) -> std::result::Result<SshFolder, &'static str> {
     };
     // `ssh` would take it for an option.
     if host.is_empty() || host.starts_with('-') || path.is_empty() {
-        return Err("it names no host, or no folder");
+        return Err("the host or the path is missing");
     }
     Ok(SshFolder {
         host: host.replace(['[', ']'], ""),

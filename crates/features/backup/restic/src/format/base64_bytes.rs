@@ -19,5 +19,5 @@ where
     let text = std::borrow::Cow::<'de, str>::deserialize(deserializer)?;
     let bytes = STANDARD.decode(text.as_bytes());
     let bytes = bytes.map_err(serde::de::Error::custom)?;
-    B::try_from(bytes).map_err(|_| serde::de::Error::custom("bytes of another length"))
+    B::try_from(bytes).map_err(|_| serde::de::Error::custom("wrong number of bytes"))
 }

@@ -98,7 +98,7 @@ impl Planning<'_> {
             let none = || {
                 self.reader
                     .repository
-                    .damaged(&node.name, "it is no name of a file")
+                    .damaged(&node.name, "invalid file name")
             };
             let name = name::unquote(&node.name).ok_or_else(none)?;
             let path = folder.join(name);

@@ -78,14 +78,14 @@ impl<'a> BlobReader<'a> {
             .repository
             .key()
             .decrypt(encrypted)
-            .map_err(|_| damaged("a piece was changed"))?;
+            .map_err(|_| damaged("a blob failed authentication"))?;
         if location.uncompressed_length > 0 {
             let length = (location.uncompressed_length as usize).min(MAX_BLOB);
             content = zstd::decompress(&content, length).map_err(|why| damaged(&why))?;
         }
         match Id::of(&content) == id {
             true => Ok(content),
-            false => Err(damaged("a piece is not what its name says")),
+            false => Err(damaged("a blob does not match its id")),
         }
     }
 }

@@ -162,7 +162,7 @@ impl Repository {
 
     pub(crate) fn polynomial(&self) -> Result<Polynomial> {
         let found = Polynomial::parse(&self.config.chunker_polynomial);
-        found.ok_or_else(|| self.damaged("config", "it says not how files are cut"))
+        found.ok_or_else(|| self.damaged("config", "invalid chunker polynomial"))
     }
 
     pub(crate) fn key(&self) -> &CryptoKey {
@@ -217,7 +217,7 @@ impl Repository {
         let mut text = self
             .key
             .decrypt(&encrypted)
-            .map_err(|_| damaged(&"it was changed"))?;
+            .map_err(|_| damaged(&"it failed authentication"))?;
         if text.first() == Some(&COMPRESSED) {
             text = zstd::decompress(&text[1..], MAX_JSON).map_err(|why| damaged(&why))?;
         }

@@ -118,7 +118,8 @@ impl Snapshot {
 
     fn read(repository: &Repository, name: &str) -> Result<Self> {
         let snapshot: Self = repository.read_json(FileKind::Snapshot, name)?;
-        let is_none = || repository.damaged(&FileKind::Snapshot.path(name), "its name is none");
+        let is_none =
+            || repository.damaged(&FileKind::Snapshot.path(name), "its name is not an id");
         let id = Id::parse(name).ok_or_else(is_none)?;
         Ok(Self { id, ..snapshot })
     }

@@ -69,7 +69,7 @@ async fn certify(store: &Store, states: &FrontStates, status: &StatusHandle) {
                     Some(event) if is_new_setting(&event) => {
                         // Whoever mended the settings does not wait for the next try.
                         if let Err(error) = attempts::forget(store, |_| false).await {
-                            tracing::warn!(error, "certificates are not ordered at once");
+                            tracing::warn!(error, "resetting the retry delays of certificate orders failed");
                         }
                         break;
                     }
@@ -117,10 +117,10 @@ async fn next(store: &Store, states: &FrontStates, asked: &RouteState) -> Durati
     };
     let tidied = stored::remove::<StoredCertificate>(store, &unwanted).await;
     if let Err(error) = tidied.and(attempts::forget(store, matters).await) {
-        tracing::warn!(error, "certificates that nobody needs are still stored");
+        tracing::warn!(error, "removing unused certificates failed");
     }
     if let Err(error) = closed_ports::tidy(store).await {
-        tracing::debug!(error, "ports of nodes that are gone are still stored");
+        tracing::debug!(error, "removing the port conflicts of removed nodes failed");
     }
     let unreadable = Unreadable::of(&view);
     missing.retain(|it| unreadable.about(&it.names).is_none());
@@ -142,7 +142,7 @@ async fn next(store: &Store, states: &FrontStates, asked: &RouteState) -> Durati
     match attempts::keep(store, &attempt).await {
         Ok(()) => Duration::ZERO,
         Err(error) => {
-            tracing::warn!(error, "an order of a certificate is not written down");
+            tracing::warn!(error, "storing the result of a certificate order failed");
             STORE_RETRY_DELAY
         }
     }
@@ -182,7 +182,7 @@ async fn make(
     };
     let kept = async { stored::keep(store, made?).await }.await;
     if kept.is_ok() {
-        tracing::info!(?names, "names of services have a certificate");
+        tracing::info!(?names, "certificate obtained");
     }
     (directory.is_some() || kept.is_err()).then(|| Attempt::after(before, names, kept.err(), now()))
 }

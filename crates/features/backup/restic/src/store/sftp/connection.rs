@@ -53,8 +53,8 @@ impl Connection {
         command.args(["-s", "--", &folder.host, "sftp"]);
         command.stdin(Stdio::piped()).stdout(Stdio::piped());
         let started = command.stderr(Stdio::piped()).spawn();
-        let mut ssh = started
-            .map_err(|error| io::Error::other(format!("the program ssh cannot run: {error}")))?;
+        let mut ssh =
+            started.map_err(|error| io::Error::other(format!("running ssh failed: {error}")))?;
         let missing = || io::Error::other("no pipe to ssh");
         let input = ssh.stdin.take().ok_or_else(missing)?;
         let output = ssh.stdout.take().ok_or_else(missing)?;
@@ -75,7 +75,7 @@ impl Connection {
         self.send(Outgoing::new(packet::INIT).number(3))?;
         let answer = self.receive()?;
         let extensions = packet::read_version(&answer);
-        self.extensions = extensions.ok_or_else(|| io::Error::other("it speaks no SFTP"))?;
+        self.extensions = extensions.ok_or_else(|| io::Error::other("it does not support SFTP"))?;
         Ok(())
     }
 
@@ -116,7 +116,7 @@ impl Connection {
         self.fill(&mut length)?;
         let length = u32::from_be_bytes(length) as usize;
         if length > packet::MAX {
-            return Err(lost(io::Error::other("the other host speaks no SFTP")));
+            return Err(lost(io::Error::other("the server does not support SFTP")));
         }
         let mut packet = vec![0; length];
         self.fill(&mut packet)?;
@@ -128,7 +128,7 @@ impl Connection {
             let mut ready = [PollFd::new(&self.output, PollFlags::IN)];
             let timeout = Timespec::try_from(ANSWER_TIMEOUT).map_err(io::Error::other)?;
             if poll(&mut ready, Some(&timeout))? == 0 {
-                let text = "the other host does not answer";
+                let text = "the server does not respond";
                 return Err(io::Error::new(io::ErrorKind::TimedOut, text));
             }
             match self.output.read(buffer) {
@@ -151,7 +151,7 @@ impl Connection {
     /// An answer to one of the requests that are under way.
     fn any_answer(&mut self) -> io::Result<(u32, Answer)> {
         let packet = self.receive()?;
-        let unknown = || lost(io::Error::other("an answer that makes no sense"));
+        let unknown = || lost(io::Error::other("unexpected SFTP response"));
         packet::read_answer(&packet).ok_or_else(unknown)
     }
 
@@ -174,7 +174,7 @@ impl Connection {
     ) -> io::Result<Vec<u8>> {
         match self.call(kind, fields)? {
             Answer::Handle(handle) => Ok(handle),
-            _ => Err(lost(io::Error::other("an answer that makes no sense"))),
+            _ => Err(lost(io::Error::other("unexpected SFTP response"))),
         }
     }
 
@@ -204,7 +204,7 @@ impl Connection {
             match self.call(packet::READDIR, |packet| packet.text(&handle))? {
                 Answer::Names(entries) => all.extend(entries.into_iter().filter(is_inside)),
                 Answer::End => break,
-                _ => return Err(lost(io::Error::other("an answer that makes no sense"))),
+                _ => return Err(lost(io::Error::other("unexpected SFTP response"))),
             }
         }
         self.close(&handle)?;
@@ -256,7 +256,7 @@ impl Connection {
                     }
                     Some(Answer::End) => return Ok(content),
                     Some(Answer::Failed(kind, said)) => return Err(io::Error::new(kind, said)),
-                    _ => return Err(lost(io::Error::other("an answer that makes no sense"))),
+                    _ => return Err(lost(io::Error::other("unexpected SFTP response"))),
                 }
             }
         }
