@@ -1,5 +1,5 @@
 //! Programs from PyPI, in an environment of their own, `target/clients`: docker-py, and Ansible with its
-//! modules for Docker, which tests run against skep; a certificate authority, and what is served by names; the
+//! modules for Docker, which tests run against skep; a certificate authority, and what is routed by domain; the
 //! formatter of the dashboard's JavaScript, and the check of its accessibility; cargo-deny.
 //!
 //! The package `ansible` brings some hundred collections; only Docker's are taken out of it.
@@ -19,7 +19,7 @@ const PACKAGES: [&str; 9] = [
     "ansible-core==2.19.14",
     // A certificate authority, for names of services.
     "acme2certifier==0.46.3",
-    // Servers and clients behind and before the front door.
+    // Servers and clients behind and in front of the reverse proxy.
     "grpcio==1.85.1",
     "websockets==17.4",
     // Ansible's modules for stacks import it.

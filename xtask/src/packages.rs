@@ -14,7 +14,7 @@ const NEEDED: [(&str, &str); 26] = [
     ("curl", "curl"),
     ("busybox", "busybox-static"),
     ("nginx", "nginx-light"),
-    // A load balancer before the front door.
+    // A load balancer in front of the reverse proxy.
     ("haproxy", "haproxy"),
     ("docker-registry", "docker-registry"),
     ("skopeo", "skopeo"),

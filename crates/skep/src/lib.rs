@@ -25,7 +25,7 @@ pub enum Role {
     DemoWeb,
     /// `skep shim DIR`: the parent of one container.
     Shim,
-    /// `skep front-door`: the process that answers for services with names. Daemons start it.
+    /// `skep front-door`: the reverse proxy process. Daemons start it.
     ReverseProxy,
     /// `skep backup-worker`: the process that makes or restores one backup. Daemons start it.
     BackupWorker,

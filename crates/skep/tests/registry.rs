@@ -1,4 +1,4 @@
-//! Images without somebody else's registry: a node's own, by the clients that people have, and from one daemon to
+//! Images without somebody else's registry: a node's own, by the clients that users have, and from one daemon to
 //! another.
 
 #![allow(clippy::unwrap_used)] // helpers of tests panic as tests do
@@ -222,7 +222,7 @@ fn all_registry_endpoints_serve_what_was_pushed_last_to_any() {
             (login.code == 0).then_some(()).ok_or(login.stderr)
         });
     }
-    // Pushes in turn, to one and to the other, under one tag. Each is seen by the other door at once.
+    // Pushes in turn, to one and to the other, under one tag. Each is seen by the other endpoint at once.
     let mut digests = Vec::new();
     for (round, pushed_to) in [0, 1, 0, 1].into_iter().enumerate() {
         let name = format!("{}/team/web:Latest", endpoints[pushed_to]);
@@ -243,7 +243,7 @@ fn all_registry_endpoints_serve_what_was_pushed_last_to_any() {
         }
         digests.push(digest);
     }
-    // The content comes by either door too, to a host that has nothing of it, and to the door's own host.
+    // The content comes by either endpoint too, to a host that has nothing of it, and to the endpoint's own host.
     let last = digests.last().unwrap();
     for (host, endpoint) in [(3, 0), (0, 0), (1, 0), (3, 1)] {
         let name = format!("{}/team/web:Latest", endpoints[endpoint]);
@@ -255,7 +255,7 @@ fn all_registry_endpoints_serve_what_was_pushed_last_to_any() {
         let show = ["run", "--rm", &name, "sh", "-c", "echo $ROUND"];
         assert_eq!(hosts[host].docker(&show).ok(), "3");
     }
-    // An index at one door of images that were pushed to the other, and a removal.
+    // An index at one endpoint of images that were pushed to the other, and a removal.
     let index = format!("{}/team/web:first", endpoints[0]);
     let source = format!("docker://{}/team/web@{}", endpoints[1], digests[0]);
     let copy = ["copy", "--src-tls-verify=false", "--dest-tls-verify=false"];

@@ -1,5 +1,5 @@
-//! This node's door to the swarm's registry: what is pushed to it are images of the swarm, for its people and machines.
-//! Other managers may have one too, and all answer the same.
+//! This node's endpoint of the swarm's registry: what is pushed to it are images of the swarm, for its users and
+//! machines. Other managers may have one too, and all answer the same.
 
 use std::io;
 use std::net::SocketAddr;

@@ -63,7 +63,7 @@ fn mounts_below(folder: &Path) -> Vec<String> {
     below.map(str::to_owned).collect()
 }
 
-/// Starts the driver of a host, anew if it runs.
+/// Starts or restarts the driver of a host.
 fn listen(site: &Site, storage: &Storage, index: usize) {
     let host = &site.cluster.hosts[index];
     let socket = host.exec_root().join("csi/folders.sock");

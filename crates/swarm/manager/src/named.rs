@@ -1,4 +1,4 @@
-//! Services that answer by names, at the front door of every node.
+//! Services that are routed by domain, at the reverse proxy of every node.
 
 use std::collections::BTreeMap;
 
@@ -29,7 +29,7 @@ pub fn readers(view: &View) -> Settings {
     }
 }
 
-/// Whether the front doors lead to it, so that its tasks have to be reached from all nodes.
+/// Whether the reverse proxies lead to it, so that its tasks have to be reached from all nodes.
 pub fn is_routed_by_domain(service: &Service, readers: &Settings) -> bool {
     labels(service).is_some_and(|labels| skep_routes::is_routed(labels, readers))
 }

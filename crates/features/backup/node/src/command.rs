@@ -1,4 +1,4 @@
-//! Commands that run in the container of a volume, before and after its backup.
+//! Hooks: commands that run in the container of a volume, before and after its backup.
 
 use std::time::Duration;
 
@@ -8,7 +8,7 @@ use skep_objects::api::exec::{ExecCreate, ExecStart};
 
 /// A dump of a large database takes its time.
 const TIMEOUT: Duration = Duration::from_secs(6 * 60 * 60);
-/// What is told of the output of one that failed.
+/// How much of a failed command's output is reported.
 const MAX_OUTPUT_BYTES: usize = 500;
 
 /// Runs a command with the container's shell. An error says what it wrote last.

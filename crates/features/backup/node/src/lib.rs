@@ -105,7 +105,7 @@ pub struct Target {
 #[derive(Debug, Clone)]
 pub struct Made {
     pub backup: Backup,
-    /// It is the first one in its place.
+    /// It is the first one at its destination.
     pub is_first: bool,
     /// Names files that could not be read, with the reasons.
     pub missing: Option<String>,
@@ -219,7 +219,7 @@ impl Backups {
         })
     }
 
-    /// All backups in a place, the oldest first.
+    /// All backups at a destination, the oldest first.
     ///
     /// # Errors
     /// There are none, or they cannot be read.

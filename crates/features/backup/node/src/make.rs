@@ -1,4 +1,4 @@
-//! Makes a backup of a volume: what runs in its container around that, and what is written down of it.
+//! Makes a backup of a volume: runs its hooks in the volume's container, and records the result.
 
 use skep_engine::{Filters, ListOptions};
 use skep_image::Progress;
@@ -11,14 +11,14 @@ use super::{
     BackupFailure, Backups, Made, Result, Target, close, command, process, report_progress,
 };
 
-/// How often the room of old backups is freed: that reads all folders of all backups.
+/// How often the space of old backups is freed: that reads all folders of all backups.
 const PRUNE_SECONDS: i64 = 20 * 60 * 60;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum By {
-    /// Somebody who may mean a new place.
+    /// A user, who may mean a new destination.
     Hand,
-    /// The place has to be as it was.
+    /// The destination has to be as it was.
     Schedule,
 }
 

@@ -1,4 +1,4 @@
-//! What labels of a volume ask for.
+//! The backup policy that a volume's labels define.
 
 use std::collections::BTreeMap;
 
@@ -11,14 +11,14 @@ pub(super) type Labels = BTreeMap<String, String>;
 /// When a volume is backed up, where to, and what runs around that.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct BackupPolicy {
-    /// As it was written, for people.
+    /// As it was written, for messages.
     pub schedule: String,
     pub destination: String,
     pub keep: String,
     /// Commands for the shell of the container that has the volume.
     pub before: String,
     pub after: String,
-    /// None if a label makes no sense.
+    /// None if a label is invalid.
     pub due: Option<Schedule>,
     pub problem: Option<String>,
 }

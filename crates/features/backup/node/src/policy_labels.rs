@@ -67,7 +67,7 @@ impl PolicyLabels {
                 self.volumes.insert(id.clone(), labels.unwrap_or_default());
                 true
             }
-            // The place may be that of daemon.json.
+            // The destination may be that of daemon.json.
             ("daemon", "reload") => true,
             ("volume", "destroy") => self.volumes.remove(id).is_some(),
             ("container", "create") => {

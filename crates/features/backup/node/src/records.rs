@@ -33,9 +33,9 @@ pub struct Record {
     pub backup: Option<Backup>,
     #[serde(rename = "place")]
     pub destination: String,
-    /// Tells whether the place still has the same backups.
+    /// Tells whether the destination still has the same backups.
     pub repository: String,
-    /// When the room of old ones was freed.
+    /// When the space of old ones was freed.
     pub pruned: Option<Moment>,
     /// Written before a backup begins, so that a crash does not leave a database locked.
     pub owed: Option<PendingHook>,
@@ -48,7 +48,7 @@ pub(super) struct Records {
 }
 
 impl Records {
-    /// A file that is not there, or damaged, has none: the next backups write it anew.
+    /// A file that is not there, or damaged, has none: the next backups write it again.
     pub(super) fn load(data_root: &Path) -> Self {
         let path = data_root.join("backups.json");
         let all = match std::fs::read(&path) {
@@ -59,7 +59,11 @@ impl Records {
                     serde_json::from_slice(&text).map_err(|error| error.to_string())
                 });
                 all.unwrap_or_else(|error| {
-                    tracing::warn!(path = %path.display(), %error, "reading the backup records failed, volumes are backed up again");
+                    tracing::warn!(
+                        path = %path.display(),
+                        %error,
+                        "reading the backup records failed, volumes are backed up again"
+                    );
                     BTreeMap::new()
                 })
             }

@@ -31,7 +31,7 @@ impl Backups {
     /// Restores a volume, or a part of it.
     ///
     /// # Errors
-    /// There is no such backup, the volume is in use, or there is no room. Then the volume is as it was.
+    /// There is no such backup, the volume is in use, or there is no space. Then the volume is as it was.
     pub async fn restore(
         &self,
         request: &RestoreRequest,

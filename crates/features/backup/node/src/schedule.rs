@@ -117,7 +117,11 @@ impl Backups {
             if let Some(problem) = &policy.problem
                 && known.get(volume) != Some(policy)
             {
-                tracing::error!(volume.name = %volume, error = %problem, "volume backup failed: its labels are invalid");
+                tracing::error!(
+                    volume.name = %volume,
+                    error = %problem,
+                    "volume backup failed: its labels are invalid"
+                );
             }
         }
         *known = read;
@@ -134,7 +138,7 @@ impl Backups {
         let policies = self.0.policies.lock().clone();
         let mut due = Vec::new();
         for (volume, policy) in policies {
-            // The node that writes to a volume with copies backs it up.
+            // The node that writes to a replicated volume backs it up.
             if busy.contains_key(&volume) || self.0.engine.volumes().is_closed(&volume) {
                 continue;
             }

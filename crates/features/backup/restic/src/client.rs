@@ -1,4 +1,4 @@
-//! Starts the process that does a job, and hears what it says.
+//! Starts the backup worker for a job, and reads its events.
 
 use std::io;
 use std::process::Stdio;

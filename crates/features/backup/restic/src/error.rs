@@ -8,7 +8,7 @@ use skep_files::FileError;
 pub enum BackupError {
     #[error("unsupported backup destination {0:?}: {1}")]
     Destination(String, String),
-    /// What is needed to get in is missing or makes no sense.
+    /// Credentials are missing or invalid.
     #[error("{0}")]
     Credentials(String),
     #[error("wrong password for the backups in {0}")]
@@ -17,7 +17,8 @@ pub enum BackupError {
     NoRepository(String),
     /// The last backup went there.
     #[error(
-        "the backups in {0} are gone: is it mounted, and the right destination? To start a new repository there, make a backup by hand"
+        "the backups in {0} are gone: is it mounted, and the right destination? \
+         To start a new repository there, make a backup by hand"
     )]
     Gone(String),
     #[error(

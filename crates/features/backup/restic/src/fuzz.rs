@@ -4,7 +4,7 @@ use crate::format::{name, tree::Tree, zstd};
 use crate::repository::{IndexFile, Snapshot};
 use crate::store::{read_listing, read_sftp};
 
-/// What a repository has, once it is unsealed, and what servers answer.
+/// What a repository has, once it is decrypted, and what servers answer.
 pub fn repository(bytes: &[u8]) {
     let _ = serde_json::from_slice::<IndexFile>(bytes);
     let _ = serde_json::from_slice::<Snapshot>(bytes);

@@ -59,7 +59,7 @@ fn a_restore_takes_the_newest_backup_of_the_volume_or_refuses_to_guess() {
     check("a:X b:Y c:local c:restic", own(), Some(0));
     check("a:old c:old", own(), None);
     check("a:old b:Y", own(), None);
-    // The swarm or the volume was created anew.
+    // The swarm or the volume was re-created.
     check("c:old c:Y d:Y", own(), Some(2));
     check("a:Y b:Y", own(), Some(1));
     check("c:Y d:Z", own(), None);

@@ -1,4 +1,4 @@
-//! What the process for backups is told, and what it answers: JSON, one line each.
+//! The backup worker's protocol: a job and its events, as JSON, one line each.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -53,7 +53,7 @@ pub enum Task {
         earlier: Vec<String>,
         keep: String,
         retention: Retention,
-        /// Whether to free the room of what nobody needs.
+        /// Whether to prune unused data.
         prune: bool,
     },
 }
@@ -94,12 +94,12 @@ pub enum Outcome {
     List(Vec<Backup>),
     Forgot {
         backups: usize,
-        /// The room of what nobody needs is free.
+        /// Unused data was pruned.
         is_pruned: bool,
     },
 }
 
-/// A backup as people see it.
+/// A backup as users see it.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct Backup {
@@ -111,7 +111,7 @@ pub struct Backup {
     pub files: u64,
     /// Bytes of the files.
     pub size: u64,
-    /// Bytes that the place for backups got.
+    /// Bytes that were sent to the destination.
     pub added: u64,
     /// It lacks files that could not be read.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]

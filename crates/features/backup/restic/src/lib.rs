@@ -1,4 +1,4 @@
-//! Backups of folders: sealed, each piece stored once, in the format of restic, which can read and restore them.
+//! Backups of folders: encrypted, each blob stored once, in the format of restic, which can read and restore them.
 //!
 //! A daemon starts a process of its own for each [`Job`] ([`Running`]), which ends with [`worker::main`]: the memory that a
 //! backup needs goes with it, and whatever breaks in it.
@@ -7,10 +7,11 @@
 //!
 //! - `client`, `worker` - the daemon's side of a job, and the process that does it.
 //! - `job` - what can be asked for.
-//! - `prune` - removes old backups; `retention`, `retention_policy` - which these are; `schedule` - when new ones are due.
+//! - `prune` - removes old backups; `retention`, `retention_policy` - which these are.
+//! - `schedule` - when new ones are due.
 //! - `read`, `write` - restores, and makes backups.
 //! - `repository` - keys, packs, indexes, locks and snapshots.
-//! - `store` - folders and servers that keep files; `destination` - how people name them.
+//! - `store` - folders and servers that keep files; `destination` - how users name them.
 //! - `parallel`, `ids`, `chunker`, `format`, `error`.
 
 mod chunker;

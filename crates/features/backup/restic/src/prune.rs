@@ -18,7 +18,7 @@ use crate::write::{Packer, Progress};
 /// As many small packs are made one.
 const SMALL_PACKS: usize = 16;
 const SMALL: u64 = 4 << 20;
-/// No index has many more pieces.
+/// No index has many more blobs.
 const MAX_INDEX_BLOBS: usize = 40_000;
 
 type Blob = (BlobKind, Id);
@@ -38,7 +38,7 @@ pub(crate) fn forget(
     Ok(expired.len())
 }
 
-/// Frees the room of what no backup has any more. Does nothing while others work on the repository.
+/// Frees the space of what no backup has any more. Does nothing while others work on the repository.
 ///
 /// The listings are checked against each other before anything is removed: the snapshots include `made`, a second listing
 /// has no others, those of `earlier` that are not listed cannot be read either, and all that they use is in the index and in a listed pack.
@@ -72,7 +72,7 @@ pub(crate) fn prune(
     }
     let sorted = Sorted::of(packs.into_values(), |pack, entry| {
         let blob = (entry.kind, entry.id);
-        // The same piece may be in another pack, too.
+        // The same blob may be in another pack, too.
         let location = index.find(entry.kind, entry.id);
         let is_here =
             location.is_some_and(|location| index.pack_id(location.pack) == Some(pack.id));
@@ -101,7 +101,7 @@ pub(crate) fn prune(
     Ok(true)
 }
 
-/// The pieces of all files and folders that a backup has. It is an error if `index` lacks one.
+/// The blobs of all files and folders that a backup has. It is an error if `index` lacks one.
 fn used(
     repository: &Repository,
     snapshots: &[Snapshot],
@@ -142,7 +142,7 @@ fn used(
 #[derive(Debug, Default)]
 struct Sorted {
     kept: Vec<IndexedPack>,
-    /// With the pieces that are used.
+    /// With the blobs that are used.
     to_repack: Vec<(Id, Vec<PackEntry>)>,
     changes: bool,
 }
@@ -185,7 +185,7 @@ impl Sorted {
     }
 }
 
-/// Puts pieces into new packs, sealed as they are.
+/// Puts blobs into new packs, encrypted as they are.
 fn repack(
     repository: &Repository,
     lock: &Lock,

@@ -16,7 +16,7 @@ pub struct Retention {
     /// When the volume was created on this host.
     pub created: Option<Moment>,
     /// This host has backed the volume up to this repository before. If not, the backups there with its host name may be
-    /// all that is left of a host that was set up anew.
+    /// all that is left of a host that was reinstalled.
     pub is_known_repository: bool,
 }
 

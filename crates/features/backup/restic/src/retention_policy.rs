@@ -1,4 +1,4 @@
-//! How long backups are kept: `7d,4w,12m` is the last one of each of seven days, four weeks and twelve months.
+//! Retention policies: `7d,4w,12m` keeps the last backup of each of seven days, four weeks and twelve months.
 
 use std::collections::BTreeSet;
 use std::str::FromStr;

@@ -1,4 +1,4 @@
-//! The process that does one job. It hears of it on its standard input, whose end means that nobody wants it any more.
+//! The worker process that runs one job. It reads the job from its standard input, and cancels it when that closes.
 
 use std::io::{self, BufRead as _, Read as _, Write as _};
 use std::process::ExitCode;

@@ -1,4 +1,4 @@
-//! Names of drivers. Volumes name a driver as people write it, drivers introduce themselves by the name that their
+//! Names of drivers. Volumes name a driver as users write it, drivers introduce themselves by the name that their
 //! authors chose, and plugins have that of their image.
 
 /// The kind under which a node lists drivers that can create and attach volumes.

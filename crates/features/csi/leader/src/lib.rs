@@ -44,7 +44,7 @@ pub struct CallError {
 /// The drivers' controller services.
 #[async_trait]
 pub trait Controllers: Send + Sync + 'static {
-    /// Whether some node runs the volume's driver. If not, nothing has to be written down before a call.
+    /// Whether some node runs the volume's driver. If not, nothing has to be stored before a call.
     fn has_driver(&self, view: &View, volume: &Volume) -> bool;
 
     /// Has a volume's driver do something. This may be repeated. `volume` is as it was before [`calls::begin`].

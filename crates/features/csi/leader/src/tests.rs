@@ -9,7 +9,7 @@ use skep_store::Watch;
 
 use super::*;
 
-/// Fails as often as it is told to, and then does all.
+/// Fails as often as configured, and then does all.
 #[derive(Default)]
 struct FakeControllers {
     failures: Mutex<u32>,

@@ -294,7 +294,7 @@ async fn follow(folder: PathBuf, places: Places, plugins: Plugins, known: watch:
                     });
                 }
                 Ok(DriverEvent::Gone(socket, number)) if sockets.get(&socket) == Some(&number) => {
-                    // Should it still be there, it is asked anew.
+                    // Should it still be there, it is queried again.
                     sockets.remove(&socket);
                     known.send_if_modified(|known| known.remove(&socket).is_some());
                 }

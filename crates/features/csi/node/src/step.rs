@@ -7,7 +7,7 @@
 //!                      └──Unstage──> nothing
 //! ```
 //!
-//! A volume begins as `Unsure`, and becomes so when the daemon or the driver starts anew: the driver may have done all of
+//! A volume begins as `Unsure`, and becomes so when the daemon or the driver restarts: the driver may have done all of
 //! it or nothing, and answers a repeated call as the first one.
 
 use std::collections::BTreeMap;
@@ -110,7 +110,7 @@ pub(super) fn next(wanted: &Wanted, have: &Have) -> Action {
                 }
             }
         },
-        // It is not wanted, or was attached anew in another way.
+        // It is not wanted, or was attached again in another way.
         (_, Some(_)) => match have.stage {
             Stage::Unsure | Stage::Published => Action::Unpublish,
             Stage::Staged => Action::Unstage,

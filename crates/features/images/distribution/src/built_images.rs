@@ -15,7 +15,7 @@ use skep_supervisor::StatusHandle;
 
 /// Tasks on other nodes bring a new image there by themselves: they have so long.
 const REPLICATION_DELAY: Duration = Duration::from_secs(10);
-/// How often it is looked whether the node with the other copy is still there.
+/// How often to check that the node with the other replica still exists.
 const CHECK_INTERVAL: Duration = Duration::from_secs(300);
 
 /// Runs until dropped. `client` is one of this daemon's API, which leads to other nodes.
@@ -55,7 +55,12 @@ async fn spread(client: &Client, node: &SwarmNode, copy: &LastCopy, status: &Sta
             }
             Err(error) => {
                 let image = &copy.image;
-                tracing::warn!(image, node.id = other, %error, "replicating an image to a node failed, trying the next node");
+                tracing::warn!(
+                    image,
+                    node.id = other,
+                    %error,
+                    "replicating an image to a node failed, trying the next node"
+                );
             }
         }
     }

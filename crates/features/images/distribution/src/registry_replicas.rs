@@ -18,7 +18,7 @@ use tokio::sync::Notify;
 
 use super::tags;
 
-/// How often it is looked whether nodes with copies are still there.
+/// How often to check that the nodes with replicas still exist.
 const CHECK_INTERVAL: Duration = Duration::from_secs(300);
 /// A node that was gone for so long has lost its copies.
 const LOST_AFTER: Duration = Duration::from_secs(900);
@@ -143,7 +143,12 @@ impl RegistryReplicas {
             match self.bring(path, node, &wanted, known).await {
                 Ok(()) => copies += 1,
                 Err(error) => {
-                    tracing::warn!(image = path, node.id = node, %error, "replicating an image to a node failed, trying the next node");
+                    tracing::warn!(
+                        image = path,
+                        node.id = node,
+                        %error,
+                        "replicating an image to a node failed, trying the next node"
+                    );
                 }
             }
         }

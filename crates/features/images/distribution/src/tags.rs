@@ -1,5 +1,5 @@
-//! What the tags of the swarm's registry lead to. The managers keep them, so that each door answers the same, also right
-//! after a push to another one.
+//! What the tags of the swarm's registry lead to. The managers keep them, so that each endpoint answers the same, also
+//! right after a push to another one.
 
 use std::collections::{BTreeMap, BTreeSet};
 

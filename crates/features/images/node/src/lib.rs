@@ -37,7 +37,7 @@ struct ImageExchange {
     is_dockerd: AtomicBool,
     /// Up to which change of the images the managers were told.
     told: watch::Sender<u64>,
-    /// Somebody waits until the managers are told.
+    /// A caller waits until the managers are notified.
     hurry: Notify,
     /// Nodes that were admitted lately, by the images that they came for.
     admitted: Mutex<BTreeMap<(String, Vec<String>), Instant>>,

@@ -13,9 +13,9 @@ use tonic::{Code, Status};
 
 use super::{ImageExchange, part_of};
 
-/// Parts that are told, those of the newest images first.
+/// Parts that are reported, those of the newest images first.
 const MAX_PARTS: usize = 5000;
-/// Changes within this time after a report are told together, unless somebody waits.
+/// Changes within this time after a report are reported together, unless a caller waits.
 const BATCH_DELAY: Duration = Duration::from_millis(200);
 
 /// The managers are no longer to be asked.

@@ -1,4 +1,4 @@
-//! Who may do what: the question that a registry asks whoever accepted the connection.
+//! Authorization: the server that accepted the connection decides what a request may do.
 
 use async_trait::async_trait;
 use skep_objects::reference::Reference;

@@ -22,7 +22,7 @@ pub enum ErrorCode {
     Denied,
     Unsupported,
     TooManyRequests,
-    /// Not of the specification: this host's own trouble.
+    /// Not of the specification: this host's internal error.
     Unknown,
 }
 
@@ -120,7 +120,7 @@ impl RegistryError {
         self
     }
 
-    /// An image that was asked for and is not there, or this host's own trouble.
+    /// An image that was asked for and is not there, or this host's internal error.
     pub(crate) fn of_image(missing: ErrorCode, error: &ImageError) -> Self {
         match error.kind() {
             ErrorKind::NotFound => Self::new(missing, error.to_string()),

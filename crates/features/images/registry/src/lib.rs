@@ -1,6 +1,6 @@
 //! The OCI distribution API over a host's images: what `docker pull`, `docker push` and other nodes speak.
 //!
-//! [`Registry::answer`] turns a request into a response. It knows no sockets and no people: whoever accepts the
+//! [`Registry::answer`] turns a request into a response. It knows no sockets and no users: the server that accepts the
 //! connection says by [`Access`] what a request may do.
 //!
 //! A repository of another registry than the default one is asked for by the parameter `ns`, as containerd asks its

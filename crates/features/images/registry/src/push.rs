@@ -52,7 +52,7 @@ impl Registry {
                     return Err(RegistryError::new(ErrorCode::ManifestBlobUnknown, why));
                 }
                 if self.tags.is_some() {
-                    // Others are told of the tag when its content is here, and then it holds here too.
+                    // Other hosts learn of the tag when its content is here, and then it holds here too.
                     let digest = self
                         .images
                         .put_pushed_manifest(&repository, None, &content, record.clone())

@@ -1,4 +1,4 @@
-//! [`SharedTags`]: what a tag leads to, for a registry with doors on several hosts.
+//! [`SharedTags`]: what a tag leads to, for a registry with endpoints on several hosts.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
@@ -7,7 +7,7 @@ use async_trait::async_trait;
 
 use crate::error::RegistryError;
 
-/// Where the tags are. What one host has set, all others are told from then on. Repositories are paths, as `team/web`.
+/// Where the tags are. What one host has set, all others see from then on. Repositories are paths, as `team/web`.
 #[async_trait]
 pub trait SharedTags: Debug + Send + Sync {
     /// The digest that a tag leads to.

@@ -1,4 +1,4 @@
-//! A registry with doors on several hosts: what a tag leads to is the same at each.
+//! A registry with endpoints on several hosts: what a tag leads to is the same at each.
 //!
 //! [`SharedTags`](crate::SharedTags) knows the tags. Content is found by its digest, here or on another host.
 
@@ -149,7 +149,7 @@ impl Registry {
         let subject = subject.map(|subject| referrer(subject, digest));
         let names: Vec<String> = tag.map(str::to_owned).into_iter().chain(subject).collect();
         if !names.is_empty() {
-            // Whoever is told of the tag asks for the content at once.
+            // A host that learns of the tag asks for the content at once.
             self.images.tell_others().await;
         }
         for name in &names {

@@ -1,4 +1,4 @@
-//! Orders certificates of an authority (ACME, RFC 8555).
+//! Orders certificates of a CA (ACME, RFC 8555).
 
 use instant_acme::{
     Account, AccountCredentials, ExternalAccountKey, Identifier, NewAccount, NewOrder, Order,
@@ -76,7 +76,7 @@ pub(super) async fn order(
     })
 }
 
-/// The swarm's account at the authority, which is opened with the first order.
+/// The swarm's account at the CA, which is opened with the first order.
 async fn account(
     store: &Store,
     view: &View,

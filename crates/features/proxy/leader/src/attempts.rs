@@ -1,5 +1,5 @@
 //! Orders of certificates that failed, and when they are tried again. They are in the store, so that the next leader
-//! does not begin anew: authorities count failures.
+//! does not start over: CAs count failures.
 
 use serde::{Deserialize, Serialize};
 use skep_store::records::{Json, Record};
@@ -12,13 +12,13 @@ use super::stored;
 /// The second try comes after this time, and later ones after twice the time before them.
 const FIRST_PAUSE_SECONDS: i64 = 60;
 const LONGEST_PAUSE_SECONDS: i64 = 6 * 60 * 60;
-/// An authority that was asked too often is left alone for this time at least.
+/// A CA that was asked too often is left alone for this time at least.
 const LIMITED_PAUSE_SECONDS: i64 = 60 * 60;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Attempt {
     pub names: Vec<String>,
-    /// Empty after a success: an authority may give what has to be renewed at once.
+    /// Empty after a success: a CA may give what has to be renewed at once.
     pub cause: String,
     pub failures: u32,
     /// In seconds since 1970.
@@ -65,7 +65,7 @@ impl Attempt {
         }
     }
 
-    /// For people.
+    /// The message for users.
     pub fn explain(&self) -> String {
         let at = OffsetDateTime::from_unix_timestamp(self.next_try);
         let at = at.ok().and_then(|at| at.format(&Rfc3339).ok());
@@ -83,7 +83,7 @@ pub(super) fn all(view: &View) -> Vec<Attempt> {
     Attempt::all(view).flatten().collect()
 }
 
-/// Writes down how an order ended, in the place of the last one for the same set of names.
+/// Stores how an order ended, in the place of the last one for the same set of names.
 pub(super) async fn keep(store: &Store, attempt: &Attempt) -> Result<(), String> {
     let known = Attempt::with_prefix(&store.view(), "")
         .flatten()

@@ -21,7 +21,7 @@ const TOTAL: Limit = Limit {
     orders: 250,
     seconds: 3 * HOUR,
 };
-/// Certificates of Let's Encrypt for one set of names. It allows five, so one is left when the fault is mended. Other
+/// Certificates of Let's Encrypt for one set of names. It allows five, so one is left when the fault is fixed. Other
 /// CAs may issue certificates that have to be renewed every day.
 const DUPLICATES: Limit = Limit {
     orders: 4,

@@ -1,4 +1,4 @@
-//! The certificate authority that the swarm's settings name.
+//! The CA that the swarm's settings name.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
@@ -11,11 +11,11 @@ use skep_store::View;
 pub(super) struct CaConfig {
     /// None: names get certificates that are made here.
     pub directory: Option<String>,
-    /// Where the authority may write to.
+    /// Where the CA may write to.
     pub contact: Option<String>,
     /// Who sets records in the DNS.
     pub dns: Option<String>,
-    /// The id and the key by which the authority knows whose account it is.
+    /// The id and the key by which the CA knows whose account it is.
     pub account_key: Option<(String, Vec<u8>)>,
 }
 
@@ -36,7 +36,7 @@ impl CaConfig {
     }
 }
 
-/// The secret that has the key, as authorities show it: in base64.
+/// The secret that has the key, as CAs show it: in base64.
 fn account_key(view: &View) -> Option<(String, Vec<u8>)> {
     view.secrets().find_map(|secret| {
         let spec = secret.spec.as_ref()?;

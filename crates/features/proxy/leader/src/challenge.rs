@@ -1,4 +1,4 @@
-//! Proves to an authority that names are ours: by what every node shows at the name, or by a record in the DNS.
+//! Solves ACME challenges: HTTP-01 and TLS-ALPN-01 on every node, or DNS-01 with a DNS record.
 
 use instant_acme::{
     AuthorizationState, AuthorizationStatus, ChallengeType, Identifier, Order, OrderStatus,
@@ -18,7 +18,7 @@ pub(super) struct ChallengeSolver<'a> {
 }
 
 impl<'a> ChallengeSolver<'a> {
-    /// `dns` sets records, where there is somebody who does.
+    /// `dns` is the DNS provider, if one is configured.
     pub fn new(states: &'a FrontStates, dns: Option<&str>, failures: u32) -> Self {
         Self {
             states,
@@ -28,7 +28,7 @@ impl<'a> ChallengeSolver<'a> {
         }
     }
 
-    /// Shows what the authority looks for, and waits until it has looked.
+    /// Publishes the challenge responses, and waits until the CA has validated them.
     pub async fn solve(&mut self, order: &mut Order) -> Result<(), String> {
         let failed = |error: instant_acme::Error| error.to_string();
         let mut authorizations = order.authorizations();
@@ -74,8 +74,8 @@ impl<'a> ChallengeSolver<'a> {
         }
     }
 
-    /// Which of the authority's ways is taken. After a failure it is another one: port 80 may be closed, or belong to
-    /// somebody else.
+    /// The challenge type to use. After a failure it is another one: port 80 may be closed, or belong to
+    /// another program.
     fn way(&self, asked: &AuthorizationState, name: &str) -> Result<ChallengeType, String> {
         let mut ways = vec![ChallengeType::Http01, ChallengeType::TlsAlpn01];
         if asked.wildcard {
@@ -96,7 +96,7 @@ impl<'a> ChallengeSolver<'a> {
         way.ok_or_else(|| format!("the CA offers no supported challenge for {name}"))
     }
 
-    /// Nobody has to see it any longer.
+    /// Withdraws the challenge responses.
     pub async fn clean_up(self) {
         self.states.set_challenges(Challenges::default());
         if let Some(records) = self.records {
@@ -112,7 +112,7 @@ fn name_of(asked: &AuthorizationState) -> String {
     }
 }
 
-/// Why the authority is not convinced, in its own words.
+/// The CA's reasons for the failed validation.
 async fn refusal(order: &mut Order) -> String {
     let mut reasons = Vec::new();
     let mut authorizations = order.authorizations();
@@ -130,7 +130,7 @@ async fn refusal(order: &mut Order) -> String {
     }
 }
 
-/// A certificate with the authority's question in it (RFC 8737).
+/// The certificate of a TLS-ALPN-01 challenge (RFC 8737).
 fn certificate(name: &str, digest: &[u8]) -> Result<FrontCertificate, String> {
     let failed = |error: rcgen::Error| error.to_string();
     let mut params = CertificateParams::new(vec![name.to_owned()]).map_err(failed)?;

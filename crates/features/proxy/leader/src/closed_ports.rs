@@ -65,7 +65,7 @@ pub(super) async fn tidy(store: &Store) -> Result<(), String> {
         .map_err(|error| error.to_string())
 }
 
-/// What people are told, by port.
+/// The messages for users, by port.
 pub(super) fn explain(view: &View) -> BTreeMap<u16, String> {
     let mut hosts: BTreeMap<u16, Vec<String>> = BTreeMap::new();
     for closed in ClosedPorts::all(view).flatten() {

@@ -1,5 +1,4 @@
-//! Sets records in the DNS, by which an authority sees that a whole domain is ours: a program does it, or whoever
-//! answers at an address.
+//! Sets the DNS records of DNS-01 challenges, through a program or an HTTP endpoint.
 
 use std::process::Stdio;
 use std::time::Duration;
@@ -14,7 +13,7 @@ use super::web::Web;
 
 /// Programs wait for their provider, and some until all of its servers know.
 const PROVIDER_TIMEOUT: Duration = Duration::from_secs(180);
-/// How long a record may take until it is seen here. Then the authority has to see it itself.
+/// How long a record may take until it is seen here. Then the CA has to see it itself.
 const PROPAGATION_TIMEOUT: Duration = Duration::from_secs(30);
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
 const QUERY_TIMEOUT: Duration = Duration::from_secs(2);

@@ -1,13 +1,14 @@
-//! Names that services answer by. The leader reads them from labels, and makes or orders their certificates. Every node
-//! gets all: any node can serve any name.
+//! The leader's part of the reverse proxy. It reads routes from labels, and creates or orders their certificates. Every
+//! node receives all of them, so that any node can serve any domain.
 //!
-//! - `routing`: what services' labels ask for; `report` says it to people; `removed_traefik`: settings that outlast their service.
+//! - `routing`: routes from services' labels; `report`: shows them to users; `removed_traefik`: settings that outlast
+//!   their service.
 //! - `certify`: the loop that obtains certificates; `service`: plugs it into the manager.
-//! - `wanted`: which names need a certificate; `attempts`: orders that failed; `budget`: limits on orders.
-//! - `stored`: certificates in the store; `unreadable`: those that cannot be decoded; `leaf`: what one says of itself.
-//! - `ca`: whom to ask; `acme`: orders certificates there; `challenge`, `dns`: shows that names are ours; `web`: the
-//!   way to it.
-//! - `server`: tells the nodes; `closed_ports`: what they cannot open.
+//! - `wanted`: which domains need a certificate; `attempts`: orders that failed; `budget`: limits on orders.
+//! - `stored`: certificates in the store; `unreadable`: those that cannot be decoded; `leaf`: parses a certificate.
+//! - `ca`: the CA's settings; `acme`: orders certificates; `challenge`, `dns`: solve challenges; `web`: the HTTP
+//!   client.
+//! - `server`: streams the state to the nodes; `closed_ports`: ports that they cannot open.
 
 mod acme;
 mod attempts;

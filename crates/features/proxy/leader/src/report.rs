@@ -1,4 +1,4 @@
-//! What people are told of services' names.
+//! A service's domains, certificates and routing problems, as shown to users.
 
 use std::collections::BTreeMap;
 
@@ -71,7 +71,7 @@ impl ServiceNames {
     }
 }
 
-/// What is wrong with names, by the services' ids.
+/// Routing problems, by the services' ids.
 #[must_use]
 pub fn problems(view: &View) -> BTreeMap<String, String> {
     routing::read(view).problems

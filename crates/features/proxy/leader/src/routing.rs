@@ -1,4 +1,4 @@
-//! What services' labels ask of the front doors, read from the store.
+//! Reads the routes of all services from their labels in the store.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -29,7 +29,7 @@ use super::{attempts, stored};
 pub(super) struct RouteState {
     pub sites: FrontSites,
     pub certificates: BTreeSet<CertificateRequest>,
-    /// What a Traefik in the swarm says of the authority.
+    /// What a Traefik in the swarm says of the CA.
     pub account: AcmeAccount,
     /// What is wrong, by the services' ids.
     pub problems: BTreeMap<String, String>,
@@ -37,7 +37,7 @@ pub(super) struct RouteState {
     portless: BTreeSet<String>,
 }
 
-/// Tells the front doors what services' labels ask for, until `stop` is cancelled.
+/// Publishes the routes from services' labels, until `stop` is cancelled.
 pub async fn run(store: Store, states: Arc<FrontStates>, stop: CancellationToken) {
     let (_, mut watch) = store.watch();
     let mut logged = BTreeMap::new();
@@ -45,7 +45,11 @@ pub async fn run(store: Store, states: Arc<FrontStates>, stop: CancellationToken
         let names = read(&store.view());
         for (service, problem) in &names.problems {
             if logged.get(service) != Some(problem) {
-                tracing::warn!(service.id = %service, reason = %problem, "a service is not routed as its labels specify");
+                tracing::warn!(
+                    service.id = %service,
+                    reason = %problem,
+                    "a service is not routed as its labels specify"
+                );
             }
         }
         logged.clone_from(&names.problems);
@@ -78,7 +82,7 @@ fn concerns(event: &Event, portless: &BTreeSet<String>) -> bool {
             || container(service).is_some_and(|it| skep_routes::is_traefik(&it.image, &it.args))
     };
     match event {
-        // Its ports are nobody's trouble any more.
+        // Its port conflicts no longer matter.
         Event::Removed(Object::Node(_)) => true,
         Event::Updated {
             old: Object::Service(old),
@@ -274,7 +278,7 @@ fn problems(
     joined.filter(|(id, _)| !id.is_empty()).collect()
 }
 
-/// Ids of the services that answer by one of these names.
+/// Ids of the services that are routed by one of these domains.
 fn services_of(sites: &Routing, names: &[String]) -> BTreeSet<String> {
     let routes = sites.addresses().into_iter();
     let routes = routes.filter(|address| names.contains(&address.host));

@@ -1,4 +1,4 @@
-//! The gRPC service Front: tells each node's front door what it needs, and knows when all have it.
+//! The gRPC service Front: streams routes, certificates and challenges to each node, and tracks acknowledgements.
 
 use std::collections::BTreeMap;
 use std::pin::Pin;
@@ -21,7 +21,7 @@ use super::routing::RouteState;
 /// A node that is cut off does not hold up an order for longer.
 const ACK_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// What the front doors are to serve.
+/// What the reverse proxies are to serve.
 #[derive(Debug)]
 pub struct FrontStates {
     store: Store,
@@ -32,7 +32,7 @@ pub struct FrontStates {
     acknowledged: watch::Sender<()>,
 }
 
-/// Its parts are compared by their place: a node gets those that it does not have.
+/// Its parts are compared by pointer: a node gets those that it does not have.
 #[derive(Debug, Clone, Default)]
 struct Published {
     version: u64,
@@ -41,12 +41,12 @@ struct Published {
     challenges: Arc<Challenges>,
 }
 
-/// What an authority is shown while it looks whether names are ours.
+/// The responses to pending ACME challenges.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub(super) struct Challenges {
-    /// By token, for questions over HTTP.
+    /// By token, for HTTP-01.
     pub texts: BTreeMap<String, String>,
-    /// For questions over TLS.
+    /// For TLS-ALPN-01.
     pub certificates: FrontCertificates,
 }
 
@@ -123,7 +123,7 @@ impl FrontStates {
         });
     }
 
-    /// Has every node answer an authority's questions.
+    /// Has every node serve these challenge responses.
     pub(super) fn set_challenges(&self, challenges: Challenges) {
         self.change(|published| {
             let differs = *published.challenges != challenges;
@@ -195,7 +195,7 @@ impl front_server::Front for FrontServer {
         let first = acks.message().await?;
         let first = first.ok_or_else(|| Status::invalid_argument("session id missing"))?;
         let ended = self.sessions.check(&node, &first.session_id)?;
-        // Before the labels were read, nobody knows what to serve: front doors go on as they are.
+        // Before the labels were read, nobody knows what to serve: reverse proxies go on as they are.
         let mut names = states.names();
         let read = names.wait_for(Option::is_some).await.map(drop);
         read.map_err(|_| Status::aborted("this manager is no longer the leader"))?;
@@ -267,7 +267,7 @@ mod tests {
         let third = states.published.borrow().clone();
         let heard = third.since(Some(&second));
         assert_eq!(heard.certificates.map(|it| it.all.len()), Some(2));
-        // Nothing has changed: nobody is told.
+        // Nothing has changed: no node is notified.
         states.set_certificates(certificates("a"));
         assert_eq!(states.published.borrow().version, third.version);
     }

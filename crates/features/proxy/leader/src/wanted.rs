@@ -1,4 +1,4 @@
-//! Which names need a certificate.
+//! Decides which certificates to order, renew and remove.
 
 use std::collections::BTreeSet;
 
@@ -10,7 +10,7 @@ use super::leaf::Leaf;
 use super::stored;
 
 /// Those that are not there, or have less than a third of their life left. What somebody gave is not renewed, and what
-/// was made here does for public names only while there is no authority.
+/// was made here does for public names only while there is no CA.
 pub(super) fn missing<'a>(
     view: &View,
     wanted: &'a BTreeSet<CertificateRequest>,
@@ -47,7 +47,7 @@ pub(super) fn missing<'a>(
     wanted.iter().filter(is_missing).collect()
 }
 
-/// Record names of stored certificates whose names no service has any more, or a fresh one of an authority has too. An authority
+/// Record names of stored certificates whose names no service has any more, or a fresh one of a CA has too. A CA
 /// counts how often it is asked, so those that it gave stay until they end: a service may come back.
 pub(super) fn unwanted(
     view: &View,

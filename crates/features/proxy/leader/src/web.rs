@@ -1,4 +1,4 @@
-//! The way to a certificate authority.
+//! The HTTP client for the CA and the DNS provider.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -8,10 +8,10 @@ use bytes::Bytes;
 use http_body_util::BodyExt as _;
 use instant_acme::{BodyWrapper, BytesResponse, Error, HttpClient};
 
-/// Authorities answer within seconds.
+/// CAs answer within seconds.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Certificates of the authority's own server are checked by the system's authorities.
+/// The CA's server certificate is verified against the system's roots.
 pub(super) struct Web(reqwest::Client);
 
 impl Web {

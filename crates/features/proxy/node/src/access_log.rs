@@ -1,4 +1,4 @@
-//! The file that the front door writes its requests to. The process has no right to open one, so it is handed over.
+//! The file that the reverse proxy writes its requests to. The process has no right to open one, so it is handed over.
 
 use std::fs::{File, OpenOptions};
 use std::io;
@@ -26,7 +26,7 @@ impl AccessLog {
         self.is_told = false;
     }
 
-    /// The file that the process has to be told: its first one, or a new one after a full one.
+    /// The file that the process needs: its first one, or a new one after a full one.
     pub fn next_file(&mut self) -> io::Result<Option<File>> {
         let Some(path) = &self.path else {
             return Ok(None);
@@ -41,7 +41,7 @@ impl AccessLog {
         if is_full {
             std::fs::rename(path, path.with_extension("log.1"))?;
         }
-        // Addresses of people are in it.
+        // It contains client addresses.
         let mut open = OpenOptions::new();
         let file = open.append(true).create(true).mode(0o640).open(path)?;
         self.is_told = true;

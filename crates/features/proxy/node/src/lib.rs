@@ -1,9 +1,9 @@
-//! This node's front door: services answer by their names on its ports 80 and 443, wherever their tasks run.
+//! This node's reverse proxy: routes requests on ports 80 and 443 to services by domain, wherever their tasks run.
 //!
-//! The managers say which services have names, and give the certificates; the endpoint tables say where tasks are.
+//! The managers send routes and certificates; the endpoint tables say where tasks are.
 //!
-//! - `tables`: what of it the front door is to serve.
-//! - `process`: a thread that tells the process, and starts and ends it; `access_log`: the file that the process writes.
+//! - `tables`: merges both into the routing table.
+//! - `process`: a thread that starts, updates and stops the proxy process; `access_log`: the file that it writes.
 
 mod access_log;
 mod process;
@@ -26,7 +26,7 @@ use tonic::Status;
 use process::{Order, Served};
 use tables::Tables;
 
-/// How long a node that leaves the swarm waits for its front door to close.
+/// How long a node that leaves the swarm waits for its reverse proxy to close.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long a manager may take to send the first route table.
 const TABLE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -91,7 +91,7 @@ impl NodeService for ReverseProxy {
 }
 
 impl ReverseProxy {
-    /// Hands over what has changed. Whoever holds the tables does it, so that nothing is told in another order.
+    /// Hands over what has changed. Whoever holds the tables does it, so that updates stay in order.
     fn tell(&self, tables: &mut Tables) {
         for order in tables.take_orders() {
             self.order(order);

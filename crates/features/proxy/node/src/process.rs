@@ -1,5 +1,5 @@
-//! The thread that tells the front door's process what to serve, starts it when the first service has a name, and ends it
-//! after the last one.
+//! The thread that manages the proxy process: starts it for the first route, sends it updates, and stops it after
+//! the last route is removed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -39,7 +39,7 @@ pub(super) enum Order {
         tasks: BTreeSet<SocketAddr>,
     },
     Certify(Vec<Certificate>),
-    /// What certificate authorities expect at a name, by token. With everything before, it is this version of the
+    /// HTTP-01 challenge responses, by token. With everything before, it is this version of the
     /// managers' state.
     Answer {
         challenges: BTreeMap<String, String>,
@@ -51,7 +51,7 @@ pub(super) enum Order {
     Check,
 }
 
-/// What the front door has made of the managers' state.
+/// What the reverse proxy has made of the managers' state.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Served {
     pub version: u64,
@@ -123,7 +123,7 @@ struct ProxyProcess {
     restarts: Restarts,
     /// Wakes this thread. Weak, because the thread ends with the last sender.
     sender: Weak<mpsc::Sender<Order>>,
-    /// What the process has not heard yet.
+    /// Updates that the process has not received yet.
     pending: Pending,
 }
 

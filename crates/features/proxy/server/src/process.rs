@@ -13,8 +13,8 @@ use crate::control::{Command, Reply, receive, send};
 use crate::shared::Shared;
 use crate::worker::{self, Ports, WorkerConfig};
 
-/// Serves until it receives [`Command::Shutdown`]. The control socket is its standard input, so that it needs no privilege
-/// to create one.
+/// Serves until it receives [`Command::Shutdown`]. The control socket is its standard input, so that it needs no
+/// privilege to create one.
 ///
 /// # Errors
 /// It was started in another way, or no thread can be started.

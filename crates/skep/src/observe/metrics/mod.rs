@@ -129,7 +129,7 @@ impl Metrics {
     }
 }
 
-/// Figures of services that answer by name. There are none where no front door runs.
+/// Metrics of the reverse proxy. There are none where it does not run.
 fn names(socket: &Path) -> String {
     let asked = skep_proxy::Control::connect(socket)
         .and_then(|mut proxy| proxy.send(&skep_proxy::Command::Metrics));

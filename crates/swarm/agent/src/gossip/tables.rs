@@ -107,7 +107,7 @@ fn service(record: &EndpointRecord) -> ServiceEndpoint {
         mode: mode.into(),
         ports: ports.collect(),
         labels: BTreeMap::new(),
-        // Labels are not in the gossip, so that no front door needs to know.
+        // Labels are not in the gossip, so that no reverse proxy needs to know.
         on_ingress: false,
     }
 }

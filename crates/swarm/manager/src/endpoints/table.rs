@@ -123,7 +123,7 @@ pub fn service_endpoint(view: &View, service: &Service, network: &str) -> Option
     let is_ingress = view
         .network(network)
         .is_some_and(|network| is_ingress(network));
-    // Scaled to 0, it leaves its ports to others: to the front door, if it was a proxy.
+    // Scaled to 0, it leaves its ports to others: to the reverse proxy, if it was a proxy.
     let ports = endpoint
         .filter(|_| is_ingress && !is_scaled_to_none(service))
         .map_or(&[][..], |endpoint| &endpoint.ports);
@@ -161,7 +161,7 @@ fn is_scaled_to_none(service: &Service) -> bool {
     matches!(mode, Some(Mode::Replicated(mode)) if mode.replicas == 0)
 }
 
-/// A port that only the front doors reach: no node publishes it.
+/// A port that only the reverse proxies reach: no node publishes it.
 fn named_port(port: u16) -> PortConfig {
     PortConfig {
         target_port: port.into(),
@@ -169,7 +169,7 @@ fn named_port(port: u16) -> PortConfig {
     }
 }
 
-/// The port that the task's image exposes, where the service may be served by name; else 0.
+/// The port that the task's image exposes, where the service may be routed by domain; else 0.
 pub fn exposed_port(task: &Task) -> u32 {
     let status = task.status.as_ref().and_then(|it| it.port_status.as_ref());
     let mut ports = status.iter().flat_map(|status| &status.ports);

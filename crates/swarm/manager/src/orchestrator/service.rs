@@ -186,7 +186,7 @@ pub fn is_dirty(view: &View, service: &Service, task: &Task) -> bool {
     wanted != has || !endpoint_is_same(service, task)
 }
 
-/// Whether a task is where the nodes' front doors reach it. One that ran before its service got a name is not.
+/// Whether a task is where the nodes' reverse proxies reach it. One that ran before its service got a route is not.
 fn is_reached_by_name(view: &View, service: &Service, task: &Task) -> bool {
     let is_mesh = |attachment: &NetworkAttachment| {
         let spec = attachment

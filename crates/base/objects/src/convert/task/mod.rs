@@ -60,7 +60,7 @@ fn from_status(status: proto::TaskStatus) -> TaskStatus {
         .as_ref()
         .map(|p| from_ports(&p.ports))
         .unwrap_or_default();
-    // One that no node publishes is for the front doors.
+    // One that no node publishes is for the reverse proxies.
     let ports = ports
         .into_iter()
         .filter(|port| port.published_port != 0)

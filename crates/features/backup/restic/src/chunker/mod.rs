@@ -1,12 +1,12 @@
-//! Cuts files into pieces where their content says so: after a change in the middle, all other pieces are as before.
+//! Content-defined chunking: after a change in the middle of a file, all other chunks are as before.
 //!
-//! The cuts are those that restic makes, so that both store a piece once.
+//! The boundaries are the same as restic's, so that both deduplicate against each other.
 
 mod polynomial;
 
 pub(crate) use polynomial::Polynomial;
 
-/// The least length of a piece, but for the last one of a file.
+/// The least length of a chunk, but for the last one of a file.
 pub(crate) const MIN: usize = 512 << 10;
 pub(crate) const MAX: usize = 8 << 20;
 /// How many bytes decide on a cut.
@@ -50,7 +50,7 @@ impl Chunker {
         }
     }
 
-    /// The length of the first piece of `content`, which begins a piece. `None` if it may go on after the end.
+    /// The length of the first chunk of `content`, which begins a chunk. `None` if it may go on after the end.
     pub(crate) fn cut(&self, content: &[u8]) -> Option<usize> {
         if content.len() < MIN {
             return None;

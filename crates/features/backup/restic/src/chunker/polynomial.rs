@@ -7,7 +7,7 @@ const DEGREE: u32 = 53;
 pub(crate) struct Polynomial(pub u64);
 
 impl Polynomial {
-    /// One that no other divides. Each repository has its own, so that the sizes of pieces do not tell which files
+    /// One that no other divides. Each repository has its own, so that the sizes of chunks do not tell which files
     /// are in it.
     pub(crate) fn random() -> Self {
         loop {

@@ -1,4 +1,4 @@
-//! Where backups go, as people write it. What restic takes after `-r` is taken too, so that one text is right for both.
+//! Backup destinations, as users write them. restic's `-r` syntax is accepted too, so that one text works for both.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::error::{BackupError, Result};
 
-/// A place as it was given, and what that means.
+/// A destination as it was given, and what that means.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Destination {
     text: String,
@@ -114,7 +114,8 @@ impl Credentials {
 
     pub(crate) fn password(&self) -> Result<&str> {
         self.get("RESTIC_PASSWORD").ok_or_else(|| {
-            let text = "backups are encrypted with a password: give it with --password-file, in RESTIC_PASSWORD, or in the file that daemon.json names as backup-credentials";
+            let text = "backups are encrypted with a password: give it with --password-file, in RESTIC_PASSWORD, \
+                        or in the file that daemon.json names as backup-credentials";
             BackupError::Credentials(text.to_owned())
         })
     }
@@ -137,7 +138,7 @@ impl Destination {
         })
     }
 
-    /// Whether both name the same place, however it is written.
+    /// Whether both name the same destination, however it is written.
     #[must_use]
     pub fn is_same(one: &str, other: &str) -> bool {
         matches!((parse(one), parse(other)), (Ok(one), Ok(other)) if one == other)

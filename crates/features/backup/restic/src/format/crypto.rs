@@ -1,4 +1,4 @@
-//! Seals what a repository stores: AES-256 in counter mode, and Poly1305-AES over the result.
+//! Encrypts what a repository stores: AES-256 in counter mode, and Poly1305-AES over the result.
 //!
 //! ```text
 //! 16 random bytes | encrypted content | 16 bytes that tell whether anything was changed
@@ -17,14 +17,14 @@ use super::base64_bytes;
 
 const NONCE: usize = 16;
 const TAG: usize = 16;
-/// How much longer sealed content is.
+/// How much longer encrypted content is.
 pub(crate) const OVERHEAD: usize = NONCE + TAG;
 
-/// The content was changed, or sealed with another key.
+/// The content was changed, or encrypted with another key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct AuthenticationFailed;
 
-/// What content is sealed with. It has no `Debug`.
+/// What content is encrypted with. It has no `Debug`.
 #[derive(Clone, Serialize, Deserialize)]
 pub(crate) struct CryptoKey {
     mac: MacKey,
@@ -66,7 +66,7 @@ impl CryptoKey {
         }
     }
 
-    /// Appends the sealed content.
+    /// Appends the encrypted content.
     pub(crate) fn encrypt_into(&self, content: &[u8], out: &mut Vec<u8>) {
         let nonce: [u8; NONCE] = random();
         out.reserve(content.len() + OVERHEAD);

@@ -1,4 +1,4 @@
-//! The pieces of restic's format that need no repository: ids, seals, names, and folders as text.
+//! The parts of restic's format that need no repository: ids, encryption, names and trees.
 
 pub(crate) mod base64_bytes;
 pub(crate) mod crypto;

@@ -51,7 +51,7 @@ pub(crate) struct Node {
     /// What a device's file leads to.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub device: u64,
-    /// The pieces of a file.
+    /// The blobs of a file.
     #[serde(default)]
     pub content: Option<Vec<Id>>,
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -1,4 +1,4 @@
-//! Fills files: reads each pack once, and writes its pieces to all places that they go to.
+//! Fills files: reads each pack once, and writes each blob to every file offset that uses it.
 
 use std::fs::File;
 use std::os::unix::fs::FileExt as _;
@@ -12,7 +12,7 @@ use crate::repository::BlobReader;
 use crate::store::FileKind;
 use crate::write::Progress;
 
-/// Pieces that are closer to each other are read at once: that is quicker than to ask twice.
+/// Blobs that are closer to each other are read at once: that is quicker than to ask twice.
 const GAP: u32 = 256 << 10;
 /// No more is read at once.
 const MOST: u32 = 32 << 20;

@@ -27,7 +27,7 @@ pub(crate) fn restore(
     ids: &IdMap,
     progress: &Progress,
 ) -> Result<Snapshot> {
-    // First the lock: the pieces of a backup that is removed after the choice stay while it is held.
+    // First the lock: the blobs of a backup that is removed after the choice stay while it is held.
     let _lock = Lock::take(repository, LockKind::Shared, progress)?;
     let all = Snapshot::all(repository)?;
     let snapshot = choice.find(&all, &crate::host_name())?;
@@ -38,7 +38,7 @@ pub(crate) fn restore(
     contents::write(&reader, &plan, progress)?;
     plan.link()?;
     attributes::apply(&plan, ids, progress)?;
-    // Whoever is told that it is restored may turn the host off.
+    // The host may be turned off as soon as the restore reports success.
     let folder = std::fs::File::open(into.parent().unwrap_or(into));
     let synced = folder.and_then(|folder| Ok(rustix::fs::syncfs(folder)?));
     synced.map_err(skep_files::FileError::on("sync", into))?;

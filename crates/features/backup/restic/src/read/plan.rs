@@ -1,4 +1,4 @@
-//! Makes all folders, empty files and links of a restore, and notes which piece goes where.
+//! Makes all folders, empty files and links of a restore, and notes which blob goes where.
 
 use std::collections::{BTreeMap, HashMap};
 use std::fs::{self, File};
@@ -17,15 +17,15 @@ use crate::write::Progress;
 
 /// What is restored: paths are below no folder that a container sees.
 pub(super) struct Plan {
-    /// Everything that was made, folders before what is in them, without the pieces of files.
+    /// Everything that was made, folders before what is in them, without the blobs of files.
     pub made: Vec<(PathBuf, Node)>,
-    /// For each pack, the pieces that are needed.
+    /// For each pack, the blobs that are needed.
     pub packs: BTreeMap<u32, Vec<Blob>>,
     /// Other names of files.
     links: Vec<(PathBuf, PathBuf)>,
 }
 
-/// A piece, and all places that it goes to.
+/// A blob, and every file offset that uses it.
 pub(super) struct Blob {
     pub id: Id,
     pub location: BlobLocation,
@@ -37,7 +37,7 @@ struct Planning<'a> {
     reader: &'a BlobReader<'a>,
     progress: &'a Progress,
     plan: Plan,
-    /// Where each piece is in the plan.
+    /// Where each blob is in the plan.
     blobs: HashMap<Id, (u32, usize)>,
     /// By device and inode, the first name of each file with several.
     linked: HashMap<(u64, u64), PathBuf>,
@@ -107,7 +107,7 @@ impl Planning<'_> {
         Ok(())
     }
 
-    /// Notes the pieces of the file that is made next.
+    /// Notes the blobs of the file that is made next.
     fn blobs(&mut self, content: &[Id]) -> Result<()> {
         let (file, mut offset) = (self.plan.made.len(), 0);
         for id in content {
@@ -133,7 +133,7 @@ impl Planning<'_> {
     }
 }
 
-/// How long a piece is when it is opened.
+/// How long a blob is when it is opened.
 fn length(location: BlobLocation) -> u64 {
     match location.uncompressed_length {
         0 => u64::from(location.length).saturating_sub(crate::format::crypto::OVERHEAD as u64),

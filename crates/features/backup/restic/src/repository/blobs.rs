@@ -1,4 +1,4 @@
-//! Reads pieces. Those of folders are close to each other, so whole packs of them are kept for a while.
+//! Reads blobs. Those of folders are close to each other, so whole packs of them are kept for a while.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -68,7 +68,7 @@ impl<'a> BlobReader<'a> {
         Ok(pack)
     }
 
-    /// What was sealed, checked against its name.
+    /// The decrypted content, verified against its id.
     pub(crate) fn open(&self, id: Id, location: BlobLocation, encrypted: &[u8]) -> Result<Vec<u8>> {
         let damaged = |why: &str| {
             let name = FileKind::Pack.path(&self.index.pack(location.pack));

@@ -1,4 +1,4 @@
-//! Which pieces a repository has, and where.
+//! Which blobs a repository has, and where.
 
 use std::collections::HashMap;
 
@@ -53,7 +53,7 @@ impl StoredPacks {
         Ok(Self(packs.collect()))
     }
 
-    /// Whether the pack exists, and is long enough for its pieces.
+    /// Whether the pack exists, and is long enough for its blobs.
     pub(crate) fn has(&self, pack: &IndexedPack) -> bool {
         let end = |entry: &PackEntry| u64::from(entry.offset) + u64::from(entry.length);
         let size = self.0.get(&pack.id);
@@ -62,7 +62,7 @@ impl StoredPacks {
 }
 
 impl Index {
-    /// For a restore. A piece is looked for in a missing pack only if no other pack has it.
+    /// For a restore. A blob is looked for in a missing pack only if no other pack has it.
     pub(crate) fn load(repository: &Repository) -> Result<Self> {
         let (stored, missing) = stored_and_missing(repository)?;
         Ok(Self::of(missing.iter().chain(&stored)))
@@ -74,7 +74,7 @@ impl Index {
         Ok((Self::of(stored.iter()), missing.len()))
     }
 
-    /// Of the packs that have the same piece, the last one counts.
+    /// Of the packs that have the same blob, the last one counts.
     pub(crate) fn of<'a>(packs: impl Iterator<Item = &'a IndexedPack>) -> Self {
         let mut index = Self::default();
         packs.for_each(|pack| index.add(pack));

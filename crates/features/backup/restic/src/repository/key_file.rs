@@ -1,4 +1,4 @@
-//! The repository's key, sealed with what a password is made into.
+//! The repository's master key, encrypted with a key that is derived from the password.
 
 use serde::{Deserialize, Serialize};
 

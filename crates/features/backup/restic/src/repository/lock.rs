@@ -28,7 +28,7 @@ const STALE_SECONDS: i64 = 30 * 60;
 const EXPIRY_SECONDS: i64 = 22 * 60;
 /// How long the one who has a repository alone is waited for.
 const WAIT_TIMEOUT: Duration = Duration::from_secs(10 * 60);
-/// A place for backups tells nobody when a file goes.
+/// A store does not notify anyone when a file is removed.
 const RETRY_DELAY: Duration = Duration::from_secs(2);
 /// How long two that come at one moment may not see each other.
 const SETTLE_DELAY: Duration = Duration::from_millis(200);

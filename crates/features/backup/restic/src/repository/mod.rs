@@ -1,11 +1,11 @@
-//! A repository: everything that restic or skep stored in one place, sealed with one key.
+//! A repository: everything that restic or skep stored in one place, encrypted with one key.
 //!
 //! ```text
 //! config              version, id, and what files are cut by
-//! keys/ID             the key, sealed with a password
+//! keys/ID             the key, encrypted with a password
 //! snapshots/ID        one backup: when, of what, and its topmost folder
-//! index/ID            which pieces are in which packs
-//! data/ID[..2]/ID     packs: many pieces of files, or many folders
+//! index/ID            which blobs are in which packs
+//! data/ID[..2]/ID     packs: many blobs of files, or many folders
 //! locks/ID            who works on it
 //! ```
 
@@ -74,7 +74,7 @@ impl std::fmt::Debug for Repository {
 
 impl Repository {
     /// # Errors
-    /// There is none, the password is wrong, or the place cannot be read.
+    /// There is none, the password is wrong, or the destination cannot be read.
     pub(crate) fn open(destination: &Destination, credentials: &Credentials) -> Result<Self> {
         let store = store::open(destination, credentials)?;
         Self::open_in(store, destination, credentials.password()?)
@@ -155,7 +155,7 @@ impl Repository {
         Err(BackupError::WrongPassword(destination.to_string()))
     }
 
-    /// Tells a repository from others that were in the same place.
+    /// Tells a repository from others that were at the same destination.
     pub(crate) fn id(&self) -> Id {
         self.config.id
     }
@@ -169,7 +169,7 @@ impl Repository {
         &self.key
     }
 
-    /// The content of a piece, as it is stored: `None` if it is stored as it is.
+    /// The content of a blob, as it is stored: `None` if it is stored as it is.
     pub(crate) fn compress(&self, content: &[u8]) -> Option<Vec<u8>> {
         (self.config.version >= 2).then(|| zstd::compress(content))?
     }
@@ -210,7 +210,7 @@ impl Repository {
         }
     }
 
-    /// Reads JSON that is sealed.
+    /// Reads JSON that is encrypted.
     pub(crate) fn read_json<T: DeserializeOwned>(&self, kind: FileKind, name: &str) -> Result<T> {
         let encrypted = self.read(kind, name, None)?;
         let damaged = |why: &dyn ToString| self.damaged(&kind.path(name), &why.to_string());

@@ -1,7 +1,7 @@
-//! Packs: files of some megabytes with many pieces, and at their end what is in them.
+//! Packs: files of some megabytes with many blobs, and at their end what is in them.
 //!
 //! ```text
-//! piece | piece | … | list of pieces, sealed | its length (4 bytes)
+//! blob | blob | … | list of blobs, encrypted | its length (4 bytes)
 //! ```
 
 use serde::{Deserialize, Serialize};
@@ -10,19 +10,19 @@ use super::Repository;
 use crate::format::crypto::CryptoKey;
 use crate::format::id::Id;
 
-/// A pack of so many bytes takes no more pieces.
+/// A pack of so many bytes takes no more blobs.
 pub(crate) const FULL: usize = 16 << 20;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum BlobKind {
-    /// A piece of a file.
+    /// A blob of a file.
     Data,
     /// A folder.
     Tree,
 }
 
-/// A piece in a pack, as indexes tell it.
+/// A blob in a pack, as indexes tell it.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct PackEntry {
     pub id: Id,
@@ -47,7 +47,7 @@ pub(crate) struct OpenPack {
     pub entries: Vec<PackEntry>,
 }
 
-/// A piece that is ready for a pack.
+/// A blob that is ready for a pack.
 #[derive(Debug)]
 pub(crate) struct EncryptedBlob {
     pub id: Id,
@@ -59,7 +59,7 @@ pub(crate) struct EncryptedBlob {
 impl EncryptedBlob {
     pub(crate) fn new(repository: &Repository, kind: BlobKind, id: Id, content: &[u8]) -> Self {
         let compressed = repository.compress(content);
-        // Pieces of files are 8 MB at most, and folders far below 4 GB.
+        // Blobs of files are 8 MB at most, and folders far below 4 GB.
         let length = u32::try_from(content.len()).unwrap_or(u32::MAX);
         Self {
             id,
@@ -73,7 +73,7 @@ impl EncryptedBlob {
 }
 
 impl OpenPack {
-    /// Adds a piece, and tells whether the pack is full.
+    /// Adds a blob, and tells whether the pack is full.
     pub(crate) fn push(&mut self, blob: &EncryptedBlob) -> bool {
         let position = |length: usize| u32::try_from(length).unwrap_or(u32::MAX);
         self.entries.push(PackEntry {
@@ -87,7 +87,7 @@ impl OpenPack {
         self.content.len() >= FULL
     }
 
-    /// Appends the list of pieces.
+    /// Appends the list of blobs.
     pub(crate) fn finish(mut self, key: &CryptoKey) -> (Vec<u8>, Vec<PackEntry>) {
         let mut list = Vec::with_capacity(self.entries.len() * 41);
         for entry in &self.entries {

@@ -67,7 +67,7 @@ impl Snapshot {
     ///
     /// Old ones are removed without a lock, when a newer one is there. So if one is gone before it is read, the list lacks
     /// that newer one, and is read again. One that is listed again and cannot be read is an error: a prune would take its
-    /// pieces for unused.
+    /// blobs for unused.
     pub(crate) fn all(repository: &Repository) -> Result<Vec<Self>> {
         let mut gone = HashSet::new();
         loop {

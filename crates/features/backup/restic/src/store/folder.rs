@@ -21,7 +21,7 @@ impl Folder {
     }
 }
 
-/// Nobody but root reads it: file names of a volume are sealed, but sizes are not.
+/// Nobody but root reads it: file names of a volume are encrypted, but sizes are not.
 fn make(path: &Path) -> io::Result<()> {
     fs::DirBuilder::new()
         .recursive(true)

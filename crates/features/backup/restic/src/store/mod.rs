@@ -53,9 +53,9 @@ impl FileKind {
     }
 }
 
-/// A place for files. Each call may come from any thread, has a deadline, and tries again what may pass.
+/// Storage for files. Each call may come from any thread, has a deadline, and tries again what may pass.
 pub(crate) trait Store: Send + Sync + std::fmt::Debug {
-    /// Makes the place ready for its first file.
+    /// Makes the store ready for its first file.
     fn prepare(&self) -> io::Result<()>;
     /// Names and sizes of all files of a kind. A listing that may be incomplete is an error.
     fn list(&self, kind: FileKind) -> io::Result<Vec<(String, u64)>>;
@@ -68,7 +68,7 @@ pub(crate) trait Store: Send + Sync + std::fmt::Debug {
     fn remove(&self, kind: FileKind, name: &str) -> io::Result<()>;
 }
 
-/// Connects to a place.
+/// Connects to a destination.
 pub(crate) fn open(destination: &Destination, credentials: &Credentials) -> Result<Box<dyn Store>> {
     match &destination.kind {
         DestinationKind::Folder(path) => Ok(Box::new(folder::Folder::new(path))),

@@ -1,4 +1,4 @@
-//! Reads a file and stores its pieces. Holes of sparse files are not read.
+//! Reads a file and stores its blobs. Holes of sparse files are not read.
 
 use std::fs::File;
 use std::io;
@@ -52,7 +52,7 @@ impl Window {
         }
     }
 
-    /// Reads until a whole piece is there, or the file has ended.
+    /// Reads until a whole blob is there, or the file has ended.
     fn fill(&mut self, file: &File, expected: u64) -> io::Result<()> {
         let length = self.held.len();
         if length >= MAX {
@@ -83,7 +83,7 @@ impl Window {
         self.held.start = (self.held.start + length).min(self.held.end);
     }
 
-    /// Stores all pieces of a file, and returns them with its length.
+    /// Stores all blobs of a file, and returns them with its length.
     pub(super) fn store(
         &mut self,
         file: &File,

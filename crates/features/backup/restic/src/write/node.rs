@@ -53,7 +53,7 @@ pub(super) fn of(
         kind,
         mode: skep_files::go_mode::to_go(stat.st_mode),
         mtime,
-        // Whoever reads a file changes it: each backup would store all folders anew.
+        // Reading a file changes it: each backup would store all folders again.
         atime: mtime,
         ctime: Moment::of(stat.st_ctime, stat.st_ctime_nsec as i64),
         uid,

@@ -1,4 +1,4 @@
-//! Stores pieces that a repository has not yet: packs them, sends full packs, and writes down where they are.
+//! Stores blobs that a repository has not yet: packs them, sends full packs, and writes down where they are.
 
 use std::collections::HashSet;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -13,7 +13,7 @@ use crate::repository::{
 };
 use crate::store::FileKind;
 
-/// After as many pieces or so much time, an index is written: a backup that goes on after a crash needs not send again
+/// After as many blobs or so much time, an index is written: a backup that goes on after a crash needs not send again
 /// what is in one.
 const MAX_INDEX_BLOBS: usize = 40_000;
 const INDEX_INTERVAL: Duration = Duration::from_secs(60);
@@ -23,7 +23,7 @@ pub(crate) struct Packer<'a> {
     repository: &'a Repository,
     lock: &'a Lock,
     index: &'a Index,
-    /// Pieces that came since the index was read.
+    /// Blobs that came since the index was read.
     new: Mutex<HashSet<(BlobKind, Id)>>,
     /// One for files and one for folders, so that these are close to each other.
     open: [Mutex<OpenPack>; 2],
@@ -64,7 +64,7 @@ impl<'a> Packer<'a> {
         }
     }
 
-    /// Stores a piece, if it is not there.
+    /// Stores a blob, if it is not there.
     pub(crate) fn add(&self, kind: BlobKind, content: &[u8]) -> Result<Id> {
         let id = Id::of(content);
         if self.index.contains(kind, id) || !self.new.lock().insert((kind, id)) {
@@ -77,7 +77,7 @@ impl<'a> Packer<'a> {
         Ok(id)
     }
 
-    /// Stores what is sealed already.
+    /// Stores what is encrypted already.
     pub(crate) fn push(&self, blob: &EncryptedBlob) -> Result<()> {
         let encrypted = blob.encrypted.len() as u64;
         self.added_packed.fetch_add(encrypted, Ordering::Relaxed);
@@ -125,7 +125,7 @@ impl<'a> Packer<'a> {
         Ok(())
     }
 
-    /// Sends what is left. All pieces can be found afterwards.
+    /// Sends what is left. All blobs can be found afterwards.
     pub(crate) fn finish(&self) -> Result<()> {
         for open in &self.open {
             let rest = std::mem::take(&mut *open.lock());

@@ -30,7 +30,7 @@ const WAITING: usize = 64;
 pub(super) struct FileJob {
     pub folder: Arc<OwnedFd>,
     pub name: OsString,
-    /// Of its folder, for people.
+    /// Of its folder, for messages.
     pub path: Arc<str>,
     /// As the last backup has it.
     pub before: Option<Node>,

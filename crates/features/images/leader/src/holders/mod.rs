@@ -136,7 +136,7 @@ impl Holders {
         since.is_some_and(|since| now < *since + REMOVAL_LIFETIME)
     }
 
-    /// Lets a node remove parts. Whoever wants to remove them too is told that this one does not have them.
+    /// Lets a node remove parts. For other nodes that want to remove them too, this one no longer counts.
     pub fn let_go(&mut self, node: &str, parts: &[Part], now: Instant) {
         if let Some(node) = self.nodes.get_mut(node) {
             let known = parts.iter().filter(|part| node.parts.contains(*part));

@@ -26,7 +26,7 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(60 * 60);
 /// After a write that the store has refused.
 const STORE_RETRY_DELAY: Duration = Duration::from_secs(5);
 
-/// Tells the front doors what to serve, and keeps a certificate for each name, until `stop` is cancelled.
+/// Publishes the routes, and keeps a certificate for each domain, until `stop` is cancelled.
 pub async fn run(
     store: Store,
     states: Arc<FrontStates>,
@@ -67,7 +67,7 @@ async fn certify(store: &Store, states: &FrontStates, status: &StatusHandle) {
                 },
                 event = watch.recv() => match event {
                     Some(event) if is_new_setting(&event) => {
-                        // Whoever mended the settings does not wait for the next try.
+                        // After the settings are fixed, failed orders are retried at once.
                         if let Err(error) = attempts::forget(store, |_| false).await {
                             tracing::warn!(error, "resetting the retry delays of certificate orders failed");
                         }
@@ -129,7 +129,7 @@ async fn next(store: &Store, states: &FrontStates, asked: &RouteState) -> Durati
     let next_try =
         |wanted: &CertificateRequest| before(wanted).map_or(0, |attempt| attempt.next_try);
     let due = missing.iter().copied().filter(|it| next_try(it) <= now());
-    // Those that are made here do not wait for an authority.
+    // Those that are made here do not wait for a CA.
     let Some(due) = due.max_by(|one, other| one.from.cmp(&other.from)) else {
         let next_tries = missing.iter().map(|it| next_try(it));
         let next = next_tries.chain(wanted::next_renewal(&view, now())).min();

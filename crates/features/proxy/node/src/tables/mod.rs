@@ -1,4 +1,4 @@
-//! What the front door serves: names from the managers, tasks from the endpoint tables.
+//! The routing table: routes from the managers, tasks from the endpoint tables.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
@@ -16,7 +16,7 @@ pub(super) struct Tables {
     mesh: String,
     table: Table,
     backends: BTreeMap<String, FrontBackend>,
-    /// Services that have names. Others are none of its business.
+    /// Services that have routes. Others are none of its business.
     services: BTreeSet<String>,
     tasks: BTreeMap<String, TaskEndpoint>,
     changed: Changed,
@@ -31,7 +31,7 @@ struct Changed {
 
 impl Tables {
     /// Takes over what the managers have read of services' labels. Returns the network of which the whole table is
-    /// needed, because a service has got a name whose tasks were told long ago.
+    /// needed, because a service whose tasks were reported long ago has got a route.
     pub fn set_sites(&mut self, sites: FrontSites) -> Result<Option<String>, serde_json::Error> {
         self.table = serde_json::from_str(&sites.table)?;
         self.backends = sites.backends.into_iter().collect();
@@ -83,7 +83,7 @@ impl Tables {
         }
     }
 
-    /// What the front door has to be told since the last time.
+    /// The updates for the proxy process since the last call.
     pub fn take_orders(&mut self) -> Vec<Order> {
         let changed = std::mem::take(&mut self.changed);
         if changed.table {

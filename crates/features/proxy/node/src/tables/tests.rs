@@ -2,7 +2,7 @@ use skep_proxy::table::Service;
 
 use super::*;
 
-/// The managers' word: these services have a name, at the port that their image exposes.
+/// The managers' state: these services have a route, at the port that their image exposes.
 fn sites(services: &[&str]) -> FrontSites {
     let mut table = Table::default();
     let mut backends = BTreeMap::new();

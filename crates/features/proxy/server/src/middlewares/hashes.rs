@@ -1,4 +1,4 @@
-//! Whether a password belongs to a hash, in the forms that `htpasswd` writes: bcrypt, MD5 and SHA-1.
+//! Verifies a password against a hash in the formats that `htpasswd` writes: bcrypt, MD5 and SHA-1.
 
 use base64::Engine as _;
 use base64::alphabet::BCRYPT;

@@ -1,4 +1,4 @@
-//! Users and passwords in front of a service.
+//! The middleware for HTTP basic authentication.
 
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;

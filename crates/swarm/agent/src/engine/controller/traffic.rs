@@ -53,8 +53,8 @@ impl EngineController {
         exposed.iter().filter_map(|port| tcp_port(port)).collect()
     }
 
-    /// The port at which the nodes' front doors reach the task where no label says which, if its service may have names.
-    /// No node publishes it.
+    /// The port at which the nodes' reverse proxies reach the task where no label says which, if its service may have
+    /// routes. No node publishes it.
     pub(super) fn named_port(&self) -> Option<PortConfig> {
         let task = self.task();
         let labels = &task.service_annotations.as_ref()?.labels;

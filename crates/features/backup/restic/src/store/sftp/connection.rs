@@ -305,7 +305,7 @@ impl Connection {
         self.close(&handle)?;
         if let Err(error) = written {
             if !is_lost(&error) {
-                // The room that it took is needed.
+                // The space that it took is needed.
                 let _ = self.remove(&beside);
             }
             return Err(error);

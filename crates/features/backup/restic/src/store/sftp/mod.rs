@@ -15,7 +15,7 @@ use self::connection::Connection;
 use super::{FileKind, Store};
 use crate::destination::SshFolder;
 
-/// A connection that broke is made anew so often.
+/// A connection that broke is reopened this many times.
 const TRIES: u32 = 5;
 const FIRST_PAUSE: std::time::Duration = std::time::Duration::from_millis(500);
 const MAX_PAUSE: std::time::Duration = std::time::Duration::from_secs(20);
