@@ -25,8 +25,8 @@ pub enum Role {
     DemoWeb,
     /// `skep shim DIR`: the parent of one container.
     Shim,
-    /// `skep front-door`: the process that answers for services with names. Daemons start it.
-    FrontDoor,
+    /// `skep front-door`: the reverse proxy process. Daemons start it.
+    ReverseProxy,
     /// `skep backup-worker`: the process that makes or restores one backup. Daemons start it.
     BackupWorker,
     /// `skep volume-guard DIR`: the process that ends the writing to a replicated volume in time. Daemons start it.
@@ -65,7 +65,7 @@ impl Role {
         match args.get(1).map(String::as_str) {
             Some("daemon") => Role::Daemon,
             Some("shim") => Role::Shim,
-            Some("front-door") => Role::FrontDoor,
+            Some("front-door") => Role::ReverseProxy,
             Some(skep_backup::ROLE) => Role::BackupWorker,
             Some(skep_runtime::image_disk::watchdog::ROLE) => Role::VolumeWatchdog,
             Some("oci") => Role::Oci,
@@ -77,12 +77,12 @@ impl Role {
 }
 
 /// Serves until the daemon says that it is over. Whatever goes wrong is for the daemon's log.
-pub fn front_door() -> std::process::ExitCode {
+pub fn reverse_proxy() -> std::process::ExitCode {
     observe::log::init_in_child();
     match skep_proxy::run(skep_objects::commit()) {
         Ok(()) => std::process::ExitCode::SUCCESS,
         Err(error) => {
-            tracing::error!(%error, "the front door cannot serve");
+            tracing::error!(%error, "the reverse proxy failed");
             std::process::ExitCode::FAILURE
         }
     }

@@ -10,7 +10,7 @@ use skep_restic::{Backup, Moment};
 
 /// What is still to run in a container after a backup.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct OwedCommand {
+pub struct PendingHook {
     pub container: String,
     pub command: String,
 }
@@ -31,13 +31,14 @@ pub struct Record {
     pub failures: u32,
     /// The last one that was made.
     pub backup: Option<Backup>,
-    pub place: String,
-    /// Tells whether the place still has the same backups.
+    #[serde(rename = "place")]
+    pub destination: String,
+    /// Tells whether the destination still has the same backups.
     pub repository: String,
-    /// When the room of old ones was freed.
+    /// When the space of old ones was freed.
     pub pruned: Option<Moment>,
     /// Written before a backup begins, so that a crash does not leave a database locked.
-    pub owed: Option<OwedCommand>,
+    pub owed: Option<PendingHook>,
 }
 
 #[derive(Debug)]
@@ -47,7 +48,7 @@ pub(super) struct Records {
 }
 
 impl Records {
-    /// A file that is not there, or damaged, has none: the next backups write it anew.
+    /// A file that is not there, or damaged, has none: the next backups write it again.
     pub(super) fn load(data_root: &Path) -> Self {
         let path = data_root.join("backups.json");
         let all = match std::fs::read(&path) {
@@ -58,7 +59,11 @@ impl Records {
                     serde_json::from_slice(&text).map_err(|error| error.to_string())
                 });
                 all.unwrap_or_else(|error| {
-                    tracing::warn!(path = %path.display(), %error, "records of backups cannot be read, volumes are backed up anew");
+                    tracing::warn!(
+                        path = %path.display(),
+                        %error,
+                        "reading the backup records failed, volumes are backed up again"
+                    );
                     BTreeMap::new()
                 })
             }
@@ -114,7 +119,7 @@ impl Records {
     fn save(&self, all: &BTreeMap<String, Record>) {
         let text = serde_json::to_vec(all).unwrap_or_default();
         if let Err(error) = replace(&self.path, &text, 0o600, Durability::Content) {
-            tracing::error!(path = %self.path.display(), %error, "record of a backup cannot be written");
+            tracing::error!(path = %self.path.display(), %error, "writing a backup record failed");
         }
     }
 }

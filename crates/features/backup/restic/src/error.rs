@@ -6,9 +6,9 @@ use skep_files::FileError;
 
 #[derive(Debug, thiserror::Error)]
 pub enum BackupError {
-    #[error("{0:?} is no place for backups: {1}")]
-    Place(String, String),
-    /// What is needed to get in is missing or makes no sense.
+    #[error("unsupported backup destination {0:?}: {1}")]
+    Destination(String, String),
+    /// Credentials are missing or invalid.
     #[error("{0}")]
     Credentials(String),
     #[error("wrong password for the backups in {0}")]
@@ -17,7 +17,8 @@ pub enum BackupError {
     NoRepository(String),
     /// The last backup went there.
     #[error(
-        "the backups in {0} are gone: is it mounted, and the right place? To begin anew there, make a backup by hand"
+        "the backups in {0} are gone: is it mounted, and the right destination? \
+         To start a new repository there, make a backup by hand"
     )]
     Gone(String),
     #[error(
@@ -28,10 +29,10 @@ pub enum BackupError {
         "the repository in {0} has keys but no config file: another backup is creating it, or was interrupted. If none is running, remove the files in its folder keys"
     )]
     CreationUnfinished(String),
-    #[error("{0:?} does not say how long backups are kept: write it as in 7d,4w,12m")]
-    Keep(String),
+    #[error("invalid retention policy {0:?}: write it as in 7d,4w,12m")]
+    RetentionPolicy(String),
     #[error(
-        "{0:?} is no schedule: write @hourly, @daily, @weekly, @monthly, @every 6h or the five fields of cron"
+        "invalid schedule {0:?}: write @hourly, @daily, @weekly, @monthly, @every 6h or the five fields of cron"
     )]
     Schedule(String),
     #[error("no backup {0}")]
@@ -42,26 +43,26 @@ pub enum BackupError {
     NoSafeDefault(String),
     #[error("{0} is not in the backup of {1}")]
     NotInBackup(String, String),
-    #[error("the backups in {place} are locked by {by}")]
-    Locked { place: String, by: String },
+    #[error("the backups in {destination} are locked by {by}")]
+    Locked { destination: String, by: String },
     #[error("the lock on the repository in {0} has expired or was removed")]
     LockLost(String),
     #[error("{0}; if no backup is running, remove this lock file")]
     UnreadableLock(Box<BackupError>),
     /// A listing lacks a file that is known to exist, so it may lack others.
-    #[error("the listing of {place} is incomplete: it lacks {name}")]
-    NotListed { name: String, place: String },
-    #[error("{action} {name} in {place}: {source}")]
+    #[error("the listing of {destination} is incomplete: it lacks {name}")]
+    NotListed { name: String, destination: String },
+    #[error("{action} {name} in {destination}: {source}")]
     Store {
         action: &'static str,
         name: String,
-        place: String,
+        destination: String,
         source: io::Error,
     },
-    #[error("{name} in {place} is damaged: {why}")]
+    #[error("{name} in {destination} is damaged: {why}")]
     Damaged {
         name: String,
-        place: String,
+        destination: String,
         why: String,
     },
     #[error(transparent)]
@@ -92,8 +93,8 @@ impl BackupError {
     #[must_use]
     pub fn kind(&self) -> FailureKind {
         match self {
-            Self::Place(..)
-            | Self::Keep(_)
+            Self::Destination(..)
+            | Self::RetentionPolicy(_)
             | Self::Schedule(_)
             | Self::Credentials(_)
             | Self::WrongPassword(_)

@@ -4,7 +4,7 @@ use crate::format::{name, tree::Tree, zstd};
 use crate::repository::{IndexFile, Snapshot};
 use crate::store::{read_listing, read_sftp};
 
-/// What a repository has, once it is unsealed, and what servers answer.
+/// What a repository has, once it is decrypted, and what servers answer.
 pub fn repository(bytes: &[u8]) {
     let _ = serde_json::from_slice::<IndexFile>(bytes);
     let _ = serde_json::from_slice::<Snapshot>(bytes);
@@ -17,8 +17,8 @@ pub fn repository(bytes: &[u8]) {
         let read = name::unquote(text);
         // A name that was read is written so that it can be read again.
         assert!(read.is_none_or(|read| name::unquote(&name::quote(&read)) == Some(read)));
-        let _ = crate::Place::parse(text);
-        let _ = text.parse::<crate::Keep>();
+        let _ = crate::Destination::parse(text);
+        let _ = text.parse::<crate::RetentionPolicy>();
         let _ = text.parse::<crate::Schedule>();
     }
     let _ = zstd::decompress(bytes, 1 << 20);

@@ -5,29 +5,29 @@ use std::sync::Arc;
 
 use crate::error::{BackupError, Result};
 use crate::format::id::Id;
-use crate::keep::Keep;
 use crate::parallel;
 use crate::repository::{
-    BlobKind, BlobReader, Index, IndexFile, IndexedPack, Lock, LockKind, PackEntry, Repository,
-    SealedBlob, Snapshot, StoredPacks, index_files,
+    BlobKind, BlobReader, EncryptedBlob, Index, IndexFile, IndexedPack, Lock, LockKind, PackEntry,
+    Repository, Snapshot, StoredPacks, index_files,
 };
 use crate::retention::Retention;
+use crate::retention_policy::RetentionPolicy;
 use crate::store::FileKind;
 use crate::write::{Packer, Progress};
 
 /// As many small packs are made one.
 const SMALL_PACKS: usize = 16;
 const SMALL: u64 = 4 << 20;
-/// No index has many more pieces.
-const INDEX_PIECES: usize = 40_000;
+/// No index has many more blobs.
+const MAX_INDEX_BLOBS: usize = 40_000;
 
-type Piece = (BlobKind, Id);
+type Blob = (BlobKind, Id);
 
 /// Removes the backups that are not kept after the one with the id `made`, and returns how many these were.
 pub(crate) fn forget(
     repository: &Repository,
     made: &str,
-    keep: &Keep,
+    keep: &RetentionPolicy,
     retention: &Retention,
 ) -> Result<usize> {
     let (all, made) = Snapshot::all_with(repository, made)?;
@@ -38,7 +38,7 @@ pub(crate) fn forget(
     Ok(expired.len())
 }
 
-/// Frees the room of what no backup has any more. Does nothing while others work on the repository.
+/// Frees the space of what no backup has any more. Does nothing while others work on the repository.
 ///
 /// The listings are checked against each other before anything is removed: the snapshots include `made`, a second listing
 /// has no others, those of `earlier` that are not listed cannot be read either, and all that they use is in the index and in a listed pack.
@@ -71,16 +71,17 @@ pub(crate) fn prune(
         }
     }
     let sorted = Sorted::of(packs.into_values(), |pack, entry| {
-        let piece = (entry.kind, entry.id);
-        // The same piece may be in another pack, too.
-        let place = index.find(entry.kind, entry.id);
-        let is_here = place.is_some_and(|place| index.pack_id(place.pack) == Some(pack.id));
-        is_here && used.contains(&piece)
+        let blob = (entry.kind, entry.id);
+        // The same blob may be in another pack, too.
+        let location = index.find(entry.kind, entry.id);
+        let is_here =
+            location.is_some_and(|location| index.pack_id(location.pack) == Some(pack.id));
+        is_here && used.contains(&blob)
     });
     let kept: HashSet<Id> = sorted.kept.iter().map(|pack| pack.id).collect();
     if sorted.changes || !missing.is_empty() {
         // At each moment, an index has all that is used.
-        pack_anew(repository, &lock, &sorted.anew, progress)?;
+        repack(repository, &lock, &sorted.to_repack, progress)?;
         for packs in in_files(sorted.kept) {
             lock.verify()?;
             repository.write_json(FileKind::Index, &IndexFile { packs })?;
@@ -100,13 +101,13 @@ pub(crate) fn prune(
     Ok(true)
 }
 
-/// The pieces of all files and folders that a backup has. It is an error if `index` lacks one.
+/// The blobs of all files and folders that a backup has. It is an error if `index` lacks one.
 fn used(
     repository: &Repository,
     snapshots: &[Snapshot],
     index: &Index,
     progress: &Progress,
-) -> Result<HashSet<Piece>> {
+) -> Result<HashSet<Blob>> {
     let reader = BlobReader::new(repository, index);
     let mut used = HashSet::new();
     for snapshot in snapshots {
@@ -141,8 +142,8 @@ fn used(
 #[derive(Debug, Default)]
 struct Sorted {
     kept: Vec<IndexedPack>,
-    /// With the pieces that are used.
-    anew: Vec<(Id, Vec<PackEntry>)>,
+    /// With the blobs that are used.
+    to_repack: Vec<(Id, Vec<PackEntry>)>,
     changes: bool,
 }
 
@@ -163,7 +164,7 @@ impl Sorted {
             if needed.is_empty() {
                 sorted.changes = true;
             } else if needed_bytes * 2 < all {
-                sorted.anew.push((pack.id, needed));
+                sorted.to_repack.push((pack.id, needed));
             } else if all < SMALL {
                 small.push((pack, needed));
             } else {
@@ -173,19 +174,19 @@ impl Sorted {
         match small.len() > SMALL_PACKS {
             true => {
                 let small = small.into_iter().map(|(pack, needed)| (pack.id, needed));
-                sorted.anew.extend(small);
+                sorted.to_repack.extend(small);
             }
             false => sorted
                 .kept
                 .extend(small.into_iter().map(|(pack, _)| pack.clone())),
         }
-        sorted.changes |= !sorted.anew.is_empty();
+        sorted.changes |= !sorted.to_repack.is_empty();
         sorted
     }
 }
 
-/// Puts pieces into new packs, sealed as they are.
-fn pack_anew(
+/// Puts blobs into new packs, encrypted as they are.
+fn repack(
     repository: &Repository,
     lock: &Lock,
     packs: &[(Id, Vec<PackEntry>)],
@@ -199,12 +200,12 @@ fn pack_anew(
         let pack = repository.read(FileKind::Pack, &name, None)?;
         for entry in entries {
             let start = entry.offset as usize;
-            let sealed = pack.get(start..start + entry.length as usize);
-            let cut = || repository.damaged(&FileKind::Pack.path(&name), "it is cut off");
-            packer.push(&SealedBlob {
+            let encrypted = pack.get(start..start + entry.length as usize);
+            let cut = || repository.damaged(&FileKind::Pack.path(&name), "it is truncated");
+            packer.push(&EncryptedBlob {
                 id: entry.id,
                 kind: entry.kind,
-                sealed: sealed.ok_or_else(cut)?.to_vec(),
+                encrypted: encrypted.ok_or_else(cut)?.to_vec(),
                 uncompressed_length: entry.uncompressed_length,
             })?;
         }
@@ -215,13 +216,13 @@ fn pack_anew(
 
 /// Packs as files of the index have them.
 fn in_files(packs: Vec<IndexedPack>) -> Vec<Vec<IndexedPack>> {
-    let (mut files, mut pieces) = (vec![Vec::new()], 0);
+    let (mut files, mut blobs) = (vec![Vec::new()], 0);
     for pack in packs {
-        if pieces > INDEX_PIECES {
+        if blobs > MAX_INDEX_BLOBS {
             files.push(Vec::new());
-            pieces = 0;
+            blobs = 0;
         }
-        pieces += pack.blobs.len();
+        blobs += pack.blobs.len();
         if let Some(file) = files.last_mut() {
             file.push(pack);
         }

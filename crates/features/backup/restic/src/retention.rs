@@ -6,8 +6,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::format::id::Id;
 use crate::format::moment::Moment;
-use crate::keep::Keep;
 use crate::repository::{History, Origin, Replicas, Snapshot};
+use crate::retention_policy::RetentionPolicy;
 
 /// What the daemon knows about the volume whose old backups are removed.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -16,13 +16,18 @@ pub struct Retention {
     /// When the volume was created on this host.
     pub created: Option<Moment>,
     /// This host has backed the volume up to this repository before. If not, the backups there with its host name may be
-    /// all that is left of a host that was set up anew.
+    /// all that is left of a host that was reinstalled.
     pub is_known_repository: bool,
 }
 
 impl Retention {
     /// The snapshots to remove after `made`. `all` are those of the repository, the oldest first.
-    pub(crate) fn expired(&self, keep: &Keep, made: &Snapshot, all: &[Snapshot]) -> Vec<Id> {
+    pub(crate) fn expired(
+        &self,
+        keep: &RetentionPolicy,
+        made: &Snapshot,
+        all: &[Snapshot],
+    ) -> Vec<Id> {
         if made.is_incomplete() {
             return Vec::new();
         }

@@ -1,4 +1,4 @@
-//! The process that does one job. It hears of it on its standard input, whose end means that nobody wants it any more.
+//! The worker process that runs one job. It reads the job from its standard input, and cancels it when that closes.
 
 use std::io::{self, BufRead as _, Read as _, Write as _};
 use std::process::ExitCode;
@@ -59,7 +59,7 @@ pub fn main() -> ExitCode {
             Err(RecvTimeoutError::Disconnected) => {
                 let event = Event::Failed {
                     kind: FailureKind::Internal,
-                    message: "the backup's process broke".to_owned(),
+                    message: "the backup worker panicked".to_owned(),
                 };
                 let _ = tell(&event);
                 return ExitCode::FAILURE;

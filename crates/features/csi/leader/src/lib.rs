@@ -44,7 +44,7 @@ pub struct CallError {
 /// The drivers' controller services.
 #[async_trait]
 pub trait Controllers: Send + Sync + 'static {
-    /// Whether some node runs the volume's driver. If not, nothing has to be written down before a call.
+    /// Whether some node runs the volume's driver. If not, nothing has to be stored before a call.
     fn has_driver(&self, view: &View, volume: &Volume) -> bool;
 
     /// Has a volume's driver do something. This may be repeated. `volume` is as it was before [`calls::begin`].
@@ -174,7 +174,7 @@ async fn attempt(
             write(&store, record).await.is_some()
         }
         Err(error) => {
-            warn!(volume.name = volume.name(), action = ?call, %error, "storage driver cannot do what a volume needs");
+            warn!(volume.name = volume.name(), action = ?call, %error, "storage driver call failed");
             let record =
                 |tx: &mut Tx| calls::record_failure(tx, &id, &call, &error.text, error.is_final);
             write(&store, record).await;
@@ -190,10 +190,10 @@ async fn write<T>(store: &Store, change: impl Fn(&mut Tx) -> Result<T, TxError>)
         match store.update(&change).await {
             Ok(written) => return Some(written),
             Err(UpdateError::Refused(error)) => {
-                warn!(%error, "change of a volume refused");
+                warn!(%error, "volume update was rejected");
                 return None;
             }
-            Err(UpdateError::Commit(error)) => debug!(%error, "change of a volume not stored"),
+            Err(UpdateError::Commit(error)) => debug!(%error, "storing a volume update failed"),
         }
         tokio::time::sleep(WRITE_RETRY_DELAY).await;
     }

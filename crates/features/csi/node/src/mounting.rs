@@ -74,7 +74,7 @@ impl Mounting {
         let mut drivers = self.volumes.drivers().watch();
         loop {
             drop(drivers.borrow_and_update());
-            self.heed_the_end_of_its_driver();
+            self.reset_if_driver_ended();
             let wanted = self.orders.borrow_and_update().clone();
             let action = step::next(&wanted, &self.have);
             if action == Action::Idle {
@@ -108,7 +108,7 @@ impl Mounting {
 
     /// What a driver has mounted may end with it, so its successor is asked for all of it again. Until then, no task
     /// gets the folder, which may be empty.
-    fn heed_the_end_of_its_driver(&mut self) {
+    fn reset_if_driver_ended(&mut self) {
         let drivers = self.volumes.drivers();
         if self.driver.take_if(|last| !drivers.has(last)).is_some() {
             self.have.stage = Stage::Unsure;
@@ -118,7 +118,7 @@ impl Mounting {
 
     /// Takes one step. It may be taken again after an error.
     async fn perform(&mut self, action: Action, wanted: &Wanted) -> Result<(), String> {
-        debug!(volume.name = %self.id, ?action, "cluster volume takes a step on this node");
+        debug!(volume.name = %self.id, ?action, "running a cluster volume step on this node");
         let volume = match wanted {
             Wanted::Volume(volume) => Some(volume),
             Wanted::Unknown | Wanted::Nothing => None,
@@ -152,7 +152,7 @@ impl Mounting {
 
     fn record(&mut self, assignment: &VolumeAssignment) -> Result<(), String> {
         let written = self.volumes.0.records.write(assignment);
-        written.map_err(|error| format!("the volume cannot be written down: {error}"))?;
+        written.map_err(|error| format!("cannot write the volume's state file: {error}"))?;
         self.have.record = Some(assignment.clone());
         self.have.stage = Stage::Unsure;
         Ok(())
@@ -220,7 +220,7 @@ impl Mounting {
 
     async fn unpublish(&mut self) -> Result<(), String> {
         self.progress.send_replace(Progress::default());
-        self.volumes.0.holders.have_ended(&self.id).await;
+        self.volumes.0.users.have_ended(&self.id).await;
         let (driver, record) = self.driver()?;
         let request = NodeUnpublishVolumeRequest {
             volume_id: record.volume_id,
@@ -244,7 +244,7 @@ impl Mounting {
             remove_empty(&driver.places.staged_on_host.join(&self.id)).await?;
         }
         let removed = self.volumes.0.records.remove(&self.id);
-        removed.map_err(|error| format!("the volume cannot be forgotten: {error}"))?;
+        removed.map_err(|error| format!("cannot delete the volume's state file: {error}"))?;
         self.have.record = None;
         self.have.stage = Stage::Unsure;
         self.plugin = None;

@@ -7,7 +7,7 @@
 //!                      └──Unstage──> nothing
 //! ```
 //!
-//! A volume begins as `Unsure`, and becomes so when the daemon or the driver starts anew: the driver may have done all of
+//! A volume begins as `Unsure`, and becomes so when the daemon or the driver restarts: the driver may have done all of
 //! it or nothing, and answers a repeated call as the first one.
 
 use std::collections::BTreeMap;
@@ -110,7 +110,7 @@ pub(super) fn next(wanted: &Wanted, have: &Have) -> Action {
                 }
             }
         },
-        // It is not wanted, or was attached anew in another way.
+        // It is not wanted, or was attached again in another way.
         (_, Some(_)) => match have.stage {
             Stage::Unsure | Stage::Published => Action::Unpublish,
             Stage::Staged => Action::Unstage,
@@ -178,8 +178,8 @@ mod tests {
         assert_eq!(follow(&mut have, &wanted("sda")), [Expand]);
         assert_eq!(follow(&mut have, &Wanted::Unknown), []);
         // It was detached and attached again meanwhile.
-        let anew = [Unpublish, Unstage, Record, DoStage, Publish, Expand];
-        assert_eq!(follow(&mut have, &wanted("sdb")), anew);
+        let again = [Unpublish, Unstage, Record, DoStage, Publish, Expand];
+        assert_eq!(follow(&mut have, &wanted("sdb")), again);
         // The daemon starts again, and does not know how far it was.
         have.stage = Stage::Unsure;
         assert_eq!(follow(&mut have, &Wanted::Nothing), [Unpublish, Unstage]);

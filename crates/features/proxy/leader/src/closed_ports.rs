@@ -44,7 +44,7 @@ pub(super) async fn note(store: &Store, node: &str, ports: &[u32]) {
     };
     // The node says it again with each try.
     if let Err(error) = store.update(write).await {
-        tracing::debug!(node.id = node, %error, "ports that a node cannot open are not written down");
+        tracing::debug!(node.id = node, %error, "storing a node's port conflicts failed");
     }
 }
 
@@ -65,7 +65,7 @@ pub(super) async fn tidy(store: &Store) -> Result<(), String> {
         .map_err(|error| error.to_string())
 }
 
-/// What people are told, by port.
+/// The messages for users, by port.
 pub(super) fn explain(view: &View) -> BTreeMap<u16, String> {
     let mut hosts: BTreeMap<u16, Vec<String>> = BTreeMap::new();
     for closed in ClosedPorts::all(view).flatten() {

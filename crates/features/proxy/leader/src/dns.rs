@@ -1,5 +1,4 @@
-//! Sets records in the DNS, by which an authority sees that a whole domain is ours: a program does it, or whoever
-//! answers at an address.
+//! Sets the DNS records of DNS-01 challenges, through a program or an HTTP endpoint.
 
 use std::process::Stdio;
 use std::time::Duration;
@@ -13,11 +12,11 @@ use tokio::time::Instant;
 use super::web::Web;
 
 /// Programs wait for their provider, and some until all of its servers know.
-const SET: Duration = Duration::from_secs(180);
-/// How long a record may take until it is seen here. Then the authority has to see it itself.
-const SEEN: Duration = Duration::from_secs(30);
-const LOOK_AGAIN: Duration = Duration::from_secs(2);
-const ANSWER: Duration = Duration::from_secs(2);
+const PROVIDER_TIMEOUT: Duration = Duration::from_secs(180);
+/// How long a record may take until it is seen here. Then the CA has to see it itself.
+const PROPAGATION_TIMEOUT: Duration = Duration::from_secs(30);
+const POLL_INTERVAL: Duration = Duration::from_secs(2);
+const QUERY_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Records that were set, and are to be taken away.
 #[derive(Debug)]
@@ -40,9 +39,9 @@ impl Records {
         let name = format!("_acme-challenge.{name}.");
         self.set.push((name.clone(), value.to_owned()));
         self.call("present", &name, value).await?;
-        let give_up = Instant::now() + SEEN;
+        let give_up = Instant::now() + PROPAGATION_TIMEOUT;
         while Instant::now() < give_up && !is_seen(&name, value).await {
-            tokio::time::sleep(LOOK_AGAIN).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
         Ok(())
     }
@@ -51,7 +50,7 @@ impl Records {
     pub async fn clear(mut self) {
         for (name, value) in std::mem::take(&mut self.set) {
             if let Err(error) = self.call("cleanup", &name, &value).await {
-                tracing::warn!(names = %name, error, "a record for a certificate authority is still in the DNS");
+                tracing::warn!(names = %name, error, "removing a DNS-01 challenge record failed");
             }
         }
     }
@@ -67,7 +66,7 @@ impl Records {
             let body = serde_json::json!({ "fqdn": name, "value": value });
             Web::new()?.tell(&address, &body).await
         };
-        let called = tokio::time::timeout(SET, called).await;
+        let called = tokio::time::timeout(PROVIDER_TIMEOUT, called).await;
         let called = called.unwrap_or_else(|_| Err("no answer within three minutes".to_owned()));
         // Everybody who may see a service sees this error, and an address can have a password or a token.
         let setter = if setter.starts_with('/') {
@@ -75,7 +74,7 @@ impl Records {
         } else {
             "the --acme-dns endpoint"
         };
-        called.map_err(|error| format!("{setter} does not set the record {name}: {error}"))
+        called.map_err(|error| format!("{setter} failed to set the record {name}: {error}"))
     }
 }
 
@@ -105,7 +104,7 @@ async fn is_seen(name: &str, value: &str) -> bool {
         let Some(server) = words.next().and_then(|word| word.parse().ok()) else {
             continue;
         };
-        let asked = tokio::time::timeout(ANSWER, ask(server, name)).await;
+        let asked = tokio::time::timeout(QUERY_TIMEOUT, ask(server, name)).await;
         if let Ok(Some(values)) = asked
             && values.iter().any(|it| it == value)
         {

@@ -1,4 +1,4 @@
-//! What people are told of services' names.
+//! A service's domains, certificates and routing problems, as shown to users.
 
 use std::collections::BTreeMap;
 
@@ -8,13 +8,13 @@ use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
 
 use super::leaf::Leaf;
-use super::{names, stored};
+use super::{routing, stored};
 
 /// The names of one service. Its fields are written as the Engine API writes them.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct ServiceNames {
-    pub places: Vec<Place>,
+    pub places: Vec<ServiceAddress>,
     /// Labels that are not understood, and certificates that are missing, with the next try.
     pub trouble: String,
 }
@@ -22,7 +22,7 @@ pub struct ServiceNames {
 /// An address by which clients reach a service.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "PascalCase")]
-pub struct Place {
+pub struct ServiceAddress {
     /// `https://shop.example.com`
     pub address: String,
     /// Who certifies the name: empty before somebody does, `skep` for one that was made here.
@@ -35,7 +35,7 @@ impl ServiceNames {
     /// The names of the service with this id.
     #[must_use]
     pub fn of(view: &View, service: &str) -> Self {
-        let (sites, _) = names::sites(view);
+        let (sites, _) = routing::sites(view);
         let certificates = stored::all(view).all;
         let addresses = sites.addresses().into_iter();
         let own = addresses.filter(|address| address.service_ids.contains(service));
@@ -58,7 +58,7 @@ impl ServiceNames {
                 }
                 None => Default::default(),
             };
-            Place {
+            ServiceAddress {
                 address: address.url,
                 certificate,
                 expires,
@@ -66,13 +66,13 @@ impl ServiceNames {
         };
         Self {
             places: own.map(place).collect(),
-            trouble: troubles(view).remove(service).unwrap_or_default(),
+            trouble: problems(view).remove(service).unwrap_or_default(),
         }
     }
 }
 
-/// What is wrong with names, by the services' ids.
+/// Routing problems, by the services' ids.
 #[must_use]
-pub fn troubles(view: &View) -> BTreeMap<String, String> {
-    names::read(view).troubles
+pub fn problems(view: &View) -> BTreeMap<String, String> {
+    routing::read(view).problems
 }

@@ -58,7 +58,7 @@ impl LeaderService for ProxyLeader {
     }
 
     fn on_service_removal(&self, tx: &mut Tx, service: &Service) -> Result<(), TxError> {
-        names::keep_traefik_settings(tx, service)
+        routing::keep_traefik_settings(tx, service)
     }
 
     fn on_swarm_update(&self, tx: &mut Tx) -> Result<(), TxError> {
@@ -69,13 +69,13 @@ impl LeaderService for ProxyLeader {
     }
 
     fn task_warning(&self, task: &Task) -> Option<String> {
-        self.0.get().ok()?.trouble(&task.service_id)
+        self.0.get().ok()?.problem(&task.service_id)
     }
 
     fn problems(&self, view: &View) -> Vec<Problem> {
         let problem = |(id, why): (String, String)| {
             let name = view.service(&id)?.name().to_owned();
-            let text = format!("{name} is not served by name as its labels ask");
+            let text = format!("{name} is not routed as its labels specify");
             let about = vec![Subject {
                 kind: "services".to_owned(),
                 id,
@@ -88,7 +88,7 @@ impl LeaderService for ProxyLeader {
                 about,
             })
         };
-        report::troubles(view)
+        report::problems(view)
             .into_iter()
             .filter_map(problem)
             .collect()

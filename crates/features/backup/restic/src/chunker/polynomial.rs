@@ -7,11 +7,11 @@ const DEGREE: u32 = 53;
 pub(crate) struct Polynomial(pub u64);
 
 impl Polynomial {
-    /// One that no other divides. Each repository has its own, so that the sizes of pieces do not tell which files
+    /// One that no other divides. Each repository has its own, so that the sizes of chunks do not tell which files
     /// are in it.
     pub(crate) fn random() -> Self {
         loop {
-            let bits = u64::from_le_bytes(crate::format::seal::random());
+            let bits = u64::from_le_bytes(crate::format::crypto::random());
             let candidate = Self((bits & ((1 << DEGREE) - 1)) | (1 << DEGREE) | 1);
             if candidate.is_irreducible() {
                 return candidate;

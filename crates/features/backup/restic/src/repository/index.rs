@@ -1,4 +1,4 @@
-//! Which pieces a repository has, and where.
+//! Which blobs a repository has, and where.
 
 use std::collections::HashMap;
 
@@ -25,7 +25,7 @@ pub(crate) struct IndexedPack {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct BlobPlace {
+pub(crate) struct BlobLocation {
     /// A number for [`Index::pack`].
     pub pack: u32,
     pub offset: u32,
@@ -37,7 +37,7 @@ pub(crate) struct BlobPlace {
 #[derive(Debug, Default)]
 pub(crate) struct Index {
     packs: Vec<Id>,
-    blobs: HashMap<(BlobKind, Id), BlobPlace>,
+    blobs: HashMap<(BlobKind, Id), BlobLocation>,
 }
 
 /// The packs that the store has, with their sizes. An index may name others: packs get lost, or are pruned while a
@@ -53,7 +53,7 @@ impl StoredPacks {
         Ok(Self(packs.collect()))
     }
 
-    /// Whether the pack exists, and is long enough for its pieces.
+    /// Whether the pack exists, and is long enough for its blobs.
     pub(crate) fn has(&self, pack: &IndexedPack) -> bool {
         let end = |entry: &PackEntry| u64::from(entry.offset) + u64::from(entry.length);
         let size = self.0.get(&pack.id);
@@ -62,7 +62,7 @@ impl StoredPacks {
 }
 
 impl Index {
-    /// For a restore. A piece is looked for in a missing pack only if no other pack has it.
+    /// For a restore. A blob is looked for in a missing pack only if no other pack has it.
     pub(crate) fn load(repository: &Repository) -> Result<Self> {
         let (stored, missing) = stored_and_missing(repository)?;
         Ok(Self::of(missing.iter().chain(&stored)))
@@ -74,7 +74,7 @@ impl Index {
         Ok((Self::of(stored.iter()), missing.len()))
     }
 
-    /// Of the packs that have the same piece, the last one counts.
+    /// Of the packs that have the same blob, the last one counts.
     pub(crate) fn of<'a>(packs: impl Iterator<Item = &'a IndexedPack>) -> Self {
         let mut index = Self::default();
         packs.for_each(|pack| index.add(pack));
@@ -85,13 +85,13 @@ impl Index {
         let number = u32::try_from(self.packs.len()).unwrap_or(u32::MAX);
         self.packs.push(pack.id);
         for entry in &pack.blobs {
-            let place = BlobPlace {
+            let location = BlobLocation {
                 pack: number,
                 offset: entry.offset,
                 length: entry.length,
                 uncompressed_length: entry.uncompressed_length,
             };
-            self.blobs.insert((entry.kind, entry.id), place);
+            self.blobs.insert((entry.kind, entry.id), location);
         }
     }
 
@@ -99,7 +99,7 @@ impl Index {
         self.blobs.contains_key(&(kind, id))
     }
 
-    pub(crate) fn find(&self, kind: BlobKind, id: Id) -> Option<BlobPlace> {
+    pub(crate) fn find(&self, kind: BlobKind, id: Id) -> Option<BlobLocation> {
         self.blobs.get(&(kind, id)).copied()
     }
 

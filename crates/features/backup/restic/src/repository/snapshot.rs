@@ -67,7 +67,7 @@ impl Snapshot {
     ///
     /// Old ones are removed without a lock, when a newer one is there. So if one is gone before it is read, the list lacks
     /// that newer one, and is read again. One that is listed again and cannot be read is an error: a prune would take its
-    /// pieces for unused.
+    /// blobs for unused.
     pub(crate) fn all(repository: &Repository) -> Result<Vec<Self>> {
         let mut gone = HashSet::new();
         loop {
@@ -118,7 +118,8 @@ impl Snapshot {
 
     fn read(repository: &Repository, name: &str) -> Result<Self> {
         let snapshot: Self = repository.read_json(FileKind::Snapshot, name)?;
-        let is_none = || repository.damaged(&FileKind::Snapshot.path(name), "its name is none");
+        let is_none =
+            || repository.damaged(&FileKind::Snapshot.path(name), "its name is not an id");
         let id = Id::parse(name).ok_or_else(is_none)?;
         Ok(Self { id, ..snapshot })
     }

@@ -7,8 +7,8 @@ mod sftp;
 use std::io;
 use std::ops::Range;
 
+use crate::destination::{Credentials, Destination, DestinationKind};
 use crate::error::Result;
-use crate::place::{Credentials, Place, PlaceKind};
 
 /// What files of a repository are for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -53,9 +53,9 @@ impl FileKind {
     }
 }
 
-/// A place for files. Each call may come from any thread, has a deadline, and tries again what may pass.
+/// Storage for files. Each call may come from any thread, has a deadline, and tries again what may pass.
 pub(crate) trait Store: Send + Sync + std::fmt::Debug {
-    /// Makes the place ready for its first file.
+    /// Makes the store ready for its first file.
     fn prepare(&self) -> io::Result<()>;
     /// Names and sizes of all files of a kind. A listing that may be incomplete is an error.
     fn list(&self, kind: FileKind) -> io::Result<Vec<(String, u64)>>;
@@ -68,16 +68,16 @@ pub(crate) trait Store: Send + Sync + std::fmt::Debug {
     fn remove(&self, kind: FileKind, name: &str) -> io::Result<()>;
 }
 
-/// Connects to a place.
-pub(crate) fn open(place: &Place, credentials: &Credentials) -> Result<Box<dyn Store>> {
-    match &place.kind {
-        PlaceKind::Folder(path) => Ok(Box::new(folder::Folder::new(path))),
-        PlaceKind::S3(bucket) => Ok(Box::new(s3::S3::open(
-            &place.to_string(),
+/// Connects to a destination.
+pub(crate) fn open(destination: &Destination, credentials: &Credentials) -> Result<Box<dyn Store>> {
+    match &destination.kind {
+        DestinationKind::Folder(path) => Ok(Box::new(folder::Folder::new(path))),
+        DestinationKind::S3(bucket) => Ok(Box::new(s3::S3::open(
+            &destination.to_string(),
             bucket,
             credentials,
         )?)),
-        PlaceKind::Sftp(folder) => Ok(Box::new(sftp::Sftp::new(folder))),
+        DestinationKind::Sftp(folder) => Ok(Box::new(sftp::Sftp::new(folder))),
     }
 }
 

@@ -1,4 +1,4 @@
-//! Reads a file and stores its pieces. Holes of sparse files are not read.
+//! Reads a file and stores its blobs. Holes of sparse files are not read.
 
 use std::fs::File;
 use std::io;
@@ -52,7 +52,7 @@ impl Window {
         }
     }
 
-    /// Reads until a whole piece is there, or the file has ended.
+    /// Reads until a whole blob is there, or the file has ended.
     fn fill(&mut self, file: &File, expected: u64) -> io::Result<()> {
         let length = self.held.len();
         if length >= MAX {
@@ -83,7 +83,7 @@ impl Window {
         self.held.start = (self.held.start + length).min(self.held.end);
     }
 
-    /// Stores all pieces of a file, and returns them with its length.
+    /// Stores all blobs of a file, and returns them with its length.
     pub(super) fn store(
         &mut self,
         file: &File,
@@ -95,14 +95,14 @@ impl Window {
         let meta = file.metadata()?;
         let is_sparse = std::os::unix::fs::MetadataExt::blocks(&meta) * 512 < meta.len();
         let mut hole = 0..0;
-        let mut pieces = Vec::new();
+        let mut blobs = Vec::new();
         loop {
             if is_sparse && self.offset >= hole.end {
                 hole = next_hole(file, self.offset, meta.len())?;
             }
             let length = if hole.start <= self.offset && self.offset + MIN as u64 <= hole.end {
                 // Zeros are cut as early as can be.
-                pieces.push(packer.add(BlobKind::Data, zeros())?);
+                blobs.push(packer.add(BlobKind::Data, zeros())?);
                 MIN
             } else {
                 self.fill(file, meta.len())?;
@@ -111,13 +111,13 @@ impl Window {
                     break;
                 }
                 let length = chunker.cut(content).unwrap_or(content.len());
-                pieces.push(packer.add(BlobKind::Data, &content[..length])?);
+                blobs.push(packer.add(BlobKind::Data, &content[..length])?);
                 length
             };
             self.skip(length);
             progress(length as u64)?;
         }
-        Ok((pieces, self.offset))
+        Ok((blobs, self.offset))
     }
 }
 

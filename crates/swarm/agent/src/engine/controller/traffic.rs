@@ -53,8 +53,8 @@ impl EngineController {
         exposed.iter().filter_map(|port| tcp_port(port)).collect()
     }
 
-    /// The port at which the nodes' front doors reach the task where no label says which, if its service may have names.
-    /// No node publishes it.
+    /// The port at which the nodes' reverse proxies reach the task where no label says which, if its service may have
+    /// routes. No node publishes it.
     pub(super) fn named_port(&self) -> Option<PortConfig> {
         let task = self.task();
         let labels = &task.service_annotations.as_ref()?.labels;
@@ -64,7 +64,7 @@ impl EngineController {
             reads_caddy: true,
             ..skep_routes::Settings::default()
         };
-        if !skep_routes::is_served(labels, &settings) {
+        if !skep_routes::is_routed(labels, &settings) {
             return None;
         }
         let exposed = self.host.engine.exposed_ports(&self.name).ok()?;

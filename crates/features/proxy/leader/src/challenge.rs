@@ -1,4 +1,4 @@
-//! Proves to an authority that names are ours: by what every node shows at the name, or by a record in the DNS.
+//! Solves ACME challenges: HTTP-01 and TLS-ALPN-01 on every node, or DNS-01 with a DNS record.
 
 use instant_acme::{
     AuthorizationState, AuthorizationStatus, ChallengeType, Identifier, Order, OrderStatus,
@@ -8,28 +8,28 @@ use rcgen::{CertificateParams, CustomExtension, KeyPair};
 use skep_objects::skep_v1::FrontCertificate;
 
 use super::dns::Records;
-use super::server::{FrontStates, Proofs};
+use super::server::{Challenges, FrontStates};
 
-pub(super) struct Proof<'a> {
+pub(super) struct ChallengeSolver<'a> {
     states: &'a FrontStates,
     records: Option<Records>,
     failures: u32,
-    shown: Proofs,
+    shown: Challenges,
 }
 
-impl<'a> Proof<'a> {
-    /// `dns` sets records, where there is somebody who does.
+impl<'a> ChallengeSolver<'a> {
+    /// `dns` is the DNS provider, if one is configured.
     pub fn new(states: &'a FrontStates, dns: Option<&str>, failures: u32) -> Self {
         Self {
             states,
             records: dns.map(Records::new),
             failures,
-            shown: Proofs::default(),
+            shown: Challenges::default(),
         }
     }
 
-    /// Shows what the authority looks for, and waits until it has looked.
-    pub async fn give(&mut self, order: &mut Order) -> Result<(), String> {
+    /// Publishes the challenge responses, and waits until the CA has validated them.
+    pub async fn solve(&mut self, order: &mut Order) -> Result<(), String> {
         let failed = |error: instant_acme::Error| error.to_string();
         let mut authorizations = order.authorizations();
         while let Some(authorization) = authorizations.next().await {
@@ -40,11 +40,14 @@ impl<'a> Proof<'a> {
             let name = name_of(&authorization);
             let way = self.way(&authorization, &name)?;
             let challenge = authorization.challenge(way.clone());
-            let mut challenge = challenge.ok_or("the authority has taken its question back")?;
+            let mut challenge = challenge.ok_or("the ACME challenge is no longer offered")?;
             let expected = challenge.key_authorization();
             match way {
                 ChallengeType::Dns01 => {
-                    let records = self.records.as_mut().ok_or("nobody sets records")?;
+                    let records = self
+                        .records
+                        .as_mut()
+                        .ok_or("no DNS provider is configured")?;
                     records.set(&name, &expected.dns_value()).await?;
                 }
                 ChallengeType::TlsAlpn01 => {
@@ -57,8 +60,8 @@ impl<'a> Proof<'a> {
                     self.shown.texts.insert(token, text);
                 }
             }
-            self.states.prove(self.shown.clone());
-            self.states.all_know().await;
+            self.states.set_challenges(self.shown.clone());
+            self.states.wait_for_acks().await;
             challenge.set_ready().await.map_err(failed)?;
         }
         match order
@@ -71,8 +74,8 @@ impl<'a> Proof<'a> {
         }
     }
 
-    /// Which of the authority's ways is taken. After a failure it is another one: port 80 may be closed, or belong to
-    /// somebody else.
+    /// The challenge type to use. After a failure it is another one: port 80 may be closed, or belong to
+    /// another program.
     fn way(&self, asked: &AuthorizationState, name: &str) -> Result<ChallengeType, String> {
         let mut ways = vec![ChallengeType::Http01, ChallengeType::TlsAlpn01];
         if asked.wildcard {
@@ -83,19 +86,19 @@ impl<'a> Proof<'a> {
         }
         if ways.is_empty() {
             return Err(format!(
-                "*.{name} is certified by a DNS record only: say who sets it, with skep swarm update --acme-dns"
+                "*.{name} needs a DNS-01 challenge: configure a DNS provider with skep swarm update --acme-dns"
             ));
         }
         let is_offered = |way: &ChallengeType| asked.challenges.iter().any(|it| it.r#type == *way);
         let offered: Vec<ChallengeType> = ways.into_iter().filter(is_offered).collect();
         let turn = usize::try_from(self.failures).unwrap_or(0) % offered.len().max(1);
         let way = offered.into_iter().nth(turn);
-        way.ok_or_else(|| format!("no way to prove {name} that skep knows is offered"))
+        way.ok_or_else(|| format!("the CA offers no supported challenge for {name}"))
     }
 
-    /// Nobody has to see it any longer.
-    pub async fn take_back(self) {
-        self.states.prove(Proofs::default());
+    /// Withdraws the challenge responses.
+    pub async fn clean_up(self) {
+        self.states.set_challenges(Challenges::default());
         if let Some(records) = self.records {
             records.clear().await;
         }
@@ -109,7 +112,7 @@ fn name_of(asked: &AuthorizationState) -> String {
     }
 }
 
-/// Why the authority is not convinced, in its own words.
+/// The CA's reasons for the failed validation.
 async fn refusal(order: &mut Order) -> String {
     let mut reasons = Vec::new();
     let mut authorizations = order.authorizations();
@@ -122,12 +125,12 @@ async fn refusal(order: &mut Order) -> String {
         reasons.extend(errors.map(|error| format!("{name}: {error}")));
     }
     match reasons.is_empty() {
-        true => "it did not find this swarm at the name".to_owned(),
+        true => "the CA did not reach this swarm at the domain".to_owned(),
         false => reasons.join("; "),
     }
 }
 
-/// A certificate with the authority's question in it (RFC 8737).
+/// The certificate of a TLS-ALPN-01 challenge (RFC 8737).
 fn certificate(name: &str, digest: &[u8]) -> Result<FrontCertificate, String> {
     let failed = |error: rcgen::Error| error.to_string();
     let mut params = CertificateParams::new(vec![name.to_owned()]).map_err(failed)?;

@@ -1,27 +1,27 @@
-//! The certificate authority that the swarm's settings name.
+//! The CA that the swarm's settings name.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 use instant_acme::LetsEncrypt;
 use skep_manager::support::labels_of_swarm;
 use skep_objects::{ACME_DNS_LABEL, ACME_EMAIL_LABEL, ACME_KEY_ID_LABEL, ACME_SERVER_LABEL};
-use skep_routes::Account;
+use skep_routes::AcmeAccount;
 use skep_store::View;
 
-pub(super) struct Authority {
+pub(super) struct CaConfig {
     /// None: names get certificates that are made here.
     pub directory: Option<String>,
-    /// Where the authority may write to.
+    /// Where the CA may write to.
     pub contact: Option<String>,
     /// Who sets records in the DNS.
     pub dns: Option<String>,
-    /// The id and the key by which the authority knows whose account it is.
+    /// The id and the key by which the CA knows whose account it is.
     pub account_key: Option<(String, Vec<u8>)>,
 }
 
-impl Authority {
+impl CaConfig {
     /// What a Traefik in the swarm says counts where the swarm's own labels say nothing.
-    pub fn of(view: &View, account: &Account) -> Self {
+    pub fn of(view: &View, account: &AcmeAccount) -> Self {
         let labels = view.the_cluster().and_then(|it| labels_of_swarm(it));
         let label = |name: &str| labels.and_then(|labels| labels.get(name)).cloned();
         let directory = label(ACME_SERVER_LABEL).or_else(|| account.server.clone());
@@ -36,7 +36,7 @@ impl Authority {
     }
 }
 
-/// The secret that has the key, as authorities show it: in base64.
+/// The secret that has the key, as CAs show it: in base64.
 fn account_key(view: &View) -> Option<(String, Vec<u8>)> {
     view.secrets().find_map(|secret| {
         let spec = secret.spec.as_ref()?;

@@ -1,4 +1,4 @@
-//! Where backups go, as people write it. What restic takes after `-r` is taken too, so that one text is right for both.
+//! Backup destinations, as users write them. restic's `-r` syntax is accepted too, so that one text works for both.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -8,15 +8,15 @@ use serde::{Deserialize, Serialize};
 
 use crate::error::{BackupError, Result};
 
-/// A place as it was given, and what that means.
+/// A destination as it was given, and what that means.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Place {
+pub struct Destination {
     text: String,
-    pub(crate) kind: PlaceKind,
+    pub(crate) kind: DestinationKind,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum PlaceKind {
+pub(crate) enum DestinationKind {
     Folder(PathBuf),
     S3(Bucket),
     Sftp(SshFolder),
@@ -114,7 +114,8 @@ impl Credentials {
 
     pub(crate) fn password(&self) -> Result<&str> {
         self.get("RESTIC_PASSWORD").ok_or_else(|| {
-            let text = "backups are sealed with a password: give it with --password-file, in RESTIC_PASSWORD, or in the file that daemon.json names as backup-credentials";
+            let text = "backups are encrypted with a password: give it with --password-file, in RESTIC_PASSWORD, \
+                        or in the file that daemon.json names as backup-credentials";
             BackupError::Credentials(text.to_owned())
         })
     }
@@ -125,36 +126,36 @@ fn unquote(value: &str) -> &str {
     inside('"').or_else(|| inside('\'')).unwrap_or(value)
 }
 
-impl Place {
+impl Destination {
     /// # Errors
     /// It is none, or of a kind that is not supported.
     pub fn parse(text: &str) -> Result<Self> {
         let kind =
-            parse(text).map_err(|why| BackupError::Place(text.to_owned(), why.to_owned()))?;
+            parse(text).map_err(|why| BackupError::Destination(text.to_owned(), why.to_owned()))?;
         Ok(Self {
             text: text.to_owned(),
             kind,
         })
     }
 
-    /// Whether both name the same place, however it is written.
+    /// Whether both name the same destination, however it is written.
     #[must_use]
     pub fn is_same(one: &str, other: &str) -> bool {
         matches!((parse(one), parse(other)), (Ok(one), Ok(other)) if one == other)
     }
 }
 
-fn parse(text: &str) -> std::result::Result<PlaceKind, &'static str> {
+fn parse(text: &str) -> std::result::Result<DestinationKind, &'static str> {
     if let Some(rest) = text.strip_prefix("s3:") {
-        return bucket(rest).map(PlaceKind::S3);
+        return bucket(rest).map(DestinationKind::S3);
     }
     if let Some(rest) = text.strip_prefix("sftp:") {
-        return ssh_folder(rest).map(PlaceKind::Sftp);
+        return ssh_folder(rest).map(DestinationKind::Sftp);
     }
     let path = PathBuf::from(text.strip_prefix("local:").unwrap_or(text));
     match path.is_absolute() {
-        true => Ok(PlaceKind::Folder(path)),
-        false => Err("give the whole path of a folder, s3://BUCKET/PATH or sftp://USER@HOST/PATH"),
+        true => Ok(DestinationKind::Folder(path)),
+        false => Err("use an absolute path, s3://BUCKET/PATH or sftp://USER@HOST/PATH"),
     }
 }
 
@@ -164,20 +165,20 @@ fn bucket(text: &str) -> std::result::Result<Bucket, &'static str> {
         None => match text.strip_prefix("//") {
             Some(path) => (None, path),
             None => {
-                let (server, path) = text.split_once('/').ok_or("it names no bucket")?;
+                let (server, path) = text.split_once('/').ok_or("the bucket is missing")?;
                 (Some(format!("https://{server}")), path)
             }
         },
         Some((scheme @ ("http" | "https"), rest)) => {
-            let (server, path) = rest.split_once('/').ok_or("it names no bucket")?;
+            let (server, path) = rest.split_once('/').ok_or("the bucket is missing")?;
             (Some(format!("{scheme}://{server}")), path)
         }
-        Some(_) => return Err("its server speaks neither http nor https"),
+        Some(_) => return Err("the endpoint must use http or https"),
     };
     let (name, prefix) = path.split_once('/').unwrap_or((path, ""));
     let is_name = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '-' | '_');
     if name.is_empty() || !name.chars().all(is_name) {
-        return Err("it names no bucket");
+        return Err("the bucket is missing");
     }
     Ok(Bucket {
         endpoint,
@@ -189,18 +190,18 @@ fn bucket(text: &str) -> std::result::Result<Bucket, &'static str> {
 fn ssh_folder(text: &str) -> std::result::Result<SshFolder, &'static str> {
     let (host, port, path) = match text.strip_prefix("//") {
         None => {
-            let (host, path) = text.split_once(':').ok_or("it names no folder")?;
+            let (host, path) = text.split_once(':').ok_or("the path is missing")?;
             (host, None, path)
         }
         Some(rest) => {
-            let (host, path) = rest.split_once('/').ok_or("it names no folder")?;
+            let (host, path) = rest.split_once('/').ok_or("the path is missing")?;
             match host
                 .rsplit_once(':')
                 .filter(|(_, port)| !port.ends_with(']'))
             {
                 None => (host, None, path),
                 Some((host, port)) => {
-                    let port = port.parse().map_err(|_| "its port is no number")?;
+                    let port = port.parse().map_err(|_| "invalid port")?;
                     (host, Some(port), path)
                 }
             }
@@ -208,7 +209,7 @@ fn ssh_folder(text: &str) -> std::result::Result<SshFolder, &'static str> {
     };
     // `ssh` would take it for an option.
     if host.is_empty() || host.starts_with('-') || path.is_empty() {
-        return Err("it names no host, or no folder");
+        return Err("the host or the path is missing");
     }
     Ok(SshFolder {
         host: host.replace(['[', ']'], ""),
@@ -217,7 +218,7 @@ fn ssh_folder(text: &str) -> std::result::Result<SshFolder, &'static str> {
     })
 }
 
-impl fmt::Display for Place {
+impl fmt::Display for Destination {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.text)
     }
