@@ -155,8 +155,8 @@ fn lost(lab: &mut Lab) {
     assert_eq!(swarm["LocalNodeState"], "error");
     assert_eq!(
         swarm["Error"],
-        "this host has lost the address 10.55.0.1, which it takes overlay traffic at, and there is no \
-         telling the new one: give it back, or run `skep swarm move --data-path-addr ADDR`"
+        "this host has lost the address 10.55.0.1, which it receives overlay traffic on, and cannot determine \
+         the new one: restore it, or run `skep swarm move --data-path-addr ADDR`"
     );
     let nothing = second.skep(&words("swarm move")).refused();
     assert!(
@@ -229,8 +229,8 @@ fn translated(lab: &Lab) {
     ];
     nft(first, &rules);
     let said = first.skep(&words("swarm init --advertise-addr 198.51.100.1"));
-    let warned = "WARNING: a firewall refuses what no rule lets in (table guard, chain in): let these through \
-                  between all nodes: 2377/tcp to managers, 4789/udp, 4790/udp where networks are encrypted";
+    let warned = "WARNING: a firewall blocks incoming traffic by default (table guard, chain in): open these \
+        ports between all nodes: 2377/tcp to managers, 4789/udp, 4790/udp where networks are encrypted";
     assert!(said.stderr.contains(warned), "{}", said.stderr);
     let token = first.docker(&words("swarm join-token -q worker")).ok();
     let join = format!("swarm join --token {token} 198.51.100.1:2377");
@@ -261,8 +261,7 @@ fn translated(lab: &Lab) {
             }
         });
     }
-    let right = "ok: no interface has this node's address 198.51.100.1: it is translated, and packets \
-                 get here";
+    let right = "ok: no interface has this node's address 198.51.100.1: it is translated (NAT), and packets arrive";
     assert_eq!(foreign(first), [right]);
     nft(
         second,
@@ -272,7 +271,6 @@ fn translated(lab: &Lab) {
             "add rule inet guard out udp dport 4789 drop",
         ],
     );
-    let wrong = "problem: no interface has this node's address 198.51.100.1, and nothing that is sent \
-                 there gets here";
+    let wrong = "problem: no interface has this node's address 198.51.100.1, and packets sent to it do not arrive";
     assert_eq!(foreign(first), [wrong]);
 }

@@ -213,7 +213,7 @@ impl ImageSender {
         if answer.status == StatusCode::RANGE_NOT_SATISFIABLE {
             // What is there is not what was said: it is sent whole.
             self.ask(Method::DELETE, &location, &[], empty()).await?;
-            return Err(CliError::new(format!("upload of {digest} begins anew")));
+            return Err(CliError::new(format!("upload of {digest} has to restart")));
         }
         answer.checked().map(|_| true)
     }

@@ -83,7 +83,7 @@ async fn keep_serving(address: SocketAddr, dashboard: &Dashboard, security: &Sec
         match listen(address).await {
             Ok(listener) => serve(listener, dashboard, security).await,
             Err(error) => {
-                tracing::error!(%error, "dashboard cannot be served, it is tried again")
+                tracing::error!(%error, "starting the dashboard failed, retrying")
             }
         }
         tokio::time::sleep(ROLE_CHECK_PERIOD).await;
@@ -141,7 +141,8 @@ async fn await_manager_and_users(api: &Api, team: &Team, address: SocketAddr) {
             if !is_told {
                 tracing::error!(
                     addr = %address,
-                    "dashboard is not served, because nobody can sign in. Add a user with 'skep dashboard user add --role administers NAME'"
+                    "dashboard is not served, because it has no users. Add one with 'skep dashboard user add \
+                     --role admin NAME'"
                 );
                 is_told = true;
             }

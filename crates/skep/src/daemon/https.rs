@@ -182,7 +182,8 @@ fn acceptor_of(
         Some(Ok(made)) => (made.chain, made.key.private_key_der()),
         other => {
             if let Some(Err(error)) = other {
-                tracing::warn!(%error, "swarm's root does not sign a certificate with this host's address, clients have to be told not to check it");
+                tracing::warn!(%error, "swarm CA did not sign a certificate for this host's address, clients \
+                must skip verification");
             }
             let own = credentials.certificate().chain().to_vec();
             (own, credentials.key().private_key_der())

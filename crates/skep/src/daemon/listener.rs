@@ -34,7 +34,8 @@ pub enum ListenError {
     },
     /// Anyone who can reach it would be root here.
     #[error(
-        "refusing to serve {0} without TLS: whoever reaches it is root on this machine; use --tlsverify, or --tls=false to allow it"
+        "refusing to serve {0} without TLS: any client that reaches it has root access to this machine; use \
+         --tlsverify, or --tls=false to allow it"
     )]
     Clear(String),
     /// The group asked for does not exist.
@@ -246,7 +247,7 @@ pub(super) fn acceptor(address: &str, config: &TlsConfig) -> Result<Option<Tls>,
         Some(false) => {
             tracing::warn!(
                 addr = address,
-                "API is served without TLS: whoever reaches this address has root rights on this host"
+                "API is served without TLS: any client that reaches this address has root access to this host"
             );
             Ok(None)
         }

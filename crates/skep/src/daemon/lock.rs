@@ -22,7 +22,7 @@ pub enum LockError {
         path: PathBuf,
         source: std::io::Error,
     },
-    #[error("{} holds the data of Docker Engine, which are another program's: choose another directory", .0.display())]
+    #[error("{} holds the data of Docker Engine: choose another directory", .0.display())]
     Dockers(PathBuf),
     #[error("failed to start daemon: the directory {} is in use by another daemon (process {pid})", path.display())]
     Taken { path: PathBuf, pid: String },

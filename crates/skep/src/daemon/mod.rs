@@ -69,7 +69,7 @@ pub enum StartError {
     #[error(transparent)]
     Remap(#[from] remap::RemapError),
     /// What a move from Docker left.
-    #[error("failed to finish the move from Docker: {0}")]
+    #[error("failed to finish the migration from Docker: {0}")]
     Adopt(#[from] skep_adopt::error::AdoptError),
     #[error("failed to open the build cache: {0}")]
     Build(#[from] skep_build::BuildError),
@@ -247,7 +247,7 @@ async fn daemon(config: Config, flags: &FlagValues, logging: &LogHandle) -> Resu
     };
     tokio::select! {
         () = close => {}
-        () = signals.wait_for_second_end() => tracing::warn!("daemon ends at once after a second signal"),
+        () = signals.wait_for_second_end() => tracing::warn!("daemon exits immediately after a second signal"),
     }
     Ok(())
 }
@@ -292,7 +292,7 @@ fn reload(flags: &FlagValues, api: &Api, logging: &LogHandle) {
             tracing::info!("configuration reloaded");
         }
         Err(error) => {
-            tracing::error!(%error, "configuration cannot be reloaded, the old one stays")
+            tracing::error!(%error, "reloading the configuration failed, keeping the old one")
         }
     }
 }

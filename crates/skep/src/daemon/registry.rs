@@ -121,7 +121,7 @@ async fn keep_serving(settings: &OwnRegistryConfig, security: &Security, service
                 let answer = move |io, client| connection(service.clone(), io, client);
                 security.serve(listener, answer).await;
             }
-            Err(error) => tracing::error!(%error, "registry cannot be served, it is tried again"),
+            Err(error) => tracing::error!(%error, "starting the registry failed, retrying"),
         }
         tokio::time::sleep(RETRY_PAUSE).await;
     }
@@ -159,7 +159,7 @@ impl Service {
             Ok(Some(identity)) => Some(identity),
             // A node of the swarm needs no password to read.
             Ok(None) if self.is_of_swarm(client) => None,
-            Ok(None) => return unauthorized("sign in first").response(),
+            Ok(None) => return unauthorized("log in first").response(),
             Err(LoginError::Managers(error)) => {
                 return RegistryError::new(ErrorCode::Unknown, error.message)
                     .with_status(StatusCode::SERVICE_UNAVAILABLE)
@@ -213,7 +213,7 @@ impl Access for Rights<'_> {
         let Some(Identity { name, role }) = self.0 else {
             return match needed {
                 Role::Viewer => Ok(()),
-                _ => Err(unauthorized("sign in to push")),
+                _ => Err(unauthorized("log in to push")),
             };
         };
         match *role >= needed {

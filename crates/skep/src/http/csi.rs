@@ -14,7 +14,7 @@ pub async fn route(mut call: Call, path: &[&str]) -> Result<Response> {
     };
     if !call.headers().contains_key(header::UPGRADE) {
         return Err(ApiError::invalid(
-            "a driver is asked over a connection of its own: Upgrade",
+            "a request to a storage driver requires a connection upgrade (Upgrade header)",
         ));
     }
     let socket = call.api.swarm.storage_driver(driver);

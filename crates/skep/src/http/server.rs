@@ -98,7 +98,7 @@ async fn answer_to_the_end(api: Arc<Api>, request: Request<Upload>) -> Response 
     match tokio::spawn(super::serve(api, request)).await {
         Ok(response) => response,
         Err(error) => {
-            tracing::error!(%error, "request has crashed the code that answers it");
+            tracing::error!(%error, "request handler panicked");
             call::refusal(&ApiError::internal("the request could not be handled"))
         }
     }

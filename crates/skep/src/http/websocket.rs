@@ -15,7 +15,7 @@ use super::error::{ApiError, Result};
 use super::version::requests;
 
 /// What a client reads whose output breaks off; a reason is short.
-const BROKEN: &str = "the output of the container breaks off";
+const BROKEN: &str = "reading the container's output failed";
 
 /// Upgrades the connection and carries the container's streams.
 pub async fn attach(call: Call, id: &str) -> Result<Response> {

@@ -52,12 +52,12 @@ async fn keep(args: &[String]) -> Result<ExitCode> {
         Ok(names) if names.is_empty() => {}
         Ok(names) => print_line(
             stdout(),
-            &format!("Removed what killed ones left: {}", names.join(", ")),
+            &format!("Removed leftovers of killed playgrounds: {}", names.join(", ")),
         ),
         // This one has a place of its own.
         Err(error) => print_line(
             stdout(),
-            &format!("What a killed one left stays: {error:#}"),
+            &format!("Removing leftovers of a killed playground failed: {error:#}"),
         ),
     }
     let mut held = LabLocation::take(true)?;

@@ -269,6 +269,6 @@ fn images_for_no_platform_are_refused() {
     let several = "multiple platform parameters not supported";
     refused(host, ("GET", &twice), Value::Null, 400, several);
     let attestations = format!("/images/{IMAGE}/attestations");
-    let none = "attestations of images are not kept by skep";
+    let none = "skep does not store image attestations";
     refused(host, ("GET", &attestations), Value::Null, 501, none);
 }

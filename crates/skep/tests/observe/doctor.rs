@@ -41,7 +41,7 @@ pub fn check(cluster: &mut Cluster) {
     cluster.hosts[1].kill();
     eventually("the lost node is found", || {
         let output = cluster.hosts[0].skep(&["swarm", "doctor"]);
-        let is_told = output.code == 1 && output.stdout.contains("its daemon does not run");
+        let is_told = output.code == 1 && output.stdout.contains("its daemon is not running");
         if is_told { Ok(()) } else { Err(output.stdout) }
     });
     cluster.hosts[1].start().unwrap();
@@ -73,7 +73,7 @@ fn broken_ways(cluster: &mut Cluster) {
     nft("add chain inet firewall input { type filter hook input priority 0 ; }");
     nft("add rule inet firewall input udp dport 4789 drop");
     let blocked = format!(
-        "path {}: nothing of the other nodes gets here on 4789/udp",
+        "path {}: no packets arrive from other nodes on 4789/udp",
         host.name
     );
     assert_eq!(wrong(&cluster.hosts[0]), [blocked]);
@@ -83,7 +83,7 @@ fn broken_ways(cluster: &mut Cluster) {
         "add rule inet firewall input ip saddr {from} udp dport 4789 drop"
     ));
     let one_way = format!(
-        "path {}: nothing gets to {} on 4789/udp",
+        "path {}: no packets reach {} on 4789/udp",
         cluster.hosts[1].name, host.name
     );
     assert_eq!(wrong(&cluster.hosts[0]), [one_way]);
@@ -92,7 +92,7 @@ fn broken_ways(cluster: &mut Cluster) {
     cluster.set_port_mtu(2, 1400).unwrap();
     let said = wrong(&cluster.hosts[0]);
     assert!(
-        said[0].starts_with(&format!("mtu {}: nothing of the other", host.name)),
+        said[0].starts_with(&format!("mtu {}: no packets arrive from other", host.name)),
         "{said:?}"
     );
     assert!(

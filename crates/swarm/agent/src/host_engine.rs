@@ -107,7 +107,7 @@ async fn serve(mut client: EnginesClient<Channel>, session_id: String, id: u64, 
     }
     let mut incoming = match client.serve(ReceiverStream::new(outgoing)).await {
         Ok(answer) => answer.into_inner(),
-        Err(error) => return debug!(%error, "tunnel to the engine not opened"),
+        Err(error) => return debug!(%error, "opening a tunnel to the engine failed"),
     };
     let (mut reader, mut writer) = tokio::io::split(io);
     let answers = async move {

@@ -80,7 +80,8 @@ impl NodePort {
                 Ok(listener) => break listener,
                 Err(error) if !has_told => {
                     has_told = true;
-                    warn!(%error, addr = %SocketAddr::new(self.address, PORT), "port for images cannot be used: this node gets them from others and hands none on");
+                    warn!(%error, addr = %SocketAddr::new(self.address, PORT), "port for images cannot be used: \
+                    this node pulls from other nodes but does not serve them");
                 }
                 Err(_) => {}
             }

@@ -86,7 +86,7 @@ pub(super) fn moved(
     ) {
         let found = instead(ip, interface);
         let found =
-            found.ok_or_else(|| lost(ip, "takes overlay traffic at", "--data-path-addr"))?;
+            found.ok_or_else(|| lost(ip, "receives overlay traffic on", "--data-path-addr"))?;
         now.data_path_addr = Some(found);
     }
     Ok(now)
@@ -155,14 +155,14 @@ mod tests {
         check(
             &settings("10.0.0.1:2377", Some("10.1.0.1")),
             &[("eth0", "10.0.0.1"), ("eth2", "10.2.0.1")],
-            "this host has lost the address 10.1.0.1, which it takes overlay traffic at, and there is no \
-             telling the new one: give it back, or run `skep swarm move --data-path-addr ADDR`",
+            "this host has lost the address 10.1.0.1, which it receives overlay traffic on, and cannot \
+             determine the new one: restore it, or run `skep swarm move --data-path-addr ADDR`",
         );
         check(
             &settings("10.1.0.1:2377", None),
             &[("eth0", "10.0.0.1")],
-            "this host has lost the address 10.1.0.1, which it listens on, and there is no telling the \
-             new one: give it back, or run `skep swarm move --listen-addr ADDR`",
+            "this host has lost the address 10.1.0.1, which it listens on, and cannot determine the new one: \
+             restore it, or run `skep swarm move --listen-addr ADDR`",
         );
     }
 }

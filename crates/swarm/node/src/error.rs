@@ -51,8 +51,8 @@ pub enum SwarmError {
     CertificatesExpired,
     /// The host was moved to a network where its interfaces do not tell the new address.
     #[error(
-        "this host has lost the address {addr}, which it {what}, and there is no telling the new one: \
-         give it back, or run `skep swarm move {flag} ADDR`"
+        "this host has lost the address {addr}, which it {what}, and cannot determine the new one: restore it, \
+         or run `skep swarm move {flag} ADDR`"
     )]
     AddressLost {
         /// The address it had.

@@ -59,7 +59,7 @@ impl MemberRun {
                 return Err(error.into());
             }
             let delay = backoff.next_delay();
-            warn!(%error, ?delay, "no manager has let this node join, it is tried again");
+            warn!(%error, ?delay, "joining the swarm failed, retrying");
             self.status
                 .send_modify(|status| status.error = Some(error.to_string()));
             tokio::time::sleep(delay).await;

@@ -67,7 +67,7 @@ impl Renewer {
                     }
                     Err(error) => {
                         let delay = backoff.next_delay();
-                        warn!(%error, ?delay, "certificate cannot be renewed, it is tried again");
+                        warn!(%error, ?delay, "certificate renewal failed, retrying");
                         self.pause(delay).await;
                     }
                 }

@@ -71,7 +71,7 @@ impl Supervisor {
                 Err(_) if self.stop.is_cancelled() => break,
                 Err(error) if is_founding => return Err(error),
                 Err(error) => {
-                    warn!(%error, "manager cannot start, it is tried again");
+                    warn!(%error, "starting the manager failed, retrying");
                     self.error.send_replace(Some(Arc::new(error)));
                 }
             }
@@ -135,7 +135,7 @@ impl Supervisor {
                 true
             }
             Some(ManagerExit::Failed(reason)) => {
-                warn!(%reason, "manager has failed, it is started again");
+                warn!(%reason, "manager failed, restarting");
                 false
             }
         }

@@ -33,7 +33,7 @@ fn alone(reason: &str, failure: &TaskFailure<'_>) -> String {
     match what {
         "scheduling constraints not satisfied" => match constraints(failure) {
             Some(all) => format!("no node has {all}"),
-            None => "no node is what its constraints ask for".to_owned(),
+            None => "no node meets its constraints".to_owned(),
         },
         "insufficient resources" => match reservation(failure) {
             Some(reserved) => format!("no node has {reserved} left to reserve"),
@@ -43,7 +43,7 @@ fn alone(reason: &str, failure: &TaskFailure<'_>) -> String {
         "max replicas per node limit exceed" => {
             "every node has as many of its tasks as it may have".to_owned()
         }
-        "unsupported platform" => "its image is not made for the nodes' processors".to_owned(),
+        "unsupported platform" => "its image does not support the nodes' platforms".to_owned(),
         "missing plugin" => "no node has the plugin that it needs".to_owned(),
         _ if is_unavailable(reason) => {
             "no node takes new tasks: they are down, drained or paused".to_owned()

@@ -27,17 +27,17 @@ fn known(text: &str) -> Option<String> {
         );
     }
     if text.contains("update out of sequence") {
-        return found("Somebody else has changed it meanwhile. Look at it again, then change it.");
+        return found("It was changed by another client. Reload it and try again.");
     }
     if text.contains("no basic auth credentials") {
-        return found("The registry wants a name and a password.");
+        return found("The registry requires a username and password.");
     }
     if text.starts_with("This node is not a swarm manager") {
-        return found("This node is no manager of a swarm.");
+        return found("This node is not a swarm manager.");
     }
     if text.starts_with("The swarm does not have a leader") {
         return found(
-            "Too few managers can be reached: nothing can be changed until most of them are back. What runs goes on.",
+            "Too few managers can be reached: nothing can be changed until a majority is back. Tasks keep running.",
         );
     }
     if let Some(port) = between(text, "port '", "' is already in use by service '") {

@@ -82,8 +82,8 @@ impl<'a> TaskFailure<'a> {
             137 => killed,
             126 => "ended with exit code 126: a program may not be executed".to_owned(),
             127 => "ended with exit code 127: a program was not found".to_owned(),
-            134 => "crashed (exit code 134: it gave up by itself)".to_owned(),
-            139 => "crashed (exit code 139: it used memory that is not its own)".to_owned(),
+            134 => "crashed (exit code 134: aborted)".to_owned(),
+            139 => "crashed (exit code 139: segmentation fault)".to_owned(),
             143 => "was stopped by a signal (exit code 143)".to_owned(),
             code => format!("ended with exit code {code}"),
         }
@@ -97,7 +97,7 @@ fn known(text: &str) -> Option<String> {
     }
     if let Some(image) = text.strip_prefix("No such image: ") {
         return Some(format!(
-            "the image `{image}` was not found, or its registry wants a password"
+            "the image `{image}` was not found, or its registry requires a login"
         ));
     }
     if let Some((_, platforms)) = text.split_once("exec format error: ") {
@@ -124,7 +124,7 @@ fn known(text: &str) -> Option<String> {
     match text {
         "container was removed" => Some("its container was removed on its node".to_owned()),
         "assigned node no longer meets constraints" => {
-            Some("its node is no longer what its constraints ask for".to_owned())
+            Some("its node no longer meets its constraints".to_owned())
         }
         _ => None,
     }

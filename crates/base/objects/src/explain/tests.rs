@@ -49,7 +49,7 @@ fn what_a_node_refused_is_named() {
         ),
         (
             "No such image: nginx:nosuch",
-            "the image `nginx:nosuch` was not found, or its registry wants a password",
+            "the image `nginx:nosuch` was not found, or its registry requires a login",
         ),
         (
             "starting container failed: failed to create task: exec: \"nope\": executable file not found in $PATH: unknown",

@@ -17,7 +17,7 @@ pub(super) fn problems(nodes: &[NodeFacts]) -> Vec<Problem> {
                 [node] => format!("{} is down", node.name),
                 _ => format!("{} nodes are down", down.len()),
             },
-            why: "the tasks run on other nodes, as far as there is room".to_owned(),
+            why: "tasks are rescheduled to other nodes that have capacity".to_owned(),
             about: down.into_iter().map(subject).collect(),
         });
     }
@@ -61,7 +61,7 @@ fn full(node: &NodeFacts) -> Problem {
             "The disk of {} is {} % full",
             node.name, node.disk_used_percent
         ),
-        why: "images and containers that nobody uses can be removed on the node's page".to_owned(),
+        why: "unused images and containers can be removed on the node's page".to_owned(),
         about: vec![subject(node)],
     }
 }

@@ -99,9 +99,9 @@ pub(super) fn problem(
         .filter(|_| !service.is_job && !is_changing)?;
     let why = match late.state.as_str() {
         _ if !late.err.is_empty() => &late.err,
-        "preparing" => "its image takes long to get here",
-        "starting" => "it takes long to start",
-        "pending" | "new" => "it waits for a place",
+        "preparing" => "pulling its image is slow",
+        "starting" => "it is slow to start",
+        "pending" | "new" => "it is waiting to be scheduled",
         _ => "its node does not start it",
     };
     found(Level::Odd, lacks, why, 1)

@@ -117,7 +117,7 @@ fn what_is_on_its_way_is_no_problem_unless_it_is_slow() {
     let found = check(
         &web,
         &slow,
-        &[("web does not run", "its image takes long to get here")],
+        &[("web does not run", "pulling its image is slow")],
     );
     assert_eq!(found[0].level, Level::Odd);
     let updated = ServiceFacts {

@@ -190,7 +190,7 @@ async fn layers_that_are_refused_at_once_are_all_sent_with_credentials() {
         while count.load(Ordering::SeqCst) < 2 && begun.elapsed() < Duration::from_secs(10) {
             std::thread::sleep(Duration::from_millis(5));
         }
-        let answer = refusal(401, "UNAUTHORIZED", "sign in to push");
+        let answer = refusal(401, "UNAUTHORIZED", "log in to push");
         Some(answer.with("www-authenticate", "Basic realm=\"test\""))
     });
     let target = name(&format!("{}/a/web:1", registry.address));

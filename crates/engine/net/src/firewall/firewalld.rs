@@ -178,7 +178,8 @@ impl ContainerZone {
             Err(error) => Err(error),
         };
         if let Err(error) = changed {
-            tracing::warn!(%error, ?interfaces, "firewalld could not be told of containers' interfaces: it may block their packets");
+            tracing::warn!(%error, ?interfaces, "adding container interfaces to firewalld failed: it may block \
+            their packets");
         }
     }
 }

@@ -86,7 +86,7 @@ impl Forwarding<'_> {
         } else {
             self.record(&[ForwardingChange::TurnedOn])?;
             tracing::warn!(
-                "forwarding is turned on: the host routes for everybody whom its own firewall lets pass"
+                "forwarding is turned on: the host routes all traffic that its own firewall allows"
             );
         }
         let turn_on = || {

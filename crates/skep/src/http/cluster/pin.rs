@@ -54,7 +54,7 @@ async fn made_here(call: &Call, image: &str) -> Option<String> {
     match call.api.images().made_here(&reference).await {
         Ok(found) => found.map(|found| with_digest(&reference, &found)),
         Err(error) => {
-            tracing::warn!(%error, image, "image cannot be read, each node takes what it has by this name");
+            tracing::warn!(%error, image, "resolving the image failed, each node uses its local image of this name");
             None
         }
     }

@@ -138,7 +138,7 @@ fn without_effect(spec: &proto::ServiceSpec) -> Option<String> {
     let resources = spec.task.as_ref()?.resources.as_ref()?;
     let limits = resources.limits.as_ref();
     let has_memory = limits.is_some_and(|limits| limits.memory_bytes > 0);
-    let text = "the limit of swap has no effect without a limit of memory";
+    let text = "the swap limit has no effect without a memory limit";
     (resources.swap_bytes.is_some() && !has_memory).then(|| text.to_owned())
 }
 

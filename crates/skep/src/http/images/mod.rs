@@ -70,7 +70,7 @@ pub async fn route(call: Call, path: &[&str]) -> Result<Response> {
         ("GET", ["images", name @ .., "attestations"]) => {
             call.api.images().resolve(&name.join("/"))?;
             Err(ApiError::not_implemented(
-                "attestations of images are not kept by skep",
+                "skep does not store image attestations",
             ))
         }
         ("POST", ["images", name @ .., "push"]) => transfer::push(&call, &name.join("/")).await,
@@ -180,7 +180,7 @@ async fn list(call: Call) -> Result<Response> {
 /// Runs what reads or writes disks off the async threads.
 async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T> {
     let done = tokio::task::spawn_blocking(work).await;
-    done.map_err(|err| ApiError::internal(format!("a worker broke: {err}")))
+    done.map_err(|err| ApiError::internal(format!("background task failed: {err}")))
 }
 
 async fn tag(call: &Call, name: &str) -> Result<Response> {

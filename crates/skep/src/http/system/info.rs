@@ -181,7 +181,8 @@ fn clear_addresses(config: &Config) -> Vec<String> {
     addresses
         .map(|address| {
             format!(
-                "WARNING: API is accessible on http://{address} without encryption. Whoever reaches it is root on the host."
+                "WARNING: API is accessible on http://{address} without encryption. Any client that reaches it \
+                 has root access to the host."
             )
         })
         .collect()

@@ -39,7 +39,7 @@ pub(super) fn dashboard(given: &FlagValues) -> Result<Option<DashboardConfig>, C
     ];
     let Some(address) = given.value("dashboard").filter(|text| !text.is_empty()) else {
         return match OTHERS.iter().find(|flag| given.value(flag).is_some()) {
-            Some(flag) => Err(wrong(flag, "it needs --dashboard, which says where")),
+            Some(flag) => Err(wrong(flag, "it requires --dashboard")),
             None => Ok(None),
         };
     };
@@ -76,11 +76,11 @@ pub(super) fn dashboard(given: &FlagValues) -> Result<Option<DashboardConfig>, C
         }),
         (None, None) if secret.is_none() => None,
         (None, _) => {
-            let reason = "the provider's address is missing: --dashboard-oidc-issuer";
+            let reason = "the issuer URL is missing: --dashboard-oidc-issuer";
             return Err(wrong("dashboard-oidc-client", reason));
         }
         (Some(_), None) => {
-            let reason = "the dashboard's id there is missing: --dashboard-oidc-client";
+            let reason = "the client ID is missing: --dashboard-oidc-client";
             return Err(wrong("dashboard-oidc-issuer", reason));
         }
     };
@@ -114,17 +114,17 @@ mod tests {
         assert_eq!(config.provider.unwrap().secret, None);
         for (line, reason) in [
             ("--dashboard 8443", "want an address and a port"),
-            ("--dashboard-cert c", "needs --dashboard"),
-            ("--dashboard-proxy 192.0.2.1", "needs --dashboard"),
+            ("--dashboard-cert c", "requires --dashboard"),
+            ("--dashboard-proxy 192.0.2.1", "requires --dashboard"),
             ("--dashboard :1 --dashboard-proxy x", "want the address"),
             ("--dashboard :1 --dashboard-cert c", "needs --dashboard-key"),
             (
                 "--dashboard :1 --dashboard-oidc-issuer i",
-                "id there is missing",
+                "client ID is missing",
             ),
             (
                 "--dashboard :1 --dashboard-oidc-secret s",
-                "address is missing",
+                "issuer URL is missing",
             ),
         ] {
             let refusal = read(line).unwrap_err();

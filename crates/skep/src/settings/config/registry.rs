@@ -26,7 +26,7 @@ pub(super) fn own_registry(given: &FlagValues) -> Result<Option<OwnRegistryConfi
     const OTHERS: [&str; 3] = ["registry-cert", "registry-copies", "registry-key"];
     let Some(text) = given.value("registry").filter(|text| !text.is_empty()) else {
         return match OTHERS.iter().find(|flag| given.value(flag).is_some()) {
-            Some(flag) => Err(wrong(flag, "it needs --registry, which says where")),
+            Some(flag) => Err(wrong(flag, "it requires --registry")),
             None => Ok(None),
         };
     };
@@ -99,7 +99,7 @@ mod tests {
         }
         for (line, reason) in [
             ("--registry 5000", "want an address and a port"),
-            ("--registry-copies 3", "needs --registry"),
+            ("--registry-copies 3", "requires --registry"),
             ("--registry :1 --registry-copies 0", "want 1 or more"),
             ("--registry :1 --registry-cert c", "needs --registry-key"),
             (

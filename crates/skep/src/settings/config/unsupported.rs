@@ -28,7 +28,7 @@ pub(super) fn check_drivers(given: &FlagValues) -> Result<(), ConfigError> {
     if let Some(driver) = given.value("storage-driver")
         && !matches!(driver.as_str(), "" | "overlay2" | "overlay" | "overlayfs")
     {
-        let reason = format!("driver not supported: {driver}; images lie in overlay2");
+        let reason = format!("driver not supported: {driver}; images are stored with overlay2");
         return Err(wrong("storage-driver", reason));
     }
     for option in given.list("exec-opt") {

@@ -170,7 +170,7 @@ pub fn usage() -> String {
         text.push_str(&format!("  {short}{name:<37} {}\n", flag.help));
     }
     text.push_str(
-        "\nFlags of dockerd that mean nothing here are accepted; those that cannot be heeded are refused.\n",
+        "\ndockerd flags that do not apply to skep are ignored; unsupported ones are refused.\n",
     );
     text
 }

@@ -113,7 +113,7 @@ pub const FLAGS: &[Flag] = &[
     applied(
         "dashboard",
         Value,
-        "Address and port to serve the dashboard on, for the people of 'skep dashboard user'",
+        "Address and port to serve the dashboard on, for the users of 'skep dashboard user'",
     ),
     applied(
         "dashboard-cert",
@@ -129,7 +129,7 @@ pub const FLAGS: &[Flag] = &[
     applied(
         "dashboard-oidc-issuer",
         Value,
-        "Address of an OpenID provider that people sign in at",
+        "Issuer URL of an OpenID Connect provider for single sign-on",
     ),
     applied(
         "dashboard-oidc-secret",
@@ -163,7 +163,7 @@ pub const FLAGS: &[Flag] = &[
     applied(
         "registry",
         Value,
-        "Address and port to serve a registry on, for the people of 'skep dashboard user'",
+        "Address and port to serve a registry on, for the users of 'skep dashboard user'",
     ),
     applied(
         "registry-cert",

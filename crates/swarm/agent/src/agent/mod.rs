@@ -180,7 +180,7 @@ impl Agent {
         self.disk_stop.cancel();
         let _ = self.disk.await;
         if let Err(error) = std::fs::remove_file(&self.task_file) {
-            debug!(%error, "task file not removed");
+            debug!(%error, "removing the task file failed");
         }
     }
 }

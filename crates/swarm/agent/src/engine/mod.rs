@@ -144,7 +144,7 @@ impl Host {
             }
             // The engine refuses while it uses the network itself, as with the ingress network.
             if let Err(error) = self.engine.networks().remove_swarm_network(&id).await {
-                debug!(%error, network.id = %id, "unused network not removed from this node");
+                debug!(%error, network.id = %id, "removing an unused network from this node failed");
             }
         }
     }

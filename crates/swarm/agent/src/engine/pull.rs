@@ -99,7 +99,7 @@ impl Puller {
                     let domain = reference.domain().to_owned();
                     self.silent.lock().domains.insert(domain);
                 }
-                debug!(%error, image = %spec.image, "image not pulled, using the local one");
+                debug!(%error, image = %spec.image, "image pull failed, using the local image");
                 Ok(())
             }
             other => other,

@@ -81,7 +81,7 @@ impl SavedPart {
             skep_files::replace(path, &bytes, 0o600, Durability::Cached)
         };
         if let Err(error) = written {
-            warn!(%error, "the part in the gossip cannot be stored: a restart of the daemon may be noticed");
+            warn!(%error, "saving the gossip state failed: dockerd nodes may notice a restart of the daemon");
         }
         self.last = record;
     }

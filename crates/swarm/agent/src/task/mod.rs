@@ -204,7 +204,7 @@ impl TaskActor {
             Some(Command::Release) => self.is_held = false,
             Some(Command::Remove(done)) => {
                 if let Err(error) = self.controller.remove().await {
-                    debug!(%error, "task not removed completely");
+                    debug!(%error, "task cleanup failed");
                 }
                 self.shared.disk.remove_task(&self.task.id);
                 self.shared.reporter.forget(&self.task.id);

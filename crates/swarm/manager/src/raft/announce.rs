@@ -72,7 +72,7 @@ async fn tell(quorum: &Quorum, node: &RaftNode, members: &Membership, own_addr: 
             ..own.clone()
         };
         if let Err(error) = node.update_member(moved).await {
-            debug!(%error, "new address of this manager not stored");
+            debug!(%error, "storing this manager's new address failed");
         }
         return;
     }

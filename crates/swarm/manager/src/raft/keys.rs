@@ -26,7 +26,7 @@ pub enum DekError {
     #[error("the raft key in the node's key file has {0} bytes instead of {KEY_LEN}")]
     Length(usize),
     /// The member was stopped during the rotation. The next start continues it.
-    #[error("the manager stopped before the raft log was sealed anew")]
+    #[error("the manager stopped before the raft log was re-encrypted")]
     Stopped,
 }
 

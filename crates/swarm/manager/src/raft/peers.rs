@@ -280,7 +280,7 @@ impl Reports {
     }
 
     pub(super) fn failed(&self, raft_id: u64, status: &Status) {
-        debug!(raft.id = raft_id, %status, "raft message not sent");
+        debug!(raft.id = raft_id, %status, "sending a raft message failed");
         if status.code() == Code::NotFound && status.message().contains(REMOVED) {
             if let Some(node) = self.node() {
                 node.report_removed();

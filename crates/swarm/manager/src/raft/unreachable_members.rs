@@ -81,8 +81,8 @@ pub(super) fn diagnosis(managers: &[KnownManager], own: &str) -> String {
     }
     let _ = write!(
         text,
-        ". Start them again, or mend the network between them and this one; tasks that run go on \
-         meanwhile. Only when they are lost for good, run on this manager: docker swarm init \
+        ". Start them again, or fix the network between them and this one; tasks keep running meanwhile. Only \
+         if they are permanently lost, run on this manager: docker swarm init \
          --force-new-cluster --advertise-addr {own}"
     );
     text
@@ -117,9 +117,9 @@ mod tests {
         assert_eq!(
             rest,
             " This manager cannot reach 2 of 3, of which 2 are needed: b (b:2377) since \
-             2001-09-09T01:46:40Z, c (c:2377) since 2001-09-09T01:46:40Z. Start them again, or mend \
-             the network between them and this one; tasks that run go on meanwhile. Only when they \
-             are lost for good, run on this manager: docker swarm init --force-new-cluster \
+             2001-09-09T01:46:40Z, c (c:2377) since 2001-09-09T01:46:40Z. Start them again, or fix the network \
+             between them and this one; tasks keep running meanwhile. Only if they are permanently lost, run on \
+             this manager: docker swarm init --force-new-cluster \
              --advertise-addr a:2377"
         );
     }

@@ -47,8 +47,8 @@ fn state(node: &Node) -> Finding {
             "nodes",
             &name,
             format!("{word} {}", status.message).trim_end().to_owned(),
-            "its daemon does not run, or cannot reach the managers' port 2377/tcp; its tasks were \
-             started elsewhere. If the host is gone for good: docker node rm --force NODE",
+            "its daemon is not running, or cannot reach the managers' port 2377/tcp; its tasks were \
+             started elsewhere. If the host is permanently lost: docker node rm --force NODE",
         ),
     }
 }
@@ -72,7 +72,7 @@ fn managers(nodes: &[Node]) -> Vec<Finding> {
                 "quorum",
                 &name(node),
                 "manager is not reachable",
-                "start its daemon or mend its network; if it is gone for good: docker node demote, \
+                "start its daemon or fix its network; if it is permanently lost: docker node demote, \
                  then docker node rm",
             )
         })
@@ -87,14 +87,14 @@ fn managers(nodes: &[Node]) -> Vec<Finding> {
             "quorum",
             "swarm",
             text,
-            "nothing can be changed until more managers are back; running tasks go on",
+            "nothing can be changed until more managers are back; tasks keep running",
         )
     } else if spare == 0 {
         Finding::warning(
             "quorum",
             "swarm",
             text,
-            "the loss of one more manager stops every change: three or five managers are better",
+            "losing one more manager loses the quorum and blocks all changes: use three or five managers",
         )
     } else {
         Finding::ok("quorum", "swarm", text)
@@ -124,7 +124,7 @@ fn versions(nodes: &[Node]) -> Vec<Finding> {
         "versions",
         "swarm",
         format!("engines differ ({})", each.collect::<Vec<_>>().join("; ")),
-        "fine while nodes are upgraded or moved over one by one; see docs/manual/migrating-from-docker.md \
+        "fine while nodes are upgraded or migrated one by one; see docs/manual/migrating-from-docker.md \
          for what dockerd and skep do differently",
     )]
 }

@@ -53,7 +53,7 @@ impl SwarmPorts {
         let managers = managers.collect::<Vec<_>>().join(" and ");
         let [open, encrypted] = self.of_overlays();
         format!(
-            "let these through between all nodes: {managers} to managers, {open}/udp, {encrypted}/udp where \
+            "open these ports between all nodes: {managers} to managers, {open}/udp, {encrypted}/udp where \
              networks are encrypted, {IMAGE_PORT}/tcp for images, and {IMAGE_PORT}/udp where nodes run \
              dockerd. `skep swarm doctor` tests the connections"
         )
@@ -98,7 +98,7 @@ impl SwarmPorts {
 pub(super) fn examine(ports: &SwarmPorts) -> Option<Finding> {
     let chain = skep_net::refusing_chain(&ports.interfaces()).ok()??;
     let text = format!(
-        "a firewall refuses what no rule lets in (table {}, chain {})",
+        "a firewall blocks incoming traffic by default (table {}, chain {})",
         chain.table, chain.name
     );
     let commands = ports.commands(chain.table == "firewalld", ufw_is_on());
@@ -131,7 +131,7 @@ mod tests {
     fn the_swarm_s_own_ports_are_named() {
         let usual = SwarmPorts::default().advice();
         let begin =
-            "let these through between all nodes: 2377/tcp to managers, 4789/udp, 4790/udp where";
+            "open these ports between all nodes: 2377/tcp to managers, 4789/udp, 4790/udp where";
         assert!(usual.starts_with(begin), "{usual}");
         let peer = |addr: &str| Peer {
             node_id: String::new(),
@@ -143,7 +143,7 @@ mod tests {
             addr: None,
         };
         let begin =
-            "let these through between all nodes: 2399/tcp to managers, 5789/udp, 5790/udp where";
+            "open these ports between all nodes: 2399/tcp to managers, 5789/udp, 5790/udp where";
         assert!(ports.advice().starts_with(begin), "{}", ports.advice());
     }
 }

@@ -21,7 +21,7 @@ pub(super) fn examine(name: &str, state_dir: &Path, addr: IpAddr) -> Vec<Finding
         None => Finding::problem(
             "disk",
             name,
-            format!("{} cannot be looked at", facts.disk_path),
+            format!("cannot read the free space of {}", facts.disk_path),
             "the data root cannot be used",
         ),
     };
@@ -40,7 +40,7 @@ pub(super) fn network(name: &str, text: String) -> Finding {
         "networks",
         name,
         text,
-        "`docker info` on each node has the same",
+        "`docker info` shows this warning on each affected node",
     )
 }
 

@@ -198,7 +198,7 @@ async fn examination(manager: &dyn RunningManager) -> Result<ExamineResponse, Fi
             "swarm",
             format!("the nodes could not be examined: {error}"),
             "the nodes test the connections between them when the leader asks for it: without a leader, \
-             or with dockerd as the leader, what follows is seen from this node only",
+             or with dockerd as the leader, the results below are from this node only",
         )
     })
 }
@@ -255,7 +255,7 @@ async fn quorum(manager: &dyn RunningManager, name: &str) -> Vec<Finding> {
             "quorum",
             name,
             status.message(),
-            "nothing can be changed until there is a leader; running tasks go on",
+            "nothing can be changed until there is a leader; tasks keep running",
         )],
         _ => Vec::new(),
     }
@@ -278,7 +278,7 @@ async fn port(addr: &str, identity: &NodeIdentity) -> Finding {
             "ports",
             addr,
             format!("manager does not answer: {error}"),
-            "its daemon does not run, or a firewall drops its port (2377/tcp unless another was \
+            "its daemon is not running, or a firewall drops its port (2377/tcp unless another was \
              given with --listen-addr)",
         ),
     }
@@ -306,8 +306,8 @@ async fn paths(targets: Vec<(String, IpAddr)>) -> Vec<Finding> {
             Err(error) => vec![Finding::warning(
                 "path",
                 &name,
-                format!("way to {ip} could not be tried: {error}"),
-                "the daemon needs the right to open raw sockets for that",
+                format!("cannot test the path to {ip}: {error}"),
+                "the daemon needs permission to open raw sockets (CAP_NET_RAW)",
             )],
         }));
     }
@@ -320,21 +320,21 @@ fn path(name: &str, ip: IpAddr, answers: ping::Answers) -> Vec<Finding> {
         return vec![Finding::warning(
             "path",
             name,
-            format!("{ip} does not answer an echo"),
-            "the host or the way to it is down, or a firewall drops ICMP; overlay networks need \
+            format!("{ip} does not answer ping"),
+            "the host or the route to it is down, or a firewall drops ICMP; overlay networks need \
              4789/udp (the swarm's data path port) in both directions between all nodes",
         )];
     };
     let text = format!("{ip} answers in {:.1} ms", small.as_secs_f64() * 1e3);
     let path = Finding::ok("path", name, text);
     let mtu = match answers.full {
-        Some(_) => Finding::ok("mtu", name, format!("frames of 1500 bytes get to {ip}")),
+        Some(_) => Finding::ok("mtu", name, format!("frames of 1500 bytes reach {ip}")),
         None => Finding::problem(
             "mtu",
             name,
-            format!("frames of 1500 bytes do not get to {ip}"),
-            "full packets of overlay networks are lost on that way. Raise the MTU of the hosts' \
-             network, or make networks with --opt com.docker.network.driver.mtu=1400 or less",
+            format!("frames of 1500 bytes do not reach {ip}"),
+            "full-size overlay packets are lost on this path. Raise the MTU of the hosts' \
+             network, or create networks with --opt com.docker.network.driver.mtu=1400 or less",
         ),
     };
     vec![path, mtu]

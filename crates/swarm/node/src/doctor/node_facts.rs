@@ -11,13 +11,13 @@ const DISK_WARNING_BYTES: u64 = 2 << 30;
 const CLOCK_WARNING: f64 = 2.0;
 /// One that is off by more makes certificates invalid before or after their time.
 const CLOCK_PROBLEM: f64 = 600.0;
-pub(super) const TRANSLATE: &str = "right where a router leads that address to this host, with the ports 2377/tcp, \
-     4789/udp and 4790/udp. Else give the address back, or another with skep swarm move \
+pub(super) const TRANSLATE: &str = "this is correct if a router forwards that address to this host (NAT), with \
+    the ports 2377/tcp, 4789/udp and 4790/udp. Otherwise restore the address, or set another with skep swarm move \
      --advertise-addr ADDR";
 
 pub(super) fn disk(name: &str, path: &str, free: u64) -> Finding {
-    let text = format!("{} MiB free below {path}", free >> 20);
-    let advice = "a manager whose disk is full answers reads only: docker system prune";
+    let text = format!("{} MiB free in {path}", free >> 20);
+    let advice = "a manager with a full disk is read-only; free space with docker system prune";
     match free {
         ..DISK_PROBLEM_BYTES => Finding::problem("disk", name, text, advice),
         DISK_PROBLEM_BYTES..DISK_WARNING_BYTES => Finding::warning("disk", name, text, advice),
@@ -29,7 +29,7 @@ pub(super) fn disk(name: &str, path: &str, free: u64) -> Finding {
 pub(super) fn clock(name: &str, ahead_nanos: i64) -> Finding {
     let ahead = ahead_nanos as f64 / 1e9;
     let text = format!("clock {ahead:+.1} s from the leader's");
-    let advice = "run a time service on every node: certificates and logs depend on the clock";
+    let advice = "run NTP on every node: certificates and logs depend on the clock";
     match ahead.abs() {
         off if off > CLOCK_PROBLEM => Finding::problem("clocks", name, text, advice),
         off if off > CLOCK_WARNING => Finding::warning("clocks", name, text, advice),
@@ -45,7 +45,7 @@ pub(super) fn certificate(name: &str, from: OffsetDateTime, until: OffsetDateTim
             "certificates",
             name,
             format!("certificate expired on {}", until.date()),
-            "on that node: docker swarm join with a token; it leaves and joins in one",
+            "on that node: docker swarm join with a token; it leaves and rejoins in one step",
         )
     } else if left < (until - from) / 6 {
         Finding::warning(

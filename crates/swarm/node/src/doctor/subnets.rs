@@ -30,11 +30,11 @@ fn hides(network: &Network, subnet: &str, hidden: &str, node: &Node) -> Finding 
         true => {
             "tasks with published ports cannot connect to machines there, nor answer one that has their address"
         }
-        false => "tasks on that network do not reach the host's neighbours there",
+        false => "tasks on that network cannot reach other machines in that subnet",
     };
     let advice = format!(
-        "{lost}: make the network anew with another --subnet; skep swarm init --default-addr-pool says \
-         which subnets networks get"
+        "{lost}: re-create the network with another --subnet; skep swarm init --default-addr-pool sets which \
+         subnets networks get"
     );
     Finding::warning("subnets", &cluster::name(node), text, &advice)
 }

@@ -13,11 +13,11 @@ use super::node_facts::{
 /// Single ways that are told, before the rest is only counted.
 const MAX_LISTED_PATHS: usize = 12;
 
-const OPEN_PORT: &str = "a firewall on the way drops these packets, or the path does: overlay \
-     networks between these nodes do not work. Let the port through both ways between all nodes";
-const RAISE_MTU: &str = "full packets of overlay networks are lost on that way, so connections hang \
-     once they carry data. Raise the MTU of the network between the hosts, or make networks with \
-     --opt com.docker.network.driver.mtu=1400 or less";
+const OPEN_PORT: &str = "a firewall or the network drops these packets: overlay networks between these nodes do \
+    not work. Open the port in both directions between all nodes";
+const RAISE_MTU: &str = "full-size overlay packets are lost on this path, so connections hang \
+     once they carry data. Raise the MTU of the network between the hosts, or create networks with --opt \
+     com.docker.network.driver.mtu=1400 or less";
 
 /// Everything in the reports; `name` gives a node's host name.
 pub(super) fn examine(answer: &ExamineResponse, name: &dyn Fn(&str) -> String) -> Vec<Finding> {
@@ -32,7 +32,7 @@ pub(super) fn examine(answer: &ExamineResponse, name: &dyn Fn(&str) -> String) -
                 "path",
                 &name(&node.node_id),
                 "its agent does not answer",
-                "its daemon hangs, or the way to the managers has just broken: look at its log",
+                "its daemon hangs, or it has just lost its connection to the managers: see its log",
             )),
             // A dockerd: what is seen of it is seen from here.
             (None, false) => {}
@@ -66,9 +66,9 @@ fn examine_node(name: &str, node: &ExaminedNode, report: &ProbeReport) -> Vec<Fi
         found.push(Finding::warning(
             "path",
             name,
-            format!("could not send everything: {first}"),
-            "see the ways from this node below; a full packet that its own interface does not take \
-             means a lower MTU there than its networks need",
+            format!("sending test packets failed: {first}"),
+            "see the paths from this node below; if its own interface rejects a full-size packet, its MTU is \
+             lower than its networks need",
         ));
     }
     found
@@ -90,8 +90,8 @@ fn managers(name: &str, report: &ProbeReport) -> Finding {
         "ports",
         name,
         format!("does not reach the manager at {}", lost.join(", ")),
-        "the manager's daemon does not run, or a firewall drops its port (2377/tcp unless another \
-         was given with --listen-addr): the node would be lost with the managers that it reaches",
+        "the manager's daemon is not running, or a firewall drops its port (2377/tcp unless another \
+         was given with --listen-addr): the node goes down if the managers that it can reach fail",
     )
 }
 
@@ -106,8 +106,8 @@ fn holders(name: &str, report: &ProbeReport) -> Option<Finding> {
             "ports",
             name,
             format!("cannot get images from {}", lost.join(", ")),
-            "a firewall drops 7946/tcp, or another program has the port there: images that only that node has \
-             do not get here, and others come from their registry",
+            "a firewall drops 7946/tcp, or another program uses the port there: images that only that node has \
+             are unavailable here, and others are pulled from their registry",
         )
     })
 }
@@ -127,7 +127,7 @@ fn translated(name: &str, node: &ExaminedNode, answer: &ExamineResponse) -> Opti
             "ports",
             name,
             format!(
-                "{}, and nothing that is sent there gets here",
+                "{}, and packets sent to it do not arrive",
                 no_interface_has(&report.addr)
             ),
             TRANSLATE,
@@ -136,7 +136,7 @@ fn translated(name: &str, node: &ExaminedNode, answer: &ExamineResponse) -> Opti
             "ports",
             name,
             format!(
-                "{}: it is translated, and packets get here",
+                "{}: it is translated (NAT), and packets arrive",
                 no_interface_has(&report.addr)
             ),
         ),
@@ -161,8 +161,8 @@ fn interfaces(answer: &ExamineResponse, name: &dyn Fn(&str) -> String) -> Vec<Fi
             "mtu",
             name,
             format!("{text}, others have {most}"),
-            "full packets of the others do not fit: give all hosts the same MTU, or make networks \
-             with --opt com.docker.network.driver.mtu of the smallest",
+            "full-size packets from other nodes do not fit: give all hosts the same MTU, or create networks \
+             with --opt com.docker.network.driver.mtu set for the smallest",
         )
     });
     found.collect()
@@ -263,8 +263,8 @@ impl<'a> ProbedPaths<'a> {
             Finding::problem(check, &name(node), text, advice)
         };
         let ends: [(PathEnd<'a>, &str); 2] = [
-            (|way| way.1, "nothing of the other nodes gets here on"),
-            (|way| way.0, "nothing gets from here to the other nodes on"),
+            (|way| way.1, "no packets arrive from other nodes on"),
+            (|way| way.0, "no packets reach other nodes on"),
         ];
         for (end, words) in ends {
             let nodes: BTreeSet<&str> = left.iter().map(end).collect();
@@ -278,12 +278,12 @@ impl<'a> ProbedPaths<'a> {
             }
         }
         for (from, to) in left.iter().take(MAX_LISTED_PATHS) {
-            let words = format!("nothing gets to {} on", name(to));
+            let words = format!("no packets reach {} on", name(to));
             found.push(problem(from, &words));
         }
         if left.len() > MAX_LISTED_PATHS {
             let words = format!(
-                "and {} more ways are broken on",
+                "and {} more paths are broken on",
                 left.len() - MAX_LISTED_PATHS
             );
             found.push(problem("swarm", &words));

@@ -72,7 +72,7 @@ fn a_node_that_hears_nobody_is_told_once() {
     let answer = answer(|_, to| (to != "b", to != "b"));
     assert_eq!(
         wrong(&answer),
-        ["path host-b: nothing of the other nodes gets here on 4789/udp"]
+        ["path host-b: no packets arrive from other nodes on 4789/udp"]
     );
 }
 
@@ -81,7 +81,7 @@ fn a_node_that_nobody_hears_is_told_once() {
     let answer = answer(|from, _| (from != "c", from != "c"));
     assert_eq!(
         wrong(&answer),
-        ["path host-c: nothing gets from here to the other nodes on 4789/udp"]
+        ["path host-c: no packets reach other nodes on 4789/udp"]
     );
 }
 
@@ -90,7 +90,7 @@ fn a_single_way_is_named_with_its_direction() {
     let answer = answer(|from, to| (true, (from, to) != ("a", "b")));
     assert_eq!(
         wrong(&answer),
-        ["mtu host-a: nothing gets to host-b on 4789/udp in full packets, small ones pass"]
+        ["mtu host-a: no packets reach host-b on 4789/udp in full packets, small ones pass"]
     );
 }
 
@@ -105,7 +105,7 @@ fn what_a_node_tells_of_itself_is_judged() {
     report.certificate_until = report.certificate_from + 1;
     let said = wrong(&answer).join("\n");
     for part in [
-        "disk host-b: 1 MiB free below /var/lib/docker",
+        "disk host-b: 1 MiB free in /var/lib/docker",
         "clocks host-b: clock -5.0 s from the leader's",
         "ports host-b: does not reach the manager at 10.0.0.1:2377 (connection refused)",
         "certificates host-b: certificate expired",
@@ -123,8 +123,7 @@ fn an_address_of_no_interface_is_right_where_packets_get_here() {
         answer
     };
     assert_eq!(wrong(&without(|_, _| (true, true))), [""; 0]);
-    let lost = "ports host-c: no interface has this node's address 10.0.0.c, and nothing that is sent \
-                there gets here";
+    let lost = "ports host-c: no interface has this node's address 10.0.0.c, and packets sent to it do not arrive";
     let said = wrong(&without(|_, to| (to != "c", to != "c")));
     assert!(said.contains(&lost.to_owned()), "{said:?}");
     let mut alone = without(|_, _| (true, true));
