@@ -20,7 +20,7 @@ fn ip(host: &Host, line: &str) {
 }
 
 #[test]
-fn nodes_are_where_they_are_told_to_be_and_may_be_moved() {
+fn nodes_are_where_they_are_configured_to_be_and_may_be_moved() {
     let mut lab = Lab::new(&LabSpec::new(env!("CARGO_BIN_EXE_skep"), 2)).unwrap();
     for host in &mut lab.hosts {
         host.start().unwrap();

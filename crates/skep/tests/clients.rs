@@ -334,7 +334,7 @@ fn portainer(site: &Site) {
 }
 
 #[test]
-fn other_peoples_programs_work_with_a_swarm() {
+fn third_party_programs_work_with_a_swarm() {
     let site = Site::start();
     // Ansible's docker_swarm_info fails on a task without a container, for which dockerd has no ContainerStatus either
     // (golden/tasks.json). So nothing else may start tasks beside it.

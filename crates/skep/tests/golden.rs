@@ -278,7 +278,7 @@ fn the_swarm_spec_gets_defaults_where_the_user_said_nothing() {
 }
 
 #[test]
-fn the_issuer_is_told_from_the_root_certificate() {
+fn the_issuer_is_derived_from_the_root_certificate() {
     let expect = golden("swarm")["TLSInfo"].clone();
     let root = expect["TrustRoot"]
         .as_str()

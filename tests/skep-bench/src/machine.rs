@@ -63,10 +63,10 @@ pub fn cpu_ms() -> f64 {
 /// Waits until the machine has hardly anything to do, so that what follows is measured alone. Who is busy for
 /// longer than half a minute stays so.
 pub fn await_rest() {
-    const LOOK: Duration = Duration::from_millis(200);
+    const POLL_INTERVAL: Duration = Duration::from_millis(200);
     for _ in 0..150 {
         let before = cpu_ms();
-        std::thread::sleep(LOOK);
+        std::thread::sleep(POLL_INTERVAL);
         if cpu_ms() - before <= 20.0 {
             return;
         }

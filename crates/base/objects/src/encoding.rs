@@ -140,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_text_is_told_with_its_line() {
+    fn what_is_no_text_is_reported_with_its_line() {
         let told = |bytes: &[u8]| decode(bytes).unwrap_err().to_string();
         assert_eq!(told(b"a\nb\xe9\n"), "line 2: this is no UTF-8");
         assert!(told(b"a\0b\0").contains("UTF-16 without a byte order mark"));

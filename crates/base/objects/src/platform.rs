@@ -206,7 +206,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_platform_is_told_in_docker_s_words() {
+    fn what_is_no_platform_is_reported_in_docker_s_words() {
         for (text, expect) in [
             (
                 "nonsense",

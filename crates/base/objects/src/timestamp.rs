@@ -65,7 +65,7 @@ mod tests {
     }
 
     #[test]
-    fn a_negative_duration_counts_as_zero_and_is_told() {
+    fn a_negative_duration_counts_as_zero_and_is_reported() {
         let message = prost_types::Duration {
             seconds: -1,
             nanos: 0,

@@ -216,7 +216,7 @@ mod tests {
     }
 
     #[test]
-    fn times_are_told_as_go_prints_them() {
+    fn times_are_formatted_as_go_prints_them() {
         check("2020-1-2", json!("2020-01-02 00:00:00 +0000 UTC"));
         check(
             "2001-12-14t21:59:43.10-05:00",

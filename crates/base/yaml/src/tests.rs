@@ -5,7 +5,7 @@ use rand::{Rng as _, SeedableRng as _};
 use super::{invisible_mistake, read};
 
 #[test]
-fn what_people_do_not_see_is_named() {
+fn what_is_invisible_is_named() {
     let text = "a:\n  b: 1\n\tc: 2\n  d:\u{a0}\n    - 1\ne: 5\nf: 6\ng: 7\n";
     let near = |line: u64| invisible_mistake(text, &[line]).unwrap_or_default();
     assert_eq!(near(2), "line 3 begins with a tab, where YAML takes spaces");
@@ -18,7 +18,7 @@ fn what_people_do_not_see_is_named() {
 }
 
 #[test]
-fn mistakes_are_told_as_docker_does() {
+fn mistakes_are_reported_as_docker_does() {
     for (text, expected) in [
         ("v: 1\n{\n", "line 2: could not find expected ':'"),
         ("v: 1\na: [\n", "line 2: did not find expected node content"),

@@ -93,7 +93,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_deepest_cause_is_told_in_gos_words() {
+    fn the_deepest_cause_is_reported_in_gos_words() {
         let tls = rustls::Error::InvalidCertificate(CertificateError::UnknownIssuer);
         let wrapped = io::Error::new(ErrorKind::InvalidData, tls);
         assert_eq!(

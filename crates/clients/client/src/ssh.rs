@@ -236,7 +236,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_address_is_told() {
+    fn what_is_no_address_is_reported() {
         for (url, expected) in [
             ("ssh://", "hostname is empty"),
             ("ssh://me:pw@host", "plain-text password is not supported"),

@@ -26,7 +26,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn ranges_are_told_port_by_port() {
+    fn ranges_are_listed_port_by_port() {
         assert_eq!(ports("8000-8001").unwrap(), ["8000/tcp", "8001/tcp"]);
         assert_eq!(ports("127.0.0.1:80:90/UDP").unwrap(), ["90/udp"]);
         assert_eq!(ports("80/foo").unwrap_err(), "invalid proto: foo");

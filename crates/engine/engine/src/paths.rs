@@ -124,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn words_that_lead_out_are_told() {
+    fn words_that_lead_out_are_detected() {
         for local in ["a", "a/b", "a/../b", "./a", "a/.."] {
             assert!(is_local(local), "{local}");
         }

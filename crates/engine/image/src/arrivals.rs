@@ -41,7 +41,7 @@ impl Images {
             restricted_to,
             sender: None,
         };
-        arrival.begin_anew();
+        arrival.reset();
         arrival
     }
 
@@ -75,11 +75,11 @@ impl Arrival {
 
     /// Comes anew from the beginning. Who has read of what was there before gets an error.
     pub fn restart(&mut self, file: File) {
-        self.begin_anew();
+        self.reset();
         self.go_on(file, 0);
     }
 
-    fn begin_anew(&mut self) {
+    fn reset(&mut self) {
         let (sender, growing) = growing_file();
         let blob = ArrivingBlob {
             file: growing,

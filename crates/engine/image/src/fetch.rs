@@ -290,14 +290,14 @@ impl<'a> Download<'a> {
 /// kilobytes, and each write wakes a thread, and all nodes that read along.
 async fn gather(layer: &mut Layer, part: &mut Vec<u8>) -> io::Result<bool> {
     part.clear();
-    let mut next = next_part_within(&mut layer.response, layer.patience).await?;
+    let mut next = next_part_within(&mut layer.response, layer.idle_timeout).await?;
     let until = tokio::time::Instant::now() + GATHER_TIME;
     while let Some(piece) = next {
         part.extend_from_slice(&piece);
         if part.len() >= GATHER_BYTES {
             return Ok(true);
         }
-        let more = next_part_within(&mut layer.response, layer.patience);
+        let more = next_part_within(&mut layer.response, layer.idle_timeout);
         match tokio::time::timeout_at(until, more).await {
             Ok(more) => next = more?,
             Err(_) => return Ok(true),

@@ -282,7 +282,7 @@ mod tests {
     }
 
     #[test]
-    fn directories_merge_and_missing_parts_are_told() {
+    fn directories_merge_and_missing_parts_are_reported() {
         let (dir, layered) = layers();
         std::fs::write(dir.path().join("lower/etc/a"), "").unwrap();
         std::fs::write(dir.path().join("upper/etc/b"), "").unwrap();

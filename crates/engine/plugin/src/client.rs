@@ -30,7 +30,7 @@ pub(crate) struct Client {
     http: reqwest::Client,
     base: String,
     /// How long it is tried to connect.
-    patience: Duration,
+    start_timeout: Duration,
 }
 
 /// Where answers tell what went wrong: most in `Err`, those about addresses in `Error`.
@@ -45,7 +45,7 @@ impl Client {
     pub(crate) fn new(
         plugin: &str,
         address: &Address,
-        patience: Duration,
+        start_timeout: Duration,
     ) -> Result<Self, PluginError> {
         let bad = |reason: String| PluginError::Definition {
             plugin: plugin.to_owned(),
@@ -64,7 +64,7 @@ impl Client {
             plugin: plugin.to_owned(),
             http: http.build().map_err(|error| bad(innermost(&error)))?,
             base: address.base(),
-            patience,
+            start_timeout,
         })
     }
 
@@ -107,7 +107,7 @@ impl Client {
         body: Vec<u8>,
         limit: Duration,
     ) -> Result<Response, PluginError> {
-        let give_up = Instant::now() + self.patience.min(limit);
+        let give_up = Instant::now() + self.start_timeout.min(limit);
         let mut backoff = Backoff::polling(Duration::from_millis(100), Duration::from_secs(4));
         loop {
             let request = self.http.post(format!("{}{method}", self.base));

@@ -60,10 +60,10 @@ impl Plugin {
     pub(crate) fn found(
         name: &str,
         address: Address,
-        patience: Duration,
+        start_timeout: Duration,
     ) -> Result<Self, PluginError> {
         Ok(Self(Arc::new(Inner {
-            client: Client::new(name, &address, patience)?,
+            client: Client::new(name, &address, start_timeout)?,
             name: name.to_owned(),
             address,
             capabilities: OnceCell::new(),
@@ -74,9 +74,9 @@ impl Plugin {
         })))
     }
 
-    pub(crate) fn managed(plugin: Managed, patience: Duration) -> Result<Self, PluginError> {
+    pub(crate) fn managed(plugin: Managed, start_timeout: Duration) -> Result<Self, PluginError> {
         Ok(Self(Arc::new(Inner {
-            client: Client::new(&plugin.name, &plugin.address, patience)?,
+            client: Client::new(&plugin.name, &plugin.address, start_timeout)?,
             name: plugin.name,
             address: plugin.address,
             capabilities: OnceCell::new_with(Some(plugin.capabilities)),

@@ -65,10 +65,10 @@ fn answer_one(
     None
 }
 
-fn plugins(directory: &Path, patience: u64) -> Plugins {
+fn plugins(directory: &Path, timeout_ms: u64) -> Plugins {
     Plugins::new(PluginsConfig {
         directories: vec![directory.to_owned()],
-        start_timeout: Duration::from_millis(patience),
+        start_timeout: Duration::from_millis(timeout_ms),
     })
 }
 
@@ -147,7 +147,7 @@ async fn a_plugin_that_hangs_holds_up_its_own_calls_only_and_not_for_ever() {
 }
 
 #[tokio::test]
-async fn who_needs_a_plugin_waits_for_its_start_and_others_are_told_at_once() {
+async fn who_needs_a_plugin_waits_for_its_start_and_others_fail_at_once() {
     let dir = tempfile::tempdir().unwrap();
     let plugins = plugins(dir.path(), 20_000);
     let missing = plugins.get("late", Capability::Volume).await.unwrap_err();
@@ -162,7 +162,7 @@ async fn who_needs_a_plugin_waits_for_its_start_and_others_are_told_at_once() {
 }
 
 #[tokio::test]
-async fn a_managed_plugin_has_paths_of_its_own_and_is_told_from_one_that_is_disabled() {
+async fn a_managed_plugin_has_paths_of_its_own_and_is_distinguished_from_one_that_is_disabled() {
     let dir = tempfile::tempdir().unwrap();
     let socket = dir.path().join("x.socket");
     let _asked = serve(&socket, |path, _| match path {

@@ -132,19 +132,19 @@ fn provider_of(settings: &ProviderConfig, proxies: &Proxies) -> Result<Provider,
 
 /// Waits until this node is a manager, and until somebody can sign in where others could knock.
 async fn await_manager_and_users(api: &Api, team: &Team, address: SocketAddr) {
-    let mut is_told = false;
+    let mut is_logged = false;
     loop {
         if api.manager().is_ok() {
             if address.ip().is_loopback() || team.users().await.is_ok_and(|all| !all.is_empty()) {
                 return;
             }
-            if !is_told {
+            if !is_logged {
                 tracing::error!(
                     addr = %address,
                     "dashboard is not served, because it has no users. Add one with 'skep dashboard user add \
                      --role admin NAME'"
                 );
-                is_told = true;
+                is_logged = true;
             }
         }
         tokio::time::sleep(ROLE_CHECK_PERIOD).await;

@@ -153,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn who_has_no_ranges_is_told() {
+    fn missing_ranges_are_reported() {
         let check = |asked: &str, expect: &str| {
             let error = resolve(asked, [USERS, GROUPS], [UIDS, GIDS]).expect_err(asked);
             assert!(error.to_string().contains(expect), "{error}");

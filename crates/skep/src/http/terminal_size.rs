@@ -28,7 +28,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_no_number_is_told_from_what_is_out_of_range() {
+    fn what_is_no_number_is_distinguished_from_what_is_out_of_range() {
         for (text, expect) in [
             ("24", Ok(24)),
             ("100000", Ok(u16::MAX)),

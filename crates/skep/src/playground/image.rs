@@ -62,7 +62,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_program_with_libraries_is_told_from_one_without() {
+    fn a_program_with_libraries_is_distinguished_from_one_without() {
         // Programs of this repository are static; a shell is not.
         assert!(!has_loader(&std::fs::read("/proc/self/auxv").unwrap()));
         let shell = std::process::Command::new("cat")

@@ -52,7 +52,10 @@ async fn keep(args: &[String]) -> Result<ExitCode> {
         Ok(names) if names.is_empty() => {}
         Ok(names) => print_line(
             stdout(),
-            &format!("Removed leftovers of killed playgrounds: {}", names.join(", ")),
+            &format!(
+                "Removed leftovers of killed playgrounds: {}",
+                names.join(", ")
+            ),
         ),
         // This one has a place of its own.
         Err(error) => print_line(

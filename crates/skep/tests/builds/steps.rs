@@ -107,7 +107,7 @@ fn a_changed_file_gets_into_the_image_whatever_its_length_and_time() {
 }
 
 #[test]
-fn each_instruction_is_told_and_leads_to_an_image() {
+fn each_instruction_is_reported_and_leads_to_an_image() {
     let site = Site::start();
     let dockerfile = "ARG BASE=busybox:test\nFROM $BASE AS one\nENV  A=1\nVOLUME /data\n\
         RUN echo x > /data/f; echo oops >&2\nfrom one\nCOPY f /\nCMD [\"cat\", \"/f\"]\n";

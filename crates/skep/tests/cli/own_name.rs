@@ -67,7 +67,7 @@ fn hints_name_what_can_be_typed() {
 }
 
 #[test]
-fn without_a_daemon_one_is_told_how_to_start_it() {
+fn without_a_daemon_the_error_says_how_to_start_it() {
     const DOCKERS: &str = "Cannot connect to the Docker daemon at unix:///nonexistent/d.sock. Is the docker daemon running?\n";
     assert_eq!(refused("docker", &["ps"]), DOCKERS);
     let text = refused("skep", &["ps"]);

@@ -26,8 +26,8 @@ SECOND = 10**9
 client = docker.from_env()
 
 
-def eventually(what, ask, patience=60):
-    end = time.monotonic() + patience
+def eventually(what, ask, timeout=60):
+    end = time.monotonic() + timeout
     while True:
         answer = ask()
         if answer:

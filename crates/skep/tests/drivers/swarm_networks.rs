@@ -119,7 +119,7 @@ fn a_plugins_network_spans_the_nodes_that_have_the_plugin() {
         wait_until_reached(manager, "guest", name);
     }
 
-    the_network_is_made_anew_only_after_a_boot(worker, &mut plugins[1]);
+    the_network_is_recreated_only_after_a_boot(worker, &mut plugins[1]);
 
     docker(manager, "rm -f guest").ok();
     docker(manager, "service rm web lost").ok();
@@ -143,7 +143,7 @@ fn a_plugins_network_spans_the_nodes_that_have_the_plugin() {
     each_node_has_its_own_network_of_a_local_plugin(&cluster.hosts[..3]);
 }
 
-fn the_network_is_made_anew_only_after_a_boot(worker: &mut Host, plugin: &mut TestPlugin) {
+fn the_network_is_recreated_only_after_a_boot(worker: &mut Host, plugin: &mut TestPlugin) {
     let creations = |plugin: &TestPlugin| {
         let calls = plugin.calls().into_iter();
         calls.filter(|call| call.ends_with("CreateNetwork")).count()

@@ -109,7 +109,7 @@ fn a_plugins_volume_goes_through_dockers_commands_and_restarts_of_the_daemon() {
 }
 
 #[test]
-fn what_is_wrong_with_a_volume_plugin_is_told_and_holds_up_nobody_else() {
+fn what_is_wrong_with_a_volume_plugin_is_reported_and_holds_up_nobody_else() {
     let lab = one_host();
     let host = &lab.hosts[0];
     let plugin = TestPlugin::start(host, "volumes", "fs");

@@ -81,7 +81,7 @@ async fn a_start_that_failed_is_no_run() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn whose_namespace_cannot_be_joined_is_told_in_full() {
+async fn a_namespace_that_cannot_be_joined_is_reported_in_full() {
     let bench = Bench::new().await;
     let other = bench.create(command(&["true"]), none()).await;
     let join = |namespace: &str| {

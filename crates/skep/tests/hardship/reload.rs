@@ -63,7 +63,7 @@ fn sighup_reloads_and_says_so_and_the_end_is_as_asked() {
     });
     let info = ask(host, "GET", "/info", None, 200);
     assert_eq!(info["Runtimes"]["other"]["path"], "/usr/sbin/runc");
-    another_runtime_is_told_which_system_calls_are_open(host);
+    another_runtime_learns_which_system_calls_are_open(host);
     // A file that cannot be used changes nothing.
     fs::write(&file, r#"{"no-such-key": 1}"#).unwrap();
     host.signal(Signal::SIGHUP);
@@ -80,11 +80,11 @@ fn sighup_reloads_and_says_so_and_the_end_is_as_asked() {
     let text = get_in(&host.namespace, address, "/metrics").unwrap().text();
     assert!(text.contains("engine_daemon_"), "{text}");
 
-    containers_end_with_the_daemon_where_it_is_told_so(&mut lab);
+    containers_end_with_the_daemon_where_configured(&mut lab);
     crate::assert_no_leaks(&mut lab);
 }
 
-fn another_runtime_is_told_which_system_calls_are_open(host: &Host) {
+fn another_runtime_learns_which_system_calls_are_open(host: &Host) {
     let look = ["grep", "Seccomp:", "/proc/self/status"];
     let body = json!({"Image": crate::IMAGE, "Cmd": look, "HostConfig": {"Runtime": "other"}});
     ask(
@@ -102,7 +102,7 @@ fn another_runtime_is_told_which_system_calls_are_open(host: &Host) {
 }
 
 /// Containers outlive their daemon, unless it is started with `--stop-containers`.
-fn containers_end_with_the_daemon_where_it_is_told_so(lab: &mut Lab) {
+fn containers_end_with_the_daemon_where_configured(lab: &mut Lab) {
     let lives = run(&lab.hosts[0], "lives", json!({}));
     lab.hosts[0].stop();
     assert!(!lab.hosts[0].socket().exists(), "its socket goes with it");

@@ -44,7 +44,7 @@ fn stalled_upload(socket: &Path, id: &str) -> UnixStream {
 }
 
 #[test]
-fn whoever_waits_for_a_container_that_is_removed_is_told_so() {
+fn a_client_that_waits_for_a_removed_container_is_notified() {
     let lab = one_host();
     let host = &lab.hosts[0];
     let id = run(host, "web", json!({}));

@@ -44,8 +44,8 @@ fn a_shim_that_is_stopped_keeps_nobody_waiting_for_ever() {
 /// Attaches to a container's output.
 fn attach(host: &Host, name: &str) -> UnixStream {
     let mut stream = UnixStream::connect(host.socket()).unwrap();
-    let patience = Some(Duration::from_secs(30));
-    stream.set_read_timeout(patience).unwrap();
+    let timeout = Some(Duration::from_secs(30));
+    stream.set_read_timeout(timeout).unwrap();
     let head = format!(
         "POST /containers/{name}/attach?stream=1&stdout=1 HTTP/1.1\r\nHost: d\r\n\
          Connection: Upgrade\r\nUpgrade: tcp\r\n\r\n"

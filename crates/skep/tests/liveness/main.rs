@@ -255,8 +255,8 @@ fn logs_name_the_missing_node(site: &Site, third: &str) {
     );
     // Docker's texts for a node that is known to be lost, and for one that is lost while it is asked.
     let reasons = ["is not available", "disconnected unexpectedly"];
-    let is_told = |reason: &&str| said.stderr.contains(&format!("{begins}{reason}"));
-    assert!(reasons.iter().any(is_told), "{}", said.stderr);
+    let is_reported = |reason: &&str| said.stderr.contains(&format!("{begins}{reason}"));
+    assert!(reasons.iter().any(is_reported), "{}", said.stderr);
 }
 
 /// Names, tables and forwarding are right on every node, also for those that never went away.

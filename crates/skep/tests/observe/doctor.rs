@@ -41,8 +41,12 @@ pub fn check(cluster: &mut Cluster) {
     cluster.hosts[1].kill();
     eventually("the lost node is found", || {
         let output = cluster.hosts[0].skep(&["swarm", "doctor"]);
-        let is_told = output.code == 1 && output.stdout.contains("its daemon is not running");
-        if is_told { Ok(()) } else { Err(output.stdout) }
+        let is_reported = output.code == 1 && output.stdout.contains("its daemon is not running");
+        if is_reported {
+            Ok(())
+        } else {
+            Err(output.stdout)
+        }
     });
     cluster.hosts[1].start().unwrap();
     let outsider = cluster.hosts[1].skep(&["swarm", "doctor", "--all"]).ok();

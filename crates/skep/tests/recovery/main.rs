@@ -31,7 +31,7 @@ fn await_output(host: &Host, line: &str, wanted: &str) {
 }
 
 #[test]
-fn a_lost_quorum_is_told_with_who_is_missing_and_mended_by_one_command() {
+fn a_lost_quorum_is_reported_with_who_is_missing_and_restored_by_one_command() {
     // Not the standard cluster: it loses two of exactly three managers.
     let mut cluster = Cluster::managers(3).start(program()).unwrap();
     let rootfs = images::busybox().unwrap();
@@ -63,7 +63,7 @@ fn a_lost_quorum_is_told_with_who_is_missing_and_mended_by_one_command() {
         &cluster.hosts[0],
         [cluster.hosts[1].address, cluster.hosts[2].address],
     );
-    let command = a_lost_quorum_is_told(first, addresses);
+    let command = a_lost_quorum_is_reported(first, addresses);
     // Who the nodes are can still be read, and what runs goes on.
     let nodes = first.docker(&words("node ls --format {{.Hostname}}|{{.ManagerStatus}}"));
     assert_eq!(
@@ -103,7 +103,7 @@ fn a_lost_quorum_is_told_with_who_is_missing_and_mended_by_one_command() {
 }
 
 /// Returns the command that the refusal names.
-fn a_lost_quorum_is_told(first: &Host, lost: [Ipv4Addr; 2]) -> String {
+fn a_lost_quorum_is_reported(first: &Host, lost: [Ipv4Addr; 2]) -> String {
     // Both are missed once raft has tried to reach both.
     let told = eventually("both are missed", || {
         let said = first.docker(&words("service ls")).stderr;

@@ -261,7 +261,7 @@ mod tests {
     }
 
     #[test]
-    fn a_damaged_file_is_told() {
+    fn a_damaged_file_is_reported() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("tasks");
         save(

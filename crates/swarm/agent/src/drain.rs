@@ -175,7 +175,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_withdrawn_task_is_told_and_waited_for() {
+    async fn a_withdrawn_task_is_reported_and_waited_for() {
         let gate = DrainGate::new(Duration::from_secs(5));
         gate.set_authority(DrainAuthority::Connected);
         let mut told = gate.subscribe();

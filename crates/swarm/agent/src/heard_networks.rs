@@ -32,7 +32,7 @@ impl HeardNetworks {
             let heard = heard.as_ref();
             heard.is_none_or(|heard| networks.iter().all(|id| heard.contains(*id)))
         });
-        let _ = tokio::time::timeout(skep_gossip::PATIENCE, all).await;
+        let _ = tokio::time::timeout(skep_gossip::JOIN_TIMEOUT, all).await;
     }
 }
 
@@ -54,7 +54,7 @@ mod tests {
         assert_eq!(waited(&heard).await, Duration::ZERO);
         heard.set_listening(true);
         heard.set("front", true);
-        assert_eq!(waited(&heard).await, skep_gossip::PATIENCE);
+        assert_eq!(waited(&heard).await, skep_gossip::JOIN_TIMEOUT);
         let later = async {
             tokio::time::sleep(Duration::from_secs(1)).await;
             heard.set("back", true);

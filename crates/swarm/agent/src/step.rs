@@ -230,7 +230,7 @@ mod tests {
     }
 
     #[test]
-    fn a_restarted_container_is_told_of_and_waited_for_again() {
+    fn a_restarted_container_is_reported_and_waited_for_again() {
         let StepResult::State { state, err, .. } =
             finish_step(Running, Action::Wait, Err(TaskError::Restarted))
         else {

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 /// How long members are waited for that do not say what they know.
-pub const PATIENCE: Duration = Duration::from_secs(5);
+pub const JOIN_TIMEOUT: Duration = Duration::from_secs(5);
 
 #[derive(Debug)]
 struct Join {
@@ -38,7 +38,8 @@ impl Joins {
         let mut ended = Vec::new();
         self.0.retain(|network, join| {
             let has_answered = |member: &&str| join.answered.contains(*member);
-            let is_over = now >= join.since + PATIENCE || members(network).iter().all(has_answered);
+            let is_over =
+                now >= join.since + JOIN_TIMEOUT || members(network).iter().all(has_answered);
             ended.extend(is_over.then(|| network.clone()));
             !is_over
         });

@@ -29,6 +29,6 @@ mod visits;
 pub use announcer::OwnEndpoint;
 pub use frame::GossipKey;
 pub use gossip::AnnouncedEndpoint;
-pub use joins::PATIENCE;
+pub use joins::JOIN_TIMEOUT;
 pub use member::{Member, MemberConfig, NetworkNews, PORT, Part};
 pub use record::{EndpointRecord, PeerRecord, PortRecord};

@@ -151,7 +151,7 @@ mod tests {
     }
 
     #[test]
-    fn an_address_that_is_lost_is_told_with_what_mends_it() {
+    fn an_address_that_is_lost_is_reported_with_its_remedy() {
         check(
             &settings("10.0.0.1:2377", Some("10.1.0.1")),
             &[("eth0", "10.0.0.1"), ("eth2", "10.2.0.1")],

@@ -105,7 +105,7 @@ mod tests {
     }
 
     #[test]
-    fn the_consequence_is_told() {
+    fn the_consequence_is_reported() {
         check(
             Some((1, 0)),
             "Removing the last manager erases all current state",

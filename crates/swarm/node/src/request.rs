@@ -137,10 +137,10 @@ pub(super) fn join(config: &SwarmConfig, request: &JoinRequest) -> Result<Settin
     let told = request.advertise_addr.as_str();
     let default = config.default_advertise_addr.as_deref();
     // By default this is the source address of packets to the manager.
-    let is_told = !told.is_empty() || default.is_some_and(|d| !d.is_empty());
+    let is_given = !told.is_empty() || default.is_some_and(|d| !d.is_empty());
     let routed = remotes.first().and_then(|remote| source_address(remote));
     let advertise = match routed {
-        Some(ip) if !is_told && listen.ip().is_unspecified() => SocketAddr::new(ip, listen.port()),
+        Some(ip) if !is_given && listen.ip().is_unspecified() => SocketAddr::new(ip, listen.port()),
         _ => addresses.advertise(told, default, listen)?,
     };
     let mut settings = Settings::new(listen, advertise);

@@ -232,7 +232,7 @@ async fn a_call_does_not_wait_for_a_leader_that_was_deposed() {
 }
 
 #[tokio::test]
-async fn a_node_of_another_swarm_is_told_apart_from_a_dead_link() {
+async fn a_node_of_another_swarm_is_distinguished_from_a_dead_link() {
     let (root, other) = (new_root(), new_root());
     let server = serve(
         &root,

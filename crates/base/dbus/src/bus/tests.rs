@@ -91,7 +91,7 @@ fn calls_get_their_answers_and_signals_wait() {
 }
 
 #[test]
-fn a_host_without_a_bus_is_told_from_a_broken_one() {
+fn a_host_without_a_bus_is_distinguished_from_a_broken_one() {
     let absent = Bus::connect(Path::new("/nowhere/bus")).unwrap_err();
     assert!(absent.is_absent(), "{absent}");
     let (_dir, connected) = bus(|call| {

@@ -220,7 +220,7 @@ fn ingress_reply_rules_read_as_written() {
 }
 
 #[test]
-fn packets_that_ipsec_has_not_encrypted_are_told_from_others() {
+fn packets_that_ipsec_has_not_encrypted_are_distinguished_from_others() {
     let listed = in_new_netns(|| {
         let table = Table::new(Family::Ip, "t");
         let mut tx = Transaction::new();

@@ -126,7 +126,7 @@ fn a_refusal_says_what_to_do() {
 }
 
 #[test]
-fn sizes_are_those_that_people_gave() {
+fn sizes_are_those_that_users_gave() {
     for (bytes, wanted) in [
         (8 << 20, "8 MB"),
         (2 << 30, "2 GB"),

@@ -94,7 +94,7 @@ mod tests {
     }
 
     #[test]
-    fn a_mistake_that_docker_passes_over_is_told() {
+    fn a_mistake_that_docker_passes_over_is_reported() {
         let mut value = serde_json::json!({"web": {"command": ["echo $? ${SKEP_UNSET:-x}"]}});
         let variables = Variables::for_docker_format(Default::default());
         interpolate(&mut value, "services", &variables).unwrap();

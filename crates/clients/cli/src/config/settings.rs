@@ -174,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_wrong_is_told_and_the_rest_counts() {
+    fn what_is_wrong_is_reported_and_the_rest_counts() {
         check(
             b"{\"psFormat\": 5, \"credsStore\": \"x\"}",
             json!({"credsStore": "x"}),

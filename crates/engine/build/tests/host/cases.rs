@@ -64,7 +64,7 @@ fn read(text: &str) -> Case<'_> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn dockerfiles_as_people_have_them_build() {
+async fn dockerfiles_as_users_have_them_build() {
     let bench = Bench::new().await;
     let images = bench.engine.images();
     for base in BASES {

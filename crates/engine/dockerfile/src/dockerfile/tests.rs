@@ -75,7 +75,7 @@ fn instructions_read_their_arguments() {
 }
 
 #[test]
-fn mistakes_are_told_with_their_line() {
+fn mistakes_are_reported_with_their_line() {
     refused(
         "FROM a\n\nRUNN x",
         "dockerfile parse error on line 3: unknown instruction: RUNN (did you mean RUN?)",
@@ -110,7 +110,7 @@ fn mistakes_are_told_with_their_line() {
 }
 
 #[test]
-fn files_as_people_save_them_read_the_same() {
+fn files_as_users_save_them_read_the_same() {
     let plain = "FROM a\nRUN b \\\n  && c\nCMD [\"d\"]\n";
     let file = Dockerfile::parse(plain).unwrap();
     for other in [

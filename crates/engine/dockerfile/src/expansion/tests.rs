@@ -45,7 +45,7 @@ fn patterns_cut_and_replace() {
 }
 
 #[test]
-fn another_letter_escapes_and_unset_names_are_told() {
+fn another_letter_escapes_and_unset_names_are_reported() {
     let variables = ["A=x".to_owned()];
     let expander = Expander {
         variables: &variables,

@@ -179,7 +179,7 @@ mod tests {
     }
 
     #[test]
-    fn what_went_away_is_told_instead_of_what_the_kernel_said() {
+    fn what_went_away_is_reported_instead_of_what_the_kernel_said() {
         let (_dir, container) = container(running());
         assert_eq!(
             container.explain_error("web", inner()).to_string(),

@@ -143,8 +143,8 @@ impl std::io::Read for FromStart<'_> {
 /// file under an older number. So the directory is read until the log stays the same file.
 pub(super) fn open_all(path: &Path) -> Result<(Option<File>, Vec<RotatedFile>)> {
     /// The largest number of attempts, for a container that rotates its log all the time.
-    const LOOKS: usize = 100;
-    for _ in 1..LOOKS {
+    const MAX_ATTEMPTS: usize = 100;
+    for _ in 1..MAX_ATTEMPTS {
         let found = look(path)?;
         let inode = |meta: std::fs::Metadata| meta.ino();
         let is_settled = match &found {

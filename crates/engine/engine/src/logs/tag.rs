@@ -113,7 +113,7 @@ mod tests {
     }
 
     #[test]
-    fn mistakes_are_told_as_docker_tells_them() {
+    fn mistakes_are_reported_as_docker_tells_them() {
         let error = check("{{.ID").unwrap_err().to_string();
         assert_eq!(error, "template: log-tag:1: unclosed action");
         let error = render("{{.Nope}}", &record(), None)

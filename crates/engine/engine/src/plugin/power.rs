@@ -15,7 +15,7 @@ use crate::error::{EngineError, Result};
 /// How long a plugin may take to listen where nobody says it.
 const START_TIMEOUT: Duration = Duration::from_secs(30);
 /// Between the first two looks for its socket, and the longest between any two.
-const LOOK_INTERVAL: [Duration; 2] = [Duration::from_millis(10), Duration::from_millis(500)];
+const POLL_INTERVAL: [Duration; 2] = [Duration::from_millis(10), Duration::from_millis(500)];
 
 impl ManagedPlugins {
     /// Starts a plugin, and lets others use it once it listens. It has so many seconds for that and for each call; 0 is
@@ -36,8 +36,8 @@ impl ManagedPlugins {
         let run = self.start_program(entry).await?;
         self.supervise(entry, Some(run));
         let enabled = async {
-            let patience = within(timeout_seconds).unwrap_or(START_TIMEOUT);
-            listens(entry, patience).await?;
+            let start_timeout = within(timeout_seconds).unwrap_or(START_TIMEOUT);
+            listens(entry, start_timeout).await?;
             entry.change(|record| {
                 record.plugin.enabled = true;
                 record.timeout_seconds = timeout_seconds;
@@ -204,7 +204,7 @@ async fn listens(entry: &Entry, timeout: Duration) -> Result<()> {
         return Ok(());
     }
     let socket = placed.socket();
-    let [mut interval, longest] = LOOK_INTERVAL;
+    let [mut interval, longest] = POLL_INTERVAL;
     let look = async {
         loop {
             if UnixStream::connect(&socket).await.is_ok() {

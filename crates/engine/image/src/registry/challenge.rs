@@ -141,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn a_token_that_is_not_enough_is_told() {
+    fn a_token_that_is_not_enough_is_reported() {
         let value = r#"Bearer realm="r",error="insufficient_scope",error_description="no, never""#;
         assert_eq!(
             complaint(&headers(&[value])),

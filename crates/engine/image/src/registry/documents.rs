@@ -25,7 +25,7 @@ pub(crate) struct Layer {
     /// Whether it begins where it was asked to, and not at the beginning.
     pub goes_on: bool,
     /// How long the next part may take.
-    pub patience: Duration,
+    pub idle_timeout: Duration,
 }
 
 impl Session {
@@ -171,7 +171,7 @@ impl Session {
         let begins = |range: &str| range.starts_with(&format!("bytes {from}-"));
         Ok(Layer {
             goes_on: response.status() == StatusCode::PARTIAL_CONTENT && range.is_none_or(begins),
-            patience: IDLE_TIMEOUT,
+            idle_timeout: IDLE_TIMEOUT,
             response,
         })
     }

@@ -91,7 +91,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn failures_are_told_as_docker_tells_them() {
+    fn failures_are_reported_as_docker_tells_them() {
         let check = |url: &str, why: &str, expect: &str| {
             assert_eq!(docker_text(&Url::parse(url).unwrap(), why), expect);
         };

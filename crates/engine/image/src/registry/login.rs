@@ -21,7 +21,7 @@ impl Images {
         let config = self.0.registry.config();
         let mut failure = None;
         for address in addresses_of_registry(host_of(server), &config).await {
-            let web = web_client(&address, &config, Caller::Person)?;
+            let web = web_client(&address, &config, Caller::User)?;
             match sign_in(&web, &format!("{}/v2/", address.url), auth).await {
                 Err(error) if error.is_unreachable() => failure = Some(error),
                 result => return result,

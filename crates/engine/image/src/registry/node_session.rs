@@ -184,7 +184,7 @@ impl NodeSession {
         Ok(Layer {
             goes_on: response.status() == StatusCode::PARTIAL_CONTENT,
             response,
-            patience: IDLE_TIMEOUT,
+            idle_timeout: IDLE_TIMEOUT,
         })
     }
 }

@@ -205,7 +205,7 @@ mod tests {
     }
 
     #[test]
-    fn refusals_are_told_in_docker_s_words() {
+    fn refusals_are_reported_in_docker_s_words() {
         let reference = Reference::parse("a/b:1").unwrap();
         let check = |status, headers: &[_], body: &str, expect: &str| {
             let refusal = Refusal::of(&answer(status, headers, body));
@@ -257,7 +257,7 @@ mod tests {
     }
 
     #[test]
-    fn a_limit_s_end_is_told() {
+    fn a_limit_s_end_is_reported() {
         let refusal = Refusal::of(&answer(429, &[("retry-after", "90")], "slow down"));
         let text = refusal.text();
         let told = text.strip_prefix("toomanyrequests: slow down (the limit is reset at ");

@@ -70,7 +70,7 @@ impl Images {
         let unchecked = host != HUB_INDEX && is_insecure(&host, &config.insecure).await;
         let mut failure = None;
         for address in addresses_at(&host, unchecked) {
-            let web = web_client(&address, &config, Caller::Person)?;
+            let web = web_client(&address, &config, Caller::User)?;
             let first = format!("{}/v1/search?q={}&n={limit}", address.url, escaped(&term));
             match pages(&web, first, limit as usize, auth.basic().as_deref()).await {
                 Err(error) if error.is_unreachable() => failure = Some(error),

@@ -88,7 +88,7 @@ pub(super) enum Caller {
     /// As this node, which may read without a password.
     Node,
     /// As the person whose credentials are sent, and nobody without them.
-    Person,
+    User,
 }
 
 /// Shows a node's certificate to servers that ask for one of its swarm, and to no others.

@@ -98,7 +98,7 @@ impl BlobElsewhere {
                 if left == 0 {
                     return Ok(None);
                 }
-                let next = next_part_within(&mut layer.response, layer.patience).await?;
+                let next = next_part_within(&mut layer.response, layer.idle_timeout).await?;
                 let early = || io::Error::from(io::ErrorKind::UnexpectedEof);
                 let mut next = next.ok_or_else(early)?;
                 next.truncate(usize::try_from(left).unwrap_or(usize::MAX));

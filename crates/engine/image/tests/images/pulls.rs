@@ -59,7 +59,7 @@ async fn a_registry_that_asks_for_time_gets_it() {
 }
 
 #[tokio::test]
-async fn a_limit_is_told_with_its_end() {
+async fn a_limit_is_reported_with_its_end() {
     let filled = filled(|request| {
         let is_pull = request.method == "GET" && request.target.contains("/manifests/");
         is_pull.then(|| {
@@ -235,7 +235,7 @@ async fn a_mirror_that_fails_half_way_is_followed_by_the_next() {
 }
 
 #[tokio::test]
-async fn what_is_missing_is_told_in_docker_s_words() {
+async fn what_is_missing_is_reported_in_docker_s_words() {
     let filled = filled(|_| None).await;
     let there = tempfile::tempdir().unwrap();
     let images = open(there.path());

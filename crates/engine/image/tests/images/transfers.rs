@@ -158,7 +158,7 @@ async fn a_large_layer_is_sent_while_it_is_compressed() {
 }
 
 #[tokio::test]
-async fn who_may_not_push_is_told_before_anything_is_compressed() {
+async fn who_may_not_push_is_refused_before_anything_is_compressed() {
     let registry = Registry::with_whim(|request| {
         let denied = || refusal(403, "DENIED", "requested access to the resource is denied");
         (request.method == "POST").then(denied)

@@ -98,7 +98,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_start_and_a_reload_are_told_from_an_end() {
+    fn a_start_and_a_reload_are_distinguished_from_an_end() {
         let signal = |member: &str, values: &[&str]| Signal {
             path: "/".to_owned(),
             interface: FIREWALLD.to_owned(),

@@ -37,7 +37,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn weights_are_told_by_their_files() {
+    fn weights_are_detected_by_their_files() {
         let dir = std::env::temp_dir().join(format!("skep-weights-{}", std::process::id()));
         let disk = dir.join("disks/sda/queue");
         fs::create_dir_all(&disk).unwrap();

@@ -263,7 +263,7 @@ mod tests {
     }
 
     #[test]
-    fn swap_is_told_apart_from_memory() {
+    fn swap_is_set_apart_from_memory() {
         assert_eq!(swap_max(Some(100), Some(150)).unwrap(), Some("50".into()));
         assert_eq!(swap_max(Some(100), Some(-1)).unwrap(), Some("max".into()));
         assert_eq!(swap_max(Some(100), None).unwrap(), None);

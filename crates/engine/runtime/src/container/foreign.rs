@@ -66,7 +66,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_program_for_another_processor_is_told_also_behind_a_script() {
+    fn a_program_for_another_processor_is_reported_also_behind_a_script() {
         let dir = std::env::temp_dir().join(format!("skep-foreign-{}", std::process::id()));
         std::fs::create_dir_all(&dir).unwrap();
         let write = |name: &str, content: &[u8]| {

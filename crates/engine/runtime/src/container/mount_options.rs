@@ -200,7 +200,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_told_to_be_known_is_known() {
+    fn what_is_reported_as_known_is_known() {
         assert!(FLAG_WORDS.iter().all(|word| flag(word).is_some()));
         assert!(
             PROPAGATION_WORDS

@@ -108,7 +108,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn old_kernels_are_told_by_their_release() {
+    fn old_kernels_are_detected_by_their_release() {
         for (release, expect) in [
             ("6.18.5", true),
             ("6.5", true),

@@ -203,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn a_device_is_told_by_its_numbers() {
+    fn a_device_is_identified_by_its_numbers() {
         let is_null = |path: &str| is_device(host_path(Path::new(path)).unwrap(), 1, 3).unwrap();
         assert!(is_null("/dev/null"));
         assert!(!is_null("/dev/zero") && !is_null("/proc/self/status") && !is_null("/dev"));

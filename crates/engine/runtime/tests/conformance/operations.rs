@@ -70,7 +70,7 @@ fn operations_are_for_the_states_that_they_are_for() {
 
 /// The processors of a further process, before and after it is in the container's cgroup.
 #[test]
-fn a_further_process_runs_where_it_is_told_to() {
+fn a_further_process_runs_where_it_is_configured_to() {
     let affinity = json!({ "initial": "0", "final": "0-1" });
     let bundle = Bundle::new(&["sleep", "1000"]).set("/process/execCPUAffinity", affinity);
     let ours = Runtime::ours(&bundle);

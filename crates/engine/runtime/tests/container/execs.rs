@@ -46,7 +46,7 @@ fn execs_have_users_terminals_and_input_of_their_own() {
 }
 
 #[test]
-fn an_exec_dies_with_the_container_and_its_client_is_told() {
+fn an_exec_dies_with_the_container_and_its_client_is_notified() {
     let bundle = Bundle::new(&["sleep", "1000"]);
     started(&bundle);
     let exec = bundle.exec("long", &["sleep", "1000"]).unwrap();

@@ -108,7 +108,7 @@ fn descriptors_that_are_to_be_kept_are_and_others_are_not() {
 }
 
 #[test]
-fn features_are_told_in_the_specifications_form() {
+fn features_are_reported_in_the_specifications_form() {
     let bundle = Bundle::shell("true");
     let runtime = Runtime::ours(&bundle);
     let told: Value = serde_json::from_str(&runtime.ok(&["features"])).unwrap();

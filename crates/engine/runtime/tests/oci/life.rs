@@ -159,7 +159,7 @@ fn a_container_on_another_runtime_by_its_command_line_is_found_by_both() {
 }
 
 #[test]
-fn force_deletes_what_runs_and_a_file_of_settings_is_read_anew_for_each_command() {
+fn force_deletes_what_runs_and_a_file_of_settings_is_read_again_for_each_command() {
     let bundle = Bundle::shell("sleep 1000");
     bundle.write();
     let runtime = Runtime::ours(&bundle);

@@ -17,7 +17,7 @@ use crate::http::tunnel;
 /// How often the load of nodes is told: as often as they tell it. What is wrong may depend on time alone.
 const LOAD_PERIOD: Duration = Duration::from_secs(15);
 /// How often the store is asked whether it has changed.
-const LOOK_PERIOD: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Streams until the client is gone.
 pub fn follow(call: &Call) -> Result<Response> {
@@ -31,7 +31,7 @@ pub fn follow(call: &Call) -> Result<Response> {
 fn states(swarm: SwarmNode) -> impl futures::Stream<Item = Value> + Send {
     let look = Look {
         swarm,
-        ticks: tokio::time::interval(LOOK_PERIOD),
+        ticks: tokio::time::interval(POLL_INTERVAL),
         loads: Vec::new(),
         next_load: Instant::now(),
         version: 0,

@@ -21,8 +21,8 @@ use crate::settings::ApiVersion;
 const SINCE: ApiVersion = ApiVersion(1, 42);
 
 /// How long the removal of a volume with copies waits for the nodes, and how often it looks.
-const REMOVAL_PATIENCE: Duration = Duration::from_secs(15);
-const REMOVAL_LOOK: Duration = Duration::from_millis(50);
+const REMOVAL_TIMEOUT: Duration = Duration::from_secs(15);
+const REMOVAL_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Whether the client is to see a volume. All know those with copies, which are mounted as any other.
 fn is_known(call: &Call, volume: &proto::Volume) -> bool {
@@ -164,10 +164,10 @@ pub async fn remove(call: &Call, reference: &str, force: bool) -> Result<bool> {
     if ledger.is_some_and(|it| force || it.members.iter().all(|member| !member.is_down)) {
         let gone = async {
             while let Ok(Some(_)) = find(call, &volume.id).await {
-                tokio::time::sleep(REMOVAL_LOOK).await;
+                tokio::time::sleep(REMOVAL_POLL_INTERVAL).await;
             }
         };
-        let _ = tokio::time::timeout(REMOVAL_PATIENCE, gone).await;
+        let _ = tokio::time::timeout(REMOVAL_TIMEOUT, gone).await;
     }
     Ok(true)
 }

@@ -30,8 +30,8 @@ pub fn inspect(
     let old = version < ApiVersion(1, 45);
     let time = |text: &str| parse_time(text).map(rfc3339_nano);
     let told = |text: &str| {
-        let is_told = version < ApiVersion(1, 52) || !text.is_empty();
-        is_told.then(|| text.to_owned())
+        let is_included = version < ApiVersion(1, 52) || !text.is_empty();
+        is_included.then(|| text.to_owned())
     };
     let nobody = match version < ApiVersion(1, 44) {
         true => ZERO_TIME.to_owned(),

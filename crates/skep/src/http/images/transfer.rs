@@ -115,7 +115,9 @@ fn answer(
 fn finish<E: Into<ApiError>>(done: Result<Result<(), E>, tokio::task::JoinError>) -> Result<()> {
     match done {
         Ok(result) => result.map_err(Into::into),
-        Err(error) => Err(ApiError::internal(format!("background task failed: {error}"))),
+        Err(error) => Err(ApiError::internal(format!(
+            "background task failed: {error}"
+        ))),
     }
 }
 

@@ -182,8 +182,8 @@ fn mac_address(
         ));
     }
     let warning = "The container-wide MacAddress field is now deprecated. It should be specified in EndpointsConfig instead.";
-    let is_told = version >= ApiVersion(1, 44);
-    Ok(is_told.then(|| warning.to_owned()).into_iter().collect())
+    let warns = version >= ApiVersion(1, 44);
+    Ok(warns.then(|| warning.to_owned()).into_iter().collect())
 }
 
 /// Older command lines gave this warning themselves.

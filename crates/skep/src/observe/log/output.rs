@@ -91,7 +91,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_journal_is_told_the_level_but_no_time() {
+    fn the_journal_receives_the_level_but_no_time() {
         let writer = |is_json| LineWriter {
             output: Output {
                 is_journal: true,

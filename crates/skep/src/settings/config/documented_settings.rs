@@ -99,12 +99,12 @@ fn the_page_says_of_each_key_what_becomes_of_it() {
         let row = rows
             .remove(key)
             .unwrap_or_else(|| panic!("{key} is not on the page"));
-        let is_told = match flag.effect {
+        let is_documented = match flag.effect {
             Effect::Applied => row.starts_with("supported"),
             Effect::Ignored => row == "ignored",
             Effect::Refused(_, reason) => row.starts_with("refused") && row.ends_with(reason),
         };
-        assert!(is_told, "{key}: {row}");
+        assert!(is_documented, "{key}: {row}");
     }
     for key in FILE_ONLY {
         assert_eq!(rows.remove(key), Some("ignored"), "{key}");

@@ -119,7 +119,7 @@ fn tls_is_off_only_when_said_so() {
 }
 
 #[test]
-fn flags_without_meaning_are_told() {
+fn flags_without_meaning_are_reported() {
     let config =
         build("--containerd /x --userland-proxy-path /y --storage-driver overlay2 --debug");
     let config = config.expect("good");

@@ -113,7 +113,7 @@ mod tests {
 
     #[cfg(target_endian = "little")]
     #[test]
-    fn listeners_and_those_they_serve_are_told_apart_from_the_rest() {
+    fn listeners_and_those_they_serve_are_distinguished_from_the_rest() {
         let lines = [
             "   0: 00000000:0050 00000000:0000 0A 00000000:00000000 00:00000000 00000000 0 0 1",
             "   1: 0B00007F:A3D1 00000000:0000 0A 00000000:00000000 00:00000000 00000000 0 0 2",

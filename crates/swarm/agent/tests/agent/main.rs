@@ -181,7 +181,7 @@ async fn a_task_that_ran_here_under_another_program_begins_again() {
 }
 
 #[tokio::test]
-async fn a_wish_that_falls_back_is_ignored() {
+async fn a_desired_state_that_falls_back_is_ignored() {
     let dir = tempfile::tempdir().unwrap();
     let (machine, dispatcher) = (FakeExecutor::default(), FakeDispatcher::spawn());
     let agent = agent(dir.path(), &machine, Some(&dispatcher)).await;

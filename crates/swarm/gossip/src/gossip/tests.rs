@@ -209,7 +209,7 @@ fn what_a_member_said_goes_with_it() {
 }
 
 #[test]
-fn members_of_skep_and_of_dockerd_are_told_apart() {
+fn members_of_skep_and_of_dockerd_are_distinguished() {
     let mut member = Gossip::new(
         Instant::now(),
         Identity {
@@ -245,7 +245,7 @@ fn members_of_skep_and_of_dockerd_are_told_apart() {
 }
 
 #[test]
-fn a_network_is_told_when_its_members_have_answered_or_have_had_their_time() {
+fn a_network_is_reported_when_its_members_have_answered_or_have_had_their_time() {
     for answers in [true, false] {
         let mut swarm = Swarm::new(3, 0);
         let wanted = all(1..=3);
@@ -260,7 +260,7 @@ fn a_network_is_told_when_its_members_have_answered_or_have_had_their_time() {
         swarm.step();
         let member = swarm.members.get_mut(&address(3)).unwrap();
         assert_eq!(member.changed_networks(now).contains(NETWORK), answers);
-        let late = member.changed_networks(now + crate::PATIENCE);
+        let late = member.changed_networks(now + crate::JOIN_TIMEOUT);
         assert_eq!(late.contains(NETWORK), !answers);
     }
 }

@@ -17,7 +17,7 @@ use self::streams::{StreamEvent, Streams};
 use crate::announcer::OwnEndpoint;
 use crate::frame::{GossipKey, Keyring, open_packet, seal_packet};
 use crate::gossip::{AnnouncedEndpoint, Gossip, Identity, Output, ROUND};
-use crate::joins::PATIENCE;
+use crate::joins::JOIN_TIMEOUT;
 
 /// Where members listen, on UDP and TCP. The TCP port is also another service's, whose owner hands streams on.
 pub const PORT: u16 = 7946;
@@ -102,7 +102,7 @@ impl Member {
             streams: Streams::new(events),
             random: SystemRandom::new(),
             udp: self.udp,
-            teller: news.map(|news| Teller::new(now, news)),
+            notifier: news.map(|news| Notifier::new(now, news)),
         };
         let first = part.borrow_and_update().clone();
         running.take_part(&first).await;
@@ -110,7 +110,7 @@ impl Member {
         let mut ticks = tokio::time::interval(ROUND);
         let mut searches = tokio::time::interval(SEARCH);
         loop {
-            let tells_at = running.teller.as_ref().and_then(Teller::due);
+            let tells_at = running.notifier.as_ref().and_then(Notifier::due);
             let tell = async {
                 match tells_at {
                     Some(at) => tokio::time::sleep_until(at.into()).await,
@@ -173,7 +173,7 @@ struct Running {
     streams: Streams,
     random: SystemRandom,
     udp: UdpSocket,
-    teller: Option<Teller>,
+    notifier: Option<Notifier>,
 }
 
 impl Running {
@@ -223,8 +223,8 @@ impl Running {
     }
 
     fn tell(&mut self) {
-        if let Some(teller) = &mut self.teller {
-            teller.tell(Instant::now(), &mut self.gossip);
+        if let Some(notifier) = &mut self.notifier {
+            notifier.tell(Instant::now(), &mut self.gossip);
         }
     }
 }
@@ -236,7 +236,7 @@ fn nonce(random: &SystemRandom) -> Option<[u8; 12]> {
 }
 
 /// Tells of changed networks, at first only once all members have said what they know.
-struct Teller {
+struct Notifier {
     started: Instant,
     news: mpsc::Sender<NetworkNews>,
     is_complete: bool,
@@ -244,9 +244,9 @@ struct Teller {
     next: Instant,
 }
 
-impl Teller {
-    fn new(now: Instant, news: mpsc::Sender<NetworkNews>) -> Teller {
-        Teller {
+impl Notifier {
+    fn new(now: Instant, news: mpsc::Sender<NetworkNews>) -> Notifier {
+        Notifier {
             started: now,
             news,
             is_complete: false,
@@ -262,7 +262,7 @@ impl Teller {
 
     fn tell(&mut self, now: Instant, gossip: &mut Gossip) {
         self.changed.extend(gossip.changed_networks(now));
-        let has_waited = now >= self.started + PATIENCE;
+        let has_waited = now >= self.started + JOIN_TIMEOUT;
         self.is_complete |= gossip.has_others() && (has_waited || gossip.is_complete());
         if !self.is_complete || now < self.next || self.changed.is_empty() {
             return;

@@ -250,7 +250,7 @@ impl Members {
     }
 
     /// How long a suspected member has to object.
-    fn patience(&self, member: &Member) -> Duration {
+    fn suspicion_timeout(&self, member: &Member) -> Duration {
         let members = self.up().count() + 1;
         let digits = u32::try_from(members).unwrap_or(u32::MAX).max(10).ilog10();
         let short = SUSPICION * digits;
@@ -269,7 +269,7 @@ impl Members {
         self.all
             .retain(|_, member| member.is_up() || age(member) < MEMORY);
         let is_over = |member: &Member| {
-            member.belief == Belief::Suspect && age(member) >= self.patience(member)
+            member.belief == Belief::Suspect && age(member) >= self.suspicion_timeout(member)
         };
         let over = self.all.iter().filter(|(_, member)| is_over(member));
         let over: Vec<(String, u32)> = over

@@ -75,10 +75,10 @@ impl Probes {
         mut up: impl Iterator<Item = &'a str> + Clone,
     ) -> Vec<Probe> {
         let mut todo = self.overdue_relays(now);
-        let patience = ANSWER * (1 + self.slowness);
+        let timeout = ANSWER * (1 + self.slowness);
         if let Some(asked) = &mut self.asked
             && !asked.asks_around
-            && now >= asked.at + patience
+            && now >= asked.at + timeout
         {
             asked.asks_around = true;
             todo.push(Probe::AskAround {

@@ -17,7 +17,7 @@ use super::assignment_set::{AssignmentSet, change};
 
 /// How long assignments wait for secrets, so that these are there before the tasks. Others follow later, and the agent
 /// waits for them.
-const PATIENCE: Duration = Duration::from_secs(3);
+const SECRETS_TIMEOUT: Duration = Duration::from_secs(3);
 /// How often a driver is asked for a secret.
 const MAX_TRIES: u32 = 12;
 
@@ -46,7 +46,7 @@ impl SecretFetches {
         if self.0.len() == before {
             return;
         }
-        let over = Instant::now() + PATIENCE;
+        let over = Instant::now() + SECRETS_TIMEOUT;
         while let Ok(Some(fetched)) = timeout_at(over, self.0.join_next()).await {
             if let Some(change) = arrival(fetched.ok().flatten(), set) {
                 changes.insert(0, change);

@@ -52,11 +52,11 @@ impl Keeper {
         let mut waiting = self.due();
         let problem = error.to_string();
         // One that asked for an address by name keeps the reason that it was given.
-        let is_told = |lease: &Lease| match lease.requested.is_empty() {
+        let is_recorded = |lease: &Lease| match lease.requested.is_empty() {
             true => lease.problem == problem,
             false => !lease.problem.is_empty(),
         };
-        waiting.retain(|lease| !lease.is_over && !is_told(lease));
+        waiting.retain(|lease| !lease.is_over && !is_recorded(lease));
         for some in waiting.chunks(crate::pass::CAPACITY) {
             self.write(|tx| some.iter().try_for_each(|lease| explain(tx, lease, error)))
                 .await?;

@@ -193,10 +193,10 @@ pub(super) async fn take(
 ) -> Result<Vec<String>> {
     let mut taken = Vec::new();
     for is_v6 in [false, true] {
-        let is_wish = |text: &&String| ip(text).is_some_and(|ip| ip.is_ipv6() == is_v6);
+        let is_of_family = |text: &&String| ip(text).is_some_and(|ip| ip.is_ipv6() == is_v6);
         let mut address = None;
-        if let Some(wish) = requested.iter().find(is_wish) {
-            address = Some(take_named(driver, pools, wish).await);
+        if let Some(named) = requested.iter().find(is_of_family) {
+            address = Some(take_named(driver, pools, named).await);
         } else {
             for pool in pools {
                 if pool.is_v6() == is_v6 && !matches!(address, Some(Ok(_))) {

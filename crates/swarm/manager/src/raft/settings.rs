@@ -84,7 +84,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_dockerd_manager_is_told_from_its_description() {
+    fn a_dockerd_manager_is_recognized_by_its_description() {
         let node = |role: NodeRole, labels: Option<&[&str]>| Node {
             role: role.into(),
             description: labels.map(|labels| NodeDescription {

@@ -125,7 +125,7 @@ mod tests {
     }
 
     #[test]
-    fn where_enough_answer_nobody_is_told_to_throw_managers_away() {
+    fn where_enough_answer_no_new_cluster_is_advised() {
         let managers = [manager("a", false), manager("b", false), manager("c", true)];
         let text = diagnosis(&managers, "a:2377");
         assert!(text.contains("an election is under way"), "{text}");

@@ -61,7 +61,7 @@ async fn a_container_gets_a_task_on_its_own_node() {
 }
 
 #[tokio::test]
-async fn the_same_wish_has_the_same_answer() {
+async fn the_same_request_has_the_same_answer() {
     let store = store().await;
     let first = ask(&store, "open").await.unwrap();
     assert_eq!(ask(&store, "open-name").await.unwrap(), first);

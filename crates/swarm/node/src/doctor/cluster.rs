@@ -215,7 +215,7 @@ mod tests {
     }
 
     #[test]
-    fn a_healthy_swarm_has_nothing_to_mend() {
+    fn a_healthy_swarm_has_nothing_to_fix() {
         let nodes: Vec<Node> = ["a", "b", "c"]
             .map(|name| node(name, true, Some(true), "28.2.2"))
             .into();

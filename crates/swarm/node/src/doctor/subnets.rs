@@ -48,7 +48,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_network_with_the_subnet_of_a_node_s_own_network_is_told() {
+    fn a_network_with_the_subnet_of_a_node_s_own_network_is_reported() {
         let network = |name: &str, subnet: &str| Network {
             spec: Some(NetworkSpec {
                 annotations: Some(Annotations {

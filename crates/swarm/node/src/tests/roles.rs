@@ -111,7 +111,7 @@ async fn eventually<T>(what: &str, mut ask: impl AsyncFnMut() -> Result<T, Strin
 }
 
 /// Asks for a node's role, as `node promote` and `node demote` do.
-async fn wish(asked: &Host, id: &str, role: NodeRole) {
+async fn set_role(asked: &Host, id: &str, role: NodeRole) {
     eventually("the role is asked for", async || {
         let nodes = nodes(asked).await?;
         let node = nodes.into_iter().find(|node| node.id == id);
@@ -161,7 +161,7 @@ async fn end(hosts: Vec<Host>) {
 use NodeRole::{Manager, Worker};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_port_that_is_taken_is_told_in_dockers_words() {
+async fn a_port_that_is_taken_is_reported_in_dockers_words() {
     let host = Host::new().await;
     let taken = TcpListener::bind(&host.addr).unwrap();
     let request = InitRequest {
@@ -181,13 +181,13 @@ async fn a_manager_that_is_demoted_and_promoted_at_once_is_one() {
     let hosts = swarm(2).await;
     let id = hosts[1].id.clone();
     for pause in [0, 50, 600] {
-        wish(&hosts[0], &id, Manager).await;
+        set_role(&hosts[0], &id, Manager).await;
         are(&hosts, &[Manager, Manager]).await;
-        wish(&hosts[0], &id, Worker).await;
+        set_role(&hosts[0], &id, Worker).await;
         tokio::time::sleep(Duration::from_millis(pause)).await;
-        wish(&hosts[0], &id, Manager).await;
+        set_role(&hosts[0], &id, Manager).await;
         are(&hosts, &[Manager, Manager]).await;
-        wish(&hosts[0], &id, Worker).await;
+        set_role(&hosts[0], &id, Worker).await;
         are(&hosts, &[Manager, Worker]).await;
     }
     end(hosts).await;
@@ -197,20 +197,20 @@ async fn a_manager_that_is_demoted_and_promoted_at_once_is_one() {
 async fn a_manager_of_a_locked_swarm_can_be_one_again() {
     let mut hosts = swarm_with(3, true).await;
     let id = hosts[1].id.clone();
-    wish(&hosts[0], &hosts[2].id, Manager).await;
+    set_role(&hosts[0], &hosts[2].id, Manager).await;
     for _ in 0..2 {
-        wish(&hosts[0], &id, Manager).await;
+        set_role(&hosts[0], &id, Manager).await;
         are(&hosts, &[Manager; 3]).await;
-        wish(&hosts[0], &id, Worker).await;
+        set_role(&hosts[0], &id, Worker).await;
         are(&hosts, &[Manager, Worker, Manager]).await;
     }
-    wish(&hosts[0], &id, Manager).await;
+    set_role(&hosts[0], &id, Manager).await;
     are(&hosts, &[Manager; 3]).await;
     // Demoted while it is locked: it learns so with its key.
     let key = hosts[0].node.unlock_key().await.unwrap();
     hosts[1].restart().await;
     assert_eq!(hosts[1].node.header(), "locked");
-    wish(&hosts[0], &id, Worker).await;
+    set_role(&hosts[0], &id, Worker).await;
     hosts[1].node.unlock(&key).await.unwrap();
     are(&hosts, &[Manager, Worker, Manager]).await;
     let files = NodeFiles::new(&hosts[1].dir.path().join("swarm"));
@@ -230,12 +230,12 @@ async fn a_manager_of_a_locked_swarm_can_be_one_again() {
 async fn a_manager_that_was_demoted_while_it_was_away_is_a_worker_when_it_is_back() {
     let mut hosts = swarm(3).await;
     for host in &hosts[1..] {
-        wish(&hosts[0], &host.id, Manager).await;
+        set_role(&hosts[0], &host.id, Manager).await;
     }
     are(&hosts, &[Manager; 3]).await;
     let id = hosts[2].id.clone();
     hosts[2].node.shutdown().await;
-    wish(&hosts[0], &id, Worker).await;
+    set_role(&hosts[0], &id, Worker).await;
     hosts[2].node = open(hosts[2].dir.path()).await;
     are(&hosts, &[Manager, Manager, Worker]).await;
     end(hosts).await;
@@ -260,7 +260,7 @@ async fn roles_end_as_asked_for_last_at_any_speed() {
                 true => Manager,
                 false => Worker,
             };
-            wish(&hosts[0], &hosts[place].id, wanted[place]).await;
+            set_role(&hosts[0], &hosts[place].id, wanted[place]).await;
         }
         let pause = random.random_range(0..800);
         tokio::time::sleep(Duration::from_millis(pause)).await;

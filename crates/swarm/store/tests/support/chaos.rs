@@ -62,7 +62,7 @@ impl Cluster {
             drop(self.member_of(leader).transfer(to));
         }
         if members && self.plan.roles {
-            self.change_wish();
+            self.change_desired_role();
         } else if members {
             self.change_members();
         }
@@ -161,7 +161,7 @@ impl Cluster {
     }
 
     /// Ends all faults. Links and disks work, and all members come back.
-    pub fn mend(&mut self) {
+    pub fn repair(&mut self) {
         self.network.heal();
         for host in self.hosts.values_mut() {
             host.disk.set_room(None);

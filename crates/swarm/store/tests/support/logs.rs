@@ -7,7 +7,7 @@ use skep_objects::raftpb::Entry;
 use skep_store::raft::SteppedMember;
 
 /// Steps between two looks at the log of a member that does not begin to lead.
-const LOOK_INTERVAL: u64 = 16;
+const CHECK_INTERVAL: u64 = 16;
 
 /// All entries that any member had, and which of them are committed.
 #[derive(Debug, Default)]
@@ -34,7 +34,7 @@ struct Committed {
 impl Logs {
     /// Looks at a member's log. `leads` says that it has just begun to lead.
     pub fn look(&mut self, id: u64, now: u64, member: &SteppedMember, leads: bool) {
-        if !leads && !(now + id).is_multiple_of(LOOK_INTERVAL) {
+        if !leads && !(now + id).is_multiple_of(CHECK_INTERVAL) {
             return;
         }
         let (entries, applied) = (member.log(), member.applied());

@@ -17,7 +17,7 @@ fn node_of(raft_id: u64) -> u64 {
 
 impl Cluster {
     /// Changes the desired role of a node.
-    pub(super) fn change_wish(&mut self) {
+    pub(super) fn change_desired_role(&mut self) {
         let node = 1 + self.random.below(MANAGER_CANDIDATES);
         if !self.wanted.remove(&node) {
             self.wanted.insert(node);

@@ -12,9 +12,9 @@ pub struct Client(BufReader<UnixStream>);
 
 impl Client {
     /// Connects; answers may take as long as `patience`.
-    pub fn connect(socket: &Path, patience: Duration) -> Result<Self> {
+    pub fn connect(socket: &Path, timeout: Duration) -> Result<Self> {
         let stream = UnixStream::connect(socket)?;
-        stream.set_read_timeout(Some(patience))?;
+        stream.set_read_timeout(Some(timeout))?;
         Ok(Client(BufReader::new(stream)))
     }
 

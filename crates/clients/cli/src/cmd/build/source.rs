@@ -218,7 +218,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn archives_are_told_from_dockerfiles() {
+    fn archives_are_distinguished_from_dockerfiles() {
         let mut tar = vec![0; HEAD_BYTES];
         tar[..4].copy_from_slice(b"file");
         assert!(is_archive(&tar));

@@ -208,8 +208,8 @@ impl Execution {
         access: [u32; 3],
     ) -> Result<bool, BuildError> {
         // Programs are told of the first, also where the client has no agent.
-        let is_told = |pair: &String| pair.starts_with("SSH_AUTH_SOCK=");
-        if !ready.env.iter().any(is_told) {
+        let is_agent_socket = |pair: &String| pair.starts_with("SSH_AUTH_SOCK=");
+        if !ready.env.iter().any(is_agent_socket) {
             ready.env.push(format!("SSH_AUTH_SOCK={target}"));
         }
         // A client without an agent says so at once.

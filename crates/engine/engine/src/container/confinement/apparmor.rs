@@ -126,7 +126,7 @@ mod tests {
     }
 
     #[test]
-    fn loaded_profiles_are_told_by_their_whole_name() {
+    fn loaded_profiles_are_matched_by_their_whole_name() {
         let profiles =
             "/usr/bin/man (enforce)\ndocker-default (enforce)\nnvidia modprobe (complain)\n";
         assert!(lists(profiles, DEFAULT) && lists(profiles, "nvidia modprobe"));

@@ -147,12 +147,12 @@ impl Lifecycle {
             let _ = container.thaw().await;
         }
         let sent = container.signal(signal).await;
-        let patience = match u64::try_from(timeout) {
+        let grace_period = match u64::try_from(timeout) {
             Ok(seconds) => Duration::from_secs(seconds),
             // -1 waits for ever.
             Err(_) => Duration::from_secs(u64::from(u32::MAX)),
         };
-        let ended = sent.is_ok() && container.wait_for_end(exits, patience).await;
+        let ended = sent.is_ok() && container.wait_for_end(exits, grace_period).await;
         if !ended && container.state().exits == exits {
             self.end_at_once(container, exits).await?;
         }

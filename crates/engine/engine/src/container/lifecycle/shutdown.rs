@@ -35,7 +35,7 @@ impl Lifecycle {
         let running = self.running_containers();
         let times = running.iter().map(|container| {
             let own = container.with(|record, _| record.config.stop_timeout);
-            patience(own.unwrap_or(self.config.stop_timeout_seconds))
+            shutdown_timeout(own.unwrap_or(self.config.stop_timeout_seconds))
         });
         times.fold(least, Duration::max)
     }
@@ -86,7 +86,7 @@ impl Lifecycle {
     }
 }
 
-fn patience(stop_timeout: i64) -> Duration {
+fn shutdown_timeout(stop_timeout: i64) -> Duration {
     match u64::try_from(stop_timeout) {
         Ok(seconds) => Duration::from_secs(seconds) + KILL_AND_RECORD_TIME,
         Err(_) => UNLIMITED,
@@ -99,7 +99,7 @@ mod tests {
 
     #[test]
     fn a_container_has_its_own_time_and_a_little_more() {
-        assert_eq!(patience(10), Duration::from_secs(15));
-        assert_eq!(patience(-1), UNLIMITED);
+        assert_eq!(shutdown_timeout(10), Duration::from_secs(15));
+        assert_eq!(shutdown_timeout(-1), UNLIMITED);
     }
 }

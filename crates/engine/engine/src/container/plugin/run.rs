@@ -238,7 +238,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn output_is_told_line_by_line_however_it_comes() {
+    fn output_is_logged_line_by_line_however_it_comes() {
         let mut told = Vec::new();
         let mut tell = |line: &str| told.push(line.to_owned());
         let mut lines = Lines::default();

@@ -94,11 +94,11 @@ impl ShimConnection {
     /// Sends a request and waits for its reply. Other frames are kept for [`ShimConnection::split`]. After a
     /// timeout the reply may still arrive.
     pub(crate) async fn call(&mut self, request: &Request) -> Result<Reply, ShimConnectionError> {
-        let patience = match request {
+        let timeout = match request {
             Request::Start | Request::Exec(_) => START_TIMEOUT,
             _ => REPLY_TIMEOUT,
         };
-        let answer = tokio::time::timeout(patience, self.exchange(request));
+        let answer = tokio::time::timeout(timeout, self.exchange(request));
         answer.await.unwrap_or(Err(ShimConnectionError::Silent))
     }
 
@@ -113,8 +113,8 @@ impl ShimConnection {
         let requests = [Request::Subscribe.to_bytes(), Request::Start.to_bytes()];
         self.send(&requests.concat()).await?;
         let mut answer = Err(ShimConnectionError::Silent);
-        for patience in [REPLY_TIMEOUT, START_TIMEOUT] {
-            let answered = tokio::time::timeout(patience, self.answer());
+        for timeout in [REPLY_TIMEOUT, START_TIMEOUT] {
+            let answered = tokio::time::timeout(timeout, self.answer());
             answer = Ok(answered.await.unwrap_or(Err(ShimConnectionError::Silent))?);
         }
         answer

@@ -230,7 +230,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn shares_below_zero_are_told_by_their_value() {
+    fn shares_below_zero_are_reported_by_their_value() {
         let error = shares(-1).unwrap_err().to_string();
         assert_eq!(
             error,

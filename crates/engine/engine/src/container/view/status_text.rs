@@ -93,7 +93,7 @@ mod tests {
     }
 
     #[test]
-    fn a_state_is_told_in_docker_s_words() {
+    fn a_state_is_reported_in_docker_s_words() {
         let now = SystemTime::UNIX_EPOCH + Duration::from_secs(1000);
         let at = |seconds| Some(SystemTime::UNIX_EPOCH + Duration::from_secs(seconds));
         let check = |state: RunState, health, expect: &str| {

@@ -115,7 +115,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_changed_is_told_to_the_kernel() {
+    fn only_what_changed_is_sent_to_the_kernel() {
         let had: WantedPeers = [node(1, 1), node(2, 2), node(3, 3)].into();
         // One stays, one has another key, one is gone, one is new.
         let wanted: WantedPeers = [node(1, 1), node(2, 9), node(4, 4)].into();

@@ -82,7 +82,7 @@ fn long_lines_are_cut_at_16_kib() {
 }
 
 #[test]
-fn a_log_that_was_taken_away_begins_anew() {
+fn a_log_that_was_taken_away_is_recreated() {
     for max_files in [1, 3] {
         let place = TestDir::new(&format!("away-{max_files}"));
         let mut log = place.log(Some(200), max_files);

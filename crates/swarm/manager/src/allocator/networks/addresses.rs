@@ -56,11 +56,11 @@ fn take_requested(
     requested: &[String],
     taken: &mut Vec<Cidr>,
 ) -> Result<(), NetworkError> {
-    for wish in requested.iter().filter(|wish| !wish.is_empty()) {
-        let address = wish.split('/').next().unwrap_or(wish);
+    for entry in requested.iter().filter(|entry| !entry.is_empty()) {
+        let address = entry.split('/').next().unwrap_or(entry);
         let address = address
             .parse::<IpAddr>()
-            .map_err(|_| CidrError(wish.to_owned()))?;
+            .map_err(|_| CidrError(entry.to_owned()))?;
         let holds = |subnet: &Subnet| {
             let address = Cidr::new(address, subnet.cidr().prefix());
             address.is_some_and(|address| subnet.contains(address))

@@ -179,19 +179,19 @@ fn options_of_address_drivers_say_how_addresses_are_given_out() {
 }
 
 #[test]
-fn wished_addresses_are_taken_once() {
+fn requested_addresses_are_taken_once() {
     let mut networks = networks();
     networks
         .allocate(&mut with_configs("a", vec![config("10.9.0.0/24")]))
         .unwrap();
-    let wish = ["10.9.0.77".to_owned()];
+    let requested = ["10.9.0.77".to_owned()];
     assert_eq!(
-        networks.take_addresses("a", &wish).unwrap(),
+        networks.take_addresses("a", &requested).unwrap(),
         ["10.9.0.77/24"]
     );
-    assert!(networks.take_addresses("a", &wish).is_err());
+    assert!(networks.take_addresses("a", &requested).is_err());
     networks.release_address("a", "10.9.0.77/24");
-    assert!(networks.take_addresses("a", &wish).is_ok());
+    assert!(networks.take_addresses("a", &requested).is_ok());
 }
 
 #[test]

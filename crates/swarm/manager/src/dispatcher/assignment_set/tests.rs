@@ -98,7 +98,7 @@ fn remove(set: &mut AssignmentSet, id: &str) -> String {
 }
 
 #[tokio::test]
-async fn a_task_is_told_once_it_is_assigned() {
+async fn a_task_is_sent_once_it_is_assigned() {
     let view = store().await.view();
     let mut node = AssignmentSet::default();
     assert_eq!(
@@ -121,7 +121,7 @@ async fn a_task_is_told_once_it_is_assigned() {
 }
 
 #[tokio::test]
-async fn reports_are_not_sent_back_and_new_wishes_are_told() {
+async fn reports_are_not_sent_back_and_new_desired_states_are_sent() {
     let view = store().await.view();
     let mut node = AssignmentSet::default();
     set(&mut node, &view, task("a", TaskState::Assigned, &[], &[]));
@@ -129,9 +129,9 @@ async fn reports_are_not_sent_back_and_new_wishes_are_told() {
         set(&mut node, &view, task("a", TaskState::Running, &[], &[])),
         ""
     );
-    let mut wish = Task::clone(&task("a", TaskState::Running, &[], &[]));
-    wish.desired_state = TaskState::Shutdown.into();
-    assert_eq!(set(&mut node, &view, Arc::new(wish)), "+t:a");
+    let mut stopping = Task::clone(&task("a", TaskState::Running, &[], &[]));
+    stopping.desired_state = TaskState::Shutdown.into();
+    assert_eq!(set(&mut node, &view, Arc::new(stopping)), "+t:a");
 }
 
 #[tokio::test]

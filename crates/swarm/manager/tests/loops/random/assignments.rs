@@ -99,7 +99,7 @@ impl AssignmentStreams {
     }
 
     /// Sends all events and compares the results. `anew` is a node that connects again.
-    pub fn check(&mut self, view: &View, anew: Option<&str>) {
+    pub fn check(&mut self, view: &View, reconnecting: Option<&str>) {
         while let Some(event) = self.watch.try_recv() {
             let Some(Object::Task(task)) = event.object() else {
                 continue;
@@ -114,7 +114,7 @@ impl AssignmentStreams {
             }
             known.take(changes);
         }
-        if let Some(node) = anew.filter(|node| self.nodes.contains_key(*node)) {
+        if let Some(node) = reconnecting.filter(|node| self.nodes.contains_key(*node)) {
             self.connect(node, view);
         }
         for (node, (_, known)) in &self.nodes {

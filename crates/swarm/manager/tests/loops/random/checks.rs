@@ -18,8 +18,8 @@ impl Fixture {
     pub fn check_always(&mut self) {
         let view = self.sim.view();
         let node = format!("n{}", self.rng.random_range(1..=NODES));
-        let anew = self.rng.random_bool(0.1).then_some(node.as_str());
-        self.assignments.check(&view, anew);
+        let reconnecting = self.rng.random_bool(0.1).then_some(node.as_str());
+        self.assignments.check(&view, reconnecting);
         self.check_addresses(&view);
         for task in view.tasks() {
             self.check_place(task, &view);

@@ -113,7 +113,7 @@ fn failing_updates_pause() {
 }
 
 #[test]
-fn the_tasks_of_a_slot_are_told_apart_by_the_time_that_they_were_created_at() {
+fn the_tasks_of_a_slot_are_distinguished_by_the_time_that_they_were_created_at() {
     let mut sim = swarm("nginx:1", 1, |spec| {
         spec.update = config(|update| update.set_failure_action(FailureAction::Rollback));
     });

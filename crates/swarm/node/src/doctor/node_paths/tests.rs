@@ -59,7 +59,7 @@ fn wrong(answer: &ExamineResponse) -> Vec<String> {
 }
 
 #[test]
-fn ways_that_work_are_nothing_to_mend() {
+fn ways_that_work_are_nothing_to_fix() {
     let answer = answer(|_, _| (true, true));
     assert_eq!(wrong(&answer), [""; 0]);
     let found = examine(&answer, &str::to_owned);
@@ -68,7 +68,7 @@ fn ways_that_work_are_nothing_to_mend() {
 }
 
 #[test]
-fn a_node_that_hears_nobody_is_told_once() {
+fn a_node_that_hears_nobody_is_reported_once() {
     let answer = answer(|_, to| (to != "b", to != "b"));
     assert_eq!(
         wrong(&answer),
@@ -77,7 +77,7 @@ fn a_node_that_hears_nobody_is_told_once() {
 }
 
 #[test]
-fn a_node_that_nobody_hears_is_told_once() {
+fn a_node_that_nobody_hears_is_reported_once() {
     let answer = answer(|from, _| (from != "c", from != "c"));
     assert_eq!(
         wrong(&answer),
@@ -134,7 +134,7 @@ fn an_address_of_no_interface_is_right_where_packets_get_here() {
 }
 
 #[test]
-fn a_silent_agent_is_told_and_a_dockerd_is_not() {
+fn a_silent_agent_is_reported_and_a_dockerd_is_not() {
     let mut answer = answer(|_, _| (true, true));
     answer.nodes[0].report = None;
     assert_eq!(wrong(&answer), ["path host-a: its agent does not answer"]);

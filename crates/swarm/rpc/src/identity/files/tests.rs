@@ -80,7 +80,7 @@ fn an_older_kek_is_ignored() {
 }
 
 #[test]
-fn a_crash_between_chain_and_key_is_mended() {
+fn a_crash_between_chain_and_key_is_repaired() {
     let dir = tempfile::tempdir().unwrap();
     let (files, root) = node(dir.path());
     let old_key = fs::read(files.key_path()).unwrap();
@@ -110,7 +110,7 @@ fn a_key_whose_chain_never_came_belongs_to_nothing() {
 }
 
 #[test]
-fn a_missing_file_is_told_from_a_broken_one() {
+fn a_missing_file_is_distinguished_from_a_broken_one() {
     let dir = tempfile::tempdir().unwrap();
     let files = NodeFiles::new(dir.path());
     assert!(files.load(None).unwrap_err().is_missing());

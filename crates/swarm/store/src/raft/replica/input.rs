@@ -37,9 +37,9 @@ impl Replica {
             return;
         };
         let silence = self.ticks - last;
-        let patience = 3 * self.config.election_ticks as u64;
+        let timeout_ticks = 3 * self.config.election_ticks as u64;
         if silence == 0
-            || !silence.is_multiple_of(patience)
+            || !silence.is_multiple_of(timeout_ticks)
             || self.core.status().role == Role::Leader
         {
             return;

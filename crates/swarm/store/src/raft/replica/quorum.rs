@@ -253,9 +253,9 @@ impl Replica {
             know += usize::from(self.core.known_commit(member.raft_id) >= index);
         }
         // dockerd's managers do not confirm the commit index.
-        let patience = 2 * self.config.election_ticks as u64;
+        let timeout_ticks = 2 * self.config.election_ticks as u64;
         let since = *self.leaving_since.get_or_insert(self.ticks);
-        let is_over = !self.config.learners && self.ticks - since > patience;
+        let is_over = !self.config.learners && self.ticks - since > timeout_ticks;
         if know >= others.div_ceil(2) || is_over {
             self.end(Health::Removed);
         }

@@ -40,9 +40,9 @@ impl Replica {
 
     /// Whether a message came from this member within an election timeout.
     pub(super) fn was_heard(&self, id: u64) -> bool {
-        let patience = self.config.election_ticks as u64;
+        let timeout_ticks = self.config.election_ticks as u64;
         let heard = self.heard.get(&id);
-        heard.is_some_and(|at| self.ticks - at <= patience)
+        heard.is_some_and(|at| self.ticks - at <= timeout_ticks)
     }
 
     pub(crate) fn membership(&self) -> &Membership {

@@ -89,7 +89,7 @@ impl Cluster {
     pub fn run(mut self) -> Outcome {
         let faults = self.plan.faults;
         self.steps(self.plan.steps, &faults);
-        self.mend();
+        self.repair();
         self.converge();
         if self.plan.seed.is_multiple_of(2) {
             self.black_out();

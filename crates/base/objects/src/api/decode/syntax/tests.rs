@@ -1,7 +1,7 @@
 use super::*;
 
 #[test]
-fn faults_are_told_as_go_tells_them() {
+fn faults_are_reported_as_go_tells_them() {
     for (text, expect) in [
         (
             "{invalid",

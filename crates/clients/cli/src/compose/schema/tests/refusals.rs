@@ -66,7 +66,7 @@ fn wrong_values_are_named() {
 
 /// The error for a negative number uses the names of Docker's own structures.
 #[test]
-fn a_number_below_zero_is_told_by_its_place_in_the_service() {
+fn a_number_below_zero_is_reported_by_its_place_in_the_service() {
     for (name, part, place) in [
         ("a", "deploy: {replicas: -1}", "Deploy.Replicas"),
         ("a.", "deploy: {replicas: -1}", "Deploy.Replicas"),
@@ -91,7 +91,7 @@ fn a_number_below_zero_is_told_by_its_place_in_the_service() {
 }
 
 #[test]
-fn a_base_that_is_not_there_is_told_with_who_asks_for_it() {
+fn a_base_that_is_not_there_is_reported_with_who_asks_for_it() {
     let dir = tempfile::tempdir().unwrap();
     let other = dir.path().join("other.yml");
     std::fs::write(&other, "services: {c: {image: x}}").unwrap();

@@ -60,7 +60,7 @@ async fn a_task_is_in_rotation_while_it_runs_and_is_to_run_on_a_node_that_is_the
 }
 
 #[tokio::test]
-async fn a_node_that_comes_back_is_told_everything_again() {
+async fn a_node_that_comes_back_receives_everything_again() {
     let mut fixture = Fixture::new().await;
     for (id, node) in [("t1", "n1"), ("t2", "n2")] {
         fixture.task(id, node, &["a"], RUNNING).await;

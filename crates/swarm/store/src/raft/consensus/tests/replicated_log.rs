@@ -189,7 +189,7 @@ fn lost_entries_are_sent_again() {
 }
 
 #[test]
-fn a_commit_is_told_with_the_next_entries() {
+fn a_commit_is_sent_with_the_next_entries() {
     let mut quorum = Quorum::of_logs(&[&[1], &[1], &[1]]);
     stand(quorum.at(1));
     quorum.talk();
