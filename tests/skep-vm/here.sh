@@ -45,7 +45,7 @@ boot() {
   mkdir -p "$dir"/{disk,up,work,root}
   mount -o ro,loop,noload "$disk" "$dir/disk"
   mount -t overlay -o "lowerdir=$dir/disk,upperdir=$dir/up,workdir=$dir/work" overlay "$root"
-  # Images are overlays, which cannot lie on another one.
+  # Images are overlays, which cannot be stored on another one.
   [ -d "$dir/var" ] || cp -a "$dir/disk/var" "$dir/var"
   mount --bind "$dir/var" "$root/var"
   mount -t proc proc "$root/proc"

@@ -1,7 +1,7 @@
 //! The commit that the program was built from, and its time.
 //!
 //! git notes each commit that is checked out in a log, which the build script finds. It is read here,
-//! when this small crate is compiled, so that a new commit has nothing else compiled anew.
+//! when this small crate is compiled, so that a new commit has nothing else recompiled.
 
 /// As long as Docker's.
 const SHORT_LENGTH: usize = 7;

@@ -1,4 +1,4 @@
-//! Other people's programs against one small swarm: docker-py, Ansible, Prometheus, and the requests
+//! Third-party programs against one small swarm: docker-py, Ansible, Prometheus, and the requests
 //! of those that cannot be installed here (Traefik, Portainer, the visualizer).
 
 #![allow(clippy::unwrap_used)] // helpers of tests panic as tests do

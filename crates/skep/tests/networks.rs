@@ -1,4 +1,4 @@
-//! Networks of a swarm as users make them: both address families, the mesh's own network anew,
+//! Networks of a swarm as users make them: both address families, a re-created ingress network,
 //! what is kept apart, and what is left when the last task has gone.
 
 #![allow(clippy::unwrap_used)] // helpers of tests panic as tests do

@@ -70,7 +70,7 @@ impl Playground {
         panic!("no line has {wanted:?}:\n{}", self.said.join("\n"));
     }
 
-    /// The directory of its hosts: it is told to the process that makes them.
+    /// The directory of its hosts: it is passed to the process that makes them.
     fn dir(&self) -> PathBuf {
         let of = self.child.id().to_string();
         eventually("the playground has a place", || {

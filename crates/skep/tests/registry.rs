@@ -1,4 +1,4 @@
-//! Images without somebody else's registry: a node's own, by the clients that people have, and from one daemon to
+//! Images without somebody else's registry: a node's own, by the clients that users have, and from one daemon to
 //! another.
 
 #![allow(clippy::unwrap_used)] // helpers of tests panic as tests do

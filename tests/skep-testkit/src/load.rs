@@ -17,7 +17,7 @@ const REQUEST_PAUSE: Duration = Duration::from_millis(4);
 /// Longer than a connection takes whose first packets went to a node that was just lost: its second
 /// try is after one second, the third after three.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(8);
-/// What hangs for so long never ends, and is told while it is known what happened around it.
+/// What hangs for so long never ends, and is reported while it is known what happened around it.
 const READ_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// A request that was not answered as it should be.
@@ -93,7 +93,7 @@ impl Load {
     pub fn stop(&mut self) {
         self.shared.stop.store(true, Ordering::Relaxed);
         for thread in self.threads.drain(..) {
-            // A panic of it is told where it happened.
+            // A panic of it is reported where it happened.
             let _ = thread.join();
         }
     }

@@ -36,7 +36,7 @@ WantedBy=multi-user.target
 UNIT
 systemctl enable --now app
 eventually page 127.0.0.1:8082
-# What there is at Docker's socket; the service makes its container anew each time.
+# What there is at Docker's socket; the service re-creates its container each time.
 cat >all <<'END'
 docker ps -a --no-trunc --format '{{.ID}} {{.Names}} {{.Image}}' | grep -v ' app ' | sort
 docker images --format '{{.ID}} {{.Repository}}:{{.Tag}}' | sort
@@ -121,7 +121,7 @@ says kept docker run --rm -v data:/data web cat /data/file
 [ ! -e /etc/systemd/system/docker.socket.d ]
 [ ! -e /var/lib/skep/adopt ]
 
-### installed again, Docker begins anew beside skep
+### installed again, Docker starts empty beside skep
 apt-get install -y /srv/docker.io_*.deb
 says /var/lib/docker /usr/bin/docker info --format '{{.DockerRootDir}}'
 [ -z "$(/usr/bin/docker ps -aq)" ]

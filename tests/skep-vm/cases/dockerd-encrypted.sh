@@ -48,6 +48,6 @@ fails page_in here there:80
 kill $!; wait $! || true
 silent VXLAN tcpdump -nr /tmp/wire.pcap
 
-### a: the daemon that starts anew mends that
+### a: the daemon that restarts repairs that
 systemctl restart skep
 eventually 60 page_in here there:80

@@ -19,7 +19,7 @@ skep run -d --name deaf --stop-timeout 3 web sh -c "trap '' TERM; while :; do sl
 
 ### reboot
 
-### each had its signal and its time, and its exit code is told
+### each had its signal and its time, and its exit code is reported
 says saved cat /var/lib/skep/volumes/slow/_data/end
 says signal cat /var/lib/skep/volumes/other/_data/end
 says "Exited (3)" skep ps -a --filter name=slow

@@ -23,6 +23,6 @@ skep network create -d overlay two
 silent '"10.0.2.0/24"' skep network inspect two
 silent subnets skep swarm doctor
 
-### what was asked for all the same is told
+### what was asked for all the same is reported
 skep network create -d overlay --subnet 10.0.0.0/24 three
 eventually says "network three has the subnet 10.0.0.0/24" skep swarm doctor

@@ -1,4 +1,4 @@
-# What people do on their first day, with the package alone.
+# What users do on their first day, with the package alone.
 
 ### the daemon runs, and starts at boot
 systemctl is-active skep.service skep.socket

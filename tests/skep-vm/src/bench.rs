@@ -1,4 +1,4 @@
-//! `vm bench`: the same figures of skep and of Debian's dockerd, each on a server of its own made anew.
+//! `vm bench`: the same figures of skep and of Debian's dockerd, each on a fresh server of its own.
 
 use std::process::ExitCode;
 use std::time::Duration;

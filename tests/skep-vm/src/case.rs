@@ -1,4 +1,4 @@
-//! A case: a script whose steps are run in servers made anew. `cases/README.md` tells how one is written.
+//! A case: a script whose steps are run in fresh servers. `cases/README.md` tells how one is written.
 
 use std::path::Path;
 

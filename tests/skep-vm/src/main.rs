@@ -30,7 +30,7 @@ usage: cargo xtask vm COMMAND
   reboot                reboots it, and waits until it answers
   down                  ends it; what was changed in it is lost
   test [--deb FILE]... [--keep] [CASE...]
-                        tries the cases of tests/skep-vm/cases, or those named, each on servers made anew
+                        tries the cases of tests/skep-vm/cases, or those named, each on fresh servers
                         with the packages of target/package, or those given; --keep leaves the servers of
                         a case that fails
   bench [--deb FILE]... figures of skep and of Debian's dockerd on the same server, as ratios

@@ -1,4 +1,4 @@
-//! `vm test`: tries each case on servers made anew.
+//! `vm test`: tries each case on fresh servers.
 
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;

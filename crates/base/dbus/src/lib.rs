@@ -1,4 +1,4 @@
-//! A client of the system's message bus (D-Bus), by which firewalld, systemd and logind are told and
+//! A client of the system's message bus (D-Bus), by which firewalld, systemd and logind are notified and
 //! asked.
 //!
 //! [`Bus`] is a connection: [`Bus::call`] waits for the reply, [`Bus::next_signal`] for a signal. It

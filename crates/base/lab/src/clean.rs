@@ -25,7 +25,7 @@ pub(crate) fn lose_power(dir: &Path, exec_root: &Path, cgroup: &str) -> Result<(
     Ok(())
 }
 
-/// Removes everything of a lab but its directory. What would not go is told, after all the rest went.
+/// Removes everything of a lab but its directory. What cannot be removed is reported, after all the rest went.
 pub(crate) fn sweep(dir: &Path, name: &str) -> Result<()> {
     let prefix = format!("{name}-");
     let cgroups = || cgroups(|cgroup| cgroup.starts_with(&prefix));

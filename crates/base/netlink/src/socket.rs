@@ -67,7 +67,7 @@ impl Socket {
         Socket::open_in(subsystem, 0)
     }
 
-    /// The same for who is told, too, of what concerns these groups: a bit for each.
+    /// The same for a socket that also receives the notifications of these groups: a bit for each.
     pub(super) fn open_in(subsystem: Subsystem, groups: u32) -> Result<Socket, NetlinkError> {
         let protocol = match subsystem {
             // Its number is 0.

@@ -1,5 +1,5 @@
 //! The commit that the program was built from, and when. Only `main` knows them, so that nothing else is
-//! compiled anew when they change.
+//! recompiled when they change.
 
 use std::sync::OnceLock;
 

@@ -51,7 +51,7 @@ fn between_fences(text: &str) -> Option<String> {
     Some("\n".repeat(before + 1) + &inner.collect::<String>())
 }
 
-/// The name of an unusual space. Parsers do not accept it as a space, and people cannot see the
+/// The name of an unusual space. Parsers do not accept it as a space, and users cannot see the
 /// difference.
 pub fn odd_space(letter: char) -> Option<&'static str> {
     match letter {

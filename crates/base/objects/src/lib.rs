@@ -6,7 +6,7 @@
 //! - [`Shared`], [`Text`]: parts of messages and texts that many objects hold alike.
 //! - [`ids`], [`timestamp`]: small facts about those messages.
 //! - [`task_state`], [`transitions`]: the states of a task, and who may change them.
-//! - [`encoding`]: files that people wrote, as text.
+//! - [`encoding`]: files that users wrote, as text.
 //! - [`platform`]: what images run on.
 //! - [`go_bool`], [`go_duration`], [`go_pattern`]: texts that Go reads in its own way, and so do Docker's users.
 //! - [`commit()`]: what the program was built from.
@@ -14,7 +14,7 @@
 //! - [`ErrorKind`]: what sort of failure an error is.
 //! - [`api`]: the JSON of the Docker Engine API.
 //! - [`convert`]: between that JSON and the messages.
-//! - [`explain`]: what failed, in sentences for people.
+//! - [`explain`]: what failed, in sentences for users.
 //! - [`problems`]: what is wrong with a swarm.
 //! - [`TaskRow`]: a task in a few words.
 //! - [`volume_notes`]: what managers write down beside a cluster volume.

@@ -228,7 +228,7 @@ impl Client {
         self.open(&Method::GET, "/").await
     }
 
-    /// The request that the connection is for is told if there is none.
+    /// If connecting fails, the error names the request that the connection is for.
     async fn open(&self, method: &Method, path: &str) -> Result<Connection, CliError> {
         let endpoint = self.endpoint()?;
         Connection::open(endpoint, &self.headers, method, path).await

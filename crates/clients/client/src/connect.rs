@@ -19,7 +19,7 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(30);
 
 static START_HINT: OnceLock<&str> = OnceLock::new();
 
-/// What users are told besides where no daemon listens on this host. Set once, by the program that is running.
+/// The extra hint for users where no daemon listens on this host. Set once, by the program that is running.
 pub fn set_start_hint(hint: &'static str) {
     // The first one stays.
     let _ = START_HINT.set(hint);

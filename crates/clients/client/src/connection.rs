@@ -96,7 +96,7 @@ impl Connection {
     }
 }
 
-/// What is told when a connection broke, or none came about.
+/// The error text for when a connection broke, or none came about.
 fn lost(endpoint: &Endpoint, method: &Method, path: &str, why: &str) -> CliError {
     let (first, rest) = method.as_str().split_at(1);
     let verb = format!("{first}{}", rest.to_ascii_lowercase());

@@ -9,7 +9,7 @@ use crate::error::{CliError, LOST};
 
 #[derive(Debug)]
 pub enum NoConnection {
-    /// It was not even begun: what the user is told.
+    /// The connection was never attempted. Holds the message for the user.
     Refused(CliError),
     Lost(String),
 }

@@ -12,7 +12,7 @@ use crate::client::Client;
 use crate::connection::Connection;
 use crate::error::{CliError, LOST};
 
-/// How often a blob is sent anew when the connection breaks.
+/// How often a blob is sent again when the connection breaks.
 const ATTEMPTS: u64 = 5;
 
 /// An answer with its whole body.
@@ -225,7 +225,7 @@ fn is_final(error: &CliError) -> bool {
     error.status.is_some_and(|status| !passes(status))
 }
 
-/// Where an upload goes on whose answer says `0-9`. Nothing and one byte look alike: then it begins anew.
+/// Where an upload goes on whose answer says `0-9`. Nothing and one byte look alike: then it starts over.
 fn next_byte(range: &str) -> u64 {
     let last = range.split_once('-').map(|(_, last)| last.trim());
     match last.and_then(|last| last.parse::<u64>().ok()) {

@@ -10,7 +10,7 @@ pub(crate) const LOST: &str = "error during connect: ";
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{message}")]
 pub struct CliError {
-    /// What the user is told; empty where everything has been said.
+    /// The message for the user; empty where everything has been said.
     pub message: String,
     pub code: u8,
     /// The HTTP status, where the daemon refused.

@@ -189,7 +189,7 @@ impl AsyncWrite for Streams {
         };
         let written = ready!(Pin::new(stdin).poll_write(task, bytes));
         Poll::Ready(match written {
-            // Why nobody reads any more is told to who reads.
+            // The reading side reports why the other end stopped reading.
             Err(error) if error.kind() == std::io::ErrorKind::BrokenPipe => Ok(bytes.len()),
             written => written,
         })

@@ -16,7 +16,7 @@ pub fn url(path: &str, query: &[(&str, &str)]) -> String {
     }
 }
 
-/// The same where empty values are told too, and a name may come more than once.
+/// The same where empty values are sent too, and a name may come more than once.
 pub fn url_of(path: &str, query: &[(&str, String)]) -> String {
     let query: Vec<_> = query
         .iter()

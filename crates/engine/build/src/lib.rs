@@ -2,7 +2,7 @@
 //!
 //! - [`request`]: what is to be built, as any client asks for it.
 //! - [`client`]: what the client of a build provides while it runs: files, secrets, credentials.
-//! - [`progress`]: what the client is told meanwhile.
+//! - [`progress`]: the progress that the client receives.
 //! - [`plan`]: the graph of steps that a Dockerfile means; pure.
 //! - `solve`: does the steps that the `cache` does not have; `exec` does one; `export` delivers.
 //! - [`buildkit`]: builds as clients of BuildKit ask for them; [`classic`]: as all others do.

@@ -1,4 +1,4 @@
-//! What users are told of a request before anything is done: options that have no effect here.
+//! Notes for the user about a request before anything is done: options that have no effect here.
 
 /// Lines of the build's log.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

@@ -1,4 +1,4 @@
-//! What the client of a build is told while it runs.
+//! What the client of a build receives while it runs.
 
 use std::time::SystemTime;
 

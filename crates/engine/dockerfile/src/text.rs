@@ -1,4 +1,4 @@
-//! Files as people save them: byte order marks, UTF-16, old encodings.
+//! Files as users save them: byte order marks, UTF-16, old encodings.
 
 /// The text of a file. What is no UTF-8 is taken for Latin-1, in which every byte is a letter.
 #[must_use]

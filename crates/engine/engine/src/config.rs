@@ -95,7 +95,7 @@ pub struct EngineConfig {
     pub default_bridge: DefaultBridge,
     /// Options of networks that do not say, by driver.
     pub default_network_opts: BTreeMap<String, BTreeMap<String, String>>,
-    /// Whether the kernel is told to forward between networks.
+    /// Whether the kernel is configured to forward between networks.
     pub ip_forward: bool,
     /// Where it did not before, it forwards for containers only.
     pub forward_drop: bool,

@@ -73,7 +73,7 @@ impl Arrival {
         }
     }
 
-    /// Comes anew from the beginning. Who has read of what was there before gets an error.
+    /// Starts over. A reader of the earlier content gets an error.
     pub fn restart(&mut self, file: File) {
         self.reset();
         self.go_on(file, 0);

@@ -17,7 +17,7 @@ use super::progress::{PROGRESS_INTERVAL_BYTES, Progress};
 use super::registry::{WebClient, next_part};
 use crate::pipe::CancellableInput;
 
-/// So much of an error's page is told.
+/// So much of an error's page is reported.
 const MAX_ERROR_PAGE_BYTES: usize = 4 << 10;
 
 /// A file that a web server has begun to send.

@@ -234,7 +234,7 @@ impl TableSync<'_> {
         })
     }
 
-    /// Writes all names of a network anew.
+    /// Rewrites all names of a network.
     pub fn names(&mut self, network_id: &str) {
         let table = self.swarm.tables.get(network_id);
         let endpoints = self.containers.endpoints_on(network_id);
@@ -267,7 +267,7 @@ impl TableSync<'_> {
         });
     }
 
-    /// Writes the names of an endpoint anew, or removes them with it, and has its name server know its networks.
+    /// Rewrites the names of an endpoint, or removes them with it, and has its name server know its networks.
     pub fn endpoint_names(&mut self, spec: &EndpointSpec) {
         let endpoint = self.containers.endpoints.get(&spec.endpoint_id);
         self.directory

@@ -12,7 +12,7 @@ use crate::error::PluginError;
 use crate::plugin::Plugin;
 use crate::registry::Plugins;
 
-/// The key by which a plugin tells a pool's gateway, and is told that an address is for one.
+/// The key by which a plugin tells a pool's gateway, and learns that an address is for one.
 pub const GATEWAY: &str = "com.docker.network.gateway";
 const MAC_ADDRESS: &str = "com.docker.network.endpoint.macaddress";
 const ADDRESS_TYPE: &str = "RequestAddressType";

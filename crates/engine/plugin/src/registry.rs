@@ -27,7 +27,7 @@ pub struct PluginsConfig {
 }
 
 impl Default for PluginsConfig {
-    /// Docker's directories, and Docker's patience.
+    /// Docker's directories, and Docker's timeout.
     fn default() -> Self {
         let directories = [
             "/run/docker/plugins",

@@ -1,4 +1,4 @@
-//! Tells whether the whole host is going down, for a daemon that is told to end.
+//! Tells whether the whole host is going down, for a daemon that is asked to stop.
 
 use std::mem::{offset_of, size_of};
 

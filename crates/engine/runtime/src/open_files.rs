@@ -47,7 +47,7 @@ pub(crate) fn with_original_limit<T>(start: impl FnOnce() -> T) -> io::Result<T>
     Ok(started)
 }
 
-/// Sets the limit that is told to a shim.
+/// Sets the limit that is passed to a shim.
 pub(crate) fn set(soft_limit: u64) -> io::Result<()> {
     let limit = getrlimit(Resource::Nofile);
     let changed = Rlimit {

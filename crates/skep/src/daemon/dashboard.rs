@@ -1,7 +1,7 @@
-//! The dashboard of a team, on managers that are told to serve it.
+//! The dashboard of a team, on managers that are configured to serve it.
 //!
-//! It is served as soon as this node is a manager, and beyond this host only once there is somebody who can
-//! sign in. What it asks the API goes no way out of this process.
+//! It is served as soon as this node is a manager, and beyond this host only once a user exists.
+//! Its API requests stay inside this process.
 
 use std::io;
 use std::net::SocketAddr;
@@ -21,7 +21,7 @@ use super::tls::TlsError;
 use crate::http::{Api, server};
 use crate::settings::config::{Config, DashboardConfig, ProviderConfig};
 
-/// How often a node looks whether it has become a manager, or has people.
+/// How often a node looks whether it has become a manager, or has users.
 const ROLE_CHECK_PERIOD: Duration = Duration::from_secs(2);
 
 /// Why there can be no dashboard.
@@ -50,7 +50,7 @@ pub async fn spawn(
         return Ok(());
     };
     let address = settings.address;
-    // What cannot be served is told now.
+    // What cannot be served is reported now.
     drop(listen(address).await?);
     let security = security(&settings, config, node)?;
     let proxies = &config.engine.registries.proxies;
@@ -130,7 +130,7 @@ fn provider_of(settings: &ProviderConfig, proxies: &Proxies) -> Result<Provider,
     )?)
 }
 
-/// Waits until this node is a manager, and until somebody can sign in where others could knock.
+/// Waits until this node is a manager, and until it has a user, if other hosts can connect.
 async fn await_manager_and_users(api: &Api, team: &Team, address: SocketAddr) {
     let mut is_logged = false;
     loop {

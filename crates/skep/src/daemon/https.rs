@@ -1,4 +1,4 @@
-//! Ports for people's own programs, browsers and registry clients: with TLS by given files or by the swarm's own
+//! Ports for browsers and registry clients: with TLS by given files or by the swarm's own
 //! authority, or plain where that is asked for.
 
 use std::io;
@@ -33,7 +33,7 @@ pub enum Security {
         node: SwarmNode,
         /// What the port listens on, for the names in the certificate.
         address: SocketAddr,
-        /// Whether other nodes are asked for their certificates. Browsers would ask people for one.
+        /// Whether other nodes are asked for their certificates. Browsers would ask users for one.
         knows_nodes: bool,
     },
 }

@@ -1,5 +1,5 @@
-//! This node's door to the swarm's registry: what is pushed to it are images of the swarm, for its people and machines.
-//! Other managers may have one too, and all answer the same.
+//! This node's endpoint of the swarm's registry: what is pushed to it are images of the swarm, for its users and
+//! machines. Other managers may have one too, and all answer the same.
 
 use std::io;
 use std::net::SocketAddr;
@@ -59,7 +59,7 @@ pub async fn spawn(
         return Ok(());
     };
     let address = settings.address;
-    // What cannot be served is told now.
+    // What cannot be served is reported now.
     let listener = https::listen(address).await;
     drop(listener.map_err(|error| OwnRegistryError::Listen(address, error))?);
     let security = match settings.certificate.clone() {
@@ -84,7 +84,7 @@ pub async fn spawn(
     });
     let (api, node) = (api.clone(), node.clone());
     tokio::spawn(stop.clone().run_until_cancelled_owned(async move {
-        // Only managers know the swarm's people.
+        // Only managers know the swarm's users.
         while api.manager().is_err() {
             tokio::time::sleep(RETRY_PAUSE).await;
         }

@@ -115,7 +115,7 @@ fn refused(denial: Denial) -> ApiError {
     ApiError::new(kind, denial.to_string())
 }
 
-/// Whether the bodies have a password for a registry, which plugins do not see: at a sign-in, here or on another node.
+/// Whether the bodies have a password for a registry, which plugins do not see: at a login, here or on another node.
 /// The path's end alone does not tell, since a volume may have the name `auth`.
 fn has_credentials(path: &str) -> bool {
     let path = plain_path(path);

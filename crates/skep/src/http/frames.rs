@@ -52,7 +52,7 @@ impl Framing {
         )
     }
 
-    /// The last piece of an output that breaks off. Where there are no frames a person is reading.
+    /// The last piece of an output that breaks off. Where there are no frames a human is reading.
     pub fn broken(self, text: &str) -> Bytes {
         match self {
             Self::Raw => Bytes::from(format!("\r\n{text}\r\n")),

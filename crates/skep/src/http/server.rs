@@ -75,7 +75,7 @@ pub fn dial(api: Arc<Api>) -> tokio::io::DuplexStream {
     dial_for(api, None)
 }
 
-/// The same for a client whose request is handed on: authorisation plugins are told who asks.
+/// The same for a client whose request is handed on: authorisation plugins receive the client's identity.
 pub fn dial_for(api: Arc<Api>, client: Option<ClientSocket>) -> tokio::io::DuplexStream {
     let (ours, theirs) = tokio::io::duplex(64 << 10);
     // It ends with its other end.

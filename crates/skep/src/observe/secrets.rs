@@ -1,4 +1,4 @@
-//! Leaves secrets out of what people are shown, by the names of their fields.
+//! Leaves secrets out of what users are shown, by the names of their fields.
 
 use serde_json::Value;
 

@@ -10,7 +10,7 @@ use tokio::signal::unix::{SignalKind, signal};
 /// The port within the container.
 pub(super) const PORT: u16 = 80;
 
-/// Serves until it is told to end.
+/// Serves until it is asked to stop.
 pub fn main() -> ExitCode {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()

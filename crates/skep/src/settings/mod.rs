@@ -1,4 +1,4 @@
-//! What the daemon is told: flags, daemon.json, and the versions of the API that it speaks.
+//! The daemon's settings: flags, daemon.json, and the versions of the API that it speaks.
 
 mod api_version;
 pub mod config;

@@ -1,4 +1,4 @@
-//! What is said of an image beside it, and read from a registry by other people's programs.
+//! What is said of an image beside it, and read from a registry by third-party programs.
 
 use serde_json::Value;
 use skep_testkit::Registry;

@@ -109,7 +109,7 @@ fn targets_are_built_upon_each_other() {
         assert_eq!(said, "of base\nheard\nof base\nof lib\n", "{plugins:?}");
         let again = site.run("docker", &["buildx", "bake"]).error;
         assert!(again.contains("[last 2/2] RUN cat"), "{again}");
-        // Only images are told of as if they were new.
+        // Only images are reported as if they were new.
         assert_eq!(again.matches("CACHED").count(), 5, "{again}");
 
         site.write("amd64", "a");

@@ -1,4 +1,4 @@
-//! Image builds, as clients of other people and skep's own ask for them.
+//! Image builds, as third-party clients and skep's own ask for them.
 
 #![allow(clippy::unwrap_used)] // helpers of tests panic as tests do
 

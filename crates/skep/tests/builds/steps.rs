@@ -237,7 +237,7 @@ fn a_failed_step_can_be_looked_into() {
         site.write("Dockerfile", &format!("FROM busybox:test\n{step}\n"));
         assert_eq!(site.post("forcerm=1").last().unwrap()["error"], expect);
     }
-    // A name that is none is told before the first step.
+    // A name that is none is reported before the first step.
     let refused = site.post("t=Shop");
     let message = refused[0]["message"].as_str().unwrap();
     assert!(message.contains("must be lowercase"), "{message}");
@@ -367,7 +367,7 @@ fn events_tell_of_new_images() {
         let words = ["events", "--since=0", "--until=0s", "--filter=event=create"];
         let words = [&words[..], &["--filter=type=image"]].concat();
         // Until the end of the last whole second.
-        eventually("the event is told", || {
+        eventually("the event is reported", || {
             let told = site.run("docker", &words).ok("events");
             told.contains(&id).then_some(()).ok_or(told)
         });

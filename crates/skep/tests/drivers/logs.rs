@@ -20,7 +20,7 @@ fn a_log_plugin_gets_every_line_also_while_no_daemon_runs() {
     let short = "echo first; echo second >&2";
     host.docker(&[&run[..], &["short", "small:1", "sh", "-c", short]].concat())
         .ok();
-    eventually("plugin is told of the end", || {
+    eventually("plugin is notified of the end", || {
         match plugin.calls().last() {
             Some(call) if call == "LogDriver.StopLogging" => Ok(()),
             last => Err(format!("{last:?}")),

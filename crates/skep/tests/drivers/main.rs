@@ -1,4 +1,4 @@
-//! Plugins that people run beside the daemon, and what they do for it, by Docker's own command line and over restarts.
+//! Plugins that users run beside the daemon, and what they do for it, by Docker's own command line and over restarts.
 
 #![allow(clippy::unwrap_used)] // helpers of tests panic as tests do
 

@@ -66,7 +66,7 @@ class Volumes:
 
 
 class Logs:
-    """Reads each FIFO until it is told to stop, and keeps the lines of a container in `logs`."""
+    """Reads each FIFO until it is asked to stop, and keeps the lines of a container in `logs`."""
 
     implements = ["LogDriver"]
 

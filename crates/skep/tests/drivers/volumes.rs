@@ -7,7 +7,7 @@ use skep_testkit::{Host, eventually};
 
 use super::{TestPlugin, one_host, standard_cluster};
 
-/// A container that stays until it is told to stop.
+/// A container that stays until it is asked to stop.
 const STAYS: [&str; 4] = [
     "small:1",
     "sh",

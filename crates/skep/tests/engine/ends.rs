@@ -1,4 +1,4 @@
-//! How a container ends, and who is told what of it.
+//! How a container ends, and what each client learns of it.
 
 use std::time::Duration;
 

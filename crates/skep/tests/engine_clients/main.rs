@@ -1,4 +1,4 @@
-//! Other people's clients against one engine: docker-py and docker-compose, as their users run them.
+//! Third-party clients against one engine: docker-py and docker-compose, as their users run them.
 
 mod compose;
 mod flags;
@@ -343,7 +343,7 @@ fn another_hosts_engine_is_reached_by_ssh() {
         assert!(by_ssh(&["version"]).contains("Server"), "{program}");
         let said = by_ssh(&["run", "--rm", IMAGE, "echo", "from afar"]);
         assert_eq!(said, "from afar\n", "{program}");
-        // The end of the input is told too: without it this would not end.
+        // The end of the input is sent too: without it this would not end.
         let echoed = by_ssh(&["run", "--rm", "-i", IMAGE, "cat"]);
         assert_eq!(echoed, SSH, "{program}");
         let images = by_ssh(&["images", "--format", "{{.Repository}}"]);

@@ -1,4 +1,4 @@
-//! Which networks a container is on, how it is told of, and what links and options of networks do.
+//! Which networks a container is on, how that is reported, and what links and options of networks do.
 
 use serde_json::{Value, json};
 use skep_testkit::{Host, Lab, eventually};
@@ -141,7 +141,7 @@ fn links_open_what_is_exposed_and_have_names_of_their_own() {
     assert_eq!(linked("app2/sql", 200), id);
     linked("app/sql", 404);
     ask(host, "POST", "/containers/app2/rename?name=app", None, 204);
-    // The container that it leads to starts anew, and the daemon too.
+    // The container that it leads to restarts, and the daemon too.
     ask(host, "POST", "/containers/app/sql/restart?t=0", None, 204);
     eventually("the port answers again", || match asked("80").trim() {
         "port 80" => Ok(()),

@@ -24,7 +24,7 @@ fn a_shim_that_is_stopped_keeps_nobody_waiting_for_ever() {
         let host = &lab.hosts[0];
         let path = "/containers/removed?force=1";
         scope.spawn(move || ask(host, "DELETE", path, None, 204));
-        // Long before the end of that patience its signal arrives all the same.
+        // Long before the end of that timeout its signal arrives all the same.
         let path = "/containers/stopped/stop?t=600";
         scope.spawn(move || ask(host, "POST", path, None, 204));
     });

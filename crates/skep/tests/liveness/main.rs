@@ -236,7 +236,7 @@ fn a_busy_node_is_not_called_down(site: &Site, since: &str) {
     assert_eq!(site.times_down(since), 0, "a busy node was called down");
 }
 
-/// The others' lines come, and who could not be asked is told as Docker tells it.
+/// The others' lines come, and an unreachable node is reported as Docker does.
 fn logs_name_the_missing_node(site: &Site, third: &str) {
     let said = site.manager().docker(&["service", "logs", "web"]);
     for host in ["host1", "host2"] {

@@ -70,7 +70,7 @@ impl Peers {
     }
 
     /// Changes a node. Managers of dockerd change it too, when the last task of a network leaves it or the
-    /// first one comes; whoever reads it before and writes it after is asked to begin anew.
+    /// first one comes; whoever reads it before and writes it after is asked to start over.
     fn change_node(&self, manager: usize, line: &str) {
         let words: Vec<&str> = line.split(' ').collect();
         eventually("the node is changed", || {
@@ -258,7 +258,7 @@ fn a_dockerd_works_under_skep_managers_and_shares_their_quorum() {
             Err(said)
         }
     });
-    // A dockerd that begins to lead writes all services anew, and refuses whoever read one before that.
+    // A dockerd that begins to lead rewrites all services, and refuses whoever read one before that.
     let nodes = peers.docker(2, "node ls --format {{.Hostname}}|{{.ManagerStatus}}");
     if nodes.contains("host2|Leader") {
         eventually("dockerd has written the service", || {

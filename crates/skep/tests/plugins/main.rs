@@ -115,7 +115,7 @@ fn a_plugin_goes_through_all_of_docker_s_commands() {
     let expect =
         "create remove pull enable disable enable create remove disable pull enable disable remove";
     // Docker's command line asks for whole seconds: the current one is not over.
-    eventually("all events are told", || {
+    eventually("all events are reported", || {
         let told = host.docker(&[events.as_slice(), &told].concat()).ok();
         match told.replace('\n', " ") == expect {
             true => Ok(()),

@@ -69,7 +69,7 @@ fn a_backup_makes_the_swarm_again_and_its_workers_come_back() {
     let said = fresh.skep(&restore).ok();
     assert!(said.starts_with("Swarm restored: current node ("), "{said}");
     assert_eq!(objects(fresh), before);
-    // The worker is told of nothing: it finds its swarm, and its task is the one it was.
+    // The worker is not notified: it finds its swarm, and its task is the one it was.
     await_output(
         fresh,
         "node ls --format {{.Hostname}}|{{.Status}}|{{.ManagerStatus}}",

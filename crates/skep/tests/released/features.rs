@@ -1,7 +1,7 @@
 //! The records of be4ad317's newer features, in the data of a manager and a worker: a certificate and its ACME account,
 //! a replicated volume, a CSI volume, a plugin, a registry tag, a dashboard user and backups.
 //!
-//! `SKEP_RECORD_WITH=PROGRAM` records the archive anew with a build of that commit.
+//! `SKEP_RECORD_WITH=PROGRAM` records the archive again with a build of that commit.
 
 use std::fs;
 use std::path::Path;

@@ -141,7 +141,7 @@ fn containers_are_as_they_were(host: &Host) {
 }
 
 /// That release's cache is there. Its copies lack what dockerd gives directories, so a build of the same files is
-/// done anew, once.
+/// done again, once.
 fn the_build_cache_goes_on(host: &Host) {
     let entries = || {
         let told = host.api("GET", "/system/df?type=build-cache", None);

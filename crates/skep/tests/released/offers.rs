@@ -95,7 +95,7 @@ fn routes(host: &Host) -> Vec<String> {
     offered.filter(is_there).map(str::to_owned).collect()
 }
 
-/// `SKEP_RECORD=1` writes the list of the last release anew, when it is made. New routes are added to it by hand.
+/// `SKEP_RECORD=1` writes the list of the last release again, when it is made. New routes are added to it by hand.
 #[test]
 fn all_that_was_offered_is_offered() {
     let mut spec = LabSpec::new(env!("CARGO_BIN_EXE_skep"), 1);

@@ -37,7 +37,7 @@ const PASSING: [&str; 10] = [
     "Resources",
     // Who uses it.
     "Containers",
-    // What a node tells of itself anew at each start.
+    // What a node tells of itself again at each start.
     "Description",
     // Told by that release only: who sends it back without its key is refused.
     "SigningCACert",

@@ -64,7 +64,7 @@ fn dockers_own_stacks_have_the_extras_by_labels() {
         services.iter().all(|line| line.starts_with("keep ")),
         "{plan}"
     );
-    // A mistake in a label is told at once.
+    // A mistake in a label is reported at once.
     let refused = site
         .docker("service update --container-label-add skep.pid=mine d_web")
         .refused();

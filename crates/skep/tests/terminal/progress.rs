@@ -2,7 +2,7 @@
 
 use crate::Stage;
 
-/// Whoever leaves a container by the detach keys is told so, unless it was started in the same breath.
+/// A user who leaves a container by the detach keys gets a message, unless it was started in the same breath.
 pub fn detaching(stage: &Stage) {
     let programs = [
         "/usr/bin/env docker".to_owned(),

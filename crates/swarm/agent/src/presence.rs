@@ -9,7 +9,7 @@ use tokio::sync::watch;
 
 use crate::drain::takes_traffic;
 
-/// How long after the word that a task leaves a dockerd may still send to it. It is told at once, and again five
+/// How long after the word that a task leaves a dockerd may still send to it. It is notified at once, and again five
 /// times a second, since packets may be lost.
 const FAREWELL: Duration = Duration::from_secs(1);
 
@@ -25,7 +25,7 @@ pub(crate) enum Presence {
 #[derive(Debug, Default)]
 pub(crate) struct State {
     pub(crate) tasks: BTreeMap<String, Presence>,
-    /// Whether any dockerd is told.
+    /// Whether any dockerd is notified.
     has_listeners: bool,
 }
 

@@ -5,7 +5,7 @@
 //! - `member` - sockets, streams and the clock around the state machine.
 //! - `gossip` - the state machine: what comes in, what goes out.
 //! - `announcer` - the own endpoints as entries; `database` - the entries of all, and who is on which network.
-//! - `members` - who takes part, and who has gone; `visits`, `rounds` - who is told what, and when.
+//! - `members` - who takes part, and who has gone; `visits`, `rounds` - who receives what, and when.
 //! - `joins` - whose answer is missing on a network that this member has come to.
 //! - `message`, `record`, `frame` - the formats.
 //!

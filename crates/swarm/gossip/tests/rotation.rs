@@ -13,7 +13,7 @@ use tokio::net::TcpListener;
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 
-/// Far more than a change takes, which is told at once and again in rounds.
+/// Far more than a change takes, which is sent at once and again in rounds.
 const DEADLINE: Duration = Duration::from_secs(10);
 const NETWORK: &str = "n";
 const MEMBERS: [[u8; 4]; 2] = [[127, 0, 79, 1], [127, 0, 79, 2]];

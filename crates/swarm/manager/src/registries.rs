@@ -22,7 +22,7 @@ pub fn registry_of(secret: &Secret) -> Option<&str> {
     label(secret, REGISTRY_LABEL).map(domain)
 }
 
-/// An address as people write it, as names of images have it.
+/// An address as users write it, as names of images have it.
 fn domain(address: &str) -> &str {
     let rest = address
         .split_once("://")

@@ -2,7 +2,7 @@
 //!
 //! During a handover of leadership nobody can write. If the handover fails, the leader continues to
 //! lead, and a part that had given up would be missing until the next election. So a part ends only
-//! when it is told to or the store stops. A change that can never be written does not hold up the
+//! when it is asked to or the store stops. A change that can never be written does not hold up the
 //! others.
 
 use skep_rpc::Backoff;

@@ -25,7 +25,7 @@ impl SwarmNode {
         manager.map(|manager| manager.metrics()).unwrap_or_default()
     }
 
-    /// Every object of the swarm, for people to read; none on a node that is no manager.
+    /// Every object of the swarm, for users to read; none on a node that is no manager.
     pub fn objects(&self) -> Option<serde_json::Value> {
         let manager = self.membership().manager().ok()?;
         Some(objects::readable(&manager.capture().0))

@@ -65,7 +65,7 @@ impl SwarmNode {
     }
 }
 
-/// What a manager is told, with what its leaving would mean.
+/// The error for a manager, with what its leaving would mean.
 async fn refuse(manager: Option<&dyn RunningManager>) -> SwarmError {
     let counts = match manager {
         Some(manager) => nodes(&*manager.control())

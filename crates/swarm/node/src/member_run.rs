@@ -106,7 +106,7 @@ impl MemberRun {
         }
     }
 
-    /// Everything that a member does, until it is told to end.
+    /// Everything that a member does, until it is asked to stop.
     async fn take_part(
         self,
         credentials: Credentials,

@@ -1,4 +1,4 @@
-//! A certificate for what this node serves to people.
+//! A certificate for what this node serves to users.
 
 use std::net::IpAddr;
 

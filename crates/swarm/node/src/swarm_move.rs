@@ -11,7 +11,7 @@ use crate::state::Settings;
 use crate::swarm_node::{SwarmNode, unshared};
 
 impl SwarmNode {
-    /// Changes this node's addresses; empty ones stay. Tasks go on, and the other managers are told.
+    /// Changes this node's addresses; empty ones stay. Tasks go on, and the other managers are notified.
     pub async fn move_to(&self, asked: InitRequest) -> Result<(), SwarmError> {
         let _change = self.inner.change.lock().await;
         let Some(mut settings) = self.inner.dir.settings()? else {

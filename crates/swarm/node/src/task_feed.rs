@@ -13,7 +13,7 @@ use skep_store::{Event, Object, View, Watch};
 
 /// Tasks in one message of the beginning.
 const TASKS_PER_MESSAGE: usize = 1000;
-/// Changes are gathered for so long, so that a rollout of thousands is told in a few messages.
+/// Changes are gathered for so long, so that a rollout of thousands is sent in a few messages.
 const GATHER_TIME: Duration = Duration::from_millis(50);
 
 /// What is new of the swarm's tasks.
@@ -25,7 +25,7 @@ pub struct TaskNews {
     /// Ids of tasks that are gone.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub removed: Vec<String>,
-    /// Whether with this message all is told that there was at the beginning.
+    /// Whether with this message the initial state is complete.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub whole: bool,
 }

@@ -1,4 +1,4 @@
-//! Servers for people's programs that know the nodes of their swarm too. A node shows its certificate where it is asked
+//! Servers for client programs that know the nodes of their swarm too. A node shows its certificate where it is asked
 //! for one of its swarm's; browsers and registry clients have none to show.
 
 use std::sync::Arc;

@@ -6,7 +6,7 @@
 //!   also write.
 //! - [`Event`] is a change, [`Commit`] a transaction's changes as a whole.
 //! - [`raft::RaftNode`] is the member of the quorum below it; [`disk`] and [`seal`] are what its log
-//!   lies on and is encrypted with.
+//!   is stored on and encrypted with.
 //! - [`MemberLog`] is such a log as one value, and [`etcd`] has the files of dockerd's managers.
 //!
 //! ```no_run

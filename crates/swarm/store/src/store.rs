@@ -4,7 +4,7 @@
 //!            update(f)                  raft                     apply
 //!  committed --------> speculative ------------> log, fsync ------------> committed
 //!  (readers)    f runs on the newest state,      many entries in          in the same order;
-//!               proposed writes included         flight, in order         watchers are told
+//!               proposed writes included         flight, in order         notify watchers
 //! ```
 //!
 //! Invariant: `speculative` is `committed` with the changes of `pending` applied in order. When a

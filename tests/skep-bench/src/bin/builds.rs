@@ -147,7 +147,7 @@ impl Bench {
         Ok(begun.elapsed().as_secs_f64())
     }
 
-    /// What is told of a build.
+    /// The reported results of a build.
     fn buildx(&self, host: &Host, name: &str, flags: &[&str]) -> Result<String> {
         let folder = self.folder(name)?;
         let mut words = vec!["buildx", "build", "--progress=plain", "-t", name];

@@ -1,4 +1,4 @@
-//! Files and settings that people write, or that skep wrote.
+//! Files and settings that users write, or that skep wrote.
 
 use serde_json::json;
 

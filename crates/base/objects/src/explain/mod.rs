@@ -1,4 +1,4 @@
-//! What failed, in sentences for people. The dashboard, the command line and the examination of a swarm all take
+//! What failed, in sentences for users. The dashboard, the command line and the examination of a swarm all take
 //! them from here. Answers of the API keep Docker's texts.
 //!
 //! - [`TaskFailure`]: why a task ended, or has no node.

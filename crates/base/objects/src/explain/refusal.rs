@@ -5,7 +5,7 @@ use super::between;
 /// Beginnings that say who refused it, not why.
 const BEGINNINGS: [&str; 2] = ["Error response from daemon: ", "rpc error: "];
 
-/// The text of a refusal for people; as it is where nobody could say it better.
+/// The text of a refusal for users; unchanged if there is no clearer wording.
 pub fn refusal(text: &str) -> String {
     let mut rest = text.trim();
     for begin in BEGINNINGS {

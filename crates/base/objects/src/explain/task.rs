@@ -90,7 +90,7 @@ impl<'a> TaskFailure<'a> {
     }
 }
 
-/// Texts of engines, which say more than people want to know and less.
+/// Texts of engines, which say more than users want to know and less.
 fn known(text: &str) -> Option<String> {
     if text.contains("unhealthy container") {
         return Some("was stopped: its health check failed".to_owned());

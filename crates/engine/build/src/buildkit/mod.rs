@@ -45,7 +45,7 @@ pub use trace::{TraceMessage, TracedBuild};
 /// The version of BuildKit whose protocol this is; clients decide by it what they may ask.
 pub const VERSION: &str = "v0.22.0";
 
-/// What clients are told of the host that builds.
+/// What clients receive about the host that builds.
 #[derive(Debug, Clone)]
 pub struct Host {
     /// The engine's id.
@@ -144,7 +144,7 @@ impl BuildKit {
         self.inner.running.wait().await;
     }
 
-    /// What clients are told of this host.
+    /// What clients receive about this host.
     fn worker(&self) -> worker::WorkerRecord {
         let host = &self.inner.host;
         let label = |name: &str, value: &str| {

@@ -16,7 +16,7 @@ use crate::request::BuildRequest;
 
 impl BuildKit {
     /// Unpacks the archive that is to be the request's context, if it is one. The request then asks for a
-    /// folder of the client's, which it is told to have.
+    /// folder of the client's, which it is asked to provide.
     pub(super) async fn uploaded(
         &self,
         session: &Arc<Session>,

@@ -1,4 +1,4 @@
-//! Records of the cache, as they lie on the disk.
+//! Records of the cache, as they are stored on disk.
 
 use std::path::Path;
 use std::time::{SystemTime, UNIX_EPOCH};

@@ -1,7 +1,7 @@
 //! Builds as clients ask for them that know nothing of BuildKit: an archive goes in, lines of JSON come out.
 //!
 //! Each instruction makes an image from the one before it, with a container for each `RUN`, and the cache is
-//! these images. So people look into any step of a build, by `docker run` and `docker commit`.
+//! these images. So users look into any step of a build, by `docker run` and `docker commit`.
 //!
 //! - [`client`]: what such a client provides: the files that it sent, and credentials.
 //! - `ignored`: the Dockerfile in these files, and what `.dockerignore` leaves out of them.

@@ -36,7 +36,7 @@ impl Compiler<'_> {
         match &instruction.kind {
             InstructionKind::Arg(arguments) => {
                 for (name, default) in arguments {
-                    // What was declared before the first stage is told from there.
+                    // What was declared before the first stage is reported from there.
                     if default.is_none() && self.outline_global(name) {
                         continue;
                     }

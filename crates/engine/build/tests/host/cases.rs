@@ -1,4 +1,4 @@
-//! Dockerfiles as people have them, and what comes of them. `cases/*.txt` begins with the Dockerfile; then
+//! Real-world Dockerfiles, and what comes of them. `cases/*.txt` begins with the Dockerfile; then
 //! come files of the context (`--- path`) and what the image must have (`=== path` and its text, or
 //! `=== config FIELD` and its JSON).
 

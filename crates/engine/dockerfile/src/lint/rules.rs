@@ -160,7 +160,7 @@ impl LintRules {
     /// An option that is not known.
     pub fn parse(text: &str) -> Result<Self, String> {
         let mut rules = Self::default();
-        // What follows is for people.
+        // What follows is for users.
         let text = text.split("//").next().unwrap_or_default().trim();
         for option in text.split(';').filter(|_| !text.is_empty()) {
             let Some((key, value)) = option.split_once('=') else {

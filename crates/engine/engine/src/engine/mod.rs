@@ -1,6 +1,6 @@
 //! The engine of one host, as the API server and the agent use it.
 //!
-//! [`Engine`] is the door: each method hands on to the part that does the work. The parts are put together in
+//! [`Engine`] is a facade: each method delegates to the part that does the work. The parts are put together in
 //! `open`. Each method names a container by full id, name or unique id prefix.
 
 mod directories;

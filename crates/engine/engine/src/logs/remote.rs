@@ -72,7 +72,7 @@ pub(super) fn validate(driver: &str, options: &Options) -> Result<()> {
     sink(driver, &options, &Record::default()).map(drop)
 }
 
-/// What the shim is told of a driver.
+/// The shim's settings for a driver.
 pub(super) fn sink(driver: &str, options: &Options, record: &Record) -> Result<Sink> {
     match driver {
         "syslog" => syslog(options, record).map(Sink::Syslog),
@@ -269,7 +269,7 @@ fn is_async(options: &Options) -> Result<bool> {
     Ok(flag(options, new)? || flag(options, old)?)
 }
 
-/// The age at which a connection is made anew.
+/// The age at which a connection is reopened.
 fn reconnect_after(options: &Options) -> Result<Option<u64>> {
     const KEY: &str = "fluentd-async-reconnect-interval";
     let text = options.get(KEY).map_or("", String::as_str);

@@ -97,7 +97,7 @@ impl RotatedFile {
         if self.inode == other.inode || self.is_compressed == other.is_compressed {
             return self.inode == other.inode;
         }
-        // What cannot be read is no file that is known; whoever wants its lines is told why.
+        // What cannot be read is no file that is known; a reader of its lines gets the error.
         match (self.first_line(), other.first_line()) {
             (Ok(one), Ok(other)) => one == other,
             _ => false,

@@ -94,7 +94,7 @@ struct State {
     members: BTreeMap<String, BTreeMap<String, api::EndpointResource>>,
     /// Counts networks among the users of their plugins, by network id.
     plugin_uses: BTreeMap<String, Vec<PluginUse>>,
-    /// By network id. Read while a plugin is told of an endpoint's end, so that the network's end comes after it.
+    /// By network id. Read while a plugin is notified of an endpoint's end, so that the network's end comes after it.
     farewells: BTreeMap<String, Arc<tokio::sync::RwLock<()>>>,
     /// Addresses that plugins have given out, by network id.
     given: BTreeMap<String, Arc<GivenAddresses>>,

@@ -48,7 +48,7 @@ impl Networks {
 
     /// Has the plugin take this node's part away. The record goes in any case: nobody would ask again.
     pub(super) async fn withdraw_by_plugin(&self, record: &NetworkRecord) -> Result<()> {
-        // Without the mark the network is made anew, whatever a crash leaves of it.
+        // Without the mark the network is re-created, whatever a crash leaves of it.
         let _ = std::fs::remove_file(self.mark_of(&record.id));
         if let Err(error) = self.delete_by_plugin(record).await {
             tracing::warn!(network.name = %record.name, %error, "plugin has not removed its part of a network of the swarm");

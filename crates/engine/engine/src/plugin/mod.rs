@@ -43,7 +43,7 @@ pub use install::PluginRequest;
 
 /// How the names of folders with images begin.
 const IMAGE_PREFIX: &str = "image-";
-/// Where people look for the sockets of managed plugins.
+/// Where users look for the sockets of managed plugins.
 const SOCKETS: &str = "/run/docker/plugins";
 
 /// The managed plugins of one host. A cheap clone.

@@ -1,6 +1,6 @@
 //! Volumes that a plugin mounts: which containers it mounted them for, and where.
 //!
-//! `mounts.json` in the volume's directory has a container before the plugin is told to mount, and until it has
+//! `mounts.json` in the volume's directory has a container before the plugin is asked to mount, and until it has
 //! unmounted. So after a crash the next daemon knows what is still to be given back. A container's id is the id that the
 //! plugin counts its mounts by.
 

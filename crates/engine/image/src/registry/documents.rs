@@ -85,7 +85,7 @@ impl Session {
         Answer::read(self.execute(&request).await?).await
     }
 
-    /// The error as who pulls is told it.
+    /// The error as the pulling client receives it.
     fn refused(&self, answer: &Answer) -> ImageError {
         Refusal::of(answer).of_pull(self.reference())
     }

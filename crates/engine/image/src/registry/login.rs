@@ -1,4 +1,4 @@
-//! Signs in at a registry with what `/v2/` asks for, a password or a token.
+//! Logs in to a registry with what `/v2/` asks for, a password or a token.
 
 use http::StatusCode;
 use skep_objects::reference::DEFAULT_DOMAIN;

@@ -13,7 +13,7 @@ use super::challenge::complaint;
 use super::web::Answer;
 use crate::ImageError;
 
-/// So much of a page that is no message is told.
+/// So much of a page that is no message is reported.
 const MAX_PAGE_CHARS: usize = 500;
 
 /// A refused request, by a registry or by the server that issues its tokens.
@@ -23,7 +23,7 @@ pub(crate) struct Refusal {
     /// `MANIFEST_UNKNOWN` and the like.
     code: String,
     message: String,
-    /// When to come back, where that is told.
+    /// When to come back, if the registry says so.
     after: Option<Duration>,
 }
 
@@ -85,7 +85,7 @@ impl Refusal {
         text
     }
 
-    /// What who pulls `reference` is told.
+    /// The error for a client that pulls `reference`.
     pub fn of_pull(&self, reference: &Reference) -> ImageError {
         let name = reference.familiar_name();
         let text = self.text();

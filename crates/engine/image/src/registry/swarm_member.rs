@@ -87,7 +87,7 @@ impl Eq for SwarmMember {}
 pub(super) enum Caller {
     /// As this node, which may read without a password.
     Node,
-    /// As the person whose credentials are sent, and nobody without them.
+    /// As the user whose credentials are sent, or anonymously without them.
     User,
 }
 

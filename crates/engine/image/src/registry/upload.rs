@@ -75,7 +75,7 @@ impl Session {
         })
     }
 
-    /// Begins an upload. Whoever may not push is told so here.
+    /// Begins an upload. A client that may not push is refused here.
     pub async fn begin_upload(&self) -> Result<String, ImageError> {
         let request = Request::new(Method::POST, self.url("blobs/uploads/"));
         let response = accepted(self.execute(&request).await?).await?;

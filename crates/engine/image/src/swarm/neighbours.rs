@@ -48,7 +48,7 @@ pub trait Neighbours: Send + Sync {
     }
 
     /// Those of these images that a service needs and no other node has. None: nobody says. If all nodes that have an
-    /// image remove it at the same time, one is told to keep it.
+    /// image remove it at the same time, one is asked to keep it.
     fn last_copies(&self, images: Vec<NamedImage>) -> BoxFuture<'_, Option<Vec<LastCopy>>>;
 
     /// Returns when the others can know of all that is here, or cannot be told.

@@ -19,7 +19,7 @@ use crate::{ImageError, Images, RegistryAuth};
 
 /// So many nodes are asked for a part before the registry is.
 const MAX_NODES: usize = 8;
-/// So many of their failures are told.
+/// So many of their failures are reported.
 const MAX_TOLD: usize = 3;
 
 /// The sources of one pull.
@@ -138,7 +138,7 @@ impl Source {
     }
 
     /// The digest that the reference leads to now, if anybody says that without more: a registry does not count it as a
-    /// pull. If no registry answers, a node that has the tag says, which is told as well.
+    /// pull. If no registry answers, a node that has the tag says, which is reported as well.
     pub async fn digest(&self) -> Result<(Option<String>, Option<String>), ImageError> {
         if let Some(digest) = self.reference.digest() {
             return Ok((Some(digest.to_owned()), None));

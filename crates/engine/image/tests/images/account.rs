@@ -1,4 +1,4 @@
-//! Signing in at a registry, searching it, and pulling with a token, through a proxy and without,
+//! Logging in to a registry, searching it, and pulling with a token, through a proxy and without,
 //! against a registry of a few lines on loopback.
 
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};

@@ -5,7 +5,7 @@
 //! pass is said by skep's own tables and by `DOCKER-USER`. An interface that the administrator has put
 //! into another zone stays there.
 //!
-//! A zone forgets its interfaces when firewalld is loaded anew. `net/firewalld_watch.rs` notices that.
+//! A zone forgets its interfaces when firewalld is reloaded. `net/firewalld_watch.rs` notices that.
 
 use std::path::PathBuf;
 

@@ -185,7 +185,7 @@ impl Forwarding<'_> {
     }
 }
 
-/// A host that forwards ignores routers' advertisements unless it is told not to, and would lose its own default
+/// A host that forwards ignores routers' advertisements unless it is configured not to, and would lose its own default
 /// route when the last one expires.
 fn keep_accepting_router_advertisements() {
     let interfaces = std::fs::read_dir("/proc/sys/net/ipv6/conf");

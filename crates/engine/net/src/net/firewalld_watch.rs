@@ -1,4 +1,4 @@
-//! Notices when firewalld has started or loaded its rules anew.
+//! Notices when firewalld has started or reloaded its rules.
 
 use std::io;
 use std::sync::Weak;

@@ -19,7 +19,7 @@ use skep_files::Durability;
 use skep_objects::skep_v1::EndpointsMessage;
 
 const MAGIC: &[u8] = b"skep endpoints 1\n";
-/// A file smaller than this is not worth writing anew.
+/// A file smaller than this is not worth rewriting.
 const SMALL_BYTES: u64 = 256 << 10;
 
 /// The open journal.
@@ -27,7 +27,7 @@ const SMALL_BYTES: u64 = 256 << 10;
 pub(crate) struct Journal {
     path: PathBuf,
     file: Option<File>,
-    /// Bytes in the file, and right after it was last written anew.
+    /// Bytes in the file, and right after it was last rewritten.
     size_bytes: u64,
     compact_bytes: u64,
 }
@@ -64,7 +64,7 @@ impl Journal {
         };
         self.size_bytes += record.len() as u64;
         if written.is_err() {
-            // What follows a torn record is not read: the next message writes all anew.
+            // What follows a torn record is not read: the next message rewrites everything.
             self.file = None;
         }
         written

@@ -92,7 +92,7 @@ fn what_docker_user_drops_is_dropped() {
             .unwrap();
         assert_eq!(shell("iptables -S DOCKER-USER"), rules);
         ask_in_vain(&client, PUBLISHED);
-        // Who writes the firewall anew finds the chain again.
+        // A program that rewrites the firewall finds the chain again.
         shell("iptables -F");
         shell("iptables -X");
         publish(&net, "a", 2);

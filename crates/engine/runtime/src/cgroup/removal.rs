@@ -57,7 +57,7 @@ impl Cgroup {
 }
 
 /// Removes the cgroup `cgroups_path` (a parent of containers' ones) from every hierarchy, if nothing is
-/// left in it. For the daemon's last deed.
+/// left in it. For the daemon's last step.
 pub fn remove_empty(cgroups_path: &Path) -> Result<(), CgroupError> {
     let paths = layout::Layout::of_host()?.paths_for(cgroups_path)?;
     for dir in paths.directories() {

@@ -19,7 +19,7 @@ use crate::systemd::{Scope, set_weights};
 /// The container's own cgroup in its scope.
 const CONTAINER_CGROUP: &str = "container";
 
-/// `SLICE:PREFIX:NAME`, as runtimes are told to leave the cgroup to systemd.
+/// `SLICE:PREFIX:NAME`, as runtimes are asked to leave the cgroup to systemd.
 pub(super) fn parse(cgroups_path: &Path) -> Option<Scope> {
     let mut parts = cgroups_path.to_str()?.split(':');
     let (slice, prefix, name) = (parts.next()?, parts.next()?, parts.next()?);

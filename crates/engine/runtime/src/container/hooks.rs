@@ -26,7 +26,7 @@ pub(crate) fn run(
     Ok(())
 }
 
-/// The same, but a hook that fails is told of and the others run all the same.
+/// The same, but a hook that fails is reported and the others run all the same.
 pub(crate) fn run_all(
     stage: &'static str,
     hooks: Option<&[Hook]>,

@@ -43,7 +43,7 @@ impl MountOptions {
 
     fn add(&mut self, option: &str) {
         match option {
-            // The last two are told by `idmap`.
+            // The last two are implied by `idmap`.
             "" | "defaults" | "idmap" | "ridmap" => {}
             "bind" => self.is_bind = true,
             "rbind" => (self.is_bind, self.is_recursive) = (true, true),

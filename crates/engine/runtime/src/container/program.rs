@@ -30,7 +30,7 @@ pub(crate) fn find(program: &str, env: &[String]) -> Result<PathBuf, CreateError
             Err(_) => {}
         }
     }
-    // A program that is there but not ours to run is told apart from none at all.
+    // A program that is there but not ours to run is distinguished from none at all.
     let _ = denied;
     Err(CreateError::ProgramNotFound {
         program: program.into(),

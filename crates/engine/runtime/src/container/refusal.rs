@@ -1,4 +1,4 @@
-//! Why a container or a process in it was not started, as it is told from one process to the next.
+//! Why a container or a process in it was not started, as it is passed from one process to the next.
 
 use serde::{Deserialize, Serialize};
 

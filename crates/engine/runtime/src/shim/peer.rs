@@ -69,7 +69,7 @@ impl Peer {
             .is_some_and(|a| a.exec.is_some() || a.lossless)
     }
 
-    /// When our patience with it ends.
+    /// The deadline after which it is dropped.
     pub(super) fn stall_deadline(&self) -> Option<Instant> {
         self.stalled_since
             .filter(|_| self.is_full() && !self.is_waited_for())

@@ -25,7 +25,7 @@ pub mod files {
     pub const LOG: &str = "shim.log";
 }
 
-/// Everything that one shim is told.
+/// The complete configuration of one shim.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ShimSpec {
@@ -173,7 +173,7 @@ pub struct FluentdSink {
     /// Longest wait for a receipt.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub read_timeout_ms: Option<u64>,
-    /// A connection as old as this is made anew, for servers behind a balancer.
+    /// A connection as old as this is reopened, for servers behind a balancer.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reconnect_ms: Option<u64>,
 }

@@ -84,7 +84,7 @@ pub(crate) fn next_length(socket: impl AsFd) -> io::Result<usize> {
 /// It is no socket.
 pub fn unread_by_peer(socket: BorrowedFd<'_>) -> io::Result<usize> {
     let mut count: libc::c_int = 0;
-    // SAFETY: TIOCOUTQ writes one int to where it is told.
+    // SAFETY: TIOCOUTQ writes one int to the given address.
     let result = unsafe { libc::ioctl(socket.as_raw_fd(), libc::TIOCOUTQ, &raw mut count) };
     if result < 0 {
         return Err(io::Error::last_os_error());

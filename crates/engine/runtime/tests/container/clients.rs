@@ -40,7 +40,7 @@ fn an_exec_and_a_client_that_is_waited_for_lose_nothing_however_late_they_read()
     let exec = bundle.exec("dump", &["sh", "-c", &script]).unwrap();
     poll(exec.stream(), PollFlags::IN);
     std::fs::write(bundle.rootfs().join("tmp/go"), "").unwrap();
-    // Nobody reads. The one that may be let go tells when patience has run out.
+    // Nobody reads. The one that may be let go tells when the timeout has expired.
     poll(impatient.stream(), PollFlags::empty());
     for (client, code) in [(exec, 3), (patient, 5)] {
         let outcome = bundle.wait(client);

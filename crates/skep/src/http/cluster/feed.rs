@@ -14,7 +14,7 @@ use crate::http::call::{self, Call, Response};
 use crate::http::error::Result;
 use crate::http::tunnel;
 
-/// How often the load of nodes is told: as often as they tell it. What is wrong may depend on time alone.
+/// How often the load of nodes is sent: as often as they report it. What is wrong may depend on time alone.
 const LOAD_PERIOD: Duration = Duration::from_secs(15);
 /// How often the store is asked whether it has changed.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);

@@ -1,8 +1,8 @@
 //! Pins a service's image by digest, for clients that do not do so themselves.
 //!
-//! Clients since API 1.30 look up the digest with `/distribution`, unless they are told not to. Without a digest, each
-//! node would pull the image that the tag refers to at that time. An image that was made here is pinned in any case: no
-//! other node knows what its name means.
+//! Clients since API 1.30 look up the digest with `/distribution`, unless they are configured not to. Without a digest,
+//! each node would pull the image that the tag refers to at that time. An image that was made here is pinned in any
+//! case: no other node knows what its name means.
 
 use std::time::Duration;
 

@@ -49,7 +49,7 @@ pub fn list(images: &Images, filters: &Filters, all: bool) -> Result<Vec<Image>>
     };
     let mut chosen: Vec<Image> = images.list().into_iter().filter(passes).collect();
     if !patterns.is_empty() {
-        // An image that is meant by one of its names is told under that name only.
+        // An image that is meant by one of its names is listed under that name only.
         for image in &mut chosen {
             image.tags.retain(is_meant);
             image.digests.retain(is_meant);

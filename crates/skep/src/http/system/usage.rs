@@ -100,7 +100,7 @@ impl<T> Usage<T> {
     }
 }
 
-/// What an answer has: who says `verbose`, whatever its value, is told in sums.
+/// What an answer has: a request with `verbose`, whatever its value, gets sums.
 #[derive(Debug, Clone, Copy)]
 struct Form {
     lists: bool,

@@ -88,7 +88,7 @@ impl Reading {
 }
 
 impl Series {
-    /// Adds what was used since the counters before. A container that was restarted begins anew.
+    /// Adds what was used since the counters before. A container that was restarted starts from zero.
     pub fn add(&mut self, at: u64, now: Counters, memory: u64) {
         let before = self.last.replace(now);
         let Some(before) = before.filter(|before| before.at < now.at) else {

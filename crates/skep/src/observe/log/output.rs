@@ -1,4 +1,4 @@
-//! Writes the log to standard error. The journal is told the level of each line, and has times of its own.
+//! Writes the log to standard error. The journal receives the level of each line, and has times of its own.
 
 use std::io;
 

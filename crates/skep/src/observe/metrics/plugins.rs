@@ -1,4 +1,4 @@
-//! Metrics plugins (`MetricsCollector`): each reads `/metrics` from a socket, and is told when that is there.
+//! Metrics plugins (`MetricsCollector`): each reads `/metrics` from a socket, and is notified when that is there.
 
 use std::collections::BTreeMap;
 use std::fs::File;

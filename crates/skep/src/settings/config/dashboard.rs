@@ -15,7 +15,7 @@ pub struct DashboardConfig {
     pub certificate: Option<(PathBuf, PathBuf)>,
     /// Proxies that are believed, beside those of this machine, when they tell their clients' addresses.
     pub proxies: Vec<IpAddr>,
-    /// Where people sign in beside their passwords.
+    /// Where users log in by single sign-on.
     pub provider: Option<ProviderConfig>,
 }
 

@@ -53,7 +53,7 @@ fn load(text: &Value) -> Result<Config, ConfigError> {
     Config::load(&FlagValues::parse(&flags).expect("good flags"))
 }
 
-/// Docker's example of all settings, with values that people have.
+/// Docker's example of all settings, with values that users have.
 const DOCUMENTED: &str = r#"{
     "allow-direct-routing": false, "authorization-plugins": [], "bip": "", "bip6": "",
     "bridge": "", "builder": {"gc": {"enabled": true, "defaultKeepStorage": "10GB"}},

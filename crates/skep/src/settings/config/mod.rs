@@ -29,7 +29,7 @@ use super::file::{self, FileError};
 use super::flags::FlagValues;
 use crate::settings::ApiVersion;
 
-/// What lies in most people's daemon.json.
+/// The settings in a typical daemon.json.
 const SYSTEMD: &str = "native.cgroupdriver=systemd";
 
 #[derive(Debug, thiserror::Error)]

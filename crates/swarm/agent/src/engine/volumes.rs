@@ -176,7 +176,7 @@ impl Host {
     pub(super) fn forget_sockets(&self, task_id: &str) {
         let entries = std::fs::read_dir(self.driver_folder(task_id));
         for entry in entries.into_iter().flatten().flatten() {
-            // The container may begin again, and makes it anew.
+            // The container may begin again, and re-creates it.
             let _ = std::fs::remove_file(entry.path());
         }
     }

@@ -103,7 +103,7 @@ fn members_meet_on_networks_that_they_share() {
     };
     assert!(b.effects().contains(&met));
     assert_eq!(b.shared_with("a"), ["n"]);
-    // The other is told again when this one comes to a further network.
+    // The other is notified again when this one comes to a further network.
     b.set_networks(&["x".to_owned()].into());
     let met = b
         .effects()

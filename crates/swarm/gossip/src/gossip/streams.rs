@@ -75,7 +75,7 @@ impl Gossip {
         self.settle(now);
     }
 
-    /// Now and then everything is exchanged with one member, which mends whatever was missed.
+    /// Now and then everything is exchanged with one member, which repairs whatever was missed.
     pub(super) fn exchange_with_somebody(&mut self, now: Instant) {
         let up: Vec<(String, SocketAddr)> = self
             .members
@@ -94,7 +94,7 @@ impl Gossip {
         let members = &self.members;
         self.database
             .retain_members(|name| members.get(name).is_some_and(Member::is_up));
-        // One that was cut off does not hear that others gave it up, unless it is told.
+        // One that was cut off does not hear that others gave it up, unless it is notified.
         let lost = self.members.lost().collect();
         for to in self.dice.pick(lost, 1) {
             self.visits.plan(now, to);

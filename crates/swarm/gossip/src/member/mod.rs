@@ -23,7 +23,7 @@ use crate::joins::JOIN_TIMEOUT;
 pub const PORT: u16 = 7946;
 /// How often members are looked for that are not known.
 const SEARCH: Duration = Duration::from_secs(3);
-/// Changes of one moment are told together.
+/// Changes of one moment are sent together.
 const TELL_PAUSE: Duration = Duration::from_millis(20);
 /// How long a leaving member repeats that it leaves.
 const FAREWELL: Duration = Duration::from_millis(300);

@@ -1,4 +1,4 @@
-//! Certificates for what managers serve to people: the dashboard and the registry.
+//! Certificates for what managers serve to users: the dashboard and the registry.
 
 use skep_objects::swarmkit::Cluster;
 use skep_rpc::ServerCertificate;

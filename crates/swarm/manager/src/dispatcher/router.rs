@@ -33,7 +33,7 @@ pub enum TaskChange {
 }
 
 /// Transactions that a node's stream may have waiting. A stream that falls further behind ends, and
-/// the node then requests everything anew. That costs less than the backlog.
+/// the node then requests everything again. That costs less than the backlog.
 pub const BACKLOG: usize = 256;
 
 /// The streams, by the node that they concern.

@@ -27,7 +27,7 @@ impl Keeper {
 
     pub(super) async fn serve_leases(&mut self, grant: &Grant) -> Result<(), CallError> {
         let mut due = self.due();
-        // What is given back may be what another one needs; and a wish that is refused says nothing of the others.
+        // What is given back may be what another one needs; and a request that is refused says nothing of the others.
         due.sort_by_key(|lease| (!lease.is_over, lease.requested.is_empty()));
         let mut refused = Ok(());
         for lease in due {

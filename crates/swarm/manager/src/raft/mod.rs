@@ -12,7 +12,7 @@
 //!   and leave. `members` lists the members for the control API. `health` says which parts serve.
 //! - [`keys`] has the key that encrypts the log.
 //!
-//! Invariant: nothing here blocks raft. Messages that cannot be sent are dropped, and raft is told.
+//! Invariant: nothing here blocks raft. Messages that cannot be sent are dropped, and raft is notified.
 
 mod announce;
 mod begin;

@@ -170,7 +170,7 @@ fn a_learner_tells_nobody_that_it_was_removed() {
     assert!(leader.dismisses(1, 3));
 }
 
-/// Its log is shorter, and it asks for votes before the other's patience is over, again and again.
+/// Its log is shorter, and it asks for votes before the other's timeout expires, again and again.
 #[test]
 fn who_cannot_win_does_not_keep_the_other_from_standing() {
     let disks = [SimDisk::new(), SimDisk::new()];

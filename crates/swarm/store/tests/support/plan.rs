@@ -52,7 +52,7 @@ pub struct Plan {
     pub keep_entries: u64,
     /// Whether nodes have desired roles, which the members follow.
     pub roles: bool,
-    /// Whether members are told that the leader's process has ended, sometimes wrongly.
+    /// Whether members are notified that the leader's process has ended, sometimes wrongly.
     pub tells_gone: bool,
     /// Whether the clocks run at different speeds.
     pub is_skewed: bool,

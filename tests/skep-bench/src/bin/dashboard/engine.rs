@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 const NODES: usize = 300;
 const TASKS: usize = 10_000;
 const SERVICES: usize = 200;
-/// Changes are told together, so many times a second.
+/// Changes are sent together, so many times a second.
 const BATCHES: u32 = 20;
 const MADE: &str = "2026-01-01T00:00:00Z";
 

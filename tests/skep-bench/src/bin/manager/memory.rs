@@ -12,7 +12,7 @@ use skep_store::{Store, View};
 use crate::row;
 use crate::swarm::{filled, write};
 
-/// What each task adds: to a manager that is told of it, as followers are, and to a leader that made
+/// What each task adds: to a manager that receives it, as followers do, and to a leader that made
 /// it, with what the leader's loops remember.
 pub fn memory(runtime: &tokio::runtime::Runtime, services: usize, replicas: u64) {
     let before = resident_bytes();

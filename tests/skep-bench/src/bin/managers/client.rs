@@ -11,7 +11,7 @@ use serde_json::Value;
 pub struct Client(BufReader<UnixStream>);
 
 impl Client {
-    /// Connects; answers may take as long as `patience`.
+    /// Connects; answers may take as long as `timeout`.
     pub fn connect(socket: &Path, timeout: Duration) -> Result<Self> {
         let stream = UnixStream::connect(socket)?;
         stream.set_read_timeout(Some(timeout))?;

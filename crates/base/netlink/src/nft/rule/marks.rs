@@ -105,7 +105,7 @@ impl Rule {
         } else {
             (12, 4)
         };
-        // IPv6 has no header checksum; the pseudo header's is mended either way.
+        // IPv6 has no header checksum; the pseudo header's is fixed either way.
         let csum = if self.family == Family::Ip6 {
             None
         } else {

@@ -105,7 +105,7 @@ impl<'de> de::SeqAccess<'de> for Items<'_> {
     }
 }
 
-/// Methods for a scalar: `null` is its zero value, as in Go; another type is told in Go's words.
+/// Methods for a scalar: `null` is its zero value, as in Go; another type is reported in Go's words.
 macro_rules! scalars {
     ($($method:ident: $zero:expr => $visit:ident, $kind:ident $wanted:literal;)*) => {$(
         fn $method<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {

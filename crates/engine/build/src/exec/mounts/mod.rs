@@ -207,7 +207,7 @@ impl Execution {
         target: &str,
         access: [u32; 3],
     ) -> Result<bool, BuildError> {
-        // Programs are told of the first, also where the client has no agent.
+        // Programs get the path of the first, also where the client has no agent.
         let is_agent_socket = |pair: &String| pair.starts_with("SSH_AUTH_SOCK=");
         if !ready.env.iter().any(is_agent_socket) {
             ready.env.push(format!("SSH_AUTH_SOCK={target}"));

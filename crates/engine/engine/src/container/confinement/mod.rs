@@ -1,4 +1,4 @@
-//! What the kernel's security modules are told of a container: the AppArmor profile and the SELinux label
+//! The settings of the kernel's security modules for a container: the AppArmor profile and the SELinux label
 //! of its processes, and the label of its files.
 
 pub(crate) mod apparmor;

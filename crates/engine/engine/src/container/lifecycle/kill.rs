@@ -140,7 +140,7 @@ impl Lifecycle {
                 container.publish_event("stop", BTreeMap::new());
                 return Ok(());
             }
-            // It was just being started again, which forgot the wish.
+            // It was just being started again, which forgot the request.
             container.note_state(|state| state.manually_stopped = true);
         }
         if container.state().paused {

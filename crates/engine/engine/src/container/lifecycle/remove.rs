@@ -146,7 +146,7 @@ impl Lifecycle {
             return;
         }
         if let Err(error) = self.end_at_once(container, state.exits).await {
-            // It goes all the same; what cannot be deleted is told.
+            // It goes all the same; what cannot be deleted is reported.
             tracing::warn!(container.id = %container.id, %error, "container removed although its process has not ended");
             self.end_with_shim(container, state.exits).await;
         }

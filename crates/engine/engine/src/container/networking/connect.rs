@@ -78,7 +78,7 @@ impl Networking {
         let (record, state) = (container.record(), container.state());
         refuse_network(&record, &network.name)?;
         endpoint_settings::validate(&network.name, &wanted)?;
-        // What does not run may be told anew how it is to join.
+        // A stopped container may get new settings for the network.
         if state.running && record.endpoints.contains_key(&network.name) {
             return Err(EngineError::not_allowed(format!(
                 "endpoint with name {} already exists in network {}",

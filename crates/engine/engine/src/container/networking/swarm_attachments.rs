@@ -103,7 +103,7 @@ impl Networking {
         let attacher = self.networks.attacher().await?;
         let mut request = self.request(record, asked, wanted);
         let mut given = attacher.attach(&request).await;
-        // A network that was made anew has another id, and its old name.
+        // A network that was re-created has another id, and its old name.
         if request.network != asked
             && matches!(&given, Err(error) if error.kind() == ErrorKind::NotFound)
         {

@@ -18,7 +18,7 @@ use crate::signal;
 const RECONNECT_INTERVAL: Duration = Duration::from_secs(5);
 /// How long a plugin may take to end by itself.
 const STOP_TIMEOUT: Duration = Duration::from_secs(10);
-/// A longer line is told in parts.
+/// A longer line is logged in parts.
 const MAX_LINE_BYTES: usize = 4 << 10;
 
 /// A plugin's program that runs, or did when it was found.

@@ -44,7 +44,7 @@ impl ProcessOutput {
                     .boxed()
                 }
                 Ok(Err(error)) => stream::iter([Err(error)]).boxed(),
-                // The start failed. Whoever asked for it is told why.
+                // The start failed. The caller receives the reason.
                 Err(_) => stream::empty().boxed(),
             }
         };

@@ -1,4 +1,4 @@
-//! What is told of containers.
+//! What the API reports about containers.
 
 mod filters;
 mod inspect;

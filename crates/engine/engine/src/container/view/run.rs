@@ -1,4 +1,4 @@
-//! The little of a container that a swarm is told with each change of its task. `inspect` has to look up
+//! The little of a container that a swarm receives with each change of its task. `inspect` has to look up
 //! much more.
 
 use skep_objects::api::container::PortMap;

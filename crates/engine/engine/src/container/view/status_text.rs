@@ -48,7 +48,7 @@ pub(crate) fn status_text(state: &RunState, health: HealthState, now: SystemTime
     )
 }
 
-/// A duration in the units that people use.
+/// A duration in human-readable units.
 pub(crate) fn human(duration: Duration) -> String {
     let seconds = duration.as_secs();
     let (minutes, hours) = (seconds / 60, (duration.as_secs_f64() / 3600.0).round());

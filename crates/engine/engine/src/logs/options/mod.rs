@@ -107,7 +107,7 @@ pub(crate) fn validate(config: &LogConfig, plugins: &Plugins) -> Result<()> {
     }
 }
 
-/// What the shim is told of the log. A plugin waits for it from here on.
+/// The shim's settings for the log. A plugin waits for it from here on.
 pub(crate) fn spec(
     record: &Record,
     dir: &Path,

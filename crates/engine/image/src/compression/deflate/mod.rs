@@ -13,7 +13,7 @@ use block::Block;
 pub(super) const WINDOW_BYTES: usize = 32 << 10;
 const MIN_MATCH: usize = 4;
 const MAX_MATCH: usize = 258;
-/// Codes are chosen anew for each so many bytes.
+/// Codes are chosen again for each so many bytes.
 const BLOCK_BYTES: usize = 64 << 10;
 const HASH_BITS: u32 = 14;
 /// Within a match, so many places are looked up later. More of them find little and take long.

@@ -22,7 +22,7 @@ impl Proxies {
     pub fn rule(&self) -> Result<Proxy, reqwest::Error> {
         for proxy in [&self.http, &self.https] {
             if !proxy.is_empty() {
-                // What is no address is told before it is needed.
+                // An invalid address is reported before it is needed.
                 Proxy::all(proxy)?;
             }
         }

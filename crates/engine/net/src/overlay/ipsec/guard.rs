@@ -43,7 +43,7 @@ pub(super) fn tables(instance: &str) -> [Table; 2] {
     [Family::Ip, Family::Ip6].map(|family| Table::new(family, format!("skep-{instance}-ipsec")))
 }
 
-/// Writes the rules anew, or adds to those that are there. `before` is what this run of the daemon has written.
+/// Rewrites the rules, or adds to those that are there. `before` is what this run of the daemon has written.
 pub(super) fn write(
     tx: &mut Transaction,
     instance: &str,

@@ -43,7 +43,7 @@ impl Server {
         }
     }
 
-    /// Who waits is told last: a daemon that starts at that moment goes by the file.
+    /// Waiting clients are notified last: a daemon that starts at that moment goes by the file.
     fn has_started(&mut self, asker: Option<PeerId>) {
         self.state.started_at = Some(now_ns());
         if let Err(e) = self.state.save(&self.dir) {

@@ -21,7 +21,7 @@ impl Sessions {
 
     /// Returns the nodes that are down from now on. `planned` is when the caller meant to call. If
     /// it is late, this manager was held up and heartbeats wait unread in its sockets, so all nodes
-    /// get their grace period anew.
+    /// get a new grace period.
     pub fn expire(&mut self, planned: Instant, now: Instant) -> Vec<Arc<str>> {
         if now > planned + STALL {
             for entry in self

@@ -41,7 +41,7 @@ impl NodeAssignments {
             } else {
                 self.files.remove(&file)
             };
-            assert!(differs, "{file} is told twice");
+            assert!(differs, "{file} is sent twice");
         }
     }
 
@@ -98,7 +98,7 @@ impl AssignmentStreams {
         self.nodes.insert(node.to_owned(), (set, known));
     }
 
-    /// Sends all events and compares the results. `anew` is a node that connects again.
+    /// Sends all events and compares the results. `reconnecting` is a node that connects again.
     pub fn check(&mut self, view: &View, reconnecting: Option<&str>) {
         while let Some(event) = self.watch.try_recv() {
             let Some(Object::Task(task)) = event.object() else {

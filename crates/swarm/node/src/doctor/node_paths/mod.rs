@@ -10,7 +10,7 @@ use super::node_facts::{
     TRANSLATE, certificate, clock, disk, foreign_address, no_interface_has, no_memory_limits,
 };
 
-/// Single ways that are told, before the rest is only counted.
+/// Individual paths that are reported, before the rest is only counted.
 const MAX_LISTED_PATHS: usize = 12;
 
 const OPEN_PORT: &str = "a firewall or the network drops these packets: overlay networks between these nodes do \
@@ -184,7 +184,7 @@ struct ProbedPaths<'a> {
 }
 
 impl<'a> ProbedPaths<'a> {
-    /// Only between nodes that both reported: the others are told of by themselves.
+    /// Only between nodes that both reported: the others are reported separately.
     fn of(answer: &'a ExamineResponse, port: u32) -> Self {
         let reports: BTreeMap<&str, &ProbeReport> = answer
             .nodes

@@ -1,4 +1,4 @@
-//! Certificates for ports that people's programs connect to, such as browsers and clients of registries. Who trusts the
+//! Certificates for ports that client programs connect to, such as browsers and clients of registries. Who trusts the
 //! swarm's root then knows the host. No node takes such a certificate for that of another one.
 
 use rcgen::{

@@ -22,7 +22,7 @@ pub(super) struct Peer {
 #[derive(Debug, Default)]
 pub(super) struct Members {
     peers: BTreeMap<u64, Peer>,
-    /// The last entries of the voters, sorted anew for each answer. Kept for its room.
+    /// The last entries of the voters, sorted again for each answer. Kept for its room.
     matched: Vec<u64>,
 }
 

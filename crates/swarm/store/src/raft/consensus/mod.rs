@@ -107,7 +107,7 @@ impl Consensus {
         Ok(raft)
     }
 
-    /// Takes a role, perhaps in a later term. The wait for the next election begins anew.
+    /// Takes a role, perhaps in a later term. The wait for the next election starts over.
     fn become_role(&mut self, role: Role, term: u64, leader: Option<u64>) {
         let is_new = (role, term) != (self.role, self.term);
         if term != self.term {

@@ -52,7 +52,7 @@ pub(crate) struct SpecInputs<'a> {
     pub ids: Option<&'a OwnerMap>,
     /// The network namespace is made with the container, and belongs to its root.
     pub brings_netns: bool,
-    /// What the kernel's security modules are told.
+    /// Settings for the kernel's security modules.
     pub confinement: &'a Confinement,
     /// It runs on a runtime other than our own.
     pub is_external: bool,

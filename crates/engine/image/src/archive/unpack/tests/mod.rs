@@ -241,7 +241,7 @@ fn sizes_that_lie_are_refused_in_little_time_and_memory() {
     assert_eq!((meta.len(), meta.blocks()), (64 << 20, 0), "it is a hole");
 }
 
-/// What people pack with names that lead through `..`, with a directory of the oldest form, and with
+/// What users pack with names that lead through `..`, with a directory of the oldest form, and with
 /// attributes that this file system has no place for.
 #[test]
 fn odd_entries_are_taken_as_they_are_meant() {

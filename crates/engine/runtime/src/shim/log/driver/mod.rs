@@ -93,7 +93,7 @@ struct RetryPolicy {
 trait Driver {
     /// Gets a connection, if it needs one and has none.
     fn connect(&mut self) -> io::Result<()>;
-    /// Passes one line on. After an error the connection is made anew.
+    /// Passes one line on. After an error the connection is reopened.
     fn send(&mut self, record: &Record<'_>) -> io::Result<()>;
     /// Whether the container is to start although [`Driver::connect`] fails.
     fn starts_unconnected(&self) -> bool {

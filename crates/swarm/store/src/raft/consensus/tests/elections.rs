@@ -145,7 +145,7 @@ fn a_member_stands_after_one_to_two_timeouts_without_a_leader() {
     assert_eq!(waits.iter().max(), Some(&(2 * ELECTION_TICKS - 1)));
 }
 
-/// Only a leader and a vote that was given make a member wait anew.
+/// Only a leader and a vote that was given make a member restart its timer.
 #[test]
 fn a_refused_candidate_keeps_nobody_waiting() {
     let mut voter = member(1, &[1, 2, 3], 4, &[1, 4]);
