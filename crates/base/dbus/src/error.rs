@@ -10,7 +10,7 @@ pub enum BusError {
     #[error("connect to the message bus at {path}: {source}")]
     Connect { path: PathBuf, source: io::Error },
     /// The bus refuses this user.
-    #[error("the message bus lets nobody in by this user's id: {0}")]
+    #[error("the message bus refused authentication by user id: {0}")]
     Unauthorized(String),
     /// The connection broke.
     #[error("talk to the message bus: {0}")]
@@ -26,7 +26,7 @@ pub enum BusError {
         /// The text of the other program.
         text: String,
     },
-    #[error("the message bus said what is no message: {0}")]
+    #[error("the message bus sent an invalid message: {0}")]
     Malformed(&'static str),
 }
 

@@ -8,7 +8,7 @@ const MAX_DEPTH: usize = 32;
 
 const TOO_SHORT: BusError = BusError::Malformed("it ends too early");
 const BAD_SIGNATURE: BusError = BusError::Malformed("a signature names no type");
-const TOO_DEEP: BusError = BusError::Malformed("values lie too deep in each other");
+const TOO_DEEP: BusError = BusError::Malformed("values are nested too deeply");
 
 #[derive(Debug)]
 pub(crate) struct Reader<'a> {

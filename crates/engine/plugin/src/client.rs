@@ -126,7 +126,7 @@ impl Client {
             if !error.is_connect() || Instant::now() + delay >= give_up {
                 return Err(self.silent(method, innermost(&error)));
             }
-            tracing::debug!(plugin = %self.plugin, %error, ?delay, "plugin cannot be reached, it is tried again");
+            tracing::debug!(plugin = %self.plugin, %error, ?delay, "plugin cannot be reached, retrying");
             sleep(delay).await;
         }
     }

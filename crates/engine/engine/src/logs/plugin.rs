@@ -95,7 +95,7 @@ pub(crate) async fn end(plugins: Plugins, sink: PluginSink) {
         driver.stop(&sink.file).await
     };
     if let Err(error) = stopped.await {
-        tracing::warn!(%error, "log plugin cannot be told of the end of a container");
+        tracing::warn!(%error, "notifying the log plugin of a container's exit failed");
     }
     let _ = std::fs::remove_file(&sink.fifo);
 }

@@ -190,5 +190,5 @@ fn pairs(numbers: &[u64]) -> io::Result<Vec<DataRange>> {
 fn real_bytes(records: &Records) -> io::Result<u64> {
     let size = records.number("GNU.sparse.realsize");
     size.or_else(|| records.number("GNU.sparse.size"))
-        .ok_or_else(|| bad("its size is not told"))
+        .ok_or_else(|| bad("its size is unknown"))
 }

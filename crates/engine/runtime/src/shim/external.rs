@@ -158,7 +158,7 @@ pub(super) fn create(
             crate::container::resize(terminal, rows, columns).map_err(internal)?;
         }
     }
-    let pid = read_pid(&pid_file).ok_or_else(|| refusal("the runtime told no pid".into()))?;
+    let pid = read_pid(&pid_file).ok_or_else(|| refusal("the runtime reported no pid".into()))?;
     let cgroup = match is_scope {
         true => Cgroup::of(pid),
         false => Cgroup::at(&cgroups_path),
@@ -266,5 +266,5 @@ pub(super) fn exec(
             .map_err(internal)?;
     }
     read_pid(&pid_file)
-        .ok_or_else(|| refusal("OCI runtime exec failed: the runtime told no pid".into()))
+        .ok_or_else(|| refusal("OCI runtime exec failed: the runtime reported no pid".into()))
 }

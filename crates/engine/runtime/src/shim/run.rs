@@ -276,7 +276,7 @@ fn watch_creation(from: &OwnedFd, streams: &mut Streams) -> Result<(i32, CgroupP
             Ok(Some((Report::Terminal, None))) => break failed("terminal: none came".into()),
             Ok(Some((Report::Ready, _))) => match made {
                 Some(made) => return Ok(made),
-                None => break failed("the container's process told no pid".into()),
+                None => break failed("the container's process reported no pid".into()),
             },
             Ok(Some((Report::Failed(refusal), _))) => break refusal,
             Ok(Some((Report::NotExecuted(text), _))) => break failed(text),

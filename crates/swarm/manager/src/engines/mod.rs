@@ -122,7 +122,7 @@ impl Engines {
 
     /// Hands a node's tunnel to whoever awaits it. Another node cannot answer in its place.
     fn serve(&self, node: &str, id: u64, end: NodeEnd) -> Result<(), Status> {
-        let gone = || Status::not_found("nobody waits for this tunnel");
+        let gone = || Status::not_found("no client is waiting for this tunnel");
         let mut state = self.state();
         if state.awaited.get(&id).is_none_or(|(of, _)| of != node) {
             return Err(gone());

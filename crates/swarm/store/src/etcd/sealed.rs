@@ -11,12 +11,12 @@ use crate::seal::{Dek, DekSet, NONCE_LEN, TAG_LEN};
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum SealError {
     /// No key fits.
-    #[error("it is sealed with another key than those of this node")]
+    #[error("it is encrypted with a key that this node does not have")]
     Key,
     #[error("its seal cannot be read")]
     Malformed,
     /// The record of a swarm that runs in FIPS mode.
-    #[error("it is sealed as in FIPS mode, which skep does not know")]
+    #[error("it is encrypted in FIPS mode, which skep does not support")]
     Fips,
 }
 

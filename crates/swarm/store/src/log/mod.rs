@@ -43,7 +43,7 @@ pub enum LogError {
         what: String,
     },
     /// The file is encrypted with another key.
-    #[error("{file} is sealed with another key than the one given")]
+    #[error("{file} is not encrypted with the given key")]
     WrongKey { file: String },
     /// A newer program wrote the file.
     #[error("{file} has format version {version}, this program knows version {known}")]

@@ -248,7 +248,7 @@ async fn the_key_is_rotated_while_running() {
     assert!(
         old.unwrap_err()
             .to_string()
-            .contains("sealed with another key")
+            .contains("is not encrypted with the given key")
     );
     let new = RaftConfig {
         keys: key(2),

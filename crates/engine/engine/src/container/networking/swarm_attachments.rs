@@ -161,7 +161,8 @@ impl Networking {
                     Err(error) => Err(error),
                 };
                 if let Err(error) = detached {
-                    tracing::debug!(task.id = %attachment, %error, "managers cannot be told that a container left a network; the agent will tell them");
+                    tracing::debug!(task.id = %attachment, %error, "notifying the managers that a container \
+                    left a network failed; the agent will report it");
                 }
             });
             let _ = tokio::time::timeout(RELEASE_TIMEOUT, told).await;

@@ -32,7 +32,7 @@ impl Server {
             }
             Err(e) => {
                 if !std::mem::replace(&mut self.has_logged_accept_error, true) {
-                    eprintln!("shim: accept: {e}; tried again");
+                    eprintln!("shim: accept: {e}; retrying");
                 }
                 self.accepts_again_at = Some(Instant::now() + ACCEPT_RETRY_PAUSE);
             }

@@ -80,7 +80,7 @@ impl Consensus {
             | MessageType::PreVoteResp
                 if !is_known =>
             {
-                Err(refused("an answer of somebody who is no member".to_owned()))
+                Err(refused("an answer from a non-member".to_owned()))
             }
             _ => Ok(()),
         }

@@ -177,7 +177,7 @@ impl Replica {
         match rolled {
             Ok(()) => {}
             Err(AppendError::Full(error)) => {
-                tracing::warn!(%error, "new raft log segment not created, the old one goes on")
+                tracing::warn!(%error, "creating a raft log segment failed, continuing with the old one")
             }
             Err(AppendError::Broken(error)) => self.fail(error.to_string()),
         }

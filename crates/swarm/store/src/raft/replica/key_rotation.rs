@@ -19,7 +19,7 @@ impl Replica {
         if rolled.is_ok()
             && let Err(error) = self.log.compact(u64::MAX)
         {
-            tracing::warn!(%error, "log segments with an older key not removed");
+            tracing::warn!(%error, "removing log segments with an older key failed");
         }
         self.note_roll(rolled);
         self.rotations.push(reply);

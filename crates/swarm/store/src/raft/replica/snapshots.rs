@@ -214,7 +214,7 @@ impl Replica {
             .and_then(|()| snapshot_file::keep_only(self.log.disk(), index, term, older));
         if let Err(error) = removed {
             // The files only waste room. The next snapshot tries again.
-            tracing::warn!(%error, "old raft files not removed");
+            tracing::warn!(%error, "removing old raft files failed");
         }
     }
 
@@ -280,7 +280,7 @@ impl Replica {
             .compact(index)
             .and_then(|()| snapshot_file::keep_only(self.log.disk(), index, term, 0));
         if let Err(error) = removed {
-            tracing::warn!(%error, "old raft files not removed");
+            tracing::warn!(%error, "removing old raft files failed");
         }
     }
 }
