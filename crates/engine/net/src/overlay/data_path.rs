@@ -105,7 +105,10 @@ mod tests {
             assert_eq!(fs::read_to_string(&path).unwrap(), after);
         }
         raise(&dir.path().join("no-such-family"), 8192).unwrap();
-        assert!(raise(dir.path(), 8192).is_err(), "it is reported, not fatal");
+        assert!(
+            raise(dir.path(), 8192).is_err(),
+            "it is reported, not fatal"
+        );
     }
 
     #[test]
