@@ -24,7 +24,7 @@ fn cluster() -> Cluster {
     cluster
 }
 
-fn add_user(manager: &Host, name: &str, role: &str) {
+fn add_person(manager: &Host, name: &str, role: &str) {
     let add = [
         "dashboard",
         "user",
@@ -97,13 +97,13 @@ fn builders_push(host: &Host, registry: &str) {
 }
 
 #[test]
-fn what_is_pushed_to_a_node_is_for_the_swarm_and_its_users() {
+fn what_is_pushed_to_a_node_is_for_the_swarm_and_its_people() {
     let cluster = cluster();
     let [manager, worker] = &cluster.hosts[..] else {
         panic!("two hosts");
     };
-    add_user(manager, "ann", "operates");
-    add_user(manager, "bob", "looks");
+    add_person(manager, "ann", "operates");
+    add_person(manager, "bob", "looks");
     let registry = format!("{}:5000", manager.address);
     let shop = format!("{registry}/shop:1");
     manager.docker(&["tag", "shop", &shop]).ok();
@@ -211,7 +211,7 @@ fn all_doors_of_the_registry_answer_what_was_pushed_last_to_any() {
         .start(env!("CARGO_BIN_EXE_skep"))
         .unwrap();
     let hosts = &cluster.hosts;
-    add_user(&hosts[0], "ann", "operates");
+    add_person(&hosts[0], "ann", "operates");
     let doors = [0, 1].map(|host| format!("{}:5000", hosts[host].address));
     let archive = images::busybox().unwrap();
     let import = ["import", "-", "base"];

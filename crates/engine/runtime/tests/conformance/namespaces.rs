@@ -25,10 +25,10 @@ fn own_namespaces(bundle: Bundle) -> Vec<String> {
 
 #[test]
 fn namespaces_are_those_listed_and_no_others() {
-    const LIST_NAMESPACES: &str = "for n in cgroup ipc mnt net pid time user uts; do echo $n $(readlink /proc/self/ns/$n); done";
+    const SCRIPT: &str = "for n in cgroup ipc mnt net pid time user uts; do echo $n $(readlink /proc/self/ns/$n); done";
     let check = |kinds: &[&str], expect: &[&str]| {
         let list: Vec<Value> = kinds.iter().map(|kind| json!({ "type": kind })).collect();
-        let mut bundle = Bundle::shell(LIST_NAMESPACES).set("/linux/namespaces", json!(list));
+        let mut bundle = Bundle::shell(SCRIPT).set("/linux/namespaces", json!(list));
         bundle.config.as_object_mut().unwrap().remove("hostname");
         bundle.config["mounts"] = json!([
             { "destination": "/proc", "type": "proc", "source": "proc" },
