@@ -1,4 +1,4 @@
-//! Other people's programs against one small swarm: docker-py, Ansible, Prometheus, and the requests
+//! Third-party programs against one small swarm: docker-py, Ansible, Prometheus, and the requests
 //! of those that cannot be installed here (Traefik, Portainer, the visualizer).
 
 #![allow(clippy::unwrap_used)] // helpers of tests panic as tests do
@@ -334,7 +334,7 @@ fn portainer(site: &Site) {
 }
 
 #[test]
-fn other_peoples_programs_work_with_a_swarm() {
+fn third_party_programs_work_with_a_swarm() {
     let site = Site::start();
     // Ansible's docker_swarm_info fails on a task without a container, for which dockerd has no ContainerStatus either
     // (golden/tasks.json). So nothing else may start tasks beside it.

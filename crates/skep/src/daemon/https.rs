@@ -1,4 +1,4 @@
-//! Ports for people's own programs, browsers and registry clients: with TLS by given files or by the swarm's own
+//! Ports for browsers and registry clients: with TLS by given files or by the swarm's own
 //! authority, or plain where that is asked for.
 
 use std::io;
@@ -33,7 +33,7 @@ pub enum Security {
         node: SwarmNode,
         /// What the port listens on, for the names in the certificate.
         address: SocketAddr,
-        /// Whether other nodes are asked for their certificates. Browsers would ask people for one.
+        /// Whether other nodes are asked for their certificates. Browsers would ask users for one.
         knows_nodes: bool,
     },
 }
@@ -182,7 +182,8 @@ fn acceptor_of(
         Some(Ok(made)) => (made.chain, made.key.private_key_der()),
         other => {
             if let Some(Err(error)) = other {
-                tracing::warn!(%error, "swarm's root does not sign a certificate with this host's address, clients have to be told not to check it");
+                tracing::warn!(%error, "swarm CA did not sign a certificate for this host's address, clients \
+                must skip verification");
             }
             let own = credentials.certificate().chain().to_vec();
             (own, credentials.key().private_key_der())

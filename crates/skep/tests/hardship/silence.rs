@@ -24,7 +24,7 @@ fn a_shim_that_is_stopped_keeps_nobody_waiting_for_ever() {
         let host = &lab.hosts[0];
         let path = "/containers/removed?force=1";
         scope.spawn(move || ask(host, "DELETE", path, None, 204));
-        // Long before the end of that patience its signal arrives all the same.
+        // Long before the end of that timeout its signal arrives all the same.
         let path = "/containers/stopped/stop?t=600";
         scope.spawn(move || ask(host, "POST", path, None, 204));
     });
@@ -44,8 +44,8 @@ fn a_shim_that_is_stopped_keeps_nobody_waiting_for_ever() {
 /// Attaches to a container's output.
 fn attach(host: &Host, name: &str) -> UnixStream {
     let mut stream = UnixStream::connect(host.socket()).unwrap();
-    let patience = Some(Duration::from_secs(30));
-    stream.set_read_timeout(patience).unwrap();
+    let timeout = Some(Duration::from_secs(30));
+    stream.set_read_timeout(timeout).unwrap();
     let head = format!(
         "POST /containers/{name}/attach?stream=1&stdout=1 HTTP/1.1\r\nHost: d\r\n\
          Connection: Upgrade\r\nUpgrade: tcp\r\n\r\n"

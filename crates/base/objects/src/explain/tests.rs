@@ -49,7 +49,7 @@ fn what_a_node_refused_is_named() {
         ),
         (
             "No such image: nginx:nosuch",
-            "the image `nginx:nosuch` was not found, or its registry wants a password",
+            "the image `nginx:nosuch` was not found, or its registry requires a login",
         ),
         (
             "starting container failed: failed to create task: exec: \"nope\": executable file not found in $PATH: unknown",
@@ -126,7 +126,7 @@ fn a_refusal_says_what_to_do() {
 }
 
 #[test]
-fn sizes_are_those_that_people_gave() {
+fn sizes_are_those_that_users_gave() {
     for (bytes, wanted) in [
         (8 << 20, "8 MB"),
         (2 << 30, "2 GB"),

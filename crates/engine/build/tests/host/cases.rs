@@ -1,4 +1,4 @@
-//! Dockerfiles as people have them, and what comes of them. `cases/*.txt` begins with the Dockerfile; then
+//! Real-world Dockerfiles, and what comes of them. `cases/*.txt` begins with the Dockerfile; then
 //! come files of the context (`--- path`) and what the image must have (`=== path` and its text, or
 //! `=== config FIELD` and its JSON).
 
@@ -64,7 +64,7 @@ fn read(text: &str) -> Case<'_> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn dockerfiles_as_people_have_them_build() {
+async fn dockerfiles_as_users_have_them_build() {
     let bench = Bench::new().await;
     let images = bench.engine.images();
     for base in BASES {

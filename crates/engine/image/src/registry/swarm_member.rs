@@ -87,8 +87,8 @@ impl Eq for SwarmMember {}
 pub(super) enum Caller {
     /// As this node, which may read without a password.
     Node,
-    /// As the person whose credentials are sent, and nobody without them.
-    Person,
+    /// As the user whose credentials are sent, or anonymously without them.
+    User,
 }
 
 /// Shows a node's certificate to servers that ask for one of its swarm, and to no others.

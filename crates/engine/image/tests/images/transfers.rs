@@ -158,7 +158,7 @@ async fn a_large_layer_is_sent_while_it_is_compressed() {
 }
 
 #[tokio::test]
-async fn who_may_not_push_is_told_before_anything_is_compressed() {
+async fn who_may_not_push_is_refused_before_anything_is_compressed() {
     let registry = Registry::with_whim(|request| {
         let denied = || refusal(403, "DENIED", "requested access to the resource is denied");
         (request.method == "POST").then(denied)
@@ -190,7 +190,7 @@ async fn layers_that_are_refused_at_once_are_all_sent_with_credentials() {
         while count.load(Ordering::SeqCst) < 2 && begun.elapsed() < Duration::from_secs(10) {
             std::thread::sleep(Duration::from_millis(5));
         }
-        let answer = refusal(401, "UNAUTHORIZED", "sign in to push");
+        let answer = refusal(401, "UNAUTHORIZED", "log in to push");
         Some(answer.with("www-authenticate", "Basic realm=\"test\""))
     });
     let target = name(&format!("{}/a/web:1", registry.address));

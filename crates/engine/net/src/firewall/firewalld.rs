@@ -5,7 +5,7 @@
 //! pass is said by skep's own tables and by `DOCKER-USER`. An interface that the administrator has put
 //! into another zone stays there.
 //!
-//! A zone forgets its interfaces when firewalld is loaded anew. `net/firewalld_watch.rs` notices that.
+//! A zone forgets its interfaces when firewalld is reloaded. `net/firewalld_watch.rs` notices that.
 
 use std::path::PathBuf;
 
@@ -178,7 +178,8 @@ impl ContainerZone {
             Err(error) => Err(error),
         };
         if let Err(error) = changed {
-            tracing::warn!(%error, ?interfaces, "firewalld could not be told of containers' interfaces: it may block their packets");
+            tracing::warn!(%error, ?interfaces, "adding container interfaces to firewalld failed: it may block \
+            their packets");
         }
     }
 }

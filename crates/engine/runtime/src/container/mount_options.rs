@@ -43,7 +43,7 @@ impl MountOptions {
 
     fn add(&mut self, option: &str) {
         match option {
-            // The last two are told by `idmap`.
+            // The last two are implied by `idmap`.
             "" | "defaults" | "idmap" | "ridmap" => {}
             "bind" => self.is_bind = true,
             "rbind" => (self.is_bind, self.is_recursive) = (true, true),
@@ -200,7 +200,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_told_to_be_known_is_known() {
+    fn what_is_reported_as_known_is_known() {
         assert!(FLAG_WORDS.iter().all(|word| flag(word).is_some()));
         assert!(
             PROPAGATION_WORDS

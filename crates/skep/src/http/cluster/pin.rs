@@ -1,8 +1,8 @@
 //! Pins a service's image by digest, for clients that do not do so themselves.
 //!
-//! Clients since API 1.30 look up the digest with `/distribution`, unless they are told not to. Without a digest, each
-//! node would pull the image that the tag refers to at that time. An image that was made here is pinned in any case: no
-//! other node knows what its name means.
+//! Clients since API 1.30 look up the digest with `/distribution`, unless they are configured not to. Without a digest,
+//! each node would pull the image that the tag refers to at that time. An image that was made here is pinned in any
+//! case: no other node knows what its name means.
 
 use std::time::Duration;
 
@@ -54,7 +54,7 @@ async fn made_here(call: &Call, image: &str) -> Option<String> {
     match call.api.images().made_here(&reference).await {
         Ok(found) => found.map(|found| with_digest(&reference, &found)),
         Err(error) => {
-            tracing::warn!(%error, image, "image cannot be read, each node takes what it has by this name");
+            tracing::warn!(%error, image, "resolving the image failed, each node uses its local image of this name");
             None
         }
     }

@@ -1,4 +1,4 @@
-//! Writes the log to standard error. The journal is told the level of each line, and has times of its own.
+//! Writes the log to standard error. The journal receives the level of each line, and has times of its own.
 
 use std::io;
 
@@ -91,7 +91,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_journal_is_told_the_level_but_no_time() {
+    fn the_journal_receives_the_level_but_no_time() {
         let writer = |is_json| LineWriter {
             output: Output {
                 is_journal: true,

@@ -53,7 +53,7 @@ fn load(text: &Value) -> Result<Config, ConfigError> {
     Config::load(&FlagValues::parse(&flags).expect("good flags"))
 }
 
-/// Docker's example of all settings, with values that people have.
+/// Docker's example of all settings, with values that users have.
 const DOCUMENTED: &str = r#"{
     "allow-direct-routing": false, "authorization-plugins": [], "bip": "", "bip6": "",
     "bridge": "", "builder": {"gc": {"enabled": true, "defaultKeepStorage": "10GB"}},
@@ -99,12 +99,12 @@ fn the_page_says_of_each_key_what_becomes_of_it() {
         let row = rows
             .remove(key)
             .unwrap_or_else(|| panic!("{key} is not on the page"));
-        let is_told = match flag.effect {
+        let is_documented = match flag.effect {
             Effect::Applied => row.starts_with("supported"),
             Effect::Ignored => row == "ignored",
             Effect::Refused(_, reason) => row.starts_with("refused") && row.ends_with(reason),
         };
-        assert!(is_told, "{key}: {row}");
+        assert!(is_documented, "{key}: {row}");
     }
     for key in FILE_ONLY {
         assert_eq!(rows.remove(key), Some("ignored"), "{key}");

@@ -27,7 +27,7 @@ impl Keeper {
 
     pub(super) async fn serve_leases(&mut self, grant: &Grant) -> Result<(), CallError> {
         let mut due = self.due();
-        // What is given back may be what another one needs; and a wish that is refused says nothing of the others.
+        // What is given back may be what another one needs; and a request that is refused says nothing of the others.
         due.sort_by_key(|lease| (!lease.is_over, lease.requested.is_empty()));
         let mut refused = Ok(());
         for lease in due {
@@ -52,11 +52,11 @@ impl Keeper {
         let mut waiting = self.due();
         let problem = error.to_string();
         // One that asked for an address by name keeps the reason that it was given.
-        let is_told = |lease: &Lease| match lease.requested.is_empty() {
+        let is_recorded = |lease: &Lease| match lease.requested.is_empty() {
             true => lease.problem == problem,
             false => !lease.problem.is_empty(),
         };
-        waiting.retain(|lease| !lease.is_over && !is_told(lease));
+        waiting.retain(|lease| !lease.is_over && !is_recorded(lease));
         for some in waiting.chunks(crate::pass::CAPACITY) {
             self.write(|tx| some.iter().try_for_each(|lease| explain(tx, lease, error)))
                 .await?;

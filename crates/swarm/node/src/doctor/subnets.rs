@@ -30,11 +30,11 @@ fn hides(network: &Network, subnet: &str, hidden: &str, node: &Node) -> Finding 
         true => {
             "tasks with published ports cannot connect to machines there, nor answer one that has their address"
         }
-        false => "tasks on that network do not reach the host's neighbours there",
+        false => "tasks on that network cannot reach other machines in that subnet",
     };
     let advice = format!(
-        "{lost}: make the network anew with another --subnet; skep swarm init --default-addr-pool says \
-         which subnets networks get"
+        "{lost}: re-create the network with another --subnet; skep swarm init --default-addr-pool sets which \
+         subnets networks get"
     );
     Finding::warning("subnets", &cluster::name(node), text, &advice)
 }
@@ -48,7 +48,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_network_with_the_subnet_of_a_node_s_own_network_is_told() {
+    fn a_network_with_the_subnet_of_a_node_s_own_network_is_reported() {
         let network = |name: &str, subnet: &str| Network {
             spec: Some(NetworkSpec {
                 annotations: Some(Annotations {

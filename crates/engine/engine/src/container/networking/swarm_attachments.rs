@@ -103,7 +103,7 @@ impl Networking {
         let attacher = self.networks.attacher().await?;
         let mut request = self.request(record, asked, wanted);
         let mut given = attacher.attach(&request).await;
-        // A network that was made anew has another id, and its old name.
+        // A network that was re-created has another id, and its old name.
         if request.network != asked
             && matches!(&given, Err(error) if error.kind() == ErrorKind::NotFound)
         {
@@ -161,7 +161,8 @@ impl Networking {
                     Err(error) => Err(error),
                 };
                 if let Err(error) = detached {
-                    tracing::debug!(task.id = %attachment, %error, "managers cannot be told that a container left a network; the agent will tell them");
+                    tracing::debug!(task.id = %attachment, %error, "notifying the managers that a container \
+                    left a network failed; the agent will report it");
                 }
             });
             let _ = tokio::time::timeout(RELEASE_TIMEOUT, told).await;

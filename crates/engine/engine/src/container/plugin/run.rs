@@ -18,7 +18,7 @@ use crate::signal;
 const RECONNECT_INTERVAL: Duration = Duration::from_secs(5);
 /// How long a plugin may take to end by itself.
 const STOP_TIMEOUT: Duration = Duration::from_secs(10);
-/// A longer line is told in parts.
+/// A longer line is logged in parts.
 const MAX_LINE_BYTES: usize = 4 << 10;
 
 /// A plugin's program that runs, or did when it was found.
@@ -238,7 +238,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn output_is_told_line_by_line_however_it_comes() {
+    fn output_is_logged_line_by_line_however_it_comes() {
         let mut told = Vec::new();
         let mut tell = |line: &str| told.push(line.to_owned());
         let mut lines = Lines::default();

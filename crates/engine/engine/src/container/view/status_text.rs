@@ -48,7 +48,7 @@ pub(crate) fn status_text(state: &RunState, health: HealthState, now: SystemTime
     )
 }
 
-/// A duration in the units that people use.
+/// A duration in human-readable units.
 pub(crate) fn human(duration: Duration) -> String {
     let seconds = duration.as_secs();
     let (minutes, hours) = (seconds / 60, (duration.as_secs_f64() / 3600.0).round());
@@ -93,7 +93,7 @@ mod tests {
     }
 
     #[test]
-    fn a_state_is_told_in_docker_s_words() {
+    fn a_state_is_reported_in_docker_s_words() {
         let now = SystemTime::UNIX_EPOCH + Duration::from_secs(1000);
         let at = |seconds| Some(SystemTime::UNIX_EPOCH + Duration::from_secs(seconds));
         let check = |state: RunState, health, expect: &str| {
