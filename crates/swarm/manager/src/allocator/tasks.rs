@@ -2,7 +2,7 @@
 //! its service's endpoint.
 
 use skep_objects::swarmkit::{NetworkAttachment, Task, TaskState};
-use skep_store::{TxError, View};
+use skep_store::{StoreObject as _, TxError, View};
 
 use super::networks::NetworkError;
 use super::services::AllocateError;
