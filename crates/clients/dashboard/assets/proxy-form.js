@@ -19,9 +19,21 @@ const FIELDS = Object.keys(LABELS);
  * @type {{ [flag: string]: string[][] | undefined }}
  */
 const OPTIONS = {
-  "http-labels": [["", "none"], ["traefik", "Traefik"], ["caddy", "Caddy"], ["traefik,caddy", "Traefik and Caddy"]],
-  "http-log": [["", "off"], ["combined", "combined (nginx, Apache)"], ["json", "JSON"]],
-  "http-proxy-protocol": [["", "false"], ["true", "true"]],
+  "http-labels": [
+    ["", "none"],
+    ["traefik", "Traefik"],
+    ["caddy", "Caddy"],
+    ["traefik,caddy", "Traefik and Caddy"],
+  ],
+  "http-log": [
+    ["", "off"],
+    ["combined", "combined (nginx, Apache)"],
+    ["json", "JSON"],
+  ],
+  "http-proxy-protocol": [
+    ["", "false"],
+    ["true", "true"],
+  ],
 };
 
 export const editProxySettings = () =>
@@ -35,8 +47,9 @@ export const editProxySettings = () =>
       verb: "Save",
       content: () => [
         effects("The reverse proxy on every node routes HTTPS requests to services by domain."),
-        PROXY_SETTINGS.map(({ flag, help }) => 
-formField(help, flag, OPTIONS[flag] ? { tag: "select", options: OPTIONS[flag] } : {})),
+        PROXY_SETTINGS.map(({ flag, help }) =>
+          formField(help, flag, OPTIONS[flag] ? { tag: "select", options: OPTIONS[flag] } : {}),
+        ),
       ],
       isReady: () => changed().length > 0,
       command: () =>

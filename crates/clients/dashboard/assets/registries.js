@@ -14,7 +14,6 @@ import { isManager } from "./live.js";
 import { table } from "./table.js";
 import { button, emptyMessage, formField, isAllowed, refusal, setUi, timeElement, ui } from "./ui.js";
 
-
 /** Docker's managers do not know such secrets. */
 export const hasRegistries = () =>
   isManager() && isAllowed("administers") && cachedGet("/version").data?.Platform?.Name === "skep";

@@ -29,7 +29,6 @@ export const LISTS = {
   labels: { path: "Labels", kind: LABELS },
 };
 
-
 /** @param {string} text @param {string} what */
 function wholeNumber(text, what) {
   if (!/^\d+$/.test(text.trim())) throw new Error(`Invalid number of ${what}: "${text}"`);

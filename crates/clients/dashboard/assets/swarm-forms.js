@@ -29,7 +29,6 @@ export function initSwarm() {
   });
 }
 
-
 /** Sets the webhook for alerts. */
 export const setWebhook = () =>
   attempt(async () => {
