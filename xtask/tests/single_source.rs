@@ -115,7 +115,10 @@ fn resources_and_indices_are_only_used_by_the_record_api() {
         .filter(|(path, _)| !RECORD_API.iter().any(|it| path.starts_with(it)))
         .filter_map(|(path, code)| bypasses_record_api(&code).then_some(path))
         .collect();
-    assert!(found.is_empty(), "implement `Record` or `VolumeRecord`: {found:#?}");
+    assert!(
+        found.is_empty(),
+        "implement `Record` or `VolumeRecord`: {found:#?}"
+    );
 }
 
 #[test]

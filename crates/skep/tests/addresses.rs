@@ -276,3 +276,40 @@ fn translated(lab: &Lab) {
                  there gets here";
     assert_eq!(foreign(first), [wrong]);
 }
+
+#[test]
+fn a_node_warns_while_it_has_no_address_on_the_ingress_network() {
+    // Not the standard cluster: the ingress network must be too small for it.
+    let mut lab = Lab::new(&LabSpec::new(env!("CARGO_BIN_EXE_skep"), 2)).unwrap();
+    for host in &mut lab.hosts {
+        host.start().unwrap();
+    }
+    let (manager, worker) = (&lab.hosts[0], &lab.hosts[1]);
+    let init = "swarm init --advertise-addr eth0 --default-addr-pool 10.77.0.0/16 --default-addr-pool-mask-length 29";
+    manager.docker(&words(init)).ok();
+    // The gateway, the manager and these use all six addresses.
+    for number in 0..4 {
+        let create = format!(
+            "service create -d --no-resolve-image --replicas 0 -p 80 --name s{number} none"
+        );
+        manager.docker(&words(&create)).ok();
+    }
+    let token = manager.docker(&words("swarm join-token -q worker")).ok();
+    let address = &info(manager)["NodeAddr"];
+    let join = format!(
+        "swarm join --token {} {}",
+        token.trim(),
+        address.as_str().unwrap()
+    );
+    worker.docker(&words(&join)).ok();
+    let await_warning = |expected: bool| {
+        eventually("the warning follows the address", || {
+            let warnings = worker.api("GET", "/info", None).unwrap().json()["Warnings"].to_string();
+            let warns = warnings.contains("no address on the ingress network");
+            (warns == expected).then_some(()).ok_or(warnings)
+        });
+    };
+    await_warning(true);
+    manager.docker(&words("service rm s0")).ok();
+    await_warning(false);
+}

@@ -313,6 +313,12 @@ fn an_unreadable_user_is_reported(host: &Host) {
         "{}",
         listed.stderr
     );
+    let findings = host.skep(&["swarm", "doctor"]);
+    assert!(
+        findings.code == 1 && findings.stdout.contains("cannot be decoded"),
+        "{}",
+        findings.stdout
+    );
     host.skep(&["dashboard", "user", "rm", "x"]).ok();
     host.skep(&["dashboard", "user", "ls"]).ok();
 }

@@ -34,4 +34,25 @@ fn an_unchanged_stack_keeps_its_image_and_its_tasks_at_another_follower() {
     // Now no node has the tag.
     first.docker(&["rmi", "-f", "shop"]).ok();
     assert_eq!(deploy(second), before);
+
+    // A dry run sees a rebuilt image, as the deploy would.
+    let file = first.dir.join("shop.yml");
+    std::fs::write(&file, FILE).unwrap();
+    let verb = || {
+        let args = [
+            "stack",
+            "deploy",
+            "--dry-run",
+            "-c",
+            file.to_str().unwrap(),
+            "shop",
+        ];
+        let plan = first.skep(&args).ok();
+        let line = plan.lines().find(|line| line.contains("shop_app")).unwrap();
+        line.split(' ').next().unwrap().to_owned()
+    };
+    assert_eq!(verb(), "keep");
+    let rebuild = ["import", "--change", "ENV VERSION=2", "-", "shop"];
+    first.docker_with_input(&rebuild, &image).ok();
+    assert_eq!(verb(), "update");
 }

@@ -3,6 +3,7 @@
 
 #![allow(clippy::unwrap_used)] // helpers of tests panic as tests do
 
+mod labels;
 mod secrets;
 mod services;
 mod tasks;
@@ -100,6 +101,7 @@ fn managers_answer_as_docker_s_do() {
     logs(host);
     events(host);
     rebalancing(host);
+    labels::misspelt_labels_are_accepted_with_a_warning(host);
 }
 
 #[test]

@@ -14,7 +14,7 @@ use crate::sim::{Sim, node, service};
 const NETWORKS: [&str; 3] = ["a", "b", "c"];
 
 #[test]
-fn a_task_waits_again_when_a_service_takes_the_address_that_was_freed() {
+fn a_freed_address_goes_to_a_waiting_task_before_a_waiting_service() {
     let mut sim = Sim::new(1);
     sim.write(|tx| tx.create_network(network("a", "10.60.0.0/29")));
     for (name, replicas) in [("gone", 0), ("tasks", 6), ("late", 0)] {
@@ -30,8 +30,11 @@ fn a_task_waits_again_when_a_service_takes_the_address_that_was_freed() {
     sim.write(|tx| tx.remove_service("silent"));
     sim.write(|tx| tx.remove_service("gone"));
     sim.settle();
+    assert_eq!(sim.count_running("tasks"), 4);
+    assert!(sim.view().service("late").unwrap().endpoint.is_none());
+    sim.write(|tx| tx.remove_service("tasks"));
+    sim.advance(Duration::from_secs(2));
     assert!(sim.view().service("late").unwrap().endpoint.is_some());
-    assert_eq!(sim.count_running("tasks"), 3);
 }
 
 #[test]
