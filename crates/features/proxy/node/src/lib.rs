@@ -3,9 +3,11 @@
 //! The managers send routes and certificates; the endpoint tables say where tasks are.
 //!
 //! - `tables`: merges both into the routing table.
-//! - `process`: a thread that starts, updates and stops the proxy process; `access_log`: the file that it writes.
+//! - `process`: a thread that starts, updates and stops the proxy process; `launch`: how it is started;
+//!   `access_log`: the file that it writes.
 
 mod access_log;
+mod launch;
 mod process;
 mod tables;
 

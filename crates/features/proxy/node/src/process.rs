@@ -3,32 +3,25 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
-use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener};
-use std::os::fd::OwnedFd;
-use std::os::unix::fs::PermissionsExt as _;
-use std::os::unix::net::UnixListener;
-use std::os::unix::process::CommandExt as _;
-use std::path::{Path, PathBuf};
-use std::process::{Command as Program, Stdio};
+use std::net::SocketAddr;
+use std::path::PathBuf;
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError};
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
-use skep_engine::network::PROXY_UID;
 use skep_proxy::table::{Certificate, Table};
 use skep_proxy::{Command, Control, ControlError, Reply, SOCKET};
 use skep_supervisor::process::{ExitWatch, Restarts};
 use skep_supervisor::{Degradation, StatusHandle};
-use socket2::{Domain, Socket, Type};
 use tokio::sync::{oneshot, watch};
 
 use super::access_log::AccessLog;
+use super::launch::{listen, remove, start};
 
 /// What did not work is tried again after this time: another program may have had the port.
 const RETRY_DELAY: Duration = Duration::from_secs(5);
 /// How often the size of the access log is looked at.
 const LOG_CHECK_INTERVAL: Duration = Duration::from_secs(60);
-const BACKLOG: i32 = 4_096;
 
 #[derive(Debug)]
 pub(super) enum Order {
@@ -347,64 +340,5 @@ impl ProxyProcess {
         self.pending = Pending::default();
         self.served.closed_ports.clear();
         Ok(())
-    }
-}
-
-fn remove(socket: &Path) {
-    match std::fs::remove_file(socket) {
-        Err(error) if error.kind() != io::ErrorKind::NotFound => {
-            tracing::debug!(%error, "removing the reverse proxy's socket failed");
-        }
-        _ => {}
-    }
-}
-
-fn start(socket: &Path) -> io::Result<()> {
-    remove(socket);
-    let listener = UnixListener::bind(socket)?;
-    std::fs::set_permissions(socket, std::fs::Permissions::from_mode(0o600))?;
-    let mut child = Program::new("/proc/self/exe")
-        .arg("front-door")
-        // Whoever looks at processes sees whose it is, and a lab ends it with the rest.
-        .arg(socket)
-        .env_clear()
-        .current_dir("/")
-        .stdin(Stdio::from(OwnedFd::from(listener)))
-        .stdout(Stdio::null())
-        // This user has no rights, and its connections are routed into the ingress network.
-        .uid(PROXY_UID)
-        .gid(PROXY_UID)
-        .process_group(0)
-        .spawn()?;
-    // It ends with its last connection. The kernel keeps its number until somebody has waited.
-    let waiter = std::thread::Builder::new().name("proxy waiter".to_owned());
-    let wait = move || match child.wait() {
-        Ok(status) if !status.success() => {
-            tracing::error!(pid = child.id(), reason = %status, "the reverse proxy process has failed");
-        }
-        _ => {}
-    };
-    waiter.spawn(wait).map(drop)
-}
-
-/// Listens for both families, also while an older process of ours still does.
-fn listen(port: u16) -> io::Result<TcpListener> {
-    let bind = |domain: Domain, address: SocketAddr| -> io::Result<TcpListener> {
-        let socket = Socket::new(domain, Type::STREAM, None)?;
-        if domain == Domain::IPV6 {
-            socket.set_only_v6(false)?;
-        }
-        socket.set_reuse_address(true)?;
-        socket.set_reuse_port(true)?;
-        socket.bind(&address.into())?;
-        socket.listen(BACKLOG)?;
-        Ok(TcpListener::from(socket))
-    };
-    match bind(Domain::IPV6, (Ipv6Addr::UNSPECIFIED, port).into()) {
-        // A host without IPv6.
-        Err(error) if error.kind() != io::ErrorKind::AddrInUse => {
-            bind(Domain::IPV4, (Ipv4Addr::UNSPECIFIED, port).into())
-        }
-        bound => bound,
     }
 }

@@ -1,0 +1,74 @@
+//! Starts the proxy process without privileges, and opens the sockets that it is given.
+
+use std::io;
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener};
+use std::os::fd::OwnedFd;
+use std::os::unix::fs::PermissionsExt as _;
+use std::os::unix::net::UnixListener;
+use std::os::unix::process::CommandExt as _;
+use std::path::Path;
+use std::process::{Command, Stdio};
+
+use skep_engine::network::PROXY_UID;
+use socket2::{Domain, Socket, Type};
+
+const BACKLOG: i32 = 4_096;
+
+pub(super) fn remove(socket: &Path) {
+    match std::fs::remove_file(socket) {
+        Err(error) if error.kind() != io::ErrorKind::NotFound => {
+            tracing::debug!(%error, "removing the reverse proxy's socket failed");
+        }
+        _ => {}
+    }
+}
+
+pub(super) fn start(socket: &Path) -> io::Result<()> {
+    remove(socket);
+    let listener = UnixListener::bind(socket)?;
+    std::fs::set_permissions(socket, std::fs::Permissions::from_mode(0o600))?;
+    let mut child = Command::new("/proc/self/exe")
+        .arg("front-door")
+        // Shows in the process list which daemon it belongs to; a lab finds it by that.
+        .arg(socket)
+        .env_clear()
+        .current_dir("/")
+        .stdin(Stdio::from(OwnedFd::from(listener)))
+        .stdout(Stdio::null())
+        // This user has no rights, and its connections are routed into the ingress network.
+        .uid(PROXY_UID)
+        .gid(PROXY_UID)
+        .process_group(0)
+        .spawn()?;
+    // It ends with its last connection. It stays a zombie until it is waited for.
+    let waiter = std::thread::Builder::new().name("proxy waiter".to_owned());
+    let wait = move || match child.wait() {
+        Ok(status) if !status.success() => {
+            tracing::error!(pid = child.id(), reason = %status, "the reverse proxy process has failed");
+        }
+        _ => {}
+    };
+    waiter.spawn(wait).map(drop)
+}
+
+/// Listens for both families, also while an older process of ours still does.
+pub(super) fn listen(port: u16) -> io::Result<TcpListener> {
+    let bind = |domain: Domain, address: SocketAddr| -> io::Result<TcpListener> {
+        let socket = Socket::new(domain, Type::STREAM, None)?;
+        if domain == Domain::IPV6 {
+            socket.set_only_v6(false)?;
+        }
+        socket.set_reuse_address(true)?;
+        socket.set_reuse_port(true)?;
+        socket.bind(&address.into())?;
+        socket.listen(BACKLOG)?;
+        Ok(TcpListener::from(socket))
+    };
+    match bind(Domain::IPV6, (Ipv6Addr::UNSPECIFIED, port).into()) {
+        // A host without IPv6.
+        Err(error) if error.kind() != io::ErrorKind::AddrInUse => {
+            bind(Domain::IPV4, (Ipv4Addr::UNSPECIFIED, port).into())
+        }
+        bound => bound,
+    }
+}
