@@ -9,7 +9,7 @@ use anyhow::Result;
 
 use crate::compiler::{self, Purpose};
 
-/// A byte for each edge. `skep-fuzz` has the function that is told of where they are.
+/// A byte for each edge. `skep-fuzz` has the function that receives their location.
 pub const COUNTERS: [&str; 3] = [
     "-Cpasses=sancov-module",
     "-Cllvm-args=-sanitizer-coverage-level=3",

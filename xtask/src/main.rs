@@ -33,7 +33,7 @@ usage: cargo xtask COMMAND
   package          a .deb, an .rpm and a .tar.gz in target/package; --profile P (dist), --target T
   vm COMMAND       ordinary servers in QEMU, with the packages tried on them; without COMMAND: what there is
   advisories       looks the dependencies up in the list of known flaws, which it fetches from GitHub
-  proto            writes the Rust code of the .proto files anew, after a change of theirs
+  proto            regenerates the Rust code of the .proto files
   install          only installs what the tests need (Debian packages, as root; Python's into target)
 ";
 
@@ -166,7 +166,7 @@ fn cargo(args: &[&str]) -> Result<()> {
 /// Runs a command to its end; its failure is ours.
 fn run(command: &mut Command) -> Result<()> {
     // Cargo tells this program which package it is of. Build scripts would take that for a change, and most crates
-    // would be compiled anew after each command of another kind.
+    // would be recompiled after each command of another kind.
     for (name, _) in std::env::vars_os() {
         let text = name.to_string_lossy();
         if text.starts_with("CARGO_PKG_") || text.starts_with("CARGO_MANIFEST_") {

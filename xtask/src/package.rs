@@ -1,4 +1,4 @@
-//! `cargo xtask package` and `cargo xtask vm`: what people install, and the servers on which it is tried.
+//! `cargo xtask package` and `cargo xtask vm`: the packages, and the servers on which they are tested.
 //! Both have a crate of their own, which is built when it is asked for.
 
 use std::path::PathBuf;

@@ -156,7 +156,7 @@ fn field(argument: &str) -> Option<String> {
 }
 
 #[test]
-fn fields_are_told_from_messages() {
+fn fields_are_distinguished_from_messages() {
     let text = r#"warn!(target: "x", %error, // a, b
         node.id = %node(a, b), "cannot, so \"far\"", ); span!(?delay)"#;
     assert_eq!(fields(text), ["error", "node.id", "delay"]);

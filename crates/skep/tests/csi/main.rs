@@ -178,8 +178,8 @@ fn the_volume_grows(site: &Site, storage: &Storage) {
         let shown = inspect(&site.cluster.hosts[0], "data");
         let is_larger = shown["ClusterVolume"]["Info"]["CapacityBytes"] == 20 << 20;
         let calls = storage.take_calls();
-        let is_told = calls.iter().any(|call| call.contains("NodeExpandVolume"));
-        if is_larger && is_told {
+        let is_expanded = calls.iter().any(|call| call.contains("NodeExpandVolume"));
+        if is_larger && is_expanded {
             Ok(())
         } else {
             Err(format!("{calls:?} {shown}"))

@@ -64,8 +64,12 @@ impl NodeDriver {
                 let has_it = volume.attached.contains(&self.node);
                 state.expect(has_it, call, "it is not attached to this node");
                 state.expect(!state.has_no_staging, call, "this driver stages nothing");
-                let is_told = asked.publish_context.contains_key("device");
-                state.expect(is_told, call, "the context of the attachment is missing");
+                let has_context = asked.publish_context.contains_key("device");
+                state.expect(
+                    has_context,
+                    call,
+                    "the context of the attachment is missing",
+                );
                 volume.staged.insert(self.node.clone());
             },
         )?;

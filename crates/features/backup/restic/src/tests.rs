@@ -249,7 +249,7 @@ fn any_moment_and_part_can_be_restored() {
 }
 
 #[test]
-fn who_has_no_password_or_finds_nothing_is_told() {
+fn a_missing_password_or_repository_is_reported() {
     let fixture = Fixture::new();
     let repo = fixture.path("repo").display().to_string();
     assert_eq!(

@@ -12,18 +12,18 @@ const FULL_BYTES: u64 = 100 << 20;
 pub(super) struct AccessLog {
     path: Option<PathBuf>,
     /// The process has the file.
-    is_told: bool,
+    is_sent: bool,
 }
 
 impl AccessLog {
     pub fn new(path: Option<PathBuf>) -> Self {
-        let is_told = false;
-        Self { path, is_told }
+        let is_sent = false;
+        Self { path, is_sent }
     }
 
     /// Another process serves, and has no file yet.
     pub fn begin(&mut self) {
-        self.is_told = false;
+        self.is_sent = false;
     }
 
     /// The file that the process needs: its first one, or a new one after a full one.
@@ -32,7 +32,7 @@ impl AccessLog {
             return Ok(None);
         };
         let is_full = std::fs::metadata(path).is_ok_and(|file| file.len() >= FULL_BYTES);
-        if self.is_told && !is_full {
+        if self.is_sent && !is_full {
             return Ok(None);
         }
         if let Some(folder) = path.parent() {
@@ -44,7 +44,7 @@ impl AccessLog {
         // It contains client addresses.
         let mut open = OpenOptions::new();
         let file = open.append(true).create(true).mode(0o640).open(path)?;
-        self.is_told = true;
+        self.is_sent = true;
         Ok(Some(file))
     }
 }

@@ -1,4 +1,4 @@
-//! Tests with folders that change during the copy, and with copies that change afterwards.
+//! Tests with folders that change during the copy, and copies that change afterwards.
 
 use std::collections::BTreeMap;
 use std::os::unix::fs::{FileTypeExt as _, MetadataExt as _, chown};

@@ -194,7 +194,7 @@ mod tests {
     }
 
     #[test]
-    fn what_ssh_says_is_told() {
+    fn errors_of_ssh_are_reported() {
         let dir = tempfile::tempdir().unwrap();
         let program = dir.path().join("ssh");
         let script = "#!/bin/sh\necho 'u@nas: Permission denied (publickey).' >&2; exit 255\n";
