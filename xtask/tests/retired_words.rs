@@ -30,10 +30,19 @@ const RETIRED: &[(&str, &str)] = &[
 /// Names that a release has offered, stored or sent. They stay.
 const RELEASED: &[&str] = &[
     "front-door",
+    // The dashboard's route, JSON keys, and names of configs.
     "/people",
+    " people\"",
     "\"people\"",
+    "session.people",
     "\"person\"",
+    "}person-",
     "skep-dashboard-person",
+    "Skep-Dashboard-Person",
+    // Fields of replicated volumes' state.
+    "\"ledger\"",
+    "\"lender\"",
+    "\"loan\"",
 ];
 
 /// Folders and files with data that Docker or an earlier release wrote, and this file.
@@ -54,6 +63,9 @@ fn words(line: &str) -> String {
         }
         if letter.is_alphanumeric() {
             words.push(letter.to_ascii_lowercase());
+        } else if !" _-".contains(letter) {
+            // A phrase does not continue over punctuation.
+            words.push_str(". ");
         }
         previous = letter;
     }

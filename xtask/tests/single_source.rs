@@ -18,6 +18,7 @@ const NOT_LABELS: &[&str] = &[
     "skep.sock",
     "skep.socket",
     // Notes on cluster volumes.
+    "skep.copies",
     "skep.copies.status",
     "skep.creating",
     "skep.node.{node}",
@@ -35,6 +36,8 @@ const NOT_LABELS: &[&str] = &[
 const RECORD_API: &[&str] = &[
     "crates/base/objects/src/records/",
     "crates/swarm/manager/src/control/extension.rs",
+    "crates/swarm/manager/src/control/server.rs",
+    "crates/swarm/manager/src/manager/control.rs",
     "crates/swarm/manager/src/records.rs",
     "crates/swarm/store/src/",
 ];
@@ -77,12 +80,14 @@ fn label_literals(code: &str) -> Vec<&str> {
 
 /// Whether the code uses SwarmKit's resources or the indices of annotations, in which records and notes are stored.
 fn bypasses_record_api(code: &str) -> bool {
+    // The allocator passes such events on, unread.
+    let code = code.replace("Object::Resource(_)", "");
     let words: Vec<&str> = code
         .split(|it: char| !it.is_alphanumeric() && it != '_')
         .collect();
     let has = |word| words.contains(&word);
-    // `Resource` alone is also a limit of the kernel.
-    let is_swarmkit = has("swarmkit") || has("skep_store");
+    // `Resource` is also a limit of the kernel, and a generic resource of a node.
+    let is_swarmkit = (has("swarmkit") || has("skep_store")) && !has("generic_resource");
     let has_method = [
         "resources_by_kind",
         "create_resource",

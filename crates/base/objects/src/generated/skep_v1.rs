@@ -57,7 +57,7 @@ pub struct TaskEndpoint {
     /// In rotation for nodes with IPsec alone: a dockerd node on an encrypted network.
     #[prost(bool, tag = "12")]
     pub ipsec_only: bool,
-    /// What its image exposes, where the front doors are to lead to it and no label names a port.
+    /// What its image exposes, if the reverse proxy routes to it and no label names a port.
     #[prost(uint32, tag = "13")]
     pub exposed_port: u32,
 }
@@ -232,7 +232,7 @@ pub struct FrontAck {
     /// Set in the first message only.
     #[prost(string, tag = "1")]
     pub session_id: ::prost::alloc::string::String,
-    /// The last state that this node's front door serves.
+    /// The last state that this node's reverse proxy serves.
     #[prost(uint64, tag = "2")]
     pub version: u64,
     /// Ports that it cannot listen on.
@@ -258,7 +258,7 @@ pub struct FrontBackend {
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct FrontSites {
-    /// The front door's table as JSON, without tasks.
+    /// The reverse proxy's table as JSON, without tasks.
     #[prost(string, tag = "1")]
     pub table: ::prost::alloc::string::String,
     /// By the name that the table has for a service.
