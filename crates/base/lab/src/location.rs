@@ -71,7 +71,7 @@ impl LabLocation {
     pub fn at(dir: &Path) -> Result<Self> {
         name_of(dir)
             .and_then(|name| Self::read(&Path::new(RECORDS).join(name)))
-            .with_context(|| format!("{} is no lab's directory", dir.display()))
+            .with_context(|| format!("{} is not a lab's directory", dir.display()))
     }
 
     fn record(&self) -> PathBuf {

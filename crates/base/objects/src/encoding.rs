@@ -73,7 +73,7 @@ pub fn json_problem(text: &str, error: &serde_json::Error) -> String {
         '`' => "leave out the lines with ```".to_owned(),
         '/' | '#' => "JSON has no comments".to_owned(),
         '\'' | '‘' | '’' | '“' | '”' | '„' | '«' | '»' => {
-            format!("{letter} is no quotation mark of JSON, which has \"")
+            format!("{letter} is not a valid quotation mark in JSON, use \"")
         }
         letter => match odd_space(letter) {
             Some(name) => format!("{name} stands there (U+{:04X})", u32::from(letter)),
@@ -163,10 +163,13 @@ mod tests {
                 "{\n\"a\":\u{a0}1}",
                 "a no-break space stands there (U+00A0)",
             ),
-            ("{“a”: 1}", "“ is no quotation mark of JSON, which has \""),
+            (
+                "{“a”: 1}",
+                "“ is not a valid quotation mark in JSON, use \"",
+            ),
             (
                 "{\"a\": 'b'}",
-                "' is no quotation mark of JSON, which has \"",
+                "' is not a valid quotation mark in JSON, use \"",
             ),
             ("{ // c\n}", "JSON has no comments"),
             ("# c\n{}", "JSON has no comments"),

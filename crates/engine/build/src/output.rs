@@ -57,7 +57,7 @@ impl BuildOutput {
                 TreeLayer::Snapshot(snapshot) => {
                     Ok((snapshot.measure()?.record(), snapshot.diff()))
                 }
-                TreeLayer::Folder(_) => Err(BuildError::invalid("a folder is no layer")),
+                TreeLayer::Folder(_) => Err(BuildError::invalid("a folder is not a layer")),
             });
             let layers = layers.collect::<Result<_, BuildError>>()?;
             Ok(HeldImage::of_layers(layers, tree))

@@ -37,7 +37,7 @@ pub enum UploadError {
     #[error("upload {0} is being written by another request")]
     Busy(String),
     /// The next part has to begin there.
-    #[error("upload {id} goes on at byte {at}")]
+    #[error("upload {id} continues at byte {at}")]
     Elsewhere { id: String, at: u64 },
     #[error("the client sent nothing for {} seconds", IDLE_TIMEOUT.as_secs())]
     Idle,

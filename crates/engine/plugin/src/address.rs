@@ -32,7 +32,7 @@ impl Address {
     /// behind host and port is not used.
     pub fn parse(text: &str, tls: Option<TlsSettings>) -> Result<Self, String> {
         let Some((scheme, rest)) = text.trim().split_once("://") else {
-            return Err(format!("{text:?} is no address: it has no protocol"));
+            return Err(format!("{text:?} is not an address: it has no protocol"));
         };
         if scheme == "unix" {
             return match rest.starts_with('/') {

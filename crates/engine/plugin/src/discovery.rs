@@ -95,7 +95,7 @@ fn read(path: &Path, kind: &str) -> Result<Option<Address>, String> {
         let is_socket = std::fs::metadata(path).map(|file| file.file_type().is_socket());
         return match is_socket {
             Ok(true) => Ok(Some(Address::Unix(path.to_owned()))),
-            Ok(false) => Err("it is no socket".to_owned()),
+            Ok(false) => Err("it is not a socket".to_owned()),
             Err(error) => missing(&error),
         };
     }

@@ -58,7 +58,7 @@ pub async fn make(call: Call, volume: &str) -> Result<Response> {
         let made = backups.make(&volume, target, &progress, cancelled).await?;
         if made.is_first {
             progress.status(
-                "These are the first backups there. Without the password, nobody can read them",
+                "These are the first backups there. They cannot be restored without the password",
             );
         }
         if made.missing_packs > 0 {

@@ -186,7 +186,7 @@ pub(super) fn remove_host_addresses(services: &mut Map<String, Value>) -> Vec<St
         };
         let address = ip.trim_matches(['[', ']']).parse::<std::net::IpAddr>();
         let Ok(address) = address else {
-            lines.push(format!("ignoring IP-address ({ip}): it is none"));
+            lines.push(format!("ignoring IP-address ({ip}): invalid address"));
             continue;
         };
         if address.is_unspecified() {

@@ -79,7 +79,7 @@ pub(super) async fn unpack_address(build: &Execution, address: &str) -> Result<T
 pub(super) fn unpack(file: &Path, into: &Path) -> Result<(), BuildError> {
     let open = || std::fs::File::open(file).map_err(BuildError::io("open", file));
     if !is_archive(open()?) {
-        return Err(BuildError::invalid("the context is no archive"));
+        return Err(BuildError::invalid("the context is not an archive"));
     }
     let stream = decompressed(open()?).map_err(BuildError::io("read", file))?;
     let unpacked = apply_tree(into, stream);

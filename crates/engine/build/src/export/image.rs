@@ -182,7 +182,7 @@ fn built_layer(
             let (record, hold) = images.keep_rewritten(&snapshot.diff(), newest)?;
             Ok((BuiltLayer { record, dir: None }, Some(hold)))
         }
-        (TreeLayer::Folder(_), _) => Err(BuildError::invalid("a folder is no layer")),
+        (TreeLayer::Folder(_), _) => Err(BuildError::invalid("a folder is not a layer")),
     }
 }
 

@@ -85,7 +85,12 @@ impl Networks {
         };
         let fail = || failed("create network", record);
         let pool = driver.request_pool(&request).await.map_err(fail())?;
-        let bad = |_| driver.nonsense("RequestPool", &format!("{:?} is no subnet", pool.pool));
+        let bad = |_| {
+            driver.nonsense(
+                "RequestPool",
+                &format!("{:?} is not a valid subnet", pool.pool),
+            )
+        };
         let subnet = pool.pool.parse::<Cidr>().map_err(bad).map_err(fail())?;
         let subnet = subnet.network();
         if config.subnet.is_empty() {
@@ -322,7 +327,7 @@ async fn take_from(
             let ip: Option<IpAddr> = without_prefix(&text).parse().ok();
             let ip = ip.filter(|ip| subnet.contains(*ip));
             let bad = || {
-                let why = format!("{text:?} is no address of {subnet}");
+                let why = format!("{text:?} is not an address of {subnet}");
                 driver.nonsense("RequestAddress", &why)
             };
             Ok(Some(Cidr::new(ip.ok_or_else(bad)?, subnet.prefix)))

@@ -167,7 +167,7 @@ fn parse_route(route: &StaticRoute, network: &NetworkRecord) -> Result<(Cidr, Op
             network.name
         ),
         reason: format!(
-            "plugin {} names a route that is none: to {destination:?} by {next_hop:?}",
+            "plugin {} returned an invalid route: to {destination:?} by {next_hop:?}",
             network.driver
         ),
         kind: ErrorKind::InvalidArgument,

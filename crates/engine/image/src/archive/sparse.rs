@@ -38,7 +38,7 @@ impl DataMap {
             end = offset
                 .checked_add(*length)
                 .filter(|end| *end <= real_bytes)
-                .ok_or_else(|| bad("a part lies beyond its end"))?;
+                .ok_or_else(|| bad("a part is beyond its end"))?;
             sum += length;
         }
         match sum == stored_bytes {
@@ -76,7 +76,7 @@ impl DataMap {
     /// The map of PAX forms 0.0 and 0.1, which lies in the records.
     pub fn of_records(records: &Records, stored_bytes: u64) -> io::Result<Self> {
         let numbers = |text: &[u8]| -> io::Result<Vec<u64>> {
-            let text = std::str::from_utf8(text).map_err(|_| bad("its map is no text"))?;
+            let text = std::str::from_utf8(text).map_err(|_| bad("its map is not text"))?;
             let number = |part: &str| {
                 part.parse::<u64>()
                     .map_err(|_| bad("its map has no numbers"))

@@ -78,7 +78,7 @@ impl Images {
 
 fn note(session: &NodeSession, digest: &str, error: &ImageError, failed: &mut Vec<String>) {
     let node = &session.node.id;
-    debug!(node.id = node, image = digest, %error, "a node does not have what a client of the registry wants");
+    debug!(node.id = node, image = digest, %error, "a node does not have what a client of the registry requested");
     failed.push(node.clone());
 }
 

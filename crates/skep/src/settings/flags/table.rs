@@ -336,7 +336,7 @@ pub const FLAGS: &[Flag] = &[
     applied(
         "ip-forward-no-drop",
         Bool,
-        "Where the daemon turns forwarding on, it is on for everybody, not for containers only",
+        "When the daemon enables forwarding, allow it for all traffic, not only that of containers",
     ),
     applied(
         "ip-masq",

@@ -83,7 +83,12 @@ async fn request_one(
         ..GrantedPool::default()
     };
     let filled = async {
-        let bad = |_| driver.nonsense("RequestPool", &format!("{:?} is no subnet", given.pool));
+        let bad = |_| {
+            driver.nonsense(
+                "RequestPool",
+                &format!("{:?} is not a valid subnet", given.pool),
+            )
+        };
         let subnet = given.pool.parse::<Cidr>().map_err(bad)?;
         pool.subnet = subnet.network().to_string();
         let told = given.data.get(GATEWAY).and_then(|told| ip(told));
@@ -164,7 +169,7 @@ async fn take_one(
     let given = driver.request_address(&pool.id, wanted, whom).await?;
     let address = ip(&given).and_then(|address| within(pool, address));
     address.ok_or_else(|| {
-        let why = format!("{given:?} is no address of {}", pool.subnet);
+        let why = format!("{given:?} is not an address of {}", pool.subnet);
         driver.nonsense("RequestAddress", &why)
     })
 }
@@ -179,7 +184,7 @@ pub(super) async fn take_named(
     let has = |pool: &&GrantedPool| wanted.is_some_and(|ip| within(pool, ip).is_some());
     let pool = pools.iter().find(has).or(pools.first());
     let Some((pool, wanted)) = pool.zip(wanted) else {
-        let why = format!("{address:?} is no address of the network");
+        let why = format!("{address:?} is not an address of the network");
         return Err(driver.nonsense("RequestAddress", &why));
     };
     take_one(driver, pool, Some(wanted), AddressFor::Container("")).await

@@ -46,7 +46,7 @@ pub(super) fn hide(dir: &OwnedFd, hidden: &str) -> Result<(), EntryError> {
         return Ok(());
     }
     if matches!(hidden, "" | "." | "..") {
-        return Err(EntryError::Refused("is no whiteout".to_owned()));
+        return Err(EntryError::Refused("is not a whiteout".to_owned()));
     }
     remove_if_there(dir, Path::new(hidden))?;
     rfs::mknodat(dir, hidden, FileType::CharacterDevice, Mode::empty(), 0)?;
@@ -59,7 +59,7 @@ pub(super) fn remove_hidden(dir: &OwnedFd, hidden: &str) -> Result<(), EntryErro
         return Ok(tree::remove_content(dir)?);
     }
     match hidden {
-        "" | "." | ".." => Err(EntryError::Refused("is no whiteout".to_owned())),
+        "" | "." | ".." => Err(EntryError::Refused("is not a whiteout".to_owned())),
         hidden if hidden.starts_with(WHITEOUT) => Ok(()),
         hidden => remove_if_there(dir, Path::new(hidden)),
     }
