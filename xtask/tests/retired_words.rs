@@ -39,7 +39,8 @@ const RELEASED: &[&str] = &[
     "}person-",
     "skep-dashboard-person",
     "Skep-Dashboard-Person",
-    // Fields of replicated volumes' state.
+    // The gRPC service of replicated volumes, and fields of their state.
+    "CopiesServer",
     "\"ledger\"",
     "\"lender\"",
     "\"loan\"",
