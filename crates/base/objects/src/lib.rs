@@ -27,7 +27,6 @@ pub mod convert;
 pub mod encoding;
 pub mod error_kind;
 pub mod explain;
-pub mod extras;
 pub mod go_bool;
 pub mod go_duration;
 pub mod go_pattern;
@@ -52,6 +51,7 @@ pub mod volume_notes;
 
 pub use commit::{build_time, commit, set_build_time, set_commit};
 pub use error_kind::ErrorKind;
+pub use labels::extras;
 pub use labels::table::*;
 pub use shared::Shared;
 pub use strategy::Strategy;

@@ -2,6 +2,7 @@
 //!
 //! Each is declared once, in `table.rs`. Warnings, flags, the dashboard's forms and `docs/manual/labels.md` come from there.
 
+pub mod extras;
 mod parsers;
 pub(crate) mod table;
 mod warnings;

@@ -1,7 +1,7 @@
 //! Checks the values of labels. A feature that needs more than syntax, such as a schedule or a route, parses the value
 //! again, and reports its errors in its own status.
 
-use crate::extras::Extras;
+use super::extras::Extras;
 use crate::{Strategy, go_duration};
 
 type Checked = Result<(), String>;
