@@ -13,7 +13,7 @@ pub const FAILURE_GRACE: Duration = Duration::from_secs(10);
 /// More causes are counted, and not named.
 const MAX_CAUSES: usize = 3;
 
-/// How a service is.
+/// The health of a service.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ServiceState {
     Running,

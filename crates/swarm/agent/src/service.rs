@@ -53,7 +53,7 @@ pub type StartNodeService = fn(&ServiceContext<'_>, StatusHandle) -> Arc<dyn Nod
 #[derive(Debug, Clone, Default)]
 pub struct NodeServices {
     pub supervisor: Supervisor,
-    /// They stop in this order.
+    /// Names and constructors, in the order in which the services stop.
     pub all: Vec<(&'static str, StartNodeService)>,
 }
 

@@ -56,7 +56,7 @@ pub trait LeaderService: Debug + Send + Sync + 'static {
         None
     }
 
-    /// For `swarm doctor`, the dashboard and alerts. Any manager is asked.
+    /// For `swarm doctor`, the dashboard and alerts. Called on every manager, also on followers.
     fn problems(&self, _view: &View) -> Vec<Problem> {
         Vec::new()
     }

@@ -10,7 +10,7 @@ mod warnings;
 pub use table::SECTIONS;
 pub use warnings::warnings;
 
-/// How all of them begin.
+/// The prefix of skep's own labels.
 pub const PREFIX: &str = "skep.";
 
 /// What a label can be on.
@@ -42,12 +42,12 @@ pub struct Section {
     pub labels: &'static [Label],
 }
 
-/// One row of the table.
+/// A label with its parser, flag and help.
 #[derive(Debug)]
 pub struct Label {
     /// With [`PREFIX`].
     pub name: &'static str,
-    /// Where it has an effect.
+    /// The kinds of objects on which it has an effect.
     pub on: &'static [Kind],
     /// Gets the name and the value. The error says what the value must be.
     parser: fn(&str, &str) -> Result<(), String>,
@@ -95,7 +95,7 @@ impl Label {
     }
 }
 
-/// All rows of the table.
+/// The labels of all sections.
 pub fn all() -> impl Iterator<Item = &'static Label> {
     SECTIONS.iter().flat_map(|section| section.labels)
 }

@@ -13,7 +13,7 @@ pub mod notes;
 pub struct UnreadableRecord {
     /// The name of the resource, or the key of the note.
     pub name: String,
-    /// What the decoder says.
+    /// The decoder's error.
     pub cause: String,
 }
 

@@ -24,7 +24,7 @@ pub trait Record: Sized {
     const KIND: &str;
     /// Raise it for a change that an older manager must not read. The encoding has to read all earlier versions.
     const VERSION: u32 = 1;
-    /// How it is stored.
+    /// The format of the stored content.
     type Encoding: Encoding<Self>;
 
     /// The id for the resource of a new record.
@@ -57,7 +57,7 @@ pub trait Record: Sized {
         named.map(|it| Ok((it.name().to_owned(), decode(it)?)))
     }
 
-    /// All records of this kind.
+    /// The records of this kind, each decoded or an error.
     fn all(view: &View) -> impl Iterator<Item = Result<Self, UnreadableRecord>> {
         view.resources_by_kind(Self::KIND).map(|it| decode(it))
     }
