@@ -151,6 +151,19 @@ impl DockerHost {
             }
         })
         .unwrap();
+        // The killed command may have started a daemon too. The one that lost waits for the lock of the data root, and
+        // would take it as soon as the next command stops the other. systemd never runs two.
+        let arguments = format!("\0daemon\0--data-root\0{}\0", host.data_root().display());
+        within(DEADLINE, "only one daemon is left", || {
+            let processes = std::fs::read_dir("/proc").unwrap().flatten();
+            let commands =
+                processes.filter_map(|it| std::fs::read_to_string(it.path().join("cmdline")).ok());
+            match commands.filter(|it| it.contains(&arguments)).count() {
+                0 | 1 => Ok(()),
+                count => Err(format!("{count} daemons")),
+            }
+        })
+        .unwrap();
     }
 
     /// Ends skep with all its containers, and leaves mounts as they are.
