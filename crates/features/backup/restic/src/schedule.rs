@@ -43,10 +43,7 @@ impl FromStr for Schedule {
         }
         let named = NAMED.iter().find(|(name, _)| *name == text);
         let fields = named.map_or(text, |(_, fields)| fields);
-        let schedule = parse(fields).filter(|schedule| {
-            let now = OffsetDateTime::UNIX_EPOCH;
-            schedule.next(now, |_| UtcOffset::UTC).is_some()
-        });
+        let schedule = parse(fields).filter(Fields::is_ever_due);
         let schedule = schedule.map(Self::At);
         schedule.ok_or_else(|| BackupError::Schedule(text.to_owned()))
     }
@@ -104,6 +101,14 @@ fn normalize(field: &str) -> Option<String> {
 }
 
 impl Fields {
+    /// False for February 30. The parser searches day by day up to its last year, so this begins shortly before that:
+    /// 28 years have every combination of date and weekday.
+    fn is_ever_due(&self) -> bool {
+        let year = i16::try_from(croner::YEAR_UPPER_LIMIT - 30).unwrap_or(2000);
+        let start = jiff::civil::date(year, 1, 1).at(0, 0, 0, 0);
+        self.0.find_next_occurrence(&start, true).is_ok()
+    }
+
     /// The first time after `after`. `zone` returns the host's offset from UTC at a time.
     ///
     /// The search runs on wall clock time. So a time that a clock change repeats is due once, and one that it skips is
@@ -211,6 +216,8 @@ mod tests {
         );
         check("0 3 1,15 * 7", now, "2026-05-15T03:00:00Z");
         check("0 0 29 2 *", now, "2028-02-29T00:00:00Z");
+        check("0 3 31 2 1", now, "2027-02-01T03:00:00Z");
+        check("0 0 29 2 */7", now, "2032-02-29T00:00:00Z");
         check("10-40/10 2 * jan *", now, "2027-01-01T02:10:00Z");
         check("@midnight", now, "2026-05-14T00:00:00Z");
         check("0 0 */2 * mon", now, "2026-05-25T00:00:00Z");
