@@ -9,9 +9,11 @@ use std::os::unix::process::CommandExt as _;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
+use rustix::process::{Pid, PidfdFlags, Signal, pidfd_open, pidfd_send_signal};
 use skep_engine::network::PROXY_UID;
 use socket2::{Domain, Socket, Type};
 
+const ROLE: &str = "front-door";
 const BACKLOG: i32 = 4_096;
 
 pub(super) fn remove(socket: &Path) {
@@ -28,7 +30,7 @@ pub(super) fn start(socket: &Path) -> io::Result<()> {
     let listener = UnixListener::bind(socket)?;
     std::fs::set_permissions(socket, std::fs::Permissions::from_mode(0o600))?;
     let mut child = Command::new("/proc/self/exe")
-        .arg("front-door")
+        .arg(ROLE)
         // Shows in the process list which daemon it belongs to; a lab finds it by that.
         .arg(socket)
         .env_clear()
@@ -49,6 +51,38 @@ pub(super) fn start(socket: &Path) -> io::Result<()> {
         _ => {}
     };
     waiter.spawn(wait).map(drop)
+}
+
+/// Kills the proxy processes of this socket. One that hangs would keep its ports, and get a share of new connections.
+///
+/// They are found by their arguments: an earlier daemon may have started them, and the socket's peer is that daemon.
+pub(super) fn kill(socket: &Path) {
+    let arguments = [
+        b"\0",
+        ROLE.as_bytes(),
+        b"\0",
+        socket.as_os_str().as_encoded_bytes(),
+        b"\0",
+    ]
+    .concat();
+    for entry in std::fs::read_dir("/proc").into_iter().flatten().flatten() {
+        let is_proxy =
+            || std::fs::read(entry.path().join("cmdline")).is_ok_and(|it| it.ends_with(&arguments));
+        let pid = entry.file_name().to_str().and_then(|it| it.parse().ok());
+        let Some(pid) = pid.and_then(Pid::from_raw).filter(|_| is_proxy()) else {
+            continue;
+        };
+        // Checked again with the handle open, because the pid may have been reused.
+        if let Ok(handle) = pidfd_open(pid, PidfdFlags::empty())
+            && is_proxy()
+            && pidfd_send_signal(handle, Signal::KILL).is_ok()
+        {
+            tracing::warn!(
+                pid = pid.as_raw_pid(),
+                "the reverse proxy process did not respond, and was killed"
+            );
+        }
+    }
 }
 
 /// Listens for both families, also while an older process of ours still does.

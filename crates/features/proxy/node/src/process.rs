@@ -16,7 +16,7 @@ use skep_supervisor::{Degradation, StatusHandle};
 use tokio::sync::{oneshot, watch};
 
 use super::access_log::AccessLog;
-use super::launch::{listen, remove, start};
+use super::launch::{kill, listen, remove, start};
 
 /// What did not work is tried again after this time: another program may have had the port.
 const RETRY_DELAY: Duration = Duration::from_secs(5);
@@ -294,7 +294,12 @@ impl ProxyProcess {
             {
                 return Ok(control);
             }
-            let _ = control.send(&Command::Shutdown);
+            match described {
+                Err(ControlError::Send(error)) if error.kind() == io::ErrorKind::WouldBlock => {
+                    kill(&socket)
+                }
+                _ => drop(control.send(&Command::Shutdown)),
+            }
         }
         start(&socket).map_err(ProcessError::Start)?;
         Ok(Control::connect(&socket)?)
