@@ -48,11 +48,11 @@ pub fn services_that_fail(browser: &Browser, site: &Site) {
         &["--restart-delay", "1s"],
         "echo no room left; sleep 2; exit 3",
     );
-    browser.see("short does not run");
+    browser.see("short has failed");
     // A failure is not over as soon as the next task runs.
     eventually("it has failed again", || {
         let text = browser.text();
-        assert!(text.contains("short does not run"), "{text}");
+        assert!(text.contains("short has failed"), "{text}");
         text.contains(" times)").then_some(()).ok_or(text)
     });
     let ssd = ["--constraint", "node.labels.ssd==yes"];
@@ -75,7 +75,7 @@ pub fn services_that_fail(browser: &Browser, site: &Site) {
     let hungry = ["--limit-memory", "8M", "--restart-condition", "none"];
     create(site, "hungry", &hungry, "exec tail /dev/zero");
     browser.click("Swarm");
-    browser.see("hungry does not run");
+    browser.see("hungry has failed");
     browser.see("was killed: more memory than its limit of 8 MB");
 
     let names: Vec<String> = (0..10).map(|number| format!("placeless{number}")).collect();
@@ -110,7 +110,7 @@ fn alerts(said: &std::path::Path) {
             .ok_or(text)
     });
     assert_eq!(
-        count(&text, "short does not run: ended with exit code 3"),
+        count(&text, "short has failed: ended with exit code 3"),
         1,
         "{text}"
     );

@@ -26,11 +26,16 @@ fn together(group: Vec<ServiceProblem>) -> Problem {
     let first = &group[0];
     let is_down = |problem: &ServiceProblem| matches!(problem.what, What::Lacks { runs: 0, .. });
     let text = match (group.len(), &first.what) {
+        // Its next task may run already.
+        (1, What::Lacks { runs: 0, .. }) if first.times > 0 => format!("{} has failed", first.name),
         (1, What::Lacks { runs: 0, .. }) => format!("{} does not run", first.name),
         (1, What::Lacks { runs, wanted }) => format!("{} has {runs} of {wanted} tasks", first.name),
         (1, What::FailedJob) => format!("A task of {} failed", first.name),
         (1, What::StoppedUpdate) => format!("The update of {} has stopped", first.name),
         (1, What::StoppedRollback) => format!("The rollback of {} has stopped", first.name),
+        (count, _) if group.iter().all(|it| is_down(it) && it.times > 0) => {
+            format!("{count} services have failed")
+        }
         (count, _) if group.iter().all(is_down) => format!("{count} services do not run"),
         (count, _) => format!("{count} services lack tasks"),
     };

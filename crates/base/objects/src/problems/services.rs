@@ -19,7 +19,7 @@ pub(super) struct ServiceProblem {
     pub name: String,
     pub what: What,
     pub why: String,
-    /// Failures that are remembered.
+    /// The recent failures, if they are the reason.
     pub times: usize,
 }
 
@@ -64,7 +64,7 @@ pub(super) fn problem(
         let why = failed
             .first()
             .map_or(service.update_message.as_str(), |task| task.why.as_str());
-        return found(Level::Bad, what, why, 1);
+        return found(Level::Bad, what, why, 0);
     }
     let wanted_tasks = || tasks.iter().filter(|task| is_wanted(task));
     let has = wanted_tasks().filter(|task| match task.state.as_str() {
@@ -82,7 +82,7 @@ pub(super) fn problem(
     let lacks = What::Lacks { runs, wanted };
     let waits = |task: &&&TaskRow| task.node.is_empty() && !task.err.is_empty();
     if let Some(waiting) = wanted_tasks().find(waits) {
-        return found(Level::Bad, lacks, &waiting.why, 1);
+        return found(Level::Bad, lacks, &waiting.why, 0);
     }
     if let Some(last) = failed.first() {
         let what = if service.is_job {
@@ -104,7 +104,7 @@ pub(super) fn problem(
         "pending" | "new" => "it is waiting to be scheduled",
         _ => "its node does not start it",
     };
-    found(Level::Odd, lacks, why, 1)
+    found(Level::Odd, lacks, why, 0)
 }
 
 /// Whether the task is meant to be there.

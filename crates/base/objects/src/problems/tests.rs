@@ -54,7 +54,7 @@ fn check(services: &[ServiceFacts], tasks: &[TaskRow], wanted: &[(&str, &str)]) 
 fn what_failed_just_now_is_not_well_until_it_has_run_for_a_while() {
     let web = [service("web", 1)];
     let again = [task("web", 1, "failed", 20), task("web", 1, "failed", 10)];
-    let says = [("web does not run", "says why (2 times)")];
+    let says = [("web has failed", "says why (2 times)")];
     check(&web, &again, &says);
     let with = |seconds| [&again[..], &[task("web", 1, "running", seconds)]].concat();
     check(&web, &with(3), &says);
@@ -95,7 +95,7 @@ fn what_ends_after_a_minute_has_to_run_for_two() {
     let mut failed = task("web", 1, "failed", 60);
     failed.created = failed.at - 60_000;
     let tasks = [failed, task("web", 1, "running", 59)];
-    check(&web, &tasks, &[("web does not run", "says why")]);
+    check(&web, &tasks, &[("web has failed", "says why")]);
 }
 
 #[test]
