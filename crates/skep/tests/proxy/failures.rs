@@ -37,6 +37,36 @@ pub fn a_killed_proxy_is_restarted(host: &Host) {
     assert_eq!(proxy_warnings(host), [""; 0]);
 }
 
+/// It would keep its ports beside the new process, and get half of the connections.
+pub fn a_hung_proxy_is_killed(client: &Host, host: &Host) {
+    let pid = proxy_pid(host).unwrap();
+    let stop = Command::new("sh")
+        .args(["-c", &format!("kill -STOP {pid}")])
+        .status();
+    assert!(stop.unwrap().success());
+    let label = format!("skep.http={NAME}");
+    client
+        .docker(&[
+            "service",
+            "update",
+            "--detach",
+            "--label-add",
+            &label,
+            "shop",
+        ])
+        .ok();
+    eventually("the process is gone", || {
+        match std::fs::read(format!("/proc/{pid}/cmdline")) {
+            Ok(command) if !command.is_empty() => Err(format!("{pid} still runs")),
+            _ => Ok(()),
+        }
+    });
+    eventually("another process serves", || {
+        let status = status(host, "https");
+        (status.trim() == "200").then_some(()).ok_or(status)
+    });
+}
+
 /// Kills the leader's daemon and starts it again. Returns its index.
 pub fn every_node_follows_a_new_leader(cluster: &mut Cluster) -> usize {
     let old = cluster.leader().unwrap();
