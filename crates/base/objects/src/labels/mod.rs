@@ -4,6 +4,7 @@
 
 pub mod extras;
 mod parsers;
+pub mod routes;
 pub(crate) mod table;
 mod warnings;
 

@@ -1,4 +1,6 @@
-//! Validates domains and ports in labels, and chooses each domain's certificate issuer.
+//! Chooses each domain's certificate issuer.
+
+pub(crate) use skep_objects::labels::routes::check_domain;
 
 use crate::Authority;
 
@@ -27,23 +29,6 @@ pub(crate) fn issuer(name: &str) -> Authority {
         return Authority::SelfSigned;
     }
     Authority::Usual
-}
-
-pub(crate) fn read_port(text: &str) -> Result<u16, String> {
-    let port = text.parse().ok().filter(|port| *port != 0);
-    port.ok_or_else(|| format!("invalid port {text:?}"))
-}
-
-pub(crate) fn check_domain(name: &str) -> Result<(), String> {
-    let plain = name.strip_prefix("*.").unwrap_or(name);
-    let is_label = |label: &str| {
-        let fits = |byte: u8| byte.is_ascii_alphanumeric() || byte == b'-' || byte == b'_';
-        !label.is_empty() && label.len() <= 63 && label.bytes().all(fits)
-    };
-    if plain.len() > 253 || !plain.split('.').all(is_label) {
-        return Err(format!("invalid domain {name:?}"));
-    }
-    Ok(())
 }
 
 #[cfg(test)]

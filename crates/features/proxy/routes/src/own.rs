@@ -2,20 +2,14 @@
 
 use std::collections::BTreeSet;
 
+use skep_objects::labels::routes::parse_http as parse;
 use skep_proxy::table::{Middleware, Redirect, Rule, Service};
 
 use crate::builder::{Builder, HTTP, HTTPS, Listener};
-use crate::domains::{check_domain, issuer, read_port};
+use crate::domains::issuer;
 use crate::{Backend, ServiceInfo};
 
 pub(crate) const LABEL: &str = skep_objects::HTTP_LABEL;
-
-#[derive(Debug, PartialEq, Eq)]
-struct Domain {
-    name: String,
-    path: String,
-    port: Option<u16>,
-}
 
 /// Validates the label's value.
 ///
@@ -90,51 +84,6 @@ fn target(service: &ServiceInfo, port: Option<u16>) -> String {
         Some(port) => format!("{}:{port}", service.name),
         None => service.name.clone(),
     }
-}
-
-fn parse(value: &str) -> Result<Vec<Domain>, String> {
-    let mut domains = Vec::new();
-    let mut port_of_all = None;
-    for item in value.split(',').map(str::trim).filter(|it| !it.is_empty()) {
-        if let Some(port) = item.strip_prefix(':') {
-            port_of_all = Some(read_port(port)?);
-            continue;
-        }
-        if let Some((_, rest)) = item.split_once("://") {
-            return Err(format!(
-                "write {rest:?} without a scheme: HTTP and HTTPS are both served"
-            ));
-        }
-        let (host, path) = item.split_once('/').unwrap_or((item, ""));
-        let (name, port) = match host.split_once(':') {
-            Some((name, port)) => (name, Some(read_port(port)?)),
-            None => (host, None),
-        };
-        let (path, port) = match path.rsplit_once(':') {
-            Some((path, last)) if port.is_none() => (path, Some(read_port(last)?)),
-            _ => (path, port),
-        };
-        let name = name.to_ascii_lowercase();
-        check_domain(&name)?;
-        let path = path.trim_matches('/');
-        let path = match path {
-            "" => String::new(),
-            path => format!("/{path}"),
-        };
-        if let Some(odd) = path.chars().find(|char| !char.is_ascii_graphic()) {
-            return Err(format!(
-                "invalid path {path:?}: {odd:?} is not allowed in a URL"
-            ));
-        }
-        domains.push(Domain { name, path, port });
-    }
-    if domains.is_empty() {
-        return Err("needs a domain, such as shop.example.com".to_owned());
-    }
-    for domain in &mut domains {
-        domain.port = domain.port.or(port_of_all);
-    }
-    Ok(domains)
 }
 
 #[cfg(test)]

@@ -4,19 +4,12 @@ use std::collections::BTreeSet;
 
 pub(crate) use skep_objects::TLS_LABEL;
 pub(crate) use skep_objects::TLS_PASSTHROUGH_LABEL;
+use skep_objects::labels::routes::parse_tcp as parse;
 use skep_proxy::table::{Service, Stream, Target};
 
-use crate::builder::{Builder, HTTPS};
-use crate::domains::{check_domain, issuer, read_port};
+use crate::builder::Builder;
+use crate::domains::issuer;
 use crate::{Backend, ServiceInfo};
-
-#[derive(Debug, PartialEq, Eq)]
-struct TcpRoute {
-    name: String,
-    /// The nodes' port, to which clients connect.
-    outer: u16,
-    port: Option<u16>,
-}
 
 pub(crate) fn check(value: &str) -> Result<(), String> {
     parse(value).map(drop)
@@ -61,31 +54,10 @@ pub(crate) fn read(service: &ServiceInfo, builder: &mut Builder) {
     }
 }
 
-/// `db.example.com`, `db.example.com:5432`, `mail.example.com:993:143`, several with commas.
-fn parse(value: &str) -> Result<Vec<TcpRoute>, String> {
-    let items = value.split(',').map(str::trim).filter(|it| !it.is_empty());
-    let named = items.map(|item| {
-        let mut parts = item.split(':');
-        let name = parts.next().unwrap_or_default().to_ascii_lowercase();
-        check_domain(&name)?;
-        let ports: Vec<u16> = parts.map(read_port).collect::<Result<_, _>>()?;
-        let (outer, port) = match ports[..] {
-            [] => (HTTPS, None),
-            [port] => (HTTPS, Some(port)),
-            [outer, port] => (outer, Some(port)),
-            _ => return Err(format!("{item:?} has more than two ports")),
-        };
-        Ok(TcpRoute { name, outer, port })
-    });
-    let named: Vec<TcpRoute> = named.collect::<Result<_, String>>()?;
-    match named.is_empty() {
-        true => Err("needs a domain, such as db.example.com:5432".to_owned()),
-        false => Ok(named),
-    }
-}
-
 #[cfg(test)]
 mod tests {
+    use skep_objects::labels::routes::TcpRoute;
+
     use super::*;
 
     #[test]
