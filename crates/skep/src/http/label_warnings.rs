@@ -25,3 +25,11 @@ pub fn of(kind: Kind, spec: &impl Serialize) -> Vec<String> {
 pub fn created(answer: &impl Serialize, warnings: Vec<String>) -> Result<Response> {
     call::json(StatusCode::CREATED, &WithWarnings { answer, warnings })
 }
+
+/// Status 200. Docker's answer has no body, and neither has this one unless there are warnings.
+pub fn updated(warnings: Vec<String>) -> Result<Response> {
+    match warnings.is_empty() {
+        true => Ok(call::empty(StatusCode::OK)),
+        false => call::json(StatusCode::OK, &serde_json::json!({"Warnings": warnings})),
+    }
+}

@@ -80,7 +80,7 @@ impl Kind {
 }
 
 impl Label {
-    /// Checks a value. An empty one means that the label is not set. The error begins with "must be".
+    /// Checks a value. An empty one means that the label is not set. The error says what is wrong.
     pub fn check(&self, value: &str) -> Result<(), String> {
         match value {
             "" => Ok(()),

@@ -1,7 +1,8 @@
-//! Checks the values of labels. A feature that needs more than syntax, such as a schedule or a route, parses the value
-//! again, and reports its errors in its own status.
+//! Checks the values of labels. A feature that needs more than syntax, such as a backup schedule, parses the value
+//! itself, and reports its errors in its own status.
 
 use super::extras::Extras;
+use super::routes;
 use crate::{Strategy, go_duration};
 
 type Checked = Result<(), String>;
@@ -44,8 +45,23 @@ pub(super) fn duration(_: &str, value: &str) -> Checked {
     )
 }
 
+pub(super) fn http(_: &str, value: &str) -> Checked {
+    routes::parse_http(value).and_then(|_| domains(value))
+}
+
+pub(super) fn tcp(_: &str, value: &str) -> Checked {
+    routes::parse_tcp(value).and_then(|_| domains(value))
+}
+
+pub(super) fn rebalance(_: &str, value: &str) -> Checked {
+    require(
+        !matches!(value, "true" | "yes" | "on" | "1"),
+        "auto to enable it",
+    )
+}
+
 /// `true` and `8080` are valid host names, and never what was meant.
-pub(super) fn domains(_: &str, value: &str) -> Checked {
+fn domains(value: &str) -> Checked {
     let is_mistake = |it: &str| matches!(it, "true" | "false") || it.parse::<u16>().is_ok();
     require(
         !value.split(',').map(str::trim).any(is_mistake),

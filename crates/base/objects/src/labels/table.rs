@@ -49,7 +49,7 @@ table! {
     "Placement", "services.md" {
         STRATEGY_LABEL = "skep.placement.strategy", [Service, Swarm], strategy, "placement-strategy", "",
             "`spread`, `binpack` or `random`. The swarm's is the default for all services";
-        REBALANCE_LABEL = "skep.rebalance", [Service, Swarm], any, "", "",
+        REBALANCE_LABEL = "skep.rebalance", [Service, Swarm], rebalance, "", "",
             "`auto` rebalances replicated services whenever a node joins, returns or changes";
     }
     "Autoscaling", "services.md" {
@@ -67,11 +67,11 @@ table! {
             "How long the load must stay lower before replicas are removed. The default is `5m`";
     }
     "Reverse proxy", "reverse-proxy.md" {
-        HTTP_LABEL = "skep.http", [Service], domains, "http", "x-http",
+        HTTP_LABEL = "skep.http", [Service], http, "http", "x-http",
             "Domains, with optional ports and paths";
-        TLS_LABEL = "skep.tls", [Service], domains, "", "",
+        TLS_LABEL = "skep.tls", [Service], tcp, "", "",
             "Domains of TCP services, for which the proxy terminates TLS";
-        TLS_PASSTHROUGH_LABEL = "skep.tls-passthrough", [Service], domains, "", "",
+        TLS_PASSTHROUGH_LABEL = "skep.tls-passthrough", [Service], tcp, "", "",
             "Domains of TCP services that terminate TLS themselves";
         CERTIFICATE_LABEL = "skep.certificate", [Secret], any, "", "",
             "The secret is a certificate with its key, in PEM";

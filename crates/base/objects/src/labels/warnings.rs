@@ -73,7 +73,12 @@ fn unknown(kind: Kind, name: &str) -> String {
     let similar = nearest(&lower, names(true))
         .or_else(parent)
         .or_else(|| nearest(&lower, names(false)));
-    let hint = similar.map(|it| format!("; did you mean {it}?"));
+    let hint = similar
+        .and_then(find)
+        .map(|it| match it.on.contains(&kind) {
+            true => format!("; did you mean {}?", it.name),
+            false => format!("; did you mean {}? Set it on {}", it.name, it.places()),
+        });
     format!(
         "unknown label {name:?} on {}{}",
         kind.name(),

@@ -1,12 +1,18 @@
 //! Shows warnings about `skep.*` labels.
 
+use std::collections::BTreeMap;
+
 use serde_json::Value;
-use skep_objects::labels::{self, Kind};
+use skep_objects::autoscale::Autoscale;
+use skep_objects::extras::Extras;
+use skep_objects::labels::{self, Kind, routes};
+use skep_objects::{HTTP_LABEL, STRATEGY_LABEL, TLS_LABEL, TLS_PASSTHROUGH_LABEL};
 
 use crate::compose::Stack;
 use crate::context::Context;
+use crate::error::CliError;
 
-/// Prints those that skep's daemon has added to the answer that creates an object.
+/// Prints those that skep's daemon has added to the answer that creates or updates an object.
 pub(super) fn print(context: &Context, answer: &Value) {
     for warning in answer["Warnings"].as_array().into_iter().flatten() {
         context.warn(&format!(
@@ -36,4 +42,34 @@ pub(super) fn of_stack(stack: &Stack) -> Vec<String> {
         }
     }
     all
+}
+
+/// Fails if the managers would refuse a service because of its labels.
+pub(super) fn check_services(stack: &Stack) -> Result<(), CliError> {
+    stack.services.iter().try_for_each(|spec| {
+        check_service(spec).map_err(|error| {
+            let name = spec["Name"].as_str().unwrap_or_default();
+            CliError::new(format!("service {name} would be refused: {error}"))
+        })
+    })
+}
+
+fn check_service(spec: &Value) -> Result<(), String> {
+    let labels_of = |object: &Value| -> BTreeMap<String, String> {
+        serde_json::from_value(object["Labels"].clone()).unwrap_or_default()
+    };
+    let labels = labels_of(spec);
+    let container = labels_of(&spec["TaskTemplate"]["ContainerSpec"]);
+    Extras::read(&container, Some(&labels)).map_err(|error| error.to_string())?;
+    Autoscale::read(&labels).map_err(|error| error.to_string())?;
+    let mut set = labels.iter().filter(|(_, value)| !value.is_empty());
+    set.try_for_each(|(name, value)| {
+        let checked = match name.as_str() {
+            HTTP_LABEL => routes::parse_http(value).map(drop),
+            TLS_LABEL | TLS_PASSTHROUGH_LABEL => routes::parse_tcp(value).map(drop),
+            STRATEGY_LABEL => labels::find(name).map_or(Ok(()), |it| it.check(value)),
+            _ => Ok(()),
+        };
+        checked.map_err(|error| format!("label {name}: {error}"))
+    })
 }

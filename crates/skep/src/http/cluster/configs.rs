@@ -109,6 +109,7 @@ async fn remove(call: &Call, scope: Scope, id: &str) -> Result<Response> {
 
 async fn update(mut call: Call, scope: Scope, id: &str) -> Result<Response> {
     let spec: ConfigSpec = call.json().await?;
+    let label_warnings = label_warnings::of(Kind::Config, &spec);
     let index = call.query.version("config")?;
     let manager = call.api.manager()?;
     let request = proto::UpdateConfigRequest {
@@ -117,5 +118,5 @@ async fn update(mut call: Call, scope: Scope, id: &str) -> Result<Response> {
         spec: Some(scope.checked(spec)?),
     };
     ask!(manager, update_config, request)?;
-    Ok(call::empty(StatusCode::OK))
+    label_warnings::updated(label_warnings)
 }

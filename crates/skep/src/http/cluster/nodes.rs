@@ -2,11 +2,13 @@
 
 use http::StatusCode;
 use skep_objects::api::node::NodeSpec;
+use skep_objects::labels::Kind;
 use skep_objects::swarmkit as proto;
 
 use super::{ask, filters, lookup};
 use crate::http::call::{self, Call, Response};
 use crate::http::error::{ApiError, Result};
+use crate::http::label_warnings;
 use skep_objects::convert::node;
 
 pub async fn route(call: Call, path: &[&str]) -> Result<Response> {
@@ -44,6 +46,7 @@ async fn remove(call: &Call, id: &str) -> Result<Response> {
 
 async fn update(mut call: Call, id: &str) -> Result<Response> {
     let spec: NodeSpec = call.json().await?;
+    let label_warnings = label_warnings::of(Kind::Node, &spec);
     let index = call.query.version("node")?;
     let spec = node::to_spec(spec)?;
     let manager = call.api.manager()?;
@@ -53,5 +56,5 @@ async fn update(mut call: Call, id: &str) -> Result<Response> {
         spec: Some(spec),
     };
     ask!(manager, update_node, request)?;
-    Ok(call::empty(StatusCode::OK))
+    label_warnings::updated(label_warnings)
 }

@@ -58,6 +58,7 @@ async fn remove(call: &Call, id: &str) -> Result<Response> {
 
 async fn update(mut call: Call, id: &str) -> Result<Response> {
     let spec: SecretSpec = call.json().await?;
+    let label_warnings = label_warnings::of(Kind::Secret, &spec);
     let index = call.query.version("secret")?;
     let manager = call.api.manager()?;
     let request = proto::UpdateSecretRequest {
@@ -66,5 +67,5 @@ async fn update(mut call: Call, id: &str) -> Result<Response> {
         spec: Some(secret::to_secret_spec(spec)),
     };
     ask!(manager, update_secret, request)?;
-    Ok(call::empty(StatusCode::OK))
+    label_warnings::updated(label_warnings)
 }

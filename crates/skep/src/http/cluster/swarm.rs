@@ -2,11 +2,13 @@
 
 use http::StatusCode;
 use skep_objects::api::swarm::{InitRequest, JoinRequest, SwarmSpec, UnlockKey};
+use skep_objects::labels::Kind;
 use skep_objects::swarmkit as proto;
 
 use super::{ask, backup, lookup};
 use crate::http::call::{self, Call, Response};
 use crate::http::error::{ApiError, Result};
+use crate::http::label_warnings;
 use skep_objects::convert::swarm;
 
 pub async fn route(mut call: Call, path: &[&str]) -> Result<Response> {
@@ -57,6 +59,7 @@ pub async fn route(mut call: Call, path: &[&str]) -> Result<Response> {
 
 async fn update(mut call: Call) -> Result<Response> {
     let spec: SwarmSpec = call.json().await?;
+    let label_warnings = label_warnings::of(Kind::Swarm, &spec);
     let index = call.query.version("swarm")?;
     let rotation = proto::KeyRotation {
         worker_join_token: rotates(&call, "rotateWorkerToken")?,
@@ -74,7 +77,7 @@ async fn update(mut call: Call) -> Result<Response> {
         rotation: Some(rotation),
     };
     ask!(manager, update_cluster, request)?;
-    Ok(call::empty(StatusCode::OK))
+    label_warnings::updated(label_warnings)
 }
 
 /// A boolean as Go parses it; anything else is refused.

@@ -202,10 +202,9 @@ async fn change_spec(
     }
     let version = node["Version"]["Index"].to_string();
     let path = format!("/nodes/{}/update", text(&node, "/ID"));
-    context
-        .client
-        .post(&url(&path, &[("version", &version)]), &spec)
-        .await?;
+    let path = url(&path, &[("version", &version)]);
+    let answer = context.client.post(&path, &spec).await?;
+    super::label_warnings::print(context, &answer);
     Ok(None)
 }
 

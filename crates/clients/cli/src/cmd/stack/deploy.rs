@@ -40,6 +40,7 @@ pub(super) async fn run(context: &Context, matches: &Matches) -> Result<(), CliE
     manager_only(context).await?;
     external_networks(context, &stack).await?;
     if is_dry {
+        label_warnings::check_services(&stack)?;
         label_warnings::of_stack(&stack)
             .iter()
             .for_each(|warning| eprintln!("{warning}"));

@@ -259,10 +259,11 @@ async fn update_swarm(
         let is_asked = query.contains(&(rotation, "true"));
         all.push((rotation, if is_asked { "true" } else { "false" }));
     }
-    context
+    let answer = context
         .client
         .post(&url("/swarm/update", &all), &spec)
         .await?;
+    super::label_warnings::print(context, &answer);
     Ok(())
 }
 
