@@ -3,7 +3,7 @@
 use skep_objects::swarmkit::{
     Endpoint, EndpointSpec, PortConfig, Service, endpoint::VirtualIp, endpoint_spec::ResolutionMode,
 };
-use skep_store::{TxError, View};
+use skep_store::{StoreObject as _, TxError, View};
 
 use crate::named::{is_routed_by_domain, readers};
 
@@ -70,7 +70,7 @@ impl Allocator {
                 tracing::warn!(service.id = id, %error, "service cannot get its addresses and ports");
                 self.blocked.services.insert(id.to_owned());
                 // Its tasks show the error.
-                self.refused.insert(id.to_owned(), error.to_string());
+                self.refused.insert(id.to_owned(), error.message(pass.tx));
                 self.unblock_tasks_of(id, pass.tx);
             }
         }
@@ -208,6 +208,18 @@ pub(super) enum AllocateError {
     /// The error of the task's service.
     #[error("{0}")]
     Service(String),
+}
+
+impl AllocateError {
+    /// The text for a task's status. It calls a network by its name, if that still exists.
+    pub(super) fn message(&self, view: &View) -> String {
+        if let Self::Network(networks::NetworkError::Unknown(id)) = self
+            && let Some(network) = view.network(id)
+        {
+            return networks::NetworkError::Unknown(network.name().to_owned()).to_string();
+        }
+        self.to_string()
+    }
 }
 
 fn name(service: &Service) -> &str {

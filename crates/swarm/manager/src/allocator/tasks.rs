@@ -2,7 +2,7 @@
 //! its service's endpoint.
 
 use skep_objects::swarmkit::{NetworkAttachment, Task, TaskState};
-use skep_store::{StoreObject as _, TxError, View};
+use skep_store::{TxError, View};
 
 use super::networks::NetworkError;
 use super::services::AllocateError;
@@ -112,7 +112,7 @@ impl Allocator {
                 if is_asked || matches!(error, AllocateError::ServicePending) {
                     return Ok(false);
                 }
-                transitions::explain(&mut task, &error.to_string(), pass.now);
+                transitions::explain(&mut task, &error.message(pass.tx), pass.now);
                 if pass.tx.task(id).is_some_and(|stored| **stored == task) {
                     return Ok(false);
                 }
@@ -170,9 +170,6 @@ impl Allocator {
                         self.networks.release_address(&network, &address);
                     }
                     return Err(match error {
-                        NetworkError::Unknown(_) => {
-                            NetworkError::Unknown(network.name().to_owned()).into()
-                        }
                         // A task that asked for a particular address can only be helped by that
                         // address.
                         NetworkError::Address(_) if requested.is_empty() => {

@@ -38,6 +38,32 @@ fn a_freed_address_goes_to_a_waiting_task_before_a_waiting_service() {
 }
 
 #[test]
+fn a_task_names_the_network_that_has_no_subnet() {
+    let mut sim = Sim::new(1);
+    sim.write(|tx| tx.create_network(network("a", "10.60.0.0/29")));
+    sim.settle();
+    let mut overlapping = network("b", "10.60.0.0/29");
+    overlapping
+        .spec
+        .as_mut()
+        .unwrap()
+        .annotations
+        .as_mut()
+        .unwrap()
+        .name = "backend".into();
+    sim.write(|tx| tx.create_network(overlapping));
+    sim.write(|tx| tx.create_service(attached("web", 1, "b")));
+    sim.settle();
+    let view = sim.view();
+    let task = view.tasks_by_service("web").next().unwrap();
+    let error = &task.status.as_ref().unwrap().err;
+    assert!(
+        error.contains("network backend is not allocated"),
+        "{error}"
+    );
+}
+
+#[test]
 fn a_node_gets_a_freed_ingress_address_before_waiting_services() {
     let mut sim = Sim::new(1);
     sim.settle();
