@@ -171,7 +171,11 @@ pub async fn add(client: &Client, user: &User) -> Result<(), CliError> {
     match client.post(&format!("{route}/create"), &body).await {
         Ok(_) => Ok(()),
         Err(error) if error.status == Some(409) => {
-            Err(CliError::new(format!("user {name} already exists")))
+            let hint = match find(client, name).await {
+                Ok(_) => "",
+                Err(_) => ", but its record cannot be decoded: remove the user first",
+            };
+            Err(CliError::new(format!("user {name} already exists{hint}")))
         }
         Err(error) => Err(error),
     }
@@ -190,10 +194,10 @@ pub async fn change(
     client.post(&path, &body).await.map(drop)
 }
 
-/// Removes a user, which ends their sessions. An unreadable record is removed by the name of its config.
+/// Removes a user, which ends their sessions. An unreadable record is removed by the user's name or that of its config.
 pub async fn remove(client: &Client, name: &str) -> Result<(), CliError> {
     let mut unreadable = unreadable(client).await?.into_iter();
-    let path = match unreadable.find(|(object, _)| object == name) {
+    let path = match unreadable.find(|(object, _)| object == name || *object == object_name(name)) {
         Some((_, path)) => path,
         None => find(client, name).await?.path,
     };

@@ -17,7 +17,7 @@ pub(super) fn examine(
         .view()
         .map(|it| features.leader.unreadable_records(&it));
     let unreadable = unreadable.into_iter().flatten().map(|text| {
-        let advice = "a newer version of skep may have written it: upgrade this manager. Until then \
+        let advice = "if a newer version of skep has written it, upgrade this manager. Meanwhile \
                       skep neither changes nor deletes what the record describes";
         Finding::problem("store", name, text, advice)
     });
