@@ -244,12 +244,13 @@ impl Backups {
         }
         let now = Moment::now();
         let age = record.pruned.map(|then| now.seconds() - then.seconds());
+        let prune = age.is_none_or(|age| age > PRUNE_SECONDS);
         let task = Task::Forget {
             made: made.backup.id.clone(),
             earlier: made.earlier.clone(),
             keep: policy.keep.clone(),
             retention,
-            prune: age.is_none_or(|age| age > PRUNE_SECONDS),
+            prune,
         };
         let cancelled = CancellationToken::new();
         match process::run(
@@ -263,6 +264,8 @@ impl Backups {
             Outcome::Forgot { is_pruned, .. } => {
                 if is_pruned {
                     record.pruned = Some(now);
+                } else if prune {
+                    tracing::warn!(volume.name = %made.backup.volume, "pruning skipped: the backup repository is locked, the next backup retries");
                 }
                 Ok(())
             }
