@@ -75,10 +75,10 @@ fn backups(facts: &Facts) -> [MetricFamily; 3] {
         ),
         gauge_by(
             "skep_volume_backup_started_seconds",
-            "When the backup or restore of a volume that is under way began, as Unix time",
+            "When the running backup or restore of a volume started, as Unix time, or 0",
             "volume",
             last.iter()
-                .filter_map(|it| Some((it.volume.as_str(), it.running_since? as f64))),
+                .map(|it| (it.volume.as_str(), it.running_since.unwrap_or(0) as f64)),
         ),
     ]
 }
