@@ -20,8 +20,8 @@ use super::launch::{kill, listen, remove, start};
 
 /// What did not work is tried again after this time: another program may have had the port.
 const RETRY_DELAY: Duration = Duration::from_secs(5);
-/// How often the size of the access log is looked at.
-const LOG_CHECK_INTERVAL: Duration = Duration::from_secs(60);
+/// How often the process has to answer, because a hang causes no event. The size of the access log is checked then too.
+const PROBE_INTERVAL: Duration = Duration::from_secs(15);
 
 #[derive(Debug)]
 pub(super) enum Order {
@@ -131,12 +131,12 @@ impl ProxyProcess {
     fn run(mut self, orders: &Receiver<Order>, serves: &watch::Sender<Served>) {
         let mut retry = None;
         loop {
-            let has_log = self.table.as_ref().is_some_and(|table| table.log.is_some());
-            let order = match (retry, has_log) {
+            let order = match (retry, self.control.is_some()) {
                 (Some(delay), _) => orders.recv_timeout(delay),
-                (None, true) => orders.recv_timeout(LOG_CHECK_INTERVAL),
+                (None, true) => orders.recv_timeout(PROBE_INTERVAL),
                 (None, false) => orders.recv().map_err(|_| RecvTimeoutError::Disconnected),
             };
+            let mut is_probe = order.is_err();
             let mut closed = Vec::new();
             match order {
                 Ok(order) => self.take(order, &mut closed),
@@ -144,6 +144,7 @@ impl ProxyProcess {
                 Err(RecvTimeoutError::Disconnected) => return,
             }
             while let Ok(order) = orders.try_recv() {
+                is_probe = false;
                 self.take(order, &mut closed);
             }
             if self.exit.as_ref().is_some_and(ExitWatch::has_exited) {
@@ -154,7 +155,9 @@ impl ProxyProcess {
                 self.failure = None;
             }
             // A node that cannot serve holds up no order of a certificate.
-            serves.send_replace(self.served.clone());
+            if !is_probe || *serves.borrow() != self.served {
+                serves.send_replace(self.served.clone());
+            }
             for closed in closed {
                 let _ = closed.send(());
             }
@@ -295,9 +298,7 @@ impl ProxyProcess {
                 return Ok(control);
             }
             match described {
-                Err(ControlError::Send(error)) if error.kind() == io::ErrorKind::WouldBlock => {
-                    kill(&socket)
-                }
+                Err(error) if is_timeout(&error) => kill(&socket),
                 _ => drop(control.send(&Command::Shutdown)),
             }
         }
@@ -339,11 +340,18 @@ impl ProxyProcess {
         let known = self.control.take();
         let known = known.or_else(|| Control::connect(&socket).ok());
         if let Some(mut control) = known {
-            control.send(&Command::Shutdown)?;
+            match control.send(&Command::Shutdown) {
+                Err(error) if is_timeout(&error) => kill(&socket),
+                sent => drop(sent?),
+            }
         }
         remove(&socket);
         self.pending = Pending::default();
         self.served.closed_ports.clear();
         Ok(())
     }
+}
+
+fn is_timeout(error: &ControlError) -> bool {
+    matches!(error, ControlError::Send(error) if error.kind() == io::ErrorKind::WouldBlock)
 }
