@@ -25,6 +25,46 @@ pub fn misspelt_labels_are_accepted_with_a_warning(host: &Host) {
     );
     host.docker(&["service", "rm", "labelled"]).ok();
 
+    let node = host.skep(&[
+        "node",
+        "update",
+        "--label-add",
+        "skep.rebalance=auto",
+        &host.name,
+    ]);
+    assert!(
+        node.stderr.contains("has no effect on a node"),
+        "{}",
+        node.stderr
+    );
+    host.docker(&["node", "update", "--label-rm", "skep.rebalance", &host.name])
+        .ok();
+    let mut swarm = get(host, "/swarm")["Spec"].clone();
+    swarm["Labels"] = json!({"skep.webhok": "http://192.0.2.1/"});
+    let warnings = updated(host, "/swarm", "", &swarm)["Warnings"].to_string();
+    assert!(
+        warnings.contains("did you mean skep.webhook?"),
+        "{warnings}"
+    );
+
+    let stack = "services: {a: {image: none, deploy: {labels: {skep.http: 'https://a.test'}}}}";
+    let file = host.dir.join("labelled.yml");
+    std::fs::write(&file, stack).unwrap();
+    let refusal = host
+        .skep(&[
+            "stack",
+            "deploy",
+            "--dry-run",
+            "-c",
+            file.to_str().unwrap(),
+            "s",
+        ])
+        .refused();
+    assert!(
+        refusal.contains("service s_a would be refused") && refusal.contains("without a scheme"),
+        "{refusal}"
+    );
+
     let created = host.skep(&[
         "volume",
         "create",

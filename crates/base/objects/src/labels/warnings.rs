@@ -102,7 +102,6 @@ mod tests {
             (Kind::Service, "skep.shm_size", "skep.shm-size"),
             (Kind::Volume, "skep.backups", "skep.backup"),
             (Kind::Volume, "skep.backup.kep", "skep.backup.keep"),
-            (Kind::Network, "skep.bakup", "skep.backup"),
         ] {
             let expected = format!(
                 "unknown label {name:?} on {}; did you mean {meant}?",
@@ -110,6 +109,11 @@ mod tests {
             );
             assert_eq!(warning(kind, name, "x"), Some(expected));
         }
+        let elsewhere = warning(Kind::Network, "skep.bakup", "x").unwrap();
+        assert!(
+            elsewhere.ends_with("did you mean skep.backup? Set it on a volume"),
+            "{elsewhere}"
+        );
     }
 
     #[test]

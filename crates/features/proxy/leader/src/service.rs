@@ -19,7 +19,7 @@ use crate::closed_ports::ClosedPorts;
 use crate::removed_traefik::RemovedTraefik;
 use crate::server::{FrontServer, FrontStates};
 use crate::stored::StoredCertificate;
-use crate::{certify, names, report};
+use crate::{certify, report, routing};
 
 /// Builds the route table from labels, obtains certificates, and sends both to the nodes.
 #[derive(Debug)]
