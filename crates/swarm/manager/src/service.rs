@@ -61,12 +61,12 @@ pub trait LeaderService: Debug + Send + Sync + 'static {
         Vec::new()
     }
 
-    /// Its records that cannot be decoded. Any manager is asked.
+    /// Its records that cannot be decoded. Called on every manager, also on followers.
     fn unreadable_records(&self, _view: &View) -> Vec<UnreadableRecord> {
         Vec::new()
     }
 
-    /// Any manager is asked.
+    /// Called on every manager, also on followers.
     fn metrics(&self) -> Vec<MetricFamily> {
         Vec::new()
     }

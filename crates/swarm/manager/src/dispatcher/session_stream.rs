@@ -116,8 +116,9 @@ fn with_warning(node: &Node, view: &skep_store::View) -> Node {
         .attachments
         .iter()
         .filter_map(|it| it.network.as_deref());
-    if !networks.any(crate::endpoints::is_ingress)
-        && crate::allocator::ingress_network(view).is_some_and(|it| it.ipam.is_some())
+    if let Some(ingress) = crate::allocator::ingress_network(view)
+        && ingress.ipam.is_some()
+        && !networks.any(|it| it.id == ingress.id)
     {
         NO_INGRESS_ADDRESS.clone_into(&mut node.status.get_or_insert_default().message);
     }
