@@ -3,6 +3,7 @@
 FOLDER has `edge.pem`, the certificate that the nodes show, and `own.pem` with `own.key`, that of a server which ends TLS itself.
 """
 
+import asyncio
 import hashlib
 import http.server
 import json
@@ -118,16 +119,20 @@ def call_grpc():
 
 
 def use_websocket():
-    from websockets.sync.client import connect
+    # The threaded client reads and writes one TLS socket from two threads, which Python's `ssl` does not support.
+    from websockets.asyncio.client import connect
 
-    trust = ssl.create_default_context(cafile=f"{FOLDER}/edge.pem")
-    node = socket.create_connection(("127.0.0.1", 443))
-    with connect("wss://app.real.localhost/socket", sock=node, ssl=trust, max_size=None, open_timeout=60, close_timeout=60) as server:
-        for message in ["hello", bytes(range(256)) * 8192]:
-            server.send(message)
-            assert server.recv(60) == message
-        assert server.ping().wait(60)
-    print("closed with", server.close_code)
+    async def talk():
+        trust = ssl.create_default_context(cafile=f"{FOLDER}/edge.pem")
+        node = socket.create_connection(("127.0.0.1", 443))
+        async with connect("wss://app.real.localhost/socket", sock=node, ssl=trust, max_size=None, open_timeout=60, close_timeout=60) as server:
+            for message in ["hello", bytes(range(256)) * 8192]:
+                await server.send(message)
+                assert await asyncio.wait_for(server.recv(), 60) == message
+            await asyncio.wait_for(await server.ping(), 60)
+        print("closed with", server.close_code)
+
+    asyncio.run(talk())
 
 
 {"serve": serve, "grpc": call_grpc, "websocket": use_websocket}[ROLE]()
