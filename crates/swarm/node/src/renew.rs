@@ -58,8 +58,8 @@ impl Renewer {
         );
         loop {
             self.wait().await;
-            loop {
-                let renewed = tokio::time::timeout(RENEWAL_TIMEOUT, self.renew()).await;
+            for is_local in [true, false].into_iter().cycle() {
+                let renewed = tokio::time::timeout(RENEWAL_TIMEOUT, self.renew(is_local)).await;
                 match renewed.unwrap_or(Err(RenewError::Deadline)) {
                     Ok(()) => {
                         backoff.reset();
@@ -234,16 +234,24 @@ impl Renewer {
         Ok(())
     }
 
-    async fn renew(&mut self) -> Result<(), RenewError> {
+    /// Every second attempt avoids the manager in this process, if another is known. That one may have been removed from
+    /// the quorum without knowing it, and then only a worker's certificate ends it.
+    async fn renew(&mut self, is_local: bool) -> Result<(), RenewError> {
         let current = self.identity.current();
-        let local = self.local.borrow().clone();
+        let known = self.remotes.peers();
+        let own = known
+            .iter()
+            .filter(|peer| peer.node_id == self.identity.node_id());
+        let own: Vec<&str> = own.map(|peer| &*peer.addr).collect();
+        let is_local = is_local || own.len() == known.len();
+        let local = self.local.borrow().clone().filter(|_| is_local);
         let (channel, addr) = match local {
             Some(dialer) => (
                 skep_rpc::connect_local(&dialer).map_err(BootstrapError::from)?,
                 None,
             ),
             None => {
-                let peer = self.remotes.pick(&[]).ok_or(RenewError::NoManager)?;
+                let peer = self.remotes.pick(&own).ok_or(RenewError::NoManager)?;
                 let channel = skep_rpc::connect(&peer.addr, &self.identity).await;
                 (channel.map_err(BootstrapError::from)?, Some(peer.addr))
             }
