@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 
 pub(super) use skep_objects::BACKUP_LABEL as LABEL;
 use skep_objects::{BACKUP_AFTER_LABEL, BACKUP_BEFORE_LABEL, BACKUP_KEEP_LABEL, BACKUP_TO_LABEL};
-use skep_restic::{Destination, RetentionPolicy, Schedule};
+use skep_restic::Destination;
+use skep_schedule::{RetentionPolicy, Schedule};
 
 pub(super) type Labels = BTreeMap<String, String>;
 
@@ -66,12 +67,13 @@ impl BackupPolicy {
                 "no backup destination: set the label skep.backup.to, or backup-to in daemon.json";
             return Err(text.to_owned());
         }
-        let to_text = |error: skep_restic::BackupError| error.to_string();
-        Destination::parse(&self.destination).map_err(to_text)?;
+        Destination::parse(&self.destination).map_err(|error| error.to_string())?;
         if !self.keep.is_empty() {
-            self.keep.parse::<RetentionPolicy>().map_err(to_text)?;
+            let keep = self.keep.parse::<RetentionPolicy>();
+            keep.map_err(|error| error.to_string())?;
         }
-        self.schedule.parse().map_err(to_text)
+        let schedule = self.schedule.parse::<Schedule>();
+        schedule.map_err(|error| error.to_string())
     }
 }
 

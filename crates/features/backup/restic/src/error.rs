@@ -29,12 +29,8 @@ pub enum BackupError {
         "the repository in {0} has keys but no config file: another backup is creating it, or was interrupted. If none is running, remove the files in its folder keys"
     )]
     CreationUnfinished(String),
-    #[error("invalid retention policy {0:?}: write it as in 7d,4w,12m")]
-    RetentionPolicy(String),
-    #[error(
-        "invalid schedule {0:?}: write @hourly, @daily, @weekly, @monthly, @every 6h or the five fields of cron"
-    )]
-    Schedule(String),
+    #[error(transparent)]
+    RetentionPolicy(#[from] skep_schedule::InvalidRetentionPolicy),
     #[error("no backup {0}")]
     NoBackup(String),
     #[error("{hosts} have backups of {volume}: say which with --host")]
@@ -95,7 +91,6 @@ impl BackupError {
         match self {
             Self::Destination(..)
             | Self::RetentionPolicy(_)
-            | Self::Schedule(_)
             | Self::Credentials(_)
             | Self::WrongPassword(_)
             | Self::NoSafeDefault(_)

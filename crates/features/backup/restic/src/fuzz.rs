@@ -18,8 +18,8 @@ pub fn repository(bytes: &[u8]) {
         // A name that was read is written so that it can be read again.
         assert!(read.is_none_or(|read| name::unquote(&name::quote(&read)) == Some(read)));
         let _ = crate::Destination::parse(text);
-        let _ = text.parse::<crate::RetentionPolicy>();
-        let _ = text.parse::<crate::Schedule>();
+        let _ = text.parse::<skep_schedule::RetentionPolicy>();
+        let _ = text.parse::<skep_schedule::Schedule>();
     }
     let _ = zstd::decompress(bytes, 1 << 20);
     read_listing(bytes);

@@ -1,10 +1,11 @@
 //! Which backups are restored and removed, when hosts, releases and kinds of volume share one name.
 
 use serde_json::json;
+use skep_schedule::RetentionPolicy;
 
 use crate::format::id::Id;
 use crate::repository::{Choice, Origin, Replicas, Snapshot};
-use crate::{Moment, Retention, RetentionPolicy};
+use crate::{Moment, Retention};
 
 /// Snapshots of `/db` an hour apart, from words such as `a:local`, `b:X` (replicated, with the id X), `a:old` (untagged)
 /// and `a:restic`. `a:local2` is of another local volume. A `!` at the end marks an incomplete one.

@@ -29,8 +29,6 @@ mod prune;
 mod read;
 mod repository;
 mod retention;
-mod retention_policy;
-mod schedule;
 mod store;
 pub mod worker;
 mod write;
@@ -44,8 +42,6 @@ pub use job::{Backup, Event, Job, Outcome, Task};
 pub use read::put_in_place;
 pub use repository::{Choice, Replicas};
 pub use retention::Retention;
-pub use retention_policy::RetentionPolicy;
-pub use schedule::Schedule;
 pub use write::Progress;
 
 fn host_name() -> String {

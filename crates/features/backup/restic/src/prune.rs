@@ -3,6 +3,8 @@
 use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
 
+use skep_schedule::RetentionPolicy;
+
 use crate::error::{BackupError, Result};
 use crate::format::id::Id;
 use crate::parallel;
@@ -11,7 +13,6 @@ use crate::repository::{
     Repository, Snapshot, StoredPacks, index_files,
 };
 use crate::retention::Retention;
-use crate::retention_policy::RetentionPolicy;
 use crate::store::FileKind;
 use crate::write::{Packer, Progress};
 

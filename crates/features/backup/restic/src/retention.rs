@@ -3,11 +3,11 @@
 use std::collections::HashSet;
 
 use serde::{Deserialize, Serialize};
+use skep_schedule::RetentionPolicy;
 
 use crate::format::id::Id;
 use crate::format::moment::Moment;
 use crate::repository::{History, Origin, Replicas, Snapshot};
-use crate::retention_policy::RetentionPolicy;
 
 /// What the daemon knows about the volume whose old backups are removed.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -42,7 +42,7 @@ impl Retention {
         let mut kept = HashSet::from([made.id]);
         // An incomplete backup never takes the place of a complete one.
         for snapshots in [&own, &complete] {
-            let times: Vec<Moment> = snapshots.iter().map(|it| it.time).collect();
+            let times: Vec<_> = snapshots.iter().map(|it| it.time.time()).collect();
             let verdicts = snapshots.iter().zip(keep.of(&times));
             kept.extend(verdicts.filter_map(|(it, is_kept)| is_kept.then_some(it.id)));
         }

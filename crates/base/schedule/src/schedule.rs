@@ -1,4 +1,4 @@
-//! When backups are due: `@daily` and its like, `@every 6h`, or the five fields of cron, in the host's time.
+//! Parses schedules: `@daily` and its like, `@every 6h`, or the five fields of cron, in the host's time.
 
 use std::str::FromStr;
 
@@ -8,12 +8,19 @@ use jiff::Timestamp;
 use jiff::tz::Offset;
 use time::{Duration, OffsetDateTime, Time, UtcOffset};
 
-use crate::error::BackupError;
+/// A text that is no schedule.
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "invalid schedule {0:?}: write @hourly, @daily, @weekly, @monthly, @every 6h or the five fields of cron"
+)]
+pub struct InvalidSchedule(String);
 
+/// The times at which something is due.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Schedule {
-    /// So long after the last one.
+    /// An interval, counted from the last run.
     Every(Duration),
+    /// A cron expression.
     At(Fields),
 }
 
@@ -32,20 +39,20 @@ const NAMED: [(&str, &str); 7] = [
 ];
 
 impl FromStr for Schedule {
-    type Err = BackupError;
+    type Err = InvalidSchedule;
 
-    fn from_str(text: &str) -> Result<Self, BackupError> {
+    fn from_str(text: &str) -> Result<Self, InvalidSchedule> {
         let text = text.trim();
         if let Some(pause) = text.strip_prefix("@every ") {
             let pause = parse_pause(pause.trim());
-            let pause = pause.ok_or_else(|| BackupError::Schedule(text.to_owned()))?;
+            let pause = pause.ok_or_else(|| InvalidSchedule(text.to_owned()))?;
             return Ok(Self::Every(pause));
         }
         let named = NAMED.iter().find(|(name, _)| *name == text);
         let fields = named.map_or(text, |(_, fields)| fields);
         let schedule = parse(fields).filter(Fields::is_ever_due);
         let schedule = schedule.map(Self::At);
-        schedule.ok_or_else(|| BackupError::Schedule(text.to_owned()))
+        schedule.ok_or_else(|| InvalidSchedule(text.to_owned()))
     }
 }
 

@@ -5,8 +5,10 @@ use std::str::FromStr;
 
 use time::{Date, OffsetDateTime};
 
-use crate::error::BackupError;
-use crate::format::moment::Moment;
+/// A text that is no retention policy.
+#[derive(Debug, thiserror::Error)]
+#[error("invalid retention policy {0:?}: write it as in 7d,4w,12m")]
+pub struct InvalidRetentionPolicy(String);
 
 /// For how many of each, the last backup is kept.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -23,14 +25,14 @@ enum Unit {
 }
 
 impl FromStr for RetentionPolicy {
-    type Err = BackupError;
+    type Err = InvalidRetentionPolicy;
 
-    fn from_str(text: &str) -> Result<Self, BackupError> {
+    fn from_str(text: &str) -> Result<Self, InvalidRetentionPolicy> {
         let rules: Option<Vec<_>> = text.split(',').map(|rule| read(rule.trim())).collect();
         let rules = rules.filter(|rules| rules.iter().any(|(_, count)| *count > 0));
         rules
             .map(Self)
-            .ok_or_else(|| BackupError::RetentionPolicy(text.to_owned()))
+            .ok_or_else(|| InvalidRetentionPolicy(text.to_owned()))
     }
 }
 
@@ -50,7 +52,7 @@ fn read(rule: &str) -> Option<(Unit, usize)> {
 }
 
 impl Unit {
-    /// Something that two moments have in common only if they are in the same one.
+    /// Something that two times have in common only if they are in the same one.
     fn of(self, time: OffsetDateTime, number: usize) -> (i64, i64) {
         let day = |date: Date| i64::from(date.to_julian_day());
         match self {
@@ -71,16 +73,17 @@ impl Unit {
 impl RetentionPolicy {
     /// Which of these backups are kept, the newest first. As in restic, a rule that has not reached its count keeps the
     /// oldest backup too.
-    pub(crate) fn of(&self, newest_first: &[Moment]) -> Vec<bool> {
+    #[must_use]
+    pub fn of(&self, newest_first: &[OffsetDateTime]) -> Vec<bool> {
         let mut kept = vec![false; newest_first.len()];
         for (unit, count) in &self.0 {
             let mut seen = BTreeSet::new();
-            for (number, moment) in newest_first.iter().enumerate() {
+            for (number, time) in newest_first.iter().enumerate() {
                 if seen.len() == *count {
                     break;
                 }
                 let is_oldest = number + 1 == newest_first.len();
-                if seen.insert(unit.of(moment.time(), number)) || is_oldest {
+                if seen.insert(unit.of(*time, number)) || is_oldest {
                     kept[number] = true;
                 }
             }
@@ -91,11 +94,13 @@ impl RetentionPolicy {
 
 #[cfg(test)]
 mod tests {
+    use time::format_description::well_known::Rfc3339;
+
     use super::*;
 
     #[test]
     fn the_last_one_of_each_day_week_and_month_is_kept() {
-        let moments = [
+        let times = [
             "2026-05-13T18:00:00Z",
             "2026-05-13T06:00:00Z",
             "2026-05-12T18:00:00Z",
@@ -105,9 +110,9 @@ mod tests {
             "2026-04-29T18:00:00Z",
             "2025-04-29T18:00:00Z",
         ];
-        let moments = moments.map(|text| Moment::parse(text).unwrap());
+        let times = times.map(|text| OffsetDateTime::parse(text, &Rfc3339).unwrap());
         let check = |rule: &str, expect: &[usize]| {
-            let kept = rule.parse::<RetentionPolicy>().unwrap().of(&moments);
+            let kept = rule.parse::<RetentionPolicy>().unwrap().of(&times);
             let kept = kept.iter().enumerate().filter(|(_, kept)| **kept);
             let kept: Vec<usize> = kept.map(|(number, _)| number).collect();
             assert_eq!(kept, expect, "{rule}");
@@ -119,7 +124,7 @@ mod tests {
         check("1d, 2m", &[0, 5]);
         check("9y", &[0, 7]);
         check("3h", &[0, 1, 2]);
-        let one_day = &moments[..2];
+        let one_day = &times[..2];
         assert_eq!(
             "7d".parse::<RetentionPolicy>().unwrap().of(one_day),
             [true, true]

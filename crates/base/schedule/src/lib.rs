@@ -1,0 +1,7 @@
+//! Schedules and retention policies: rules over the calendar, as labels state them.
+
+mod retention_policy;
+mod schedule;
+
+pub use retention_policy::{InvalidRetentionPolicy, RetentionPolicy};
+pub use schedule::{InvalidSchedule, Schedule};
