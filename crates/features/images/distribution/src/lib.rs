@@ -1,13 +1,16 @@
 //! Keeps images available when a manager is lost. It runs on every manager.
 //!
+//! - [`RegistryEndpoint`]: answers the clients of the swarm's registry.
 //! - [`SwarmTags`]: the tags of the swarm's registry, in the store.
 //! - [`RegistryReplicas`]: replicates what was pushed to this manager.
 //! - [`replicate_built_images`]: replicates what was built on it.
 
 mod built_images;
+mod endpoint;
 mod registry_replicas;
 mod tags;
 
 pub use built_images::replicate_built_images;
+pub use endpoint::RegistryEndpoint;
 pub use registry_replicas::RegistryReplicas;
 pub use tags::SwarmTags;
