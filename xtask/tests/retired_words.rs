@@ -18,6 +18,7 @@ const RETIRED: &[(&str, &str)] = &[
     ("deed", "audit event"),
     ("people", "users"),
     ("person", "user"),
+    ("keeper", "reconciler, supervisor"),
     ("teller", "sender"),
     ("mend", "fix, repair"),
     ("anew", "again"),
@@ -47,7 +48,13 @@ const RELEASED: &[&str] = &[
 ];
 
 /// Folders and files with data that Docker or an earlier release wrote, and this file.
-const RECORDED: &[&str] = &["golden", "released", "transcripts", "retired_words.rs"];
+const RECORDED: &[&str] = &[
+    "golden",
+    "recorded",
+    "released",
+    "transcripts",
+    "retired_words.rs",
+];
 
 /// The words of a line in lower case, each between spaces. `maxPatience` and `MAX_PATIENCE` are two words.
 fn words(line: &str) -> String {

@@ -140,7 +140,7 @@ fn run(flags: &FlagValues) -> Result<(), StartError> {
         false => Some(DirLock::take(&config.engine.exec_root)?),
     };
     let _pid = PidFile::write(&config.pidfile)?;
-    skep_adopt::settle(&config.engine.data_root)?;
+    skep_adopt::recover(&config.engine.data_root)?;
     let mut runtime = tokio::runtime::Builder::new_multi_thread();
     runtime.thread_stack_size(skep_image::tree::WALK_STACK_BYTES);
     let runtime = runtime.enable_all().thread_name("skep").build();
@@ -164,7 +164,7 @@ async fn leave(config: EngineConfig) -> Result<(), StartError> {
     Engine::tear_down(config)
         .await
         .map_err(StartError::Engine)?;
-    Ok(skep_adopt::leave(&root)?)
+    Ok(skep_adopt::prepare_package_removal(&root)?)
 }
 
 /// Opens everything, serves until told to end, closes everything.
@@ -272,10 +272,10 @@ fn log_settings(config: &Config) {
 
 /// Records what the host and its containers use, in the background.
 fn record_usage(config: &Config, api: &Api, stop: CancellationToken) {
-    let (figures, engine) = (api.figures.clone(), api.engine.clone());
+    let (history, engine) = (api.usage_history.clone(), api.engine.clone());
     let data_root = config.engine.data_root.clone();
     tokio::spawn(stop.run_until_cancelled_owned(async move {
-        figures.record(engine, &data_root).await;
+        history.record(engine, &data_root).await;
     }));
 }
 

@@ -47,7 +47,7 @@ use skep_backup::Backups;
 use skep_node::SwarmNode;
 use tracing::{Instrument as _, field};
 
-use crate::observe::{Facts, Figures};
+use crate::observe::{Facts, UsageHistory};
 use crate::settings::ApiVersion;
 use call::{Call, Response};
 use error::ApiError;
@@ -61,7 +61,7 @@ pub struct Api {
     /// What does not change while the daemon runs.
     pub facts: Arc<Facts>,
     /// What was used in the last hour.
-    pub figures: Figures,
+    pub usage_history: UsageHistory,
     /// Of this host's volumes.
     pub backups: Backups,
     pub build: skep_build::buildkit::BuildKit,
@@ -209,7 +209,7 @@ impl Api {
             engine,
             swarm,
             facts,
-            figures: Figures::default(),
+            usage_history: UsageHistory::default(),
             build,
         }
     }

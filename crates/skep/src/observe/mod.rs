@@ -2,15 +2,15 @@
 
 mod container_counts;
 mod facts;
-mod figures;
 mod last_backups;
 pub mod log;
 pub mod metrics;
 pub mod own_process;
 mod secrets;
+mod usage_history;
 
 pub use container_counts::ContainerCounts;
 pub use facts::{Facts, go_arch};
-pub use figures::{Figures, Subject};
 pub use last_backups::LastBackups;
 pub use secrets::{mask_password, redact};
+pub use usage_history::{Subject, UsageHistory};

@@ -1,4 +1,4 @@
-//! Creates the hosts and the web service, in the lab that the keeper reserved.
+//! Creates the hosts and the web service, in the lab that the parent process reserved.
 
 use std::net::SocketAddr;
 use std::path::Path;
@@ -17,7 +17,7 @@ use super::{demo, image, names};
 const PAGE_TIMEOUT: Duration = Duration::from_secs(180);
 
 pub(super) fn run(options: &Options, dir: &Path) -> Result<()> {
-    // Without the keeper nobody would remove what is made here.
+    // Without the parent process nobody would remove what is made here.
     nix::sys::prctl::set_pdeathsig(nix::sys::signal::Signal::SIGKILL)?;
     let program = std::env::current_exe().context("find this program's file")?;
     let cluster = Cluster::managers(options.managers)
@@ -44,7 +44,7 @@ pub(super) fn run(options: &Options, dir: &Path) -> Result<()> {
         dashboard: page.link(),
     };
     guide::print(&cluster, options.port, Some(&links));
-    // Until the keeper ends this process.
+    // Until the parent process ends this process.
     page.serve();
     Ok(())
 }

@@ -1,7 +1,7 @@
 //! `skep playground`: a swarm of several hosts on this machine, serving a web page.
 //!
 //! The hosts are network namespaces (see `skep-lab`). The page's image is this program itself. The
-//! process that the user starts only supervises ([`keeper`]). Its child creates the hosts ([`hosts`]),
+//! process that the user starts only supervises ([`parent`]). Its child creates the hosts ([`hosts`]),
 //! so that everything is removed even if the child is killed.
 
 mod dashboard;
@@ -9,9 +9,9 @@ mod demo;
 mod guide;
 mod hosts;
 mod image;
-mod keeper;
 mod names;
 mod options;
+mod parent;
 
 use std::process::ExitCode;
 
@@ -26,7 +26,7 @@ pub fn main(args: &[String]) -> ExitCode {
     }
     let result = Options::parse(args).and_then(|options| match &options.place {
         Some(dir) => hosts::run(&options, dir).map(|()| ExitCode::SUCCESS),
-        None => keeper::run(args),
+        None => parent::run(args),
     });
     result.unwrap_or_else(|error| {
         eprintln!("skep playground: {error:#}");

@@ -24,7 +24,7 @@ pub(super) struct Options {
     pub(super) replicas: u64,
     pub(super) port: u16,
     pub(super) once: bool,
-    /// Only the keeper gives it: the directory where the hosts are to be made.
+    /// Only the parent process gives it: the directory where the hosts are to be made.
     pub(super) place: Option<PathBuf>,
 }
 

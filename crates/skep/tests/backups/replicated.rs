@@ -53,7 +53,7 @@ fn restore_and_retention_follow_a_replicated_volume_between_nodes() {
     assert_eq!(restored(first, "--from data"), "three");
     assert_eq!(backups(client, "data", ""), [two, three]);
 
-    let before = skep_restic::Moment::now();
+    let before = skep_restic::Timestamp::now();
     back_up(second, "data", "four");
     assert_eq!(
         restored(first, &format!("--from data --to {before}")),

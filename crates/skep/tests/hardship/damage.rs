@@ -223,10 +223,10 @@ fn damaged_images_networks_and_volumes_do_not_keep_the_daemon_down() {
     let mut lab = one_host();
     let host = &lab.hosts[0];
     run(host, "user", json!({}));
-    run(host, "keeper", json!({"Binds": ["vol2:/data"]}));
-    host.docker(&["exec", "keeper", "sh", "-c", "echo kept > /data/file"])
+    run(host, "writer", json!({"Binds": ["vol2:/data"]}));
+    host.docker(&["exec", "writer", "sh", "-c", "echo kept > /data/file"])
         .ok();
-    ask(host, "DELETE", "/containers/keeper?force=1", None, 204);
+    ask(host, "DELETE", "/containers/writer?force=1", None, 204);
     let saved = host
         .api("GET", &format!("/images/{IMAGE}/get"), None)
         .unwrap()

@@ -49,8 +49,8 @@ pub use identity::{
 };
 pub use known_nodes::{node_of, optional_node_verifier};
 pub use node_link::{
-    CopiesStream, NodeStream, accept_node, allow_stalls, connect_for_copies, is_for_copies,
-    node_client_config,
+    NodeStream, ReplicationStream, accept_node, allow_stalls, connect_for_replication,
+    is_for_replication, node_client_config,
 };
 pub use peer::Peer;
 pub use remotes::Remotes;

@@ -55,11 +55,11 @@ pub fn node_client_config(identity: &NodeIdentity) -> ClientConfig {
 }
 
 /// A connection between two nodes for volume replication.
-pub type CopiesStream = tokio_rustls::TlsStream<TcpStream>;
+pub type ReplicationStream = tokio_rustls::TlsStream<TcpStream>;
 
 /// Whether a node has come for volume replication.
 #[must_use]
-pub fn is_for_copies(stream: &NodeStream) -> bool {
+pub fn is_for_replication(stream: &NodeStream) -> bool {
     stream.get_ref().1.alpn_protocol() == Some(COPIES_ALPN)
 }
 
@@ -67,11 +67,11 @@ pub fn is_for_copies(stream: &NodeStream) -> bool {
 ///
 /// # Errors
 /// It does not answer in time, or is another one.
-pub async fn connect_for_copies(
+pub async fn connect_for_replication(
     addr: SocketAddr,
     node: &str,
     identity: &NodeIdentity,
-) -> io::Result<CopiesStream> {
+) -> io::Result<ReplicationStream> {
     let mut config = ClientConfig::clone(&identity.current().client_config());
     config.alpn_protocols = vec![COPIES_ALPN.to_vec()];
     let name = ServerName::try_from(node.to_owned()).map_err(io::Error::other)?;
@@ -89,6 +89,6 @@ pub async fn connect_for_copies(
 ///
 /// # Errors
 /// The connection has ended.
-pub fn allow_stalls(stream: &CopiesStream, longest: Duration) -> io::Result<()> {
+pub fn allow_stalls(stream: &ReplicationStream, longest: Duration) -> io::Result<()> {
     socket2::SockRef::from(stream.get_ref().0).set_tcp_user_timeout(Some(longest))
 }

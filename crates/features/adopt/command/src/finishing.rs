@@ -80,7 +80,7 @@ pub(crate) fn purge_warning(
 }
 
 /// Called when skep's packages are removed and its data is kept.
-pub fn leave(skep: &Path) -> Result<()> {
+pub fn prepare_package_removal(skep: &Path) -> Result<()> {
     let Some(migration) = Migration::load(skep)? else {
         return Ok(());
     };

@@ -63,6 +63,6 @@ mod tree;
 mod undo_check;
 
 pub use command::COMMANDS;
-pub use finishing::leave;
-pub use migrate::settle;
+pub use finishing::prepare_package_removal;
+pub use migrate::recover;
 pub use purge::purged_with_docker;

@@ -302,7 +302,7 @@ pub(crate) fn start_dockerd(migration: &mut Migration, host: &Host) -> Result<()
 ///
 /// # Errors
 /// A file cannot be moved. The daemon must not start then: it would treat containers as half-created.
-pub fn settle(skep: &Path) -> Result<()> {
+pub fn recover(skep: &Path) -> Result<()> {
     let Some(mut migration) = Migration::load(skep)? else {
         return Ok(());
     };
@@ -323,7 +323,7 @@ pub fn settle(skep: &Path) -> Result<()> {
     }
     if migration.stage == Stage::Begun && journal.is_open() {
         journal.resume(&mut |_| {})?;
-        if handover::settle(skep, &mut journal)? {
+        if handover::complete_if_stopped(skep, &mut journal)? {
             leftovers::remove(&migration.bridges)?;
             overlays::remove(&migration.dockerd.exec_root())?;
         }

@@ -22,7 +22,7 @@ use skep_engine::{Engine, EngineError, VolumeContent};
 use skep_image::Progress;
 use skep_objects::ErrorKind;
 use skep_restic::{
-    Backup, Credentials, FailureKind, IdMap, IdRange, Job, Moment, Outcome, Replicas, Task,
+    Backup, Credentials, FailureKind, IdMap, IdRange, Job, Outcome, Replicas, Task, Timestamp,
 };
 use skep_supervisor::{Degradation, StatusHandle, supervise};
 use tokio::task::JoinHandle;
@@ -129,7 +129,7 @@ struct Inner {
     /// One for each volume whose last backup failed.
     failures: Mutex<Vec<Degradation>>,
     /// Volumes that are backed up or restored.
-    busy: Mutex<BTreeMap<String, Moment>>,
+    busy: Mutex<BTreeMap<String, Timestamp>>,
     /// What labels ask for, by volume.
     policies: Mutex<BTreeMap<String, BackupPolicy>>,
     records: Records,
@@ -177,7 +177,7 @@ impl Backups {
         if busy.contains_key(volume) {
             return Err(BackupFailure::Busy(volume.to_owned()));
         }
-        busy.insert(volume.to_owned(), Moment::now());
+        busy.insert(volume.to_owned(), Timestamp::now());
         drop(busy);
         self.update_metrics();
         Ok(VolumeLock(self.clone(), volume.to_owned()))

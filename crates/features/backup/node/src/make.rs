@@ -2,7 +2,7 @@
 
 use skep_engine::{Filters, ListOptions};
 use skep_image::Progress;
-use skep_restic::{Destination, Moment, Outcome, Replicas, Retention, Task};
+use skep_restic::{Destination, Outcome, Replicas, Retention, Task, Timestamp};
 use tokio_util::sync::CancellationToken;
 
 use super::policy::BackupPolicy;
@@ -17,7 +17,7 @@ const PRUNE_SECONDS: i64 = 20 * 60 * 60;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum By {
     /// A user, who may mean a new destination.
-    Hand,
+    User,
     /// The destination has to be as it was.
     Schedule,
 }
@@ -36,7 +36,7 @@ impl Backups {
     ) -> Result<Made> {
         let policy = self.0.policies.lock().get(volume).cloned();
         let policy = policy.unwrap_or_default();
-        self.make_by(By::Hand, volume, &policy, Ok(target), progress, cancelled)
+        self.make_by(By::User, volume, &policy, Ok(target), progress, cancelled)
             .await
     }
 
@@ -54,14 +54,14 @@ impl Backups {
         let _lock = self.lock_volume(volume)?;
         let mut before = self.record_of(volume).await?;
         if before.local_id.is_empty() {
-            before.local_id = Moment::now().to_string();
+            before.local_id = Timestamp::now().to_string();
         }
         let mut record = Record {
-            begun: Some(Moment::now()),
+            begun: Some(Timestamp::now()),
             ..before.clone()
         };
         // The schedule and the status are about the labels' destination only.
-        let is_elsewhere = by == By::Hand
+        let is_elsewhere = by == By::User
             && Destination::parse(&policy.destination).is_ok()
             && (target.as_ref())
                 .is_ok_and(|it| !Destination::is_same(&it.destination, &policy.destination));
@@ -85,7 +85,7 @@ impl Backups {
             let (mut made, repository) = self.with_commands(volume, policy, &before, store).await?;
             let retention = Retention {
                 replicas,
-                created: Moment::parse(&record.volume_created),
+                created: Timestamp::parse(&record.volume_created),
                 is_known_repository: known == repository,
             };
             record.repository = repository;
@@ -242,7 +242,7 @@ impl Backups {
         if policy.keep.is_empty() || !may_remove {
             return Ok(());
         }
-        let now = Moment::now();
+        let now = Timestamp::now();
         let age = record.pruned.map(|then| now.seconds() - then.seconds());
         let prune = age.is_none_or(|age| age > PRUNE_SECONDS);
         let task = Task::Forget {

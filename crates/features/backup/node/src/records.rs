@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use skep_files::{Durability, replace};
-use skep_restic::{Backup, Moment};
+use skep_restic::{Backup, Timestamp};
 
 /// What is still to run in a container after a backup.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -24,7 +24,7 @@ pub struct Record {
     /// Tags the snapshots of a local volume: the time of its first attempt.
     pub local_id: String,
     /// When the last one was begun.
-    pub begun: Option<Moment>,
+    pub begun: Option<Timestamp>,
     /// Why there is none of that time, or what it lacks.
     pub error: Option<String>,
     /// Failed ones since the last that did not.
@@ -36,7 +36,7 @@ pub struct Record {
     /// Tells whether the destination still has the same backups.
     pub repository: String,
     /// When the space of old ones was freed.
-    pub pruned: Option<Moment>,
+    pub pruned: Option<Timestamp>,
     /// Written before a backup begins, so that a crash does not leave a database locked.
     pub owed: Option<PendingHook>,
 }

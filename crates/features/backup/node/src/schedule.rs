@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use skep_engine::EngineError;
 use skep_image::Progress;
-use skep_restic::Moment;
+use skep_restic::Timestamp;
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
 use tokio::sync::broadcast::error::RecvError;
@@ -44,9 +44,9 @@ pub(super) async fn run(backups: Backups, stop: CancellationToken) {
     loop {
         let due = backups.due(started, &busy).await;
         let now = OffsetDateTime::now_utc();
-        let next = due.first().map(|(moment, _)| *moment);
-        for (moment, volume) in due {
-            if moment > now || !until_free_slot(&busy, Instant::now()).is_zero() {
+        let next = due.first().map(|(time, _)| *time);
+        for (time, volume) in due {
+            if time > now || !until_free_slot(&busy, Instant::now()).is_zero() {
                 break;
             }
             busy.insert(volume.clone(), Instant::now());
@@ -129,7 +129,7 @@ impl Backups {
         self.update_metrics();
     }
 
-    /// Volumes with the moments at which their backups are due, the next one first.
+    /// Volumes with the times at which their backups are due, the next one first.
     async fn due(
         &self,
         started: OffsetDateTime,
@@ -142,8 +142,8 @@ impl Backups {
             if busy.contains_key(&volume) || self.0.engine.volumes().is_closed(&volume) {
                 continue;
             }
-            if let Ok(moment) = self.next_run(&volume, &policy, started).await {
-                due.extend(moment.map(|moment| (moment, volume)));
+            if let Ok(time) = self.next_run(&volume, &policy, started).await {
+                due.extend(time.map(|time| (time, volume)));
             }
         }
         due.sort();
@@ -162,7 +162,7 @@ impl Backups {
         };
         let record = self.record_of(volume).await?;
         let made = OffsetDateTime::parse(&record.volume_created, &Rfc3339).unwrap_or(started);
-        let last = record.begun.map_or(made, Moment::time);
+        let last = record.begun.map_or(made, Timestamp::time);
         let name = format!("{}/{volume}", self.0.host.host_name());
         let delay = schedule.delay_of(&name);
         let regular = schedule.next_after(last).map(|next| next + delay);

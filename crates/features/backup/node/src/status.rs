@@ -2,7 +2,7 @@
 
 use serde::Serialize;
 use skep_objects::api::volume::Volume;
-use skep_restic::{Backup, Moment};
+use skep_restic::{Backup, Timestamp};
 use time::OffsetDateTime;
 
 use super::{Backups, LastBackup};
@@ -21,14 +21,14 @@ struct Status {
     #[serde(skip_serializing_if = "Option::is_none")]
     error: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    last_try: Option<Moment>,
+    last_try: Option<Timestamp>,
     #[serde(skip_serializing_if = "Option::is_none")]
     last: Option<Backup>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    next: Option<Moment>,
+    next: Option<Timestamp>,
     /// The start of a backup or restore that has not ended.
     #[serde(skip_serializing_if = "Option::is_none")]
-    running_since: Option<Moment>,
+    running_since: Option<Timestamp>,
 }
 
 impl Backups {
@@ -52,7 +52,7 @@ impl Backups {
             error: policy.problem.or(record.error),
             last_try: record.begun,
             last: record.backup,
-            next: next.ok().flatten().map(Moment::from),
+            next: next.ok().flatten().map(Timestamp::from),
             running_since: self.0.busy.lock().get(&volume.name).copied(),
         };
         // Plugins say other things there.
@@ -79,10 +79,12 @@ impl Backups {
             if let Some(error) = error.as_ref().filter(|_| policy.is_some()) {
                 failures.push(self.0.status.degrade(format!("volume {volume}: {error}")));
             }
-            let time = record.backup.and_then(|backup| Moment::parse(&backup.time));
+            let time = record
+                .backup
+                .and_then(|backup| Timestamp::parse(&backup.time));
             LastBackup {
-                time: time.map_or(0, Moment::seconds),
-                running_since: busy.get(&volume).copied().map(Moment::seconds),
+                time: time.map_or(0, Timestamp::seconds),
+                running_since: busy.get(&volume).copied().map(Timestamp::seconds),
                 has_failed: error.is_some(),
                 volume,
             }

@@ -5,7 +5,7 @@ use skep_schedule::RetentionPolicy;
 
 use crate::format::id::Id;
 use crate::repository::{Choice, Origin, Replicas, Snapshot};
-use crate::{Moment, Retention};
+use crate::{Retention, Timestamp};
 
 /// Snapshots of `/db` an hour apart, from words such as `a:local`, `b:X` (replicated, with the id X), `a:old` (untagged)
 /// and `a:restic`. `a:local2` is of another local volume. A `!` at the end marks an incomplete one.
@@ -20,7 +20,7 @@ fn snapshots(words: &str) -> Vec<Snapshot> {
         }
         let program = if kind == "restic" { kind } else { "skep" };
         let fields = json!({
-            "time": Moment::of(i64::from(number) * 3600, 0), "tree": Id::of(b""), "paths": ["/db"],
+            "time": Timestamp::of(i64::from(number) * 3600, 0), "tree": Id::of(b""), "paths": ["/db"],
             "hostname": host, "tags": tags, "program_version": format!("{program} 0.1.0"),
         });
         Snapshot {
@@ -95,7 +95,7 @@ fn retention_counts_the_backups_of_one_volume() {
     check("a:local a:local a:local!", "1", &it, &[]);
     check("a:local! a:local a:local! a:local", "2", &it, &[0]);
     let recreated = "a:old a:old a:local1 a:local1 a:local1! a:local2 a:local2 a:local a:local";
-    it.created = Some(Moment::of(3600, 0));
+    it.created = Some(Timestamp::of(3600, 0));
     check(recreated, "1", &it, &[0, 2, 4, 5, 7]);
     it.created = None;
     it.replicas = Some(replicas("X", "ab"));

@@ -36,7 +36,7 @@ mod write;
 pub use client::Running;
 pub use destination::{Credentials, Destination, VARIABLES};
 pub use error::{BackupError, FailureKind};
-pub use format::moment::Moment;
+pub use format::timestamp::Timestamp;
 pub use ids::{IdMap, IdRange};
 pub use job::{Backup, Event, Job, Outcome, Task};
 pub use read::put_in_place;

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use skep_schedule::RetentionPolicy;
 
 use crate::format::id::Id;
-use crate::format::moment::Moment;
+use crate::format::timestamp::Timestamp;
 use crate::repository::{History, Origin, Replicas, Snapshot};
 
 /// What the daemon knows about the volume whose old backups are removed.
@@ -14,7 +14,7 @@ use crate::repository::{History, Origin, Replicas, Snapshot};
 pub struct Retention {
     pub replicas: Option<Replicas>,
     /// When the volume was created on this host.
-    pub created: Option<Moment>,
+    pub created: Option<Timestamp>,
     /// This host has backed the volume up to this repository before. If not, the backups there with its host name may be
     /// all that is left of a host that was reinstalled.
     pub is_known_repository: bool,

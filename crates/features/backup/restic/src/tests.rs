@@ -294,7 +294,7 @@ fn a_lock_that_a_killed_process_left_is_in_nobodys_way() {
     )
     .unwrap();
     let lock = serde_json::json!({
-        "time": Moment::now(), "exclusive": true, "hostname": host_name(), "username": "", "pid": child.id(),
+        "time": Timestamp::now(), "exclusive": true, "hostname": host_name(), "username": "", "pid": child.id(),
     });
     repository.write_json(store::FileKind::Lock, &lock).unwrap();
     fixture.back_up();

@@ -31,8 +31,8 @@ use tracing::warn;
 pub use self::drivers::Drivers;
 use self::mounting::{Mounting, Progress};
 use self::records::Records;
+use self::step::Desired;
 pub use self::step::Secrets;
-use self::step::Wanted;
 
 /// How long a task waits for a volume before it says why it waits.
 const MOUNT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -70,7 +70,7 @@ struct Inner {
 /// A volume with an actor.
 struct Volume {
     driver: String,
-    wanted: watch::Sender<Wanted>,
+    wanted: watch::Sender<Desired>,
     progress: watch::Receiver<Progress>,
 }
 
@@ -103,7 +103,7 @@ impl NodeVolumes {
         for assignment in known {
             let id = assignment.id.clone();
             // Until a manager says what is wanted, everything stays as it is.
-            let volume = volumes.spawn(&id, Wanted::Unknown, Some(assignment));
+            let volume = volumes.spawn(&id, Desired::Unknown, Some(assignment));
             volumes.0.volumes.lock().insert(id, volume);
         }
         volumes
@@ -118,10 +118,10 @@ impl NodeVolumes {
         self.0.drivers.describe(description);
     }
 
-    fn spawn(&self, id: &str, wanted: Wanted, record: Option<VolumeAssignment>) -> Volume {
+    fn spawn(&self, id: &str, wanted: Desired, record: Option<VolumeAssignment>) -> Volume {
         let driver = match &wanted {
-            Wanted::Volume(volume) => volume.assignment.driver.as_ref(),
-            Wanted::Unknown | Wanted::Nothing => record.as_ref().and_then(|r| r.driver.as_ref()),
+            Desired::Volume(volume) => volume.assignment.driver.as_ref(),
+            Desired::Unknown | Desired::Nothing => record.as_ref().and_then(|r| r.driver.as_ref()),
         };
         let driver = driver.map_or(String::new(), |driver| driver.name.clone());
         let (wanted, orders) = watch::channel(wanted);
@@ -147,7 +147,7 @@ impl NodeVolumes {
         if is_complete {
             for (id, volume) in volumes.iter() {
                 if !changes.iter().any(|(change, _)| change.id == *id) {
-                    volume.wanted.send_replace(Wanted::Nothing);
+                    volume.wanted.send_replace(Desired::Nothing);
                 }
             }
         }
@@ -158,8 +158,8 @@ impl NodeVolumes {
                 continue;
             }
             let wanted = match is_set {
-                true => Wanted::assigned(assignment, secrets),
-                false => Wanted::Nothing,
+                true => Desired::assigned(assignment, secrets),
+                false => Desired::Nothing,
             };
             match volumes.get(&id) {
                 Some(volume) => drop(volume.wanted.send_replace(wanted)),
@@ -204,7 +204,7 @@ impl NodeVolumes {
     /// wanted again.
     fn give_back(&self, id: &str) -> bool {
         let mut volumes = self.0.volumes.lock();
-        let is_wanted = |volume: &Volume| !matches!(*volume.wanted.borrow(), Wanted::Nothing);
+        let is_wanted = |volume: &Volume| !matches!(*volume.wanted.borrow(), Desired::Nothing);
         if volumes.get(id).is_some_and(is_wanted) {
             return false;
         }

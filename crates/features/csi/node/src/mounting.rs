@@ -18,7 +18,7 @@ use tracing::{debug, warn};
 
 use super::NodeVolumes;
 use super::drivers::NodeDriver;
-use super::step::{self, Action, Have, Stage, Wanted, WantedVolume};
+use super::step::{self, Action, Desired, DesiredVolume, Have, Stage};
 
 const FIRST_RETRY_DELAY: Duration = Duration::from_millis(300);
 const MAX_RETRY_DELAY: Duration = Duration::from_secs(60);
@@ -35,7 +35,7 @@ pub(super) struct Progress {
 pub(super) struct Mounting {
     id: String,
     volumes: NodeVolumes,
-    orders: watch::Receiver<Wanted>,
+    orders: watch::Receiver<Desired>,
     progress: watch::Sender<Progress>,
     have: Have,
     /// The driver that had the last call.
@@ -49,7 +49,7 @@ impl Mounting {
     pub(super) fn new(
         id: String,
         volumes: NodeVolumes,
-        orders: watch::Receiver<Wanted>,
+        orders: watch::Receiver<Desired>,
         progress: watch::Sender<Progress>,
         record: Option<VolumeAssignment>,
     ) -> Self {
@@ -78,7 +78,7 @@ impl Mounting {
             let wanted = self.orders.borrow_and_update().clone();
             let action = step::next(&wanted, &self.have);
             if action == Action::Idle {
-                let is_over = matches!(wanted, Wanted::Nothing) && self.have.record.is_none();
+                let is_over = matches!(wanted, Desired::Nothing) && self.have.record.is_none();
                 if is_over && self.volumes.give_back(&self.id) {
                     return;
                 }
@@ -117,11 +117,11 @@ impl Mounting {
     }
 
     /// Takes one step. It may be taken again after an error.
-    async fn perform(&mut self, action: Action, wanted: &Wanted) -> Result<(), String> {
+    async fn perform(&mut self, action: Action, wanted: &Desired) -> Result<(), String> {
         debug!(volume.name = %self.id, ?action, "running a cluster volume step on this node");
         let volume = match wanted {
-            Wanted::Volume(volume) => Some(volume),
-            Wanted::Unknown | Wanted::Nothing => None,
+            Desired::Volume(volume) => Some(volume),
+            Desired::Unknown | Desired::Nothing => None,
         };
         match (action, volume) {
             (Action::Record, Some(volume)) => self.record(&volume.assignment),
@@ -158,7 +158,7 @@ impl Mounting {
         Ok(())
     }
 
-    async fn stage(&mut self, volume: &WantedVolume) -> Result<(), String> {
+    async fn stage(&mut self, volume: &DesiredVolume) -> Result<(), String> {
         let (driver, record) = self.driver()?;
         if driver.can.has(NodeRpc::StageUnstageVolume) {
             let path = driver.places.staged.join(&self.id);
@@ -177,7 +177,7 @@ impl Mounting {
         Ok(())
     }
 
-    async fn publish(&mut self, volume: &WantedVolume) -> Result<(), String> {
+    async fn publish(&mut self, volume: &DesiredVolume) -> Result<(), String> {
         let (driver, record) = self.driver()?;
         // The driver makes the last folder itself.
         make_folder(&driver.places.published_on_host).await?;
@@ -202,7 +202,7 @@ impl Mounting {
         Ok(())
     }
 
-    async fn expand(&mut self, volume: &Arc<WantedVolume>) -> Result<(), String> {
+    async fn expand(&mut self, volume: &Arc<DesiredVolume>) -> Result<(), String> {
         let (driver, record) = self.driver()?;
         if driver.can.has(NodeRpc::ExpandVolume) {
             let request = NodeExpandVolumeRequest {

@@ -18,22 +18,22 @@ use skep_objects::swarmkit::VolumeAssignment;
 
 /// What the managers want of a volume on this node.
 #[derive(Clone, Debug)]
-pub(super) enum Wanted {
+pub(super) enum Desired {
     /// No manager has said so far.
     Unknown,
     Nothing,
-    Volume(Arc<WantedVolume>),
+    Volume(Arc<DesiredVolume>),
 }
 
 /// A volume with the contents of its secrets.
-pub(super) struct WantedVolume {
+pub(super) struct DesiredVolume {
     pub(super) assignment: VolumeAssignment,
     pub(super) secrets: BTreeMap<String, String>,
 }
 
-impl fmt::Debug for WantedVolume {
+impl fmt::Debug for DesiredVolume {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("WantedVolume")
+        f.debug_struct("DesiredVolume")
             .field("id", &self.assignment.id)
             .finish_non_exhaustive()
     }
@@ -42,7 +42,7 @@ impl fmt::Debug for WantedVolume {
 /// Finds a secret that the managers have sent, by its id.
 pub type Secrets<'a> = &'a dyn Fn(&str) -> Option<Arc<skep_objects::swarmkit::Secret>>;
 
-impl Wanted {
+impl Desired {
     /// A volume, with those of its secrets that are here.
     pub(super) fn assigned(assignment: VolumeAssignment, secrets: Secrets<'_>) -> Self {
         let secrets = assignment.secrets.iter().filter_map(|wanted| {
@@ -50,7 +50,7 @@ impl Wanted {
             let data = secret.spec.as_ref()?.data.clone();
             Some((wanted.key.clone(), String::from_utf8(data).ok()?))
         });
-        Self::Volume(Arc::new(WantedVolume {
+        Self::Volume(Arc::new(DesiredVolume {
             secrets: secrets.collect(),
             assignment,
         }))
@@ -72,7 +72,7 @@ pub(super) struct Have {
     pub(super) record: Option<VolumeAssignment>,
     pub(super) stage: Stage,
     /// The order after which the file system was last made as large as the volume.
-    pub(super) expanded_for: Option<Arc<WantedVolume>>,
+    pub(super) expanded_for: Option<Arc<DesiredVolume>>,
 }
 
 /// What to do with a volume next.
@@ -90,11 +90,11 @@ pub(super) enum Action {
     Unstage,
 }
 
-pub(super) fn next(wanted: &Wanted, have: &Have) -> Action {
+pub(super) fn next(wanted: &Desired, have: &Have) -> Action {
     let wanted = match wanted {
-        Wanted::Unknown => return Action::Idle,
-        Wanted::Nothing => None,
-        Wanted::Volume(volume) => Some(volume),
+        Desired::Unknown => return Action::Idle,
+        Desired::Nothing => None,
+        Desired::Volume(volume) => Some(volume),
     };
     match (wanted, &have.record) {
         (None, None) => Action::Idle,
@@ -122,19 +122,19 @@ pub(super) fn next(wanted: &Wanted, have: &Have) -> Action {
 mod tests {
     use super::*;
 
-    fn wanted(context: &str) -> Wanted {
+    fn wanted(context: &str) -> Desired {
         let assignment = VolumeAssignment {
             id: "v".to_owned(),
             publish_context: [("device".to_owned(), context.to_owned())].into(),
             ..Default::default()
         };
-        Wanted::assigned(assignment, &|_| None)
+        Desired::assigned(assignment, &|_| None)
     }
 
-    fn after(have: &mut Have, action: Action, wanted: &Wanted) {
+    fn after(have: &mut Have, action: Action, wanted: &Desired) {
         let volume = match wanted {
-            Wanted::Volume(volume) => Some(volume.clone()),
-            Wanted::Unknown | Wanted::Nothing => None,
+            Desired::Volume(volume) => Some(volume.clone()),
+            Desired::Unknown | Desired::Nothing => None,
         };
         match action {
             Action::Idle => {}
@@ -149,7 +149,7 @@ mod tests {
         }
     }
 
-    fn follow(have: &mut Have, wanted: &Wanted) -> Vec<Action> {
+    fn follow(have: &mut Have, wanted: &Desired) -> Vec<Action> {
         let mut actions = Vec::new();
         loop {
             let action = next(wanted, have);
@@ -176,13 +176,13 @@ mod tests {
         );
         // The managers send it again when it has grown.
         assert_eq!(follow(&mut have, &wanted("sda")), [Expand]);
-        assert_eq!(follow(&mut have, &Wanted::Unknown), []);
+        assert_eq!(follow(&mut have, &Desired::Unknown), []);
         // It was detached and attached again meanwhile.
         let again = [Unpublish, Unstage, Record, DoStage, Publish, Expand];
         assert_eq!(follow(&mut have, &wanted("sdb")), again);
         // The daemon starts again, and does not know how far it was.
         have.stage = Stage::Unsure;
-        assert_eq!(follow(&mut have, &Wanted::Nothing), [Unpublish, Unstage]);
-        assert_eq!(follow(&mut have, &Wanted::Nothing), []);
+        assert_eq!(follow(&mut have, &Desired::Nothing), [Unpublish, Unstage]);
+        assert_eq!(follow(&mut have, &Desired::Nothing), []);
     }
 }

@@ -71,7 +71,7 @@ impl NodeService for ImageExchange {
     }
 
     fn accepts(&self, stream: &NodeStream) -> bool {
-        !skep_rpc::is_for_copies(stream)
+        !skep_rpc::is_for_replication(stream)
     }
 
     async fn serve(self: Arc<Self>, stream: NodeStream, node: String) {

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use skep_objects::skep_v1::FrontCertificate;
-use skep_routes::{Authority, CertificateRequest};
+use skep_routes::{CertificateRequest, Issuer};
 use skep_store::View;
 
 use super::leaf::Leaf;
@@ -33,7 +33,7 @@ pub(super) fn missing<'a>(
         }
     }
     let is_missing = |wanted: &&CertificateRequest| {
-        let does = wanted.from == Authority::SelfSigned || !has_ca;
+        let does = wanted.from == Issuer::SelfSigned || !has_ca;
         let has = |name: &String| known.contains(name) || does && made_here.contains(name);
         let is_known = |name: &String| {
             let below = || {

@@ -25,7 +25,7 @@ use tokio::sync::{Mutex, watch};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Status;
 
-use process::{Order, Served};
+use process::{Served, Update};
 use tables::Tables;
 
 /// How long a node that leaves the swarm waits for its reverse proxy to close.
@@ -36,7 +36,7 @@ const TABLE_TIMEOUT: Duration = Duration::from_secs(10);
 struct ReverseProxy {
     tables: Mutex<Tables>,
     /// None if its thread could not be started.
-    orders: Option<Arc<mpsc::Sender<Order>>>,
+    updates: Option<Arc<mpsc::Sender<Update>>>,
     served: watch::Receiver<Served>,
     executor: Arc<dyn Executor>,
     status: StatusHandle,
@@ -56,7 +56,7 @@ pub fn start(context: &ServiceContext<'_>, status: StatusHandle) -> Arc<dyn Node
     let (serves, served) = watch::channel(Served::default());
     Arc::new(ReverseProxy {
         tables: Mutex::default(),
-        orders: process::spawn(config.exec_root.clone(), Some(log), serves, status.clone()),
+        updates: process::spawn(config.exec_root.clone(), Some(log), serves, status.clone()),
         served,
         executor: Arc::clone(context.executor),
         status,
@@ -87,7 +87,7 @@ impl NodeService for ReverseProxy {
     /// Ends the process, so that its ports are free.
     async fn leave(self: Arc<Self>) {
         let (closed, is_closed) = tokio::sync::oneshot::channel();
-        self.order(Order::Close(closed));
+        self.send(Update::Close(closed));
         let _ = tokio::time::timeout(SHUTDOWN_TIMEOUT, is_closed).await;
     }
 }
@@ -95,15 +95,15 @@ impl NodeService for ReverseProxy {
 impl ReverseProxy {
     /// Hands over what has changed. Whoever holds the tables does it, so that updates stay in order.
     fn tell(&self, tables: &mut Tables) {
-        for order in tables.take_orders() {
-            self.order(order);
+        for update in tables.take_updates() {
+            self.send(update);
         }
     }
 
-    fn order(&self, order: Order) {
-        if let Some(orders) = &self.orders {
+    fn send(&self, update: Update) {
+        if let Some(updates) = &self.updates {
             // It ends with the agent only.
-            let _ = orders.send(order);
+            let _ = updates.send(update);
         }
     }
 
@@ -137,7 +137,7 @@ impl ReverseProxy {
     ) -> Option<Degradation> {
         if let Some(certificates) = state.certificates {
             let all = certificates.all.into_iter().map(certificate);
-            self.order(Order::Certify(all.collect()));
+            self.send(Update::Certificates(all.collect()));
         }
         if let Some(sites) = state.sites {
             // What endpoint tables say meanwhile is newer, and waits.
@@ -153,7 +153,7 @@ impl ReverseProxy {
             });
             self.tell(&mut tables);
         }
-        self.order(Order::Answer {
+        self.send(Update::Challenges {
             challenges: state.challenges.into_iter().collect(),
             version: state.version,
         });
@@ -208,7 +208,7 @@ mod tests {
         let channel = Channel::from_shared(address).unwrap().connect_lazy();
         let proxy = Arc::new(ReverseProxy {
             tables: Mutex::default(),
-            orders: None,
+            updates: None,
             served: watch::channel(Served::default()).1,
             executor: Arc::new(FakeExecutor::default()),
             status: skep_supervisor::Supervisor::default().register("test"),

@@ -24,17 +24,17 @@ const RETRY_DELAY: Duration = Duration::from_secs(5);
 const PROBE_INTERVAL: Duration = Duration::from_secs(15);
 
 #[derive(Debug)]
-pub(super) enum Order {
-    Serve(Box<Table>),
+pub(super) enum Update {
+    Table(Box<Table>),
     /// A service's tasks have changed.
-    Move {
+    Tasks {
         service: String,
         tasks: BTreeSet<SocketAddr>,
     },
-    Certify(Vec<Certificate>),
+    Certificates(Vec<Certificate>),
     /// HTTP-01 challenge responses, by token. With everything before, it is this version of the
     /// managers' state.
-    Answer {
+    Challenges {
         challenges: BTreeMap<String, String>,
         version: u64,
     },
@@ -72,8 +72,8 @@ pub(super) fn spawn(
     log: Option<PathBuf>,
     serves: watch::Sender<Served>,
     status: StatusHandle,
-) -> Option<Arc<mpsc::Sender<Order>>> {
-    let (sender, orders) = mpsc::channel();
+) -> Option<Arc<mpsc::Sender<Update>>> {
+    let (sender, updates) = mpsc::channel();
     let sender = Arc::new(sender);
     let process = ProxyProcess {
         home,
@@ -91,7 +91,7 @@ pub(super) fn spawn(
         status,
     };
     let thread = std::thread::Builder::new().name("reverse proxy".to_owned());
-    let started = thread.spawn(move || process.run(&orders, &serves));
+    let started = thread.spawn(move || process.run(&updates, &serves));
     if let Err(error) = started {
         tracing::error!(%error, "starting the reverse proxy's thread failed, routes are not served");
         return None;
@@ -115,7 +115,7 @@ struct ProxyProcess {
     exit: Option<ExitWatch>,
     restarts: Restarts,
     /// Wakes this thread. Weak, because the thread ends with the last sender.
-    sender: Weak<mpsc::Sender<Order>>,
+    sender: Weak<mpsc::Sender<Update>>,
     /// Updates that the process has not received yet.
     pending: Pending,
 }
@@ -128,24 +128,24 @@ struct Pending {
 }
 
 impl ProxyProcess {
-    fn run(mut self, orders: &Receiver<Order>, serves: &watch::Sender<Served>) {
+    fn run(mut self, updates: &Receiver<Update>, serves: &watch::Sender<Served>) {
         let mut retry = None;
         loop {
-            let order = match (retry, self.control.is_some()) {
-                (Some(delay), _) => orders.recv_timeout(delay),
-                (None, true) => orders.recv_timeout(PROBE_INTERVAL),
-                (None, false) => orders.recv().map_err(|_| RecvTimeoutError::Disconnected),
+            let update = match (retry, self.control.is_some()) {
+                (Some(delay), _) => updates.recv_timeout(delay),
+                (None, true) => updates.recv_timeout(PROBE_INTERVAL),
+                (None, false) => updates.recv().map_err(|_| RecvTimeoutError::Disconnected),
             };
-            let mut is_probe = order.is_err();
+            let mut is_probe = update.is_err();
             let mut closed = Vec::new();
-            match order {
-                Ok(order) => self.take(order, &mut closed),
+            match update {
+                Ok(update) => self.take(update, &mut closed),
                 Err(RecvTimeoutError::Timeout) => {}
                 Err(RecvTimeoutError::Disconnected) => return,
             }
-            while let Ok(order) = orders.try_recv() {
+            while let Ok(update) = updates.try_recv() {
                 is_probe = false;
-                self.take(order, &mut closed);
+                self.take(update, &mut closed);
             }
             if self.exit.as_ref().is_some_and(ExitWatch::has_exited) {
                 self.schedule_restart();
@@ -205,32 +205,32 @@ impl ProxyProcess {
         }
         let control = self.reach()?;
         let sender = self.sender.clone();
-        let wake = move || drop(sender.upgrade().map(|it| it.send(Order::Check)));
+        let wake = move || drop(sender.upgrade().map(|it| it.send(Update::Check)));
         let exit = ExitWatch::spawn(&self.home.join(SOCKET), wake);
         self.exit = Some(exit.map_err(ProcessError::Start)?);
         self.control = Some(control);
         Ok(())
     }
 
-    fn take(&mut self, order: Order, closed: &mut Vec<oneshot::Sender<()>>) {
-        match order {
-            Order::Serve(table) => {
+    fn take(&mut self, update: Update, closed: &mut Vec<oneshot::Sender<()>>) {
+        match update {
+            Update::Table(table) => {
                 self.table = Some(*table);
                 self.pending.table = true;
                 self.pending.tasks.clear();
             }
-            Order::Move { service, tasks } => {
+            Update::Tasks { service, tasks } => {
                 let services = self.table.as_mut().map(|table| &mut table.services);
                 if let Some(known) = services.and_then(|it| it.get_mut(&service)) {
                     known.tasks.clone_from(&tasks);
                 }
                 self.pending.tasks.insert(service, tasks);
             }
-            Order::Certify(certificates) => {
+            Update::Certificates(certificates) => {
                 self.certificates = Some(certificates);
                 self.pending.certificates = true;
             }
-            Order::Answer {
+            Update::Challenges {
                 challenges,
                 version,
             } => {
@@ -238,12 +238,12 @@ impl ProxyProcess {
                 self.challenges = challenges;
                 self.served.version = version;
             }
-            Order::Close(done) => {
+            Update::Close(done) => {
                 self.table = Some(Table::default());
                 self.pending.table = true;
                 closed.push(done);
             }
-            Order::Check => {}
+            Update::Check => {}
         }
     }
 

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use skep_proxy::table::{Entry, Middleware, Route, Rule, Service, Stream, Table, Target, ToHttps};
 
 use crate::domains::check_domain;
-use crate::{AcmeAccount, Authority, Backend, CertificateRequest, Problem, Routing, ServiceInfo};
+use crate::{AcmeAccount, Backend, CertificateRequest, Issuer, Problem, Routing, ServiceInfo};
 
 pub(crate) const HTTP: u16 = 80;
 pub(crate) const HTTPS: u16 = 443;
@@ -105,7 +105,7 @@ impl Builder {
     }
 
     /// Requests a certificate, unless others already cover all its domains.
-    pub fn certificate(&mut self, names: &[&str], from: Authority) {
+    pub fn certificate(&mut self, names: &[&str], from: Issuer) {
         let mut names: Vec<String> = names.iter().map(|name| (*name).to_owned()).collect();
         names.dedup();
         if !names.is_empty() {
@@ -125,7 +125,7 @@ impl Builder {
             .sites
             .certificates
             .iter()
-            .any(|wanted| wanted.from == Authority::Usual)
+            .any(|wanted| wanted.from == Issuer::Acme)
         {
             self.entry(HTTP);
         }

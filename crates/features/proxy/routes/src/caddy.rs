@@ -6,7 +6,7 @@ use skep_proxy::table::{HeaderChange, Middleware, Redirect, Rule, Service};
 
 use crate::builder::{Builder, HTTP, HTTPS, Listener};
 use crate::domains::{check_domain, issuer};
-use crate::{Authority, Backend, ServiceInfo};
+use crate::{Backend, Issuer, ServiceInfo};
 
 /// `caddy`, `caddy_0`, `caddy.reverse_proxy`
 pub(crate) fn is_site(label: &str) -> bool {
@@ -120,7 +120,7 @@ fn site(
         }
         if served == HTTPS {
             let from = if parts.is_internal {
-                Authority::SelfSigned
+                Issuer::SelfSigned
             } else {
                 issuer(&host)
             };

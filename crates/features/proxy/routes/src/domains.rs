@@ -2,7 +2,7 @@
 
 pub(crate) use skep_objects::labels::routes::check_domain;
 
-use crate::Authority;
+use crate::Issuer;
 
 /// Suffixes for which no public CA issues certificates (RFC 2606, 6761, 6762, 8375, and ICANN's `.internal`).
 const PRIVATE: [&str; 10] = [
@@ -19,16 +19,16 @@ const PRIVATE: [&str; 10] = [
 ];
 
 /// Private domains get a self-signed certificate, since no public CA issues one.
-pub(crate) fn issuer(name: &str) -> Authority {
+pub(crate) fn issuer(name: &str) -> Issuer {
     let is_private = |ending: &str| {
         let before = name.strip_suffix(ending);
         before.is_some_and(|before| before.is_empty() || before.ends_with('.'))
     };
     let is_address = name.parse::<std::net::IpAddr>().is_ok();
     if is_address || !name.contains('.') || PRIVATE.iter().any(|ending| is_private(ending)) {
-        return Authority::SelfSigned;
+        return Issuer::SelfSigned;
     }
-    Authority::Usual
+    Issuer::Acme
 }
 
 #[cfg(test)]
@@ -38,12 +38,12 @@ mod tests {
     #[test]
     fn private_domains_get_a_self_signed_certificate() {
         for (name, from) in [
-            ("shop.example.com", Authority::Usual),
-            ("shop.localhost", Authority::SelfSigned),
-            ("shop", Authority::SelfSigned),
-            ("nas.home.arpa", Authority::SelfSigned),
-            ("mylocal.org", Authority::Usual),
-            ("192.0.2.1", Authority::SelfSigned),
+            ("shop.example.com", Issuer::Acme),
+            ("shop.localhost", Issuer::SelfSigned),
+            ("shop", Issuer::SelfSigned),
+            ("nas.home.arpa", Issuer::SelfSigned),
+            ("mylocal.org", Issuer::Acme),
+            ("192.0.2.1", Issuer::SelfSigned),
         ] {
             assert_eq!(issuer(name), from, "{name}");
         }

@@ -90,13 +90,13 @@ pub struct Backend {
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct CertificateRequest {
     pub names: Vec<String>,
-    pub from: Authority,
+    pub from: Issuer,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Authority {
+pub enum Issuer {
     /// The swarm's ACME CA.
-    Usual,
+    Acme,
     /// Self-signed, so browsers do not trust it.
     SelfSigned,
 }

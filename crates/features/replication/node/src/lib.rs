@@ -33,7 +33,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use skep_agent::{ManagerSession, NodeService, ServiceContext};
 use skep_lease::messages::Assignments;
-use skep_rpc::{CopiesStream, NodeStream};
+use skep_rpc::{NodeStream, ReplicationStream};
 use skep_supervisor::StatusHandle;
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
@@ -74,7 +74,7 @@ impl NodeService for ReplicationNode {
     }
 
     fn accepts(&self, stream: &NodeStream) -> bool {
-        skep_rpc::is_for_copies(stream)
+        skep_rpc::is_for_replication(stream)
     }
 
     async fn serve(self: Arc<Self>, stream: NodeStream, node: String) {
@@ -167,7 +167,7 @@ impl ReplicationNode {
     }
 
     /// Answers another node until it goes.
-    async fn receive(&self, stream: CopiesStream, node: String) {
+    async fn receive(&self, stream: ReplicationStream, node: String) {
         let wire = Wire::new(stream, &self.context, self.context.stop.clone());
         let (done, ended) = oneshot::channel::<()>();
         let all = self.all.clone();

@@ -11,7 +11,7 @@ use std::time::Duration;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use skep_blocks::{Parcel, Snapshot};
-use skep_rpc::CopiesStream;
+use skep_rpc::ReplicationStream;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, BufStream};
 use tokio::runtime::Handle;
 use tokio_util::sync::CancellationToken;
@@ -64,7 +64,7 @@ pub(super) enum Answer {
 }
 
 pub(super) struct Wire {
-    stream: BufStream<CopiesStream>,
+    stream: BufStream<ReplicationStream>,
     runtime: Handle,
     /// Ends each wait.
     pub stop: CancellationToken,
@@ -73,7 +73,7 @@ pub(super) struct Wire {
 }
 
 impl Wire {
-    pub fn new(stream: CopiesStream, context: &Context, stop: CancellationToken) -> Self {
+    pub fn new(stream: ReplicationStream, context: &Context, stop: CancellationToken) -> Self {
         // If the connection has ended, the first use says so.
         let _ = skep_rpc::allow_stalls(&stream, STALL_TIMEOUT);
         Self {
@@ -96,7 +96,7 @@ impl Wire {
         drop(state);
         let addr = addr.ok_or_else(|| io::Error::other("its address is not known"))?;
         let context = &volume.context;
-        let connect = skep_rpc::connect_for_copies(addr, node, &context.identity);
+        let connect = skep_rpc::connect_for_replication(addr, node, &context.identity);
         let stream = wait(&context.runtime, &stop, STALL_TIMEOUT, connect);
         let stream =
             stream.map_err(|error| io::Error::other(format!("connect to {addr}: {error}")))?;

@@ -26,7 +26,7 @@ pub async fn route(mut call: Call, path: &[&str]) -> Result<Response> {
             version::answers::info(call.version, &mut info);
             call::ok(&info)
         }
-        ("GET", ["system", "figures"]) => call::ok(&figures(&call)),
+        ("GET", ["system", "figures"]) => call::ok(&usage_history(&call)),
         ("GET", ["system", "audit"]) => {
             let path = call.api.facts.config().engine.data_root.join(AUDIT_FILE);
             call::ok(&Audit::last(&path))
@@ -63,16 +63,16 @@ fn ping(call: &Call) -> Result<Response> {
 }
 
 /// The last hour of everything, or what was asked for: one thing in an `hour` or a `day`, or what all use `now`.
-fn figures(call: &Call) -> serde_json::Value {
-    let (figures, query) = (&call.api.figures, &call.query);
+fn usage_history(call: &Call) -> serde_json::Value {
+    let (history, query) = (&call.api.usage_history, &call.query);
     let subject = match (query.given("container"), query.given("service")) {
-        _ if query.flag("now") => return figures.newest(),
+        _ if query.flag("now") => return history.newest(),
         (Some(id), _) => Subject::Container(id),
         (None, Some(id)) => Subject::Service(id),
         (None, None) if query.flag("host") => Subject::Host,
-        (None, None) => return figures.all(),
+        (None, None) => return history.all(),
     };
-    figures.of(subject, query.flag("day"))
+    history.of(subject, query.flag("day"))
 }
 
 /// As `GET /info` answers.

@@ -1,4 +1,4 @@
-//! Figures of this host: dockerd's, and what the process uses.
+//! Metrics of this host: dockerd's, and what the process uses.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;

@@ -139,7 +139,7 @@ fn names(socket: &Path) -> String {
     }
 }
 
-/// Figures of the swarm: of this node, and of the manager in it.
+/// Metrics of the swarm: of this node, and of the manager in it.
 async fn swarm(node: &SwarmNode) -> Vec<MetricFamily> {
     let info = node.info().await;
     let swarm = info.cluster.as_ref().map_or("", |c| c.id.as_str());

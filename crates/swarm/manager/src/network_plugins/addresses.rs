@@ -8,10 +8,10 @@ use skep_store::records::{NamedRecord as _, Record as _};
 use skep_store::{Tx, TxError, View};
 
 use super::pools::{self, unless_refused};
-use super::{CallError, Keeper};
+use super::{CallError, Reconciler};
 use crate::plugin_records::{Grant, Lease};
 
-impl Keeper {
+impl Reconciler {
     /// The leases for which a call is due. Others are not looked at until they change.
     fn due(&mut self) -> Vec<Lease> {
         let view = self.store.view();

@@ -36,8 +36,8 @@ enum CallError {
     Unreadable(#[from] UnreadableRecord),
 }
 
-/// Sees to one network.
-struct Keeper {
+/// Makes the plugin calls that are due for one network.
+struct Reconciler {
     store: Store,
     plugins: Plugins,
     id: String,
@@ -47,8 +47,8 @@ struct Keeper {
     is_replayed: bool,
 }
 
-/// The keepers, by network. They hear of the owners whose leases have changed.
-struct Keepers {
+/// The reconcilers, by network. They hear of the owners whose leases have changed.
+struct Reconcilers {
     store: Store,
     plugins: Plugins,
     news: HashMap<String, UnboundedSender<Option<String>>>,
@@ -58,62 +58,62 @@ struct Keepers {
 /// Makes all calls that are due, until `stop` is cancelled. The next leader makes those again that are under way then.
 pub async fn run(store: Store, plugins: Plugins, stop: CancellationToken) {
     let (view, mut watch) = store.watch();
-    let mut keepers = Keepers {
+    let mut reconcilers = Reconcilers {
         store,
         plugins,
         news: HashMap::new(),
         tasks: JoinSet::new(),
     };
     for lease in Lease::all(&view).flatten() {
-        keepers.tell(lease.network, Some(lease.owner));
+        reconcilers.tell(lease.network, Some(lease.owner));
     }
     let networks = view.networks().filter(|network| needs_plugins(network));
     let granted = Grant::all(&view).flatten().map(|grant| grant.network);
     for id in granted.chain(networks.map(|network| network.id.clone())) {
-        keepers.tell(id, None);
+        reconcilers.tell(id, None);
     }
     drop(view);
     loop {
         let event = tokio::select! {
             () = stop.cancelled() => return,
-            Some(_) = keepers.tasks.join_next() => {
-                keepers.news.retain(|_, news| !news.is_closed());
+            Some(_) = reconcilers.tasks.join_next() => {
+                reconcilers.news.retain(|_, news| !news.is_closed());
                 continue;
             }
             event = watch.recv() => event,
         };
         let Some(event) = event else { return };
         match event.object() {
-            Some(Object::Network(it)) if needs_plugins(it) => keepers.tell(it.id.clone(), None),
+            Some(Object::Network(it)) if needs_plugins(it) => reconcilers.tell(it.id.clone(), None),
             _ => {
                 if let Some(Ok(lease)) = Lease::changed_by(&event) {
-                    keepers.tell(lease.network, Some(lease.owner));
+                    reconcilers.tell(lease.network, Some(lease.owner));
                 }
             }
         }
     }
 }
 
-impl Keepers {
+impl Reconcilers {
     fn tell(&mut self, id: String, owner: Option<String>) {
         let known = self.news.get(&id);
         if known.is_some_and(|news| news.send(owner.clone()).is_ok()) {
             return;
         }
         let (news, heard) = unbounded_channel();
-        let keeper = Keeper {
+        let reconciler = Reconciler {
             store: self.store.clone(),
             plugins: self.plugins.clone(),
             id: id.clone(),
             owners: owner.into_iter().collect(),
             is_replayed: false,
         };
-        self.tasks.spawn(keeper.run(heard));
+        self.tasks.spawn(reconciler.run(heard));
         self.news.insert(id, news);
     }
 }
 
-impl Keeper {
+impl Reconciler {
     /// Ends when the network is gone, and its plugins have all of it back.
     async fn run(mut self, mut news: UnboundedReceiver<Option<String>>) {
         let mut backoff = Backoff::doubling(FIRST_DELAY, MAX_DELAY);

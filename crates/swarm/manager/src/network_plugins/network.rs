@@ -9,11 +9,11 @@ use skep_plugin::{PluginError, PluginUse};
 use skep_store::records::NamedRecord as _;
 
 use super::pools::{self, unless_refused};
-use super::{CallError, Keeper};
+use super::{CallError, Reconciler};
 use crate::allocator::{leave_to_nodes, spans_nodes};
 use crate::plugin_records::{Grant, Lease, address_plugin, driver_plugin};
 
-impl Keeper {
+impl Reconciler {
     /// Keeps the network's plugins from being disabled on this manager.
     pub(super) fn hold_plugins(&self, network: &Network) -> Vec<PluginUse> {
         let driver = network.spec.as_ref().and_then(driver_plugin);

@@ -169,7 +169,7 @@ fn end(containers: &[LiveContainer]) -> Result<()> {
 
 /// Called when skep's daemon starts: migrates the remaining containers if none of them runs, as after a reboot. Returns
 /// whether all are migrated.
-pub(crate) fn settle(skep: &Path, journal: &mut Journal) -> Result<bool> {
+pub(crate) fn complete_if_stopped(skep: &Path, journal: &mut Journal) -> Result<bool> {
     let waves = load(skep)?;
     if waves
         .iter()

@@ -3,7 +3,7 @@
 pub(crate) mod base64_bytes;
 pub(crate) mod crypto;
 pub(crate) mod id;
-pub(crate) mod moment;
 pub(crate) mod name;
+pub(crate) mod timestamp;
 pub(crate) mod tree;
 pub(crate) mod zstd;

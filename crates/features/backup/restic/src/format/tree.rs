@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::base64_bytes;
 use super::id::Id;
-use super::moment::Moment;
+use super::timestamp::Timestamp;
 
 /// The names of fields, and their order, are restic's.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -23,12 +23,12 @@ pub(crate) struct Node {
     pub kind: NodeKind,
     #[serde(default, skip_serializing_if = "is_zero_mode")]
     pub mode: u32,
-    #[serde(default = "Moment::now")]
-    pub mtime: Moment,
-    #[serde(default = "Moment::now")]
-    pub atime: Moment,
-    #[serde(default = "Moment::now")]
-    pub ctime: Moment,
+    #[serde(default = "Timestamp::now")]
+    pub mtime: Timestamp,
+    #[serde(default = "Timestamp::now")]
+    pub atime: Timestamp,
+    #[serde(default = "Timestamp::now")]
+    pub ctime: Timestamp,
     #[serde(default)]
     pub uid: u32,
     #[serde(default)]

@@ -9,7 +9,7 @@ use skep_files::go_mode::permissions;
 
 use super::plan::Plan;
 use crate::error::Result;
-use crate::format::moment::Moment;
+use crate::format::timestamp::Timestamp;
 use crate::format::tree::{Node, NodeKind};
 use crate::ids::IdMap;
 use crate::write::Progress;
@@ -39,7 +39,7 @@ fn apply_one(path: &Path, node: &Node, ids: &IdMap) -> std::result::Result<(), E
             set => set?,
         }
     }
-    let time = |moment: Moment| Timespec {
+    let time = |moment: Timestamp| Timespec {
         tv_sec: moment.seconds(),
         tv_nsec: moment.nanoseconds().into(),
     };

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::format::base64_bytes;
 use crate::format::crypto::{CryptoKey, random};
-use crate::format::moment::Moment;
+use crate::format::timestamp::Timestamp;
 
 /// 32 MB and a tenth of a second for each password that somebody tries.
 const COST: u32 = 1 << 15;
@@ -13,7 +13,7 @@ const MAX_MEMORY: u64 = 1 << 30;
 
 #[derive(Serialize, Deserialize)]
 struct KeyFile {
-    created: Moment,
+    created: Timestamp,
     #[serde(default)]
     username: String,
     #[serde(default)]
@@ -43,7 +43,7 @@ fn key_of(password: &str, file: &KeyFile) -> Option<CryptoKey> {
 
 pub(super) fn encrypt(key: &CryptoKey, password: &str) -> Vec<u8> {
     let mut file = KeyFile {
-        created: Moment::now(),
+        created: Timestamp::now(),
         username: "root".to_owned(),
         hostname: crate::host_name(),
         kdf: "scrypt".to_owned(),

@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 
 use super::Repository;
 use crate::error::{BackupError, Result};
-use crate::format::moment::Moment;
+use crate::format::timestamp::Timestamp;
 use crate::progress::Progress;
 use crate::store::FileKind;
 
@@ -43,7 +43,7 @@ pub(crate) enum LockKind {
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
 struct LockFile {
-    time: Moment,
+    time: Timestamp,
     exclusive: bool,
     hostname: String,
     username: String,
@@ -57,7 +57,7 @@ struct LockFile {
 impl LockFile {
     fn own(kind: LockKind) -> Self {
         Self {
-            time: Moment::now(),
+            time: Timestamp::now(),
             exclusive: kind == LockKind::Alone,
             hostname: crate::host_name(),
             username: "root".to_owned(),
@@ -68,7 +68,7 @@ impl LockFile {
     }
 
     fn is_left_over(&self) -> bool {
-        let age = Moment::now().seconds() - self.time.seconds();
+        let age = Timestamp::now().seconds() - self.time.seconds();
         let process = format!("/proc/{}", self.pid);
         let is_gone =
             self.hostname == crate::host_name() && !std::path::Path::new(&process).exists();
@@ -81,7 +81,7 @@ impl LockFile {
 pub(crate) struct Lock {
     held: Arc<Held>,
     end: Option<Sender<()>>,
-    keeper: Option<JoinHandle<()>>,
+    refresher: Option<JoinHandle<()>>,
 }
 
 /// What the holder shares with the thread that renews the lock.
@@ -96,7 +96,7 @@ struct Held {
 }
 
 impl Held {
-    fn check(&self, now: Moment) -> Result<()> {
+    fn check(&self, now: Timestamp) -> Result<()> {
         match now.seconds() - self.renewed.load(Ordering::Relaxed) > EXPIRY_SECONDS {
             true => Err(self.lose()),
             false => Ok(()),
@@ -106,7 +106,7 @@ impl Held {
     fn verify(&self, name: &str) -> Result<()> {
         match self.repository.read_json::<LockFile>(FileKind::Lock, name) {
             Err(error) if error.is_not_found() => Err(self.lose()),
-            read => read.and_then(|_| self.check(Moment::now())),
+            read => read.and_then(|_| self.check(Timestamp::now())),
         }
     }
 
@@ -192,13 +192,13 @@ impl Lock {
         Ok(Self {
             held,
             end: Some(end),
-            keeper: Some(std::thread::spawn(keep)),
+            refresher: Some(std::thread::spawn(keep)),
         })
     }
 
     /// Fails if the lock has expired, or is known to be gone. Sends no request.
     pub(crate) fn check(&self) -> Result<()> {
-        self.held.check(Moment::now())
+        self.held.check(Timestamp::now())
     }
 
     /// Fails unless the lock has been held without a gap until now.
@@ -210,8 +210,8 @@ impl Lock {
 impl Drop for Lock {
     fn drop(&mut self) {
         self.end.take();
-        if let Some(keeper) = self.keeper.take() {
-            let _ = keeper.join();
+        if let Some(refresher) = self.refresher.take() {
+            let _ = refresher.join();
         }
     }
 }
@@ -282,7 +282,7 @@ mod tests {
         assert_eq!(files(), []);
 
         let lock = Lock::take(&repository, LockKind::Alone, &Progress::default()).unwrap();
-        let later = |seconds| Moment::of(Moment::now().seconds() + seconds, 0);
+        let later = |seconds| Timestamp::of(Timestamp::now().seconds() + seconds, 0);
         lock.held.check(later(EXPIRY_SECONDS / 2)).unwrap();
         assert!(is_lost(lock.held.check(later(STALE_SECONDS))));
         assert!(is_lost(lock.held.renew()) && is_lost(lock.verify()));

@@ -9,14 +9,14 @@ use super::Repository;
 use super::history::{History, Origin, Replicas};
 use crate::error::{BackupError, Result};
 use crate::format::id::Id;
-use crate::format::moment::Moment;
+use crate::format::timestamp::Timestamp;
 use crate::parallel;
 use crate::store::FileKind;
 
 /// The fields are restic's.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Snapshot {
-    pub time: Moment,
+    pub time: Timestamp,
     /// The backup that this one was compared with.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub parent: Option<Id>,
@@ -145,7 +145,7 @@ impl Choice {
             .filter(|it| it.volume() == Some(volume))
             .collect();
         let is_given = |it: &&&Snapshot| it.id.to_string().starts_with(&self.moment);
-        if self.moment.len() >= 4 && Moment::parse(&self.moment).is_none() {
+        if self.moment.len() >= 4 && Timestamp::parse(&self.moment).is_none() {
             // An id tells more than a name.
             let mut named = all.iter().filter(|it| is_given(&it));
             return match (named.next(), named.next()) {
@@ -154,7 +154,7 @@ impl Choice {
                 (None, _) => self.none("has the id"),
             };
         }
-        let until = Moment::parse(&self.moment);
+        let until = Timestamp::parse(&self.moment);
         if until.is_none() && !self.moment.is_empty() {
             return self.none("has the id");
         }
@@ -281,7 +281,7 @@ mod tests {
         let mut id = [0; 32];
         id[0] = first;
         Snapshot {
-            time: Moment::of(seconds, 0),
+            time: Timestamp::of(seconds, 0),
             parent: None,
             tree: no_id(),
             paths: vec![path.to_owned()],

@@ -21,7 +21,7 @@ use self::walk::{FileJob, Walk, read_failed};
 use crate::chunker::Chunker;
 use crate::error::Result;
 use crate::format::id::Id;
-use crate::format::moment::Moment;
+use crate::format::timestamp::Timestamp;
 use crate::format::tree::Node;
 use crate::ids::IdMap;
 use crate::parallel::THREADS;
@@ -74,7 +74,7 @@ pub(crate) fn backup(
     let folder = rustix::fs::open(source.folder, flags, Mode::empty());
     let folder =
         folder.map_err(|error| read_failed(&source.folder.display().to_string(), error))?;
-    let time = Moment::now();
+    let time = Timestamp::now();
     let storing = Storing {
         chunker: Chunker::new(repository.polynomial()?),
         packer: &packer,

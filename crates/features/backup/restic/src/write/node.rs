@@ -8,8 +8,8 @@ use std::path::PathBuf;
 use rustix::fs::{FileType, Stat};
 use rustix::io::Errno;
 
-use crate::format::moment::Moment;
 use crate::format::name;
+use crate::format::timestamp::Timestamp;
 use crate::format::tree::{Attribute, Bytes, Node, NodeKind};
 use crate::ids::IdMap;
 
@@ -46,7 +46,7 @@ pub(super) fn of(
     let is_file = kind == NodeKind::File;
     let is_device = matches!(kind, NodeKind::BlockDevice | NodeKind::CharDevice);
     #[allow(clippy::unnecessary_cast)]
-    let mtime = Moment::of(stat.st_mtime, stat.st_mtime_nsec as i64);
+    let mtime = Timestamp::of(stat.st_mtime, stat.st_mtime_nsec as i64);
     #[allow(clippy::unnecessary_cast)] // their width differs between processors
     Ok(Node {
         name: name::quote(entry),
@@ -55,7 +55,7 @@ pub(super) fn of(
         mtime,
         // Reading a file changes it: each backup would store all folders again.
         atime: mtime,
-        ctime: Moment::of(stat.st_ctime, stat.st_ctime_nsec as i64),
+        ctime: Timestamp::of(stat.st_ctime, stat.st_ctime_nsec as i64),
         uid,
         gid,
         inode: stat.st_ino,

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use skep_manager::support::labels_of_swarm;
 use skep_objects::skep_v1::FrontCertificate;
-use skep_routes::{Authority as Certifier, CertificateRequest};
+use skep_routes::{CertificateRequest, Issuer};
 use skep_store::records::Record as _;
 use skep_store::{Event, Object, Store};
 use skep_supervisor::StatusHandle;
@@ -161,7 +161,7 @@ async fn make(
     let directory = ca
         .directory
         .as_ref()
-        .filter(|_| wanted.from == Certifier::Usual);
+        .filter(|_| wanted.from == Issuer::Acme);
     let made = match directory {
         None => self_signed(names),
         Some(directory) => match Permit::reserve(store, directory, names, now()).await {

@@ -34,7 +34,7 @@ fn issued(of: &str, days_left: i64) -> FrontCertificate {
 }
 
 impl Leader {
-    async fn wanting(sets: &[&str], from: &Certifier) -> Self {
+    async fn wanting(sets: &[&str], from: &Issuer) -> Self {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let mut asked = RouteState::default();
         asked.account.server = Some(format!("http://{}/", listener.local_addr().unwrap()));
@@ -109,7 +109,7 @@ impl Leader {
 
 #[tokio::test]
 async fn certificates_with_the_same_first_name_do_not_replace_each_other() {
-    let leader = Leader::wanting(&["a.test,b.test", "a.test,c.test"], &Certifier::SelfSigned).await;
+    let leader = Leader::wanting(&["a.test,b.test", "a.test,c.test"], &Issuer::SelfSigned).await;
     leader.settle().await;
     assert_eq!(leader.records(StoredCertificate::KIND).len(), 2);
 }
@@ -118,7 +118,7 @@ async fn certificates_with_the_same_first_name_do_not_replace_each_other() {
 async fn failed_orders_with_the_same_first_name_each_wait() {
     let leader = Leader::wanting(
         &["a.example.com", "a.example.com,www.example.com"],
-        &Certifier::Usual,
+        &Issuer::Acme,
     )
     .await;
     assert_eq!(leader.settle().await, 2);
@@ -133,7 +133,7 @@ async fn failed_orders_with_the_same_first_name_each_wait() {
 
 #[tokio::test]
 async fn the_budget_stops_orders_when_their_pauses_are_lost() {
-    let leader = Leader::wanting(&["a.example.com"], &Certifier::Usual).await;
+    let leader = Leader::wanting(&["a.example.com"], &Issuer::Acme).await;
     for round in 1..20 {
         attempts::forget(&leader.store, |_| false).await.unwrap();
         assert_eq!(leader.settle().await, round.min(5));
@@ -146,7 +146,7 @@ async fn the_budget_stops_orders_when_their_pauses_are_lost() {
 async fn records_stored_under_their_first_name_stay_valid_and_are_replaced_in_place() {
     let leader = Leader::wanting(
         &["a.example.com,b.example.com", "c.example.com"],
-        &Certifier::Usual,
+        &Issuer::Acme,
     )
     .await;
     let certificate = issued("a.example.com,b.example.com", 80).encode_to_vec();
@@ -167,7 +167,7 @@ async fn records_stored_under_their_first_name_stay_valid_and_are_replaced_in_pl
 
 #[tokio::test]
 async fn the_newest_certificate_of_a_name_is_served_and_superseded_ones_go_when_they_end() {
-    let leader = Leader::wanting(&["a.example.com,b.example.com"], &Certifier::Usual).await;
+    let leader = Leader::wanting(&["a.example.com,b.example.com"], &Issuer::Acme).await;
     let (newest, older) = (
         issued("a.example.com,b.example.com", 90),
         issued("a.example.com", 10),
@@ -196,7 +196,7 @@ async fn a_record_that_cannot_be_decoded_is_kept_and_nothing_is_ordered_in_its_p
         (budget::Budget::KIND, budget::NAME.to_owned()),
         (acme::StoredAccount::KIND, String::new()),
     ] {
-        let leader = Leader::wanting(&["a.example.com"], &Certifier::Usual).await;
+        let leader = Leader::wanting(&["a.example.com"], &Issuer::Acme).await;
         let name = if name.is_empty() {
             leader.asked.account.server.clone().unwrap()
         } else {

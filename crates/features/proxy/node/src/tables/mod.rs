@@ -8,7 +8,7 @@ use skep_objects::skep_v1::{
 };
 use skep_proxy::table::Table;
 
-use super::process::Order;
+use super::process::Update;
 
 #[derive(Debug, Default)]
 pub(super) struct Tables {
@@ -84,7 +84,7 @@ impl Tables {
     }
 
     /// The updates for the proxy process since the last call.
-    pub fn take_orders(&mut self) -> Vec<Order> {
+    pub fn take_updates(&mut self) -> Vec<Update> {
         let changed = std::mem::take(&mut self.changed);
         if changed.table {
             let mut table = self.table.clone();
@@ -92,7 +92,7 @@ impl Tables {
                 let backend = self.backends.get(name);
                 service.tasks = backend.map(|it| self.tasks_of(it)).unwrap_or_default();
             }
-            return vec![Order::Serve(Box::new(table))];
+            return vec![Update::Table(Box::new(table))];
         }
         let is_changed = |backend: &FrontBackend| {
             let mut services = backend.service_ids.iter();
@@ -100,11 +100,11 @@ impl Tables {
         };
         let backends = self.backends.iter();
         let backends = backends.filter(|(_, backend)| is_changed(backend));
-        let orders = backends.map(|(name, backend)| Order::Move {
+        let updates = backends.map(|(name, backend)| Update::Tasks {
             service: name.clone(),
             tasks: self.tasks_of(backend),
         });
-        orders.collect()
+        updates.collect()
     }
 
     fn tasks_of(&self, backend: &FrontBackend) -> BTreeSet<SocketAddr> {

@@ -45,15 +45,15 @@ fn message(network: NetworkEndpoints) -> EndpointsMessage {
 }
 
 fn told(tables: &mut Tables) -> Vec<String> {
-    let orders = tables.take_orders().into_iter();
-    let told = orders.map(|order| match order {
-        Order::Serve(table) => {
+    let updates = tables.take_updates().into_iter();
+    let told = updates.map(|update| match update {
+        Update::Table(table) => {
             let services = table.services.iter();
             let services = services.map(|(name, service)| format!("{name} {:?}", service.tasks));
             format!("all {}", services.collect::<Vec<_>>().join(" "))
         }
-        Order::Move { service, tasks } => format!("{service} {tasks:?}"),
-        order => format!("{order:?}"),
+        Update::Tasks { service, tasks } => format!("{service} {tasks:?}"),
+        update => format!("{update:?}"),
     });
     told.collect()
 }

@@ -68,7 +68,7 @@ fn a_domain_is_served_over_https_and_http_redirects_to_it() {
     assert_eq!(problems(&sites), [""; 0]);
     let wanted = CertificateRequest {
         names: vec!["shop.example.com".to_owned()],
-        from: Authority::Usual,
+        from: Issuer::Acme,
     };
     assert_eq!(sites.certificates, BTreeSet::from([wanted]));
 }

@@ -11,7 +11,7 @@ use super::tree::{Keys, Tree};
 use super::{allow_list, boolean, list, rule};
 use crate::builder::{Builder, HTTPS, Listener, default_listeners};
 use crate::domains::issuer;
-use crate::{Authority, Backend, ServiceInfo};
+use crate::{Backend, Issuer, ServiceInfo};
 
 pub(super) fn read(
     service: &ServiceInfo,
@@ -279,7 +279,7 @@ impl Router<'_> {
         if domains.is_empty() {
             domains = names(rule).into_iter().map(str::to_owned).collect();
         }
-        for wanted in [Authority::Usual, Authority::SelfSigned] {
+        for wanted in [Issuer::Acme, Issuer::SelfSigned] {
             let names = domains.iter().map(String::as_str);
             let names: Vec<&str> = names.filter(|name| issuer(name) == wanted).collect();
             builder.certificate(&names, wanted);

@@ -53,7 +53,7 @@ pub(super) struct Series {
     last: Option<Counters>,
 }
 
-/// Readings as they are answered, a column for each figure.
+/// Readings as they are answered, a column for each metric.
 #[derive(Debug, Default, Serialize)]
 pub(super) struct Columns {
     at: Vec<u64>,
@@ -70,12 +70,12 @@ impl Reading {
     pub fn sum_up(&mut self, other: &Self) {
         let mut other = *other;
         self.at = other.at;
-        for (sum, more) in self.figures().into_iter().zip(other.figures()) {
+        for (sum, more) in self.values().into_iter().zip(other.values()) {
             *sum += *more;
         }
     }
 
-    fn figures(&mut self) -> [&mut f32; 6] {
+    fn values(&mut self) -> [&mut f32; 6] {
         [
             &mut self.cpu,
             &mut self.memory,
@@ -118,9 +118,7 @@ impl Series {
                 .range(last..)
                 .for_each(|reading| step.sum_up(reading));
             let count = float(u64::try_from(READINGS_PER_STEP).unwrap_or(1));
-            step.figures()
-                .into_iter()
-                .for_each(|figure| *figure /= count);
+            step.values().into_iter().for_each(|value| *value /= count);
             push(&mut self.day, step, MAX_STEPS);
         }
     }

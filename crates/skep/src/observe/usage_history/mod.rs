@@ -1,7 +1,7 @@
 //! `GET /system/figures`: what this host, its containers and its services used in the last hour, and in the last
 //! day in coarse steps. The daemon takes a reading every half minute, so that a graph needs no other server.
 //!
-//! Each node keeps its own figures in memory: they outlive a change of the leader, not of the daemon.
+//! Each node keeps its own metrics in memory: they outlive a change of the leader, not of the daemon.
 
 mod host;
 mod series;
@@ -29,7 +29,7 @@ const MAX_SERVICES: usize = 500;
 
 /// The last day. Clones share it.
 #[derive(Debug, Clone, Default)]
-pub struct Figures(Arc<Mutex<History>>);
+pub struct UsageHistory(Arc<Mutex<History>>);
 
 #[derive(Debug, Default)]
 struct History {
@@ -39,7 +39,7 @@ struct History {
     services: BTreeMap<String, Series>,
 }
 
-/// Whose figures are asked for.
+/// Whose metrics are asked for.
 #[derive(Debug, Clone, Copy)]
 pub enum Subject<'a> {
     Host,
@@ -47,7 +47,7 @@ pub enum Subject<'a> {
     Service(&'a str),
 }
 
-impl Figures {
+impl UsageHistory {
     /// The last hour of the host and of all containers.
     pub fn all(&self) -> Value {
         let history = self.0.lock();
@@ -129,7 +129,7 @@ struct Used {
 impl History {
     /// Adds a reading of everything that runs.
     fn add(&mut self, host: Counters, memory: u64, used: Vec<Used>) {
-        // Nodes read at different moments: figures of several are added up by the half minute.
+        // Nodes read at different moments: metrics of several are added up by the half minute.
         let period = u64::try_from(READING_PERIOD.as_millis()).unwrap_or(1);
         let at = (host.at + period / 2) / period * period;
         self.host.add(at, host, memory);
@@ -246,13 +246,13 @@ mod tests {
 
     #[test]
     fn a_service_uses_what_its_containers_use_and_is_remembered_after_them() {
-        let figures = Figures::default();
+        let history = UsageHistory::default();
         let add = |at: u64, used: Vec<Used>| {
             let host = Counters {
                 at,
                 ..Counters::default()
             };
-            figures.0.lock().add(host, 9, used);
+            history.0.lock().add(host, 9, used);
         };
         add(
             30_000,
@@ -262,17 +262,17 @@ mod tests {
             60_100,
             vec![used("a", "web", 60_000, 3), used("b", "web", 60_000, 4)],
         );
-        let web = || figures.of(Subject::Service("web"), false);
+        let web = || history.of(Subject::Service("web"), false);
         assert_eq!(
             (&web()["memory"], &web()["received"]),
             (&json!([7]), &json!([2000]))
         );
         assert_eq!(web()["at"], json!([60_000]));
-        assert_eq!(figures.newest()["services"]["web"]["memory"], 7.0);
+        assert_eq!(history.newest()["services"]["web"]["memory"], 7.0);
         add(90_000, Vec::new());
-        assert_eq!(figures.of(Subject::Container("a"), false), Value::Null);
+        assert_eq!(history.of(Subject::Container("a"), false), Value::Null);
         assert_eq!(web()["at"], json!([60_000]));
-        assert_eq!(figures.newest()["services"], json!({}));
+        assert_eq!(history.newest()["services"], json!({}));
         add(60_000 + 25 * 3_600_000, Vec::new());
         assert_eq!(web(), Value::Null);
     }

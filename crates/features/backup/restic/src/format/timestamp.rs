@@ -4,11 +4,11 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use time::format_description::well_known::Rfc3339;
 use time::{OffsetDateTime, UtcOffset};
 
-/// A moment to the nanosecond.
+/// A time with nanoseconds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Moment(OffsetDateTime);
+pub struct Timestamp(OffsetDateTime);
 
-impl Moment {
+impl Timestamp {
     #[must_use]
     pub fn now() -> Self {
         Self(OffsetDateTime::now_utc())
@@ -49,28 +49,28 @@ impl Moment {
     }
 }
 
-impl From<OffsetDateTime> for Moment {
+impl From<OffsetDateTime> for Timestamp {
     fn from(moment: OffsetDateTime) -> Self {
         Self(moment.to_offset(UtcOffset::UTC))
     }
 }
 
-impl std::fmt::Display for Moment {
+impl std::fmt::Display for Timestamp {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str(&self.0.format(&Rfc3339).unwrap_or_default())
     }
 }
 
-impl Serialize for Moment {
+impl Serialize for Timestamp {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         serializer.collect_str(self)
     }
 }
 
-impl<'de> Deserialize<'de> for Moment {
+impl<'de> Deserialize<'de> for Timestamp {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let text = std::borrow::Cow::<'de, str>::deserialize(deserializer)?;
-        Moment::parse(&text).ok_or_else(|| serde::de::Error::custom("not a time"))
+        Timestamp::parse(&text).ok_or_else(|| serde::de::Error::custom("not a time"))
     }
 }
 
@@ -81,11 +81,11 @@ mod tests {
     #[test]
     fn any_time_of_a_file_can_be_told() {
         for seconds in [i64::MIN, -1, 0, 1_700_000_000, i64::MAX] {
-            let moment = Moment::of(seconds, 123_456_789);
-            assert_eq!(Moment::parse(&moment.to_string()), Some(moment));
+            let moment = Timestamp::of(seconds, 123_456_789);
+            assert_eq!(Timestamp::parse(&moment.to_string()), Some(moment));
         }
         assert_eq!(
-            Moment::of(0, 5).to_string(),
+            Timestamp::of(0, 5).to_string(),
             "1970-01-01T00:00:00.000000005Z"
         );
     }
