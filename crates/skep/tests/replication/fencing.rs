@@ -1,4 +1,4 @@
-//! A primary whose watchdog hangs.
+//! A primary whose watchdog hangs or is killed.
 
 use rustix::process::{Pid, Signal, kill_process};
 use skep_testkit::database::{copy_in, status};
@@ -17,14 +17,14 @@ fn watchdog(host: &Host) -> Option<Pid> {
 }
 
 #[test]
-fn a_disconnected_primary_stops_writing_even_if_its_watchdog_hangs() {
+fn a_primary_without_a_working_watchdog_is_fenced_and_its_task_says_so() {
     let cluster = Cluster::standard().start(SKEP).unwrap();
     let client = &cluster.hosts[0];
     let archive = images::busybox().unwrap();
     client
         .docker_with_input(&["import", "-", "box"], &archive)
         .ok();
-    let create = "service create -d --name one --stop-grace-period 1s --constraint node.role==worker \
+    let create = "service create -d --name one --stop-grace-period 1s --restart-delay 100ms --constraint node.role==worker \
         --mount source=notes,target=/n,volume-driver=skep,volume-opt=copies=2,volume-opt=size=32m box sleep 1000";
     docker(client, create).ok();
     let node_in =
@@ -39,6 +39,26 @@ fn a_disconnected_primary_stops_writing_even_if_its_watchdog_hangs() {
         });
     };
     await_task(primary);
+
+    let errors = |count: usize| {
+        eventually("the tasks have ended", || {
+            let errors = docker(client, "service ps --no-trunc --format {{.Error}} one").ok();
+            let killed = errors.lines().filter(|it| it.contains("(137)"));
+            let killed: Vec<bool> = killed.map(|it| it.contains("was fenced")).collect();
+            (killed.len() == count).then_some(killed).ok_or(errors)
+        })
+    };
+    kill_process(watchdog(&cluster.hosts[primary]).unwrap(), Signal::KILL).unwrap();
+    assert_eq!(errors(1), [true]);
+    await_task(primary);
+    let doctor = client.skep(&["swarm", "doctor"]).stdout;
+    assert!(!doctor.contains("137"), "{doctor}");
+
+    let container = docker(&cluster.hosts[primary], "ps -q").ok();
+    docker(&cluster.hosts[primary], &format!("kill {container}")).ok();
+    assert_eq!(errors(2), [false, true]);
+    await_task(primary);
+    assert_eq!(node_in("can take over"), standby);
 
     let pid = watchdog(&cluster.hosts[primary]).unwrap();
     kill_process(pid, Signal::STOP).unwrap();

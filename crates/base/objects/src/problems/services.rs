@@ -112,11 +112,12 @@ fn is_wanted(task: &TaskRow) -> bool {
     matches!(task.desired.as_str(), "running" | "ready" | "complete")
 }
 
-/// The loss of a host is a problem of that node, and says nothing about the service.
+/// The loss of a host or of its lease is a problem of that node, and says nothing about the service.
 fn has_failed(task: &TaskRow) -> bool {
     matches!(task.state.as_str(), "failed" | "rejected")
         && task.desired != "remove"
         && !task.err.contains(super::ENDED_WITH_HOST)
+        && !task.err.contains(super::FENCED)
 }
 
 /// Tasks in the same place follow each other: a slot, or a node where each node has one.

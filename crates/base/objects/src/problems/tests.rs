@@ -90,6 +90,19 @@ fn the_loss_of_a_host_is_no_failure_of_its_service() {
 }
 
 #[test]
+fn a_fenced_task_is_no_failure_of_its_service() {
+    let fenced = TaskRow {
+        err: format!("task: non-zero exit (137): {FENCED}"),
+        ..task("db", 1, "failed", 10)
+    };
+    check(
+        &[service("db", 1)],
+        &[fenced, task("db", 1, "running", 5)],
+        &[],
+    );
+}
+
+#[test]
 fn what_ends_after_a_minute_has_to_run_for_two() {
     let web = [service("web", 1)];
     let mut failed = task("web", 1, "failed", 60);

@@ -104,6 +104,12 @@ impl Volumes {
         id.is_some_and(|id| self.pass_gate(name, &id).is_err())
     }
 
+    /// Whether this is a replicated volume that was fenced. Only valid while it has a user, because it is not mounted
+    /// again before that has released it. Blocks.
+    pub(crate) fn is_fenced(&self, name: &str) -> bool {
+        self.replicated_id(name).is_some() && !image_disk::is_in_service(&self.data_dir(name))
+    }
+
     fn replicated_names(&self) -> Vec<String> {
         let known = self.known();
         let copied = known.iter().filter(|(_, it)| !it.record.copied.is_empty());

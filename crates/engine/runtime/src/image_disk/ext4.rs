@@ -83,6 +83,14 @@ pub fn end_writing(target: &Path) -> io::Result<()> {
     control(&dir, EXT4_IOC_SHUTDOWN, &mut how).map(drop)
 }
 
+/// Whether the image is mounted, and [`end_writing`] was not called for it.
+#[must_use]
+pub fn is_in_service(target: &Path) -> bool {
+    // An ext4 that was shut down fails this call before it looks for the attribute. It needs no write, unlike a sync.
+    let probe = |dir| rustix::fs::fgetxattr(dir, "user.probe", &mut [0_u8; 1][..]);
+    open_mounted(target).is_ok_and(|dir| probe(dir) != Err(rustix::io::Errno::IO))
+}
+
 /// Makes a mounted file system larger, while it is in use.
 ///
 /// # Errors

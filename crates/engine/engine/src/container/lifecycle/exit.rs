@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
+use skep_objects::problems::FENCED;
 use skep_runtime::shim::ExitRecord;
 use tokio_util::sync::CancellationToken;
 
@@ -13,6 +14,9 @@ use crate::container::files::shared_memory;
 use crate::container::lifecycle::Lifecycle;
 use crate::container::{Container, restart_policy, seconds_between};
 use crate::interface::RemoveOptions;
+
+/// The exit code after SIGKILL.
+const KILLED: i64 = 137;
 
 impl Lifecycle {
     /// Records the end of the run after `exits` earlier ones. A second report of the same end changes
@@ -50,6 +54,7 @@ impl Lifecycle {
         self.bundles.memory_files.forget(&container.id);
         shared_memory::unmount(&container.bundle);
         self.end_log(container);
+        let error = self.error_of(container, exit).await;
         self.mounts.unmount_volumes(container).await;
         let mut attributes = BTreeMap::from([
             ("exitCode".to_owned(), exit.code.to_string()),
@@ -79,7 +84,7 @@ impl Lifecycle {
                 state.pid = 0;
                 state.exit_code = code;
                 state.oom_killed = exit.oom_killed;
-                state.error = exit.error.clone().unwrap_or_default();
+                state.error = error;
                 state.finished_at = Some(finished);
                 state.exits += 1;
                 state.endpoints.clear();
@@ -104,6 +109,18 @@ impl Lifecycle {
             && container.with(|record, state| record.host_config.auto_remove && !state.removing)
         {
             self.remove_behind(container.clone());
+        }
+    }
+
+    /// Empty if the program ended by itself, or for an unknown reason.
+    async fn error_of(&self, container: &Container, exit: &ExitRecord) -> String {
+        let is_killed = i64::from(exit.code) == KILLED && !exit.oom_killed;
+        match &exit.error {
+            Some(error) => error.clone(),
+            None if is_killed && self.mounts.has_fenced_volume(container).await => {
+                FENCED.to_owned()
+            }
+            None => String::new(),
         }
     }
 

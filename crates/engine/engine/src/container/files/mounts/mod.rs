@@ -232,11 +232,7 @@ impl Mounts {
 
     /// Gives back the devices of volumes with which a container ran.
     pub(in crate::container) async fn unmount_volumes(&self, container: &Container) {
-        let has_device = |name: &String| self.volumes.has_device(name).unwrap_or(false);
-        let names: Vec<String> = container.with(|record, _| {
-            let names = record.volumes().filter(|name| has_device(name));
-            names.cloned().collect()
-        });
+        let names = self.volumes_with_device(container);
         if names.is_empty() {
             return;
         }
@@ -245,5 +241,23 @@ impl Mounts {
         if let Err(error) = unmounted.await {
             tracing::warn!(container.id = %container.id, %error, "volumes of an ended container cannot be unmounted");
         }
+    }
+
+    /// Whether one of the container's replicated volumes was fenced. To be called before [`Self::unmount_volumes`].
+    pub(in crate::container) async fn has_fenced_volume(&self, container: &Container) -> bool {
+        let (volumes, names) = (self.volumes.clone(), self.volumes_with_device(container));
+        if names.is_empty() {
+            return false;
+        }
+        let is_fenced = blocking(move || names.iter().any(|name| volumes.is_fenced(name)));
+        is_fenced.await.unwrap_or(false)
+    }
+
+    fn volumes_with_device(&self, container: &Container) -> Vec<String> {
+        let has_device = |name: &String| self.volumes.has_device(name).unwrap_or(false);
+        container.with(|record, _| {
+            let names = record.volumes().filter(|name| has_device(name));
+            names.cloned().collect()
+        })
     }
 }
