@@ -1,5 +1,6 @@
-//! Checks the values of labels. A feature that needs more than syntax, such as a backup schedule, parses the value
-//! itself, and reports its errors in its own status.
+//! Checks the syntax of the values of labels. What depends on a node or a server shows in the feature's status.
+
+use skep_schedule::{RetentionPolicy, Schedule};
 
 use super::extras::Extras;
 use super::routes;
@@ -87,5 +88,27 @@ pub(super) fn dns_hook(name: &str, value: &str) -> Checked {
     require(
         value.starts_with('/') || url(name, value).is_ok(),
         "a URL, or the absolute path of a program on the managers",
+    )
+}
+
+pub(super) fn schedule(_: &str, value: &str) -> Checked {
+    require(
+        matches!(value.trim(), "" | "false" | "none") || value.parse::<Schedule>().is_ok(),
+        "@hourly, @daily, @weekly, @monthly, @every 6h, the five fields of cron, or none",
+    )
+}
+
+pub(super) fn retention(_: &str, value: &str) -> Checked {
+    require(
+        value.parse::<RetentionPolicy>().is_ok(),
+        "a retention policy like 7d,4w,12m",
+    )
+}
+
+pub(super) fn destination(_: &str, value: &str) -> Checked {
+    let kinds = ["/", "local:/", "s3:", "sftp:"];
+    require(
+        kinds.iter().any(|kind| value.trim().starts_with(kind)),
+        "an absolute path, s3://BUCKET/PATH or sftp://USER@HOST/PATH",
     )
 }

@@ -103,11 +103,11 @@ table! {
             "Webhook URL for alerts";
     }
     "Volume backups", "volume-backups.md#scheduled-backups" {
-        BACKUP_LABEL = "skep.backup", [Volume], any, "", "",
+        BACKUP_LABEL = "skep.backup", [Volume], schedule, "", "",
             "The schedule: a cron expression, or a word such as `@daily`";
-        BACKUP_TO_LABEL = "skep.backup.to", [Volume], any, "", "",
+        BACKUP_TO_LABEL = "skep.backup.to", [Volume], destination, "", "",
             "The destination. The default is `backup-to` of daemon.json";
-        BACKUP_KEEP_LABEL = "skep.backup.keep", [Volume], any, "", "",
+        BACKUP_KEEP_LABEL = "skep.backup.keep", [Volume], retention, "", "",
             "The retention policy";
         BACKUP_BEFORE_LABEL = "skep.backup.before", [Volume], any, "", "",
             "A command to run in the container before each backup";

@@ -1,9 +1,12 @@
 //! Finds `skep.*` labels that are unknown, on the wrong kind of object, or have an invalid value. They are not refused:
 //! a newer version may know them.
 
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
 use serde_json::Value;
 
 use super::{Kind, PREFIX, all, find};
+use crate::CERTIFICATE_LABEL;
 use crate::similar_word::nearest;
 
 /// The rest is counted.
@@ -30,7 +33,19 @@ pub fn warnings(kind: Kind, spec: &Value) -> Vec<String> {
         });
     let mut first: Vec<String> = found.by_ref().take(MAX_WARNINGS).collect();
     first.extend(found.next().map(|_| "more labels have mistakes".to_owned()));
+    first.extend(missing_certificate(spec).filter(|_| kind == Kind::Secret));
     first
+}
+
+/// An update has no `Data`. The leader checks the certificate itself.
+fn missing_certificate(secret: &Value) -> Option<String> {
+    secret["Labels"].get(CERTIFICATE_LABEL)?;
+    let data = STANDARD.decode(secret["Data"].as_str()?).ok()?;
+    let text = String::from_utf8_lossy(&data);
+    let is_pem = text.contains("BEGIN CERTIFICATE-----") && text.contains("PRIVATE KEY-----");
+    (!is_pem && !data.is_empty()).then(|| {
+        format!("label {CERTIFICATE_LABEL} has no effect: the secret must have a certificate and its key in PEM")
+    })
 }
 
 /// The value is left out: it may be a secret.
@@ -131,6 +146,31 @@ mod tests {
                 "unknown label \"skep.zzzzzzzzzzzz\" on a volume",
             ]
         );
+    }
+
+    #[test]
+    fn the_values_of_backup_labels_are_checked() {
+        for (name, valid, invalid) in [
+            ("skep.backup", "0 3 * * mon", "daily"),
+            ("skep.backup", "none", "0 0 31 2 *"),
+            ("skep.backup.keep", "7d, 4w", "7days"),
+            ("skep.backup.to", "s3://bucket", "backups"),
+        ] {
+            assert_eq!(warning(Kind::Volume, name, valid), None);
+            let text = warning(Kind::Volume, name, invalid).unwrap();
+            assert!(text.starts_with("invalid value of label"), "{text}");
+        }
+    }
+
+    #[test]
+    fn a_certificate_secret_needs_a_certificate_and_a_key() {
+        let count = |data: &str| {
+            let spec = json!({"Labels": {"skep.certificate": ""}, "Data": STANDARD.encode(data)});
+            warnings(Kind::Secret, &spec).len()
+        };
+        let certificate = "-----BEGIN CERTIFICATE-----";
+        let both = format!("{certificate}\n-----BEGIN EC PRIVATE KEY-----");
+        assert_eq!([&both, "", certificate, "text"].map(count), [0, 0, 1, 1]);
     }
 
     #[test]
