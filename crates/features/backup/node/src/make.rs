@@ -80,7 +80,7 @@ impl Backups {
                 &target,
                 expected,
                 progress,
-                cancelled,
+                cancelled.clone(),
             );
             let (mut made, repository) = self.with_commands(volume, policy, &before, store).await?;
             let retention = Retention {
@@ -112,8 +112,13 @@ impl Backups {
                 record.error = Some(error.to_string());
             }
         }
+        let is_cancelled = by == By::User && made.is_err() && cancelled.is_cancelled();
         // Setting the old record clears the command that was pending.
-        let record = if is_elsewhere { before } else { record };
+        let record = if is_elsewhere || is_cancelled {
+            before
+        } else {
+            record
+        };
         self.0.records.set(volume, record);
         if made.is_ok() {
             self.0.status.succeeded();
@@ -205,6 +210,10 @@ impl Backups {
             Err(why) => Err(failed("before", why)),
         };
         let after = self.run_pending_hook(&mut record).await;
+        // The caller gets only the first error.
+        if let (Err(_), Err(error)) = (&done, &after) {
+            tracing::warn!(volume.name = %volume, %error, "the after hook of an interrupted backup failed");
+        }
         done.and_then(|done| after.map(|()| done).map_err(|why| failed("after", why)))
     }
 
