@@ -9,7 +9,8 @@ use skep_manager::{LeaderService, Term};
 use skep_objects::problems::{Problem, WEBHOOK_LABEL};
 use skep_objects::swarmkit::ListNodesRequest;
 use skep_store::{Object, Store, View};
-use skep_supervisor::{ServiceError, StatusHandle};
+use skep_supervisor::{Degradation, ServiceError, StatusHandle};
+use tokio::time::Instant;
 
 use crate::alerts::{Changes, Firing};
 
@@ -30,6 +31,13 @@ enum SendError {
     Unreachable(String),
     #[error("the webhook answers with status {0}")]
     Refused(u16),
+}
+
+/// The last attempt to send, if it failed.
+struct Failure {
+    url: String,
+    retry_at: Instant,
+    _degradation: Degradation,
 }
 
 impl From<reqwest::Error> for SendError {
@@ -67,13 +75,21 @@ impl LeaderService for Alerts {
 impl Alerts {
     async fn send_while_set(&self, term: &Term, status: &StatusHandle, mut firing: Option<Firing>) {
         let mut backoff = Backoff::polling(CHECK_INTERVAL, MAX_RETRY_DELAY);
-        let mut failure = None;
+        let mut failure: Option<Failure> = None;
         loop {
-            let delay = failure.as_ref().map(|_| backoff.next_delay());
-            tokio::time::sleep(delay.unwrap_or(CHECK_INTERVAL)).await;
+            tokio::time::sleep(CHECK_INTERVAL).await;
             let Some(url) = webhook(&term.store.view()) else {
                 return;
             };
+            if failure.take_if(|it| it.url != url).is_some() {
+                backoff.reset();
+            }
+            if failure
+                .as_ref()
+                .is_some_and(|it| Instant::now() < it.retry_at)
+            {
+                continue;
+            }
             let problems = problems(term).await;
             let before = firing.get_or_insert_with(|| Firing::of_previous_leader(&problems));
             let (changes, now) = before.compare(&problems);
@@ -81,7 +97,11 @@ impl Alerts {
                 // The next attempt sends the changes that there are by then.
                 if let Err(error) = self.send(&url, &changes).await {
                     tracing::warn!(%error, "sending an alert failed, and is retried");
-                    failure = Some(status.degrade(error.to_string()));
+                    failure = Some(Failure {
+                        url,
+                        retry_at: Instant::now() + backoff.next_delay(),
+                        _degradation: status.degrade(error.to_string()),
+                    });
                     continue;
                 }
                 status.succeeded();
