@@ -1,8 +1,9 @@
 //! Domains are still served after the loss of the leader, and of a node's reverse proxy process.
 
 use std::process::Command;
+use std::time::Duration;
 
-use skep_testkit::{Cluster, Host, eventually};
+use skep_testkit::{Cluster, Host, eventually, eventually_within};
 
 use crate::{NAME, curl, proxy_warnings, status};
 
@@ -37,30 +38,22 @@ pub fn a_killed_proxy_is_restarted(host: &Host) {
     assert_eq!(proxy_warnings(host), [""; 0]);
 }
 
-/// It would keep its ports beside the new process, and get half of the connections.
-pub fn a_hung_proxy_is_killed(client: &Host, host: &Host) {
+/// It would keep its ports beside the new process, and get half of the connections. No route changes
+/// meanwhile, so only the liveness probe can find it.
+pub fn a_hung_proxy_is_killed(host: &Host) {
     let pid = proxy_pid(host).unwrap();
     let stop = Command::new("sh")
         .args(["-c", &format!("kill -STOP {pid}")])
         .status();
     assert!(stop.unwrap().success());
-    let label = format!("skep.http={NAME}");
-    client
-        .docker(&[
-            "service",
-            "update",
-            "--detach",
-            "--label-add",
-            &label,
-            "shop",
-        ])
-        .ok();
-    eventually("the process is gone", || {
-        match std::fs::read(format!("/proc/{pid}/cmdline")) {
+    eventually_within(
+        Duration::from_secs(90),
+        "the process is gone",
+        || match std::fs::read(format!("/proc/{pid}/cmdline")) {
             Ok(command) if !command.is_empty() => Err(format!("{pid} still runs")),
             _ => Ok(()),
-        }
-    });
+        },
+    );
     eventually("another process serves", || {
         let status = status(host, "https");
         (status.trim() == "200").then_some(()).ok_or(status)

@@ -98,7 +98,7 @@ fn a_service_is_routed_by_its_domain_on_every_node() {
     let restarted = failures::every_node_follows_a_new_leader(&mut cluster);
     // This process is the child of the daemon before.
     failures::a_killed_proxy_is_restarted(&cluster.hosts[restarted]);
-    failures::a_hung_proxy_is_killed(&cluster.hosts[0], &cluster.hosts[3]);
+    failures::a_hung_proxy_is_killed(&cluster.hosts[3]);
 
     cluster.hosts[0].docker(&["service", "rm", "shop"]).ok();
     for host in &cluster.hosts {
