@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use futures::{Stream, stream};
 use skep_objects::problems::NO_INGRESS_ADDRESS;
-use skep_objects::swarmkit::{Node, NodeStatus, SessionMessage, WeightedPeer};
+use skep_objects::swarmkit::{Network, Node, NodeStatus, SessionMessage, WeightedPeer};
 use tokio::sync::watch;
 use tokio::time::Instant;
 use tonic::Status;
@@ -116,7 +116,10 @@ fn with_warning(node: &Node, view: &skep_store::View) -> Node {
         .attachments
         .iter()
         .filter_map(|it| it.network.as_deref());
-    if let Some(ingress) = crate::allocator::ingress_network(view)
+    let is_ingress = |it: &Network| it.spec.as_ref().is_some_and(|spec| spec.ingress);
+    // The swarm's networks are searched only for a node without an ingress address.
+    if !networks.clone().any(is_ingress)
+        && let Some(ingress) = crate::allocator::ingress_network(view)
         && ingress.ipam.is_some()
         && !networks.any(|it| it.id == ingress.id)
     {
