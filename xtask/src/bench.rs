@@ -2,9 +2,9 @@
 
 use std::process::Command;
 
-use anyhow::{Result, bail};
+use anyhow::{Context as _, Result, bail};
 
-use crate::{peer, run as run_command};
+use crate::{compiler, peer, run as run_command};
 
 /// Name, package, kind of target, and target. Each prints its own table.
 const BENCHES: &[(&str, &str, &str, &str)] = &[
@@ -18,12 +18,15 @@ const BENCHES: &[(&str, &str, &str, &str)] = &[
     ("volumes", "skep-bench", "--bin", "volumes"),
     ("front", "skep-proxy", "--example", "bench_front"),
     ("dashboard", "skep-bench", "--bin", "dashboard"),
-    ("scheduler", "skep-manager", "--bench", "scheduler"),
+    ("scheduler", "skep-manager", "--example", "bench_scheduler"),
     ("manager", "skep-bench", "--bin", "manager"),
     ("store", "skep-store", "--example", "store_bench"),
     ("net", "skep-net", "--example", "bench_net"),
     ("runtime", "skep-runtime", "--example", "bench"),
 ];
+
+/// The others start daemons of the packaged program.
+const WITHOUT_DAEMON: [&str; 5] = ["scheduler", "manager", "store", "net", "runtime"];
 
 /// Runs all benches, or those named.
 pub fn run(names: &[String]) -> Result<()> {
@@ -34,37 +37,43 @@ pub fn run(names: &[String]) -> Result<()> {
         let known: Vec<_> = BENCHES.iter().map(|(name, ..)| *name).collect();
         bail!("no bench {unknown:?}; there are {}", known.join(", "));
     }
-    for &(name, package, kind, target) in BENCHES {
-        if !names.is_empty() && names.iter().all(|wanted| wanted != name) {
-            continue;
-        }
+    let is_chosen = |name: &str| names.is_empty() || names.iter().any(|it| it == name);
+    let chosen: Vec<_> = BENCHES.iter().filter(|it| is_chosen(it.0)).collect();
+    // Everything is built first, so that the measurements follow each other without a build between them.
+    let mut build = Command::new("cargo");
+    build.args(["build", "--quiet", "--release"]);
+    for &&(_, package, kind, target) in &chosen {
+        build.args(["--package", package, kind, target]);
+    }
+    run_command(&mut build)?;
+    let mut dockerd = None;
+    if chosen.iter().any(|it| !WITHOUT_DAEMON.contains(&it.0)) {
+        let program = ["build", "--quiet", "--profile", "dist", "--package", "skep"];
+        run_command(Command::new("cargo").args(program))?;
+        dockerd = peer::fetch()?;
+    }
+    let own = compiler::own_path()?;
+    let profiles = own.ancestors().nth(2).context("no target directory")?;
+    let mut failed = Vec::new();
+    for &(name, _, kind, target) in chosen {
         println!("== {name}");
-        let verb = if kind == "--bench" { "bench" } else { "run" };
-        let mut command = Command::new("cargo");
-        command
-            .args([verb, "--quiet", "--profile", "release"])
-            .args(["--package", package, kind, target]);
-        match name {
-            // It starts daemons of the program itself.
-            "adopt" | "build" | "cluster" | "dashboard" | "engine" | "front" | "idle"
-            | "images" | "managers" | "volumes" => {
-                let program = ["--profile", "dist", "--package", "skep"];
-                run_command(
-                    Command::new("cargo")
-                        .args(["build", "--quiet"])
-                        .args(program),
-                )?;
-                command.envs(peer::fetch()?.map(|folder| ("SKEP_PEER", folder)));
-            }
+        let folder = match kind {
+            "--example" => "release/examples",
+            _ => "release",
+        };
+        let mut command = Command::new(profiles.join(folder).join(target));
+        command.envs(dockerd.iter().map(|folder| ("SKEP_PEER", folder)));
+        if name == "store" {
             // It writes its log there, on a real disk.
-            "store" => drop(
-                command
-                    .arg("--")
-                    .arg(std::env::temp_dir().join("skep-store-bench")),
-            ),
-            _ => {}
+            command.arg(std::env::temp_dir().join("skep-store-bench"));
         }
-        run_command(&mut command)?;
+        if let Err(error) = run_command(&mut command) {
+            eprintln!("xtask: {error:#}");
+            failed.push(name);
+        }
+    }
+    if !failed.is_empty() {
+        bail!("these benches failed: {}", failed.join(", "));
     }
     Ok(())
 }

@@ -14,14 +14,12 @@ use crate::{Maker, cpu_ms, founded, join, row, service, sized};
 
 /// How long each rate is measured.
 const SPAN: Duration = Duration::from_secs(3);
-/// dockerd's rates where it is not here, by managers and clients: docs/figures.md says when and where.
-const PEER: [((usize, usize), f64); 2] = [((1, 1), 354.0), ((1, 16), 627.0)];
 
 /// Rates by managers and clients.
 type Rates = BTreeMap<(usize, usize), f64>;
 
 pub fn run(program: &PathBuf) -> Result<()> {
-    let mut peer: Rates = PEER.into_iter().collect();
+    let mut peer = Rates::new();
     for maker in Maker::all() {
         let rates = series(program, maker, &peer)?;
         if maker == Maker::Dockerd {

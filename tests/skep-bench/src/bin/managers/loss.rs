@@ -12,11 +12,9 @@ use crate::{Maker, founded, join, row, service, sized};
 const ROUNDS: usize = 20;
 /// The peer takes 12 to 29 seconds for each.
 const PEER_ROUNDS: usize = 2;
-/// Its median of an earlier run, in seconds: docs/figures.md says when and where.
-const PEER: f64 = 15.6;
 
 pub fn run(program: &PathBuf) -> Result<()> {
-    let mut peer = PEER;
+    let mut peer = None;
     for maker in Maker::all() {
         let rounds = match maker {
             Maker::Skep => sized(ROUNDS, 2),
@@ -24,14 +22,14 @@ pub fn run(program: &PathBuf) -> Result<()> {
         };
         let median = series(program, maker, rounds, peer)?;
         if maker == Maker::Dockerd {
-            peer = median;
+            peer = Some(median);
         }
     }
     Ok(())
 }
 
 /// Loses so many leaders; answers the median in seconds.
-fn series(program: &PathBuf, maker: Maker, rounds: usize, peer: f64) -> Result<f64> {
+fn series(program: &PathBuf, maker: Maker, rounds: usize, peer: Option<f64>) -> Result<f64> {
     let mut lab = founded(program, 3, false, maker)?;
     join(&lab, 1)?;
     join(&lab, 2)?;
@@ -41,12 +39,12 @@ fn series(program: &PathBuf, maker: Maker, rounds: usize, peer: f64) -> Result<f
     }
     losses.sort_unstable_by(f64::total_cmp);
     let (least, median, most) = (losses[0], losses[rounds / 2], losses[rounds - 1]);
-    let beside = match maker {
-        Maker::Skep => format!(
+    let beside = match peer {
+        Some(peer) => format!(
             "min/median/max; dockerd's median {peer:.1} s: {:.0} times",
             peer / median
         ),
-        Maker::Dockerd => "min/median/max".to_owned(),
+        None => "min/median/max".to_owned(),
     };
     row(
         &format!("{maker:?}: leader killed to first write, {rounds} rounds"),

@@ -63,7 +63,7 @@ impl Maker {
         if skep_testkit::dockerd().is_ok() {
             return vec![Maker::Dockerd, Maker::Skep];
         }
-        println!("dockerd is not installed (Debian: docker.io): its figures are of an earlier run");
+        println!("dockerd is not installed (Debian: docker.io): only skep is measured");
         vec![Maker::Skep]
     }
 }

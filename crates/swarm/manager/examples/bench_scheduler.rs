@@ -1,4 +1,4 @@
-//! How fast tasks are placed: `cargo bench -p skep-manager --bench scheduler`.
+//! How fast tasks are placed: `cargo xtask bench scheduler`.
 //!
 //! Services are spread over the nodes under two constraints, which one node in ten meets.
 //!
