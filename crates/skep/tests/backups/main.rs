@@ -68,6 +68,8 @@ fn create_with_keep(host: &Host, volume: &str, keep: &str) {
     let schedule = "--label=skep.backup=@every 8760h";
     host.skep(&["volume", "create", schedule, &keep, volume])
         .ok();
+    let status = status(host, volume);
+    assert!(status["Next"].is_string(), "{status}");
     await_schedule(host, volume);
 }
 

@@ -13,7 +13,7 @@ mod restore;
 mod schedule;
 mod status;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::Arc;
 
@@ -132,6 +132,8 @@ struct Inner {
     busy: Mutex<BTreeMap<String, Timestamp>>,
     /// What labels ask for, by volume.
     policies: Mutex<BTreeMap<String, BackupPolicy>>,
+    /// The volumes whose labels have been read, also those without a policy.
+    volumes_read: Mutex<BTreeSet<String>>,
     records: Records,
 }
 
@@ -156,6 +158,7 @@ impl Backups {
             failures: Mutex::default(),
             busy: Mutex::default(),
             policies: Mutex::default(),
+            volumes_read: Mutex::default(),
             records,
         }))
     }

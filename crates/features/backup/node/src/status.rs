@@ -5,6 +5,7 @@ use skep_objects::api::volume::Volume;
 use skep_restic::{Backup, Timestamp};
 use time::OffsetDateTime;
 
+use super::policy::BackupPolicy;
 use super::{Backups, LastBackup};
 
 /// `Status.Backup` of a volume.
@@ -34,7 +35,7 @@ struct Status {
 impl Backups {
     /// Adds what is known of its backups to what is said of a volume.
     pub async fn describe(&self, volume: &mut Volume) {
-        let policy = self.0.policies.lock().get(&volume.name).cloned();
+        let policy = self.policy_of(volume);
         let record = self.0.records.get(&volume.name, &volume.created_at);
         if policy.is_none() && record.begun.is_none() {
             return;
@@ -61,6 +62,15 @@ impl Backups {
             let status = serde_json::to_value(status).unwrap_or_default();
             all.insert("Backup".to_owned(), status);
         }
+    }
+
+    /// A new volume can be inspected before the scheduler has handled the event of its creation.
+    fn policy_of(&self, volume: &Volume) -> Option<BackupPolicy> {
+        if self.0.volumes_read.lock().contains(&volume.name) {
+            return self.0.policies.lock().get(&volume.name).cloned();
+        }
+        let config = self.0.host.config();
+        BackupPolicy::read(volume.labels.as_ref()?, config.backup_to.as_deref())
     }
 
     /// Updates the metrics and the service's status, for all volumes that have backups, or should.
