@@ -4,7 +4,7 @@ use std::fs;
 use std::net::SocketAddr;
 use std::os::unix::fs::PermissionsExt as _;
 
-use skep_testkit::{eventually, get_in};
+use skep_testkit::{ChildGuard, eventually, get_in};
 
 use crate::{Site, back_up, backups, content, create_with_keep, restored, skep, status};
 
@@ -143,4 +143,45 @@ fn a_scheduled_backup_without_usable_credentials_shows_why_and_waits() {
         let is_made = status["Error"].is_null() && status["Last"].is_object();
         is_made.then_some(()).ok_or(status.to_string())
     });
+}
+
+#[test]
+fn a_manual_backup_that_is_cancelled_is_no_failure() {
+    let site = Site::new(1);
+    let host = site.host(0);
+    create_with_keep(host, "data", "2");
+    fs::write(content(host, "data").join("file"), "text").unwrap();
+    let (sender, client) = std::sync::mpsc::channel();
+    let start = move || {
+        let mut command = host.inside(env!("CARGO_BIN_EXE_skep"));
+        command.args(["-H", &host.docker_host(), "volume", "backup", "data"]);
+        sender.send(ChildGuard(command.spawn().unwrap())).unwrap();
+    };
+    site.bucket.holding_upload("data/", start, || {
+        drop(client.recv().unwrap());
+        eventually("the backup has ended", || {
+            let status = status(host, "data");
+            let has_ended = status["RunningSince"].is_null();
+            has_ended.then_some(()).ok_or(status.to_string())
+        });
+    });
+    let status = status(host, "data");
+    assert!(
+        status["Error"].is_null() && status["Last"].is_null(),
+        "{status}"
+    );
+}
+
+#[test]
+fn a_prune_that_finds_the_repository_locked_is_logged() {
+    let site = Site::new(1);
+    let host = site.host(0);
+    create_with_keep(host, "data", "1");
+    back_up(host, "data", "first");
+    skep(host, "volume create other").ok();
+    let other = || back_up(host, "other", "text");
+    site.bucket
+        .holding_upload("data/", other, || drop(back_up(host, "data", "second")));
+    let log = host.log_tail();
+    assert!(log.contains("pruning skipped"), "{log}");
 }
