@@ -242,7 +242,7 @@ impl Site {
         self.registry = None;
         let third = self.host(2);
         let pulled = third.docker(&["pull", &image]).ok();
-        assert!(pulled.contains("is what it is on node host"), "{pulled}");
+        assert!(pulled.contains("from node host"), "{pulled}");
         assert_eq!(digest(third), pushed);
         // The unchanged stack keeps its tasks, also when no node has the tag.
         let deploy = ["stack", "deploy", "-c", "-", "away"];

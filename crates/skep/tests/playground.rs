@@ -145,7 +145,7 @@ fn two_run_side_by_side_and_the_next_sweeps_what_a_killed_one_left() {
     let name = one
         .said
         .iter()
-        .find_map(|line| line.strip_prefix("By its name: "));
+        .find_map(|line| line.strip_prefix("By domain: "));
     let name = name.unwrap().split(' ').next().unwrap().to_owned();
     assert!(name.starts_with("https://web.localhost"), "{name}");
     eventually("the page answers by its name", || {

@@ -91,9 +91,7 @@ impl Message {
             return Ok(None);
         }
         if bytes[0] != b'l' || bytes[3] != 1 {
-            return Err(BusError::Malformed(
-                "it is of another version or byte order",
-            ));
+            return Err(BusError::Malformed("unsupported version or byte order"));
         }
         let body = Reader::new(bytes, 4).u32()? as usize;
         let fields = Reader::new(bytes, 12).u32()? as usize;

@@ -7,7 +7,7 @@ use crate::value::{Value, alignment};
 const MAX_DEPTH: usize = 32;
 
 const TOO_SHORT: BusError = BusError::Malformed("it ends too early");
-const BAD_SIGNATURE: BusError = BusError::Malformed("a signature names no type");
+const BAD_SIGNATURE: BusError = BusError::Malformed("invalid type in signature");
 const TOO_DEEP: BusError = BusError::Malformed("values are nested too deeply");
 
 #[derive(Debug)]
@@ -45,7 +45,7 @@ impl<'a> Reader<'a> {
     fn text(&mut self, length: usize) -> Result<String, BusError> {
         let text = self.take(length)?.to_vec();
         self.take(1)?;
-        String::from_utf8(text).map_err(|_| BusError::Malformed("a text is not UTF-8"))
+        String::from_utf8(text).map_err(|_| BusError::Malformed("a string is not valid UTF-8"))
     }
 
     fn long_text(&mut self) -> Result<String, BusError> {

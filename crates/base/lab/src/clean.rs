@@ -43,7 +43,7 @@ pub(crate) fn sweep(dir: &Path, name: &str) -> Result<()> {
     let left: Vec<String> = mounts.chain(namespaces(name)).collect();
     match left.is_empty() {
         true => Ok(()),
-        false => bail!("left of {name}: {}", left.join(", ")),
+        false => bail!("leftovers of {name}: {}", left.join(", ")),
     }
 }
 

@@ -86,7 +86,7 @@ fn follow(mut child: Child, input: Option<&[u8]>, name: &str) -> Output {
         });
         let mut stderr = stderr.join().unwrap_or_default();
         if is_late {
-            stderr += &format!("\n{name}: ended, because it took more than {DEADLINE:?}");
+            stderr += &format!("\n{name}: timed out after {DEADLINE:?}");
         }
         Output {
             stdout: stdout.join().unwrap_or_default(),

@@ -116,7 +116,7 @@ fn within_namespace(
     });
     match thread.join() {
         Ok(answer) => answer,
-        Err(_) => bail!("the asking thread panicked"),
+        Err(_) => bail!("the request thread panicked"),
     }
 }
 

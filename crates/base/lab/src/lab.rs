@@ -58,7 +58,7 @@ impl Lab {
             None => {
                 let held = LabLocation::take(spec.reachable)?;
                 if let Err(error) = sweep_killed() {
-                    eprintln!("what a killed lab left: {error:#}");
+                    eprintln!("leftovers of a killed lab: {error:#}");
                 }
                 (held.location().clone(), Some(held))
             }

@@ -41,7 +41,7 @@ impl LabLocation {
     /// Takes a new location. If this machine is to reach the hosts, nobody else has their addresses.
     pub fn take(is_reachable: bool) -> Result<HeldLocation> {
         if !nix::unistd::geteuid().is_root() {
-            bail!("hosts are network namespaces, which only root can make: run as root");
+            bail!("hosts are network namespaces, which only root can create: run as root");
         }
         let _records = lock_records()?;
         let subnet = match is_reachable {

@@ -30,7 +30,7 @@ fn unmarked(bytes: &[u8]) -> Result<Cow<'_, str>, TextError> {
         [0xfe, 0xff, rest @ ..] => utf16(rest, u16::from_be_bytes).map(Cow::Owned),
         [0, _, ..] | [_, 0, ..] => Err(TextError {
             line: 1,
-            cause: "this is no UTF-8 (is it UTF-16 without a byte order mark?)",
+            cause: "invalid UTF-8 (is it UTF-16 without a byte order mark?)",
         }),
         _ => utf8(bytes),
     }
@@ -76,7 +76,7 @@ pub fn json_problem(text: &str, error: &serde_json::Error) -> String {
             format!("{letter} is not a valid quotation mark in JSON, use \"")
         }
         letter => match odd_space(letter) {
-            Some(name) => format!("{name} stands there (U+{:04X})", u32::from(letter)),
+            Some(name) => format!("found {name} (U+{:04X})", u32::from(letter)),
             None => return error.to_string(),
         },
     };
@@ -88,7 +88,7 @@ fn utf8(bytes: &[u8]) -> Result<Cow<'_, str>, TextError> {
         .map(Cow::Borrowed)
         .map_err(|error| TextError {
             line: 1 + count_lines(&bytes[..error.valid_up_to()]),
-            cause: "this is no UTF-8",
+            cause: "invalid UTF-8",
         })
 }
 
@@ -114,7 +114,7 @@ fn utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<String, TextError> {
 fn not_utf16(before: &str) -> TextError {
     TextError {
         line: 1 + count_lines(before.as_bytes()),
-        cause: "this is no UTF-16, though the byte order mark says so",
+        cause: "invalid UTF-16 after a UTF-16 byte order mark",
     }
 }
 
@@ -142,10 +142,10 @@ mod tests {
     #[test]
     fn what_is_no_text_is_reported_with_its_line() {
         let told = |bytes: &[u8]| decode(bytes).unwrap_err().to_string();
-        assert_eq!(told(b"a\nb\xe9\n"), "line 2: this is no UTF-8");
+        assert_eq!(told(b"a\nb\xe9\n"), "line 2: invalid UTF-8");
         assert!(told(b"a\0b\0").contains("UTF-16 without a byte order mark"));
         let odd = [&sixteen(u16::to_le_bytes)[..], b"x"].concat();
-        assert!(told(&odd).starts_with("line 3: this is no UTF-16"));
+        assert!(told(&odd).starts_with("line 3: invalid UTF-16"));
     }
 
     #[test]
@@ -159,10 +159,7 @@ mod tests {
     #[test]
     fn letters_that_look_like_others_are_named() {
         for (text, expected) in [
-            (
-                "{\n\"a\":\u{a0}1}",
-                "a no-break space stands there (U+00A0)",
-            ),
+            ("{\n\"a\":\u{a0}1}", "found a no-break space (U+00A0)"),
             (
                 "{“a”: 1}",
                 "“ is not a valid quotation mark in JSON, use \"",

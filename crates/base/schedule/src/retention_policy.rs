@@ -7,7 +7,7 @@ use time::{Date, OffsetDateTime};
 
 /// A text that is no retention policy.
 #[derive(Debug, thiserror::Error)]
-#[error("invalid retention policy {0:?}: write it as in 7d,4w,12m")]
+#[error("invalid retention policy {0:?}: expected a value like 7d,4w,12m")]
 pub struct InvalidRetentionPolicy(String);
 
 /// For how many of each, the last backup is kept.

@@ -11,7 +11,7 @@ use time::{Duration, OffsetDateTime, Time, UtcOffset};
 /// A text that is no schedule.
 #[derive(Debug, thiserror::Error)]
 #[error(
-    "invalid schedule {0:?}: write @hourly, @daily, @weekly, @monthly, @every 6h or the five fields of cron"
+    "invalid schedule {0:?}: expected @hourly, @daily, @weekly, @monthly, @every 6h or a five-field cron expression"
 )]
 pub struct InvalidSchedule(String);
 

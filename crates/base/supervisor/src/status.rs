@@ -101,10 +101,10 @@ impl StatusHandle {
             failure.is_logged = true;
             warn!(
                 part = self.0.name,
-                error, "background service failed, and is restarted"
+                error, "background service failed, restarting it"
             );
         } else {
-            debug!(part = self.0.name, error, "background service is restarted");
+            debug!(part = self.0.name, error, "restarting background service");
         }
         failure.last_error = error;
         is_first

@@ -168,7 +168,7 @@ fn name_of(key: &Node) -> Result<String, YamlError> {
         Content::Plain(text) if !scalar::is_null(text) => Ok(text.clone()),
         Content::Quoted(text) => Ok(text.clone()),
         _ => Err(yaml_error(format!(
-            "line {}: a key must be a text",
+            "line {}: a key must be a string",
             key.line
         ))),
     }

@@ -207,7 +207,7 @@ impl Composer<'_, '_> {
                 let is_plain = matches!(style, ScalarStyle::Plain | ScalarStyle::Any);
                 let restored = self.tag_marks.restore(value, is_plain);
                 let value = restored.ok_or_else(|| {
-                    yaml_error(format!("line {line}: a tag stands before a comma"))
+                    yaml_error(format!("line {line}: unexpected comma after a tag"))
                 })?;
                 let content = match is_plain {
                     true => Content::Plain(value),
@@ -311,7 +311,7 @@ fn invisible_mistake(text: &str, lines: &[u64]) -> Option<String> {
         let indent = &line[..line.len() - line.trim_start().len()];
         if indent.contains('\t') {
             return Some(format!(
-                "line {number} begins with a tab, where YAML takes spaces"
+                "line {number} begins with a tab, but YAML requires spaces"
             ));
         }
         let odd = line

@@ -8,7 +8,10 @@ use super::{invisible_mistake, read};
 fn what_is_invisible_is_named() {
     let text = "a:\n  b: 1\n\tc: 2\n  d:\u{a0}\n    - 1\ne: 5\nf: 6\ng: 7\n";
     let near = |line: u64| invisible_mistake(text, &[line]).unwrap_or_default();
-    assert_eq!(near(2), "line 3 begins with a tab, where YAML takes spaces");
+    assert_eq!(
+        near(2),
+        "line 3 begins with a tab, but YAML requires spaces"
+    );
     assert!(
         near(4).starts_with("line 4 has a no-break space in it (U+00A0)"),
         "{}",
@@ -46,9 +49,9 @@ fn mistakes_are_reported_as_docker_does() {
         ("a: !!int x\n", "cannot decode !!str `x` as a !!int"),
         (
             "v: 1\na: {b: !, c: 2}\n",
-            "line 2: a tag stands before a comma",
+            "line 2: unexpected comma after a tag",
         ),
-        ("a: [!!str, x]\n", "line 1: a tag stands before a comma"),
+        ("a: [!!str, x]\n", "line 1: unexpected comma after a tag"),
         (
             "<<: 5\n",
             "map merge requires map or sequence of maps as the value",
@@ -168,8 +171,8 @@ fn long_texts_cannot_be_multiplied() {
 fn no_tag_before_a_comma_reaches_the_parser() {
     let private: String = ('\u{e000}'..='\u{f8ff}').collect();
     for (text, expected) in [
-        ("[!<a>, b]".to_owned(), "a tag stands before a comma"),
-        ("[!<a,b>,!<c> d]".to_owned(), "a tag stands before a comma"),
+        ("[!<a>, b]".to_owned(), "unexpected comma after a tag"),
+        ("[!<a,b>,!<c> d]".to_owned(), "unexpected comma after a tag"),
         (format!("# {private}\n[!, b]"), "private-use characters"),
     ] {
         let error = read(&text).unwrap_err().to_string();

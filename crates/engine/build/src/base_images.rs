@@ -36,9 +36,10 @@ impl ImageFinder<'_> {
         request: &ImageRequest,
     ) -> Result<(Arc<BaseImage>, Arc<HeldImage>), BuildError> {
         if let Some(name) = request.name.strip_prefix(INPUT) {
-            let input = self.inputs.get(name).ok_or_else(|| {
-                BuildError::NotFound(format!("no input {name:?} came with the build"))
-            })?;
+            let input = self
+                .inputs
+                .get(name)
+                .ok_or_else(|| BuildError::NotFound(format!("build input {name:?} not found")))?;
             return input.as_image(target_name(name)).await;
         }
         let invalid = |why: &dyn std::fmt::Display| BuildError::Invalid(why.to_string());

@@ -32,6 +32,6 @@ pub(crate) async fn remove(engine: &Engine, id: &str) {
         ..RemoveOptions::default()
     };
     if let Err(error) = engine.remove(id, options).await {
-        tracing::warn!(container.id = %id, %error, "container of a build step cannot be removed");
+        tracing::warn!(container.id = %id, %error, "removing the container of a build step failed");
     }
 }

@@ -81,7 +81,7 @@ pub fn check_syntax(name: &str) -> Result<(), String> {
     match FRONT_ENDS.contains(&path) && is_known {
         true => Ok(()),
         false => Err(format!(
-            "front end {image} is not supported: skep reads Dockerfiles as docker/dockerfile:1 does"
+            "frontend {image} is not supported: skep reads Dockerfiles as docker/dockerfile:1 does"
         )),
     }
 }

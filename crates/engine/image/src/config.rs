@@ -93,7 +93,7 @@ impl ImageConfig {
         {
             return Err(ImageError::invalid(
                 "image config",
-                format!("layer id {bad:?} is no sha256 digest"),
+                format!("layer id {bad:?} is not a sha256 digest"),
             ));
         }
         Ok(config)

@@ -16,7 +16,7 @@ pub enum ImageError {
     NotFound(String),
     #[error(transparent)]
     Reference(#[from] ReferenceError),
-    #[error("ambiguous reference {0:?}: more than one image has an id that begins so")]
+    #[error("ambiguous reference {0:?}: more than one image has an id with this prefix")]
     Ambiguous(String),
     #[error("refusing to create an ambiguous tag using digest algorithm as name")]
     AmbiguousTag,
@@ -98,7 +98,7 @@ pub enum ImageError {
     NotTagged(String),
     #[error("{0}")]
     NotSupported(String),
-    #[error("the operation was interrupted by the daemon's end")]
+    #[error("the operation was interrupted by daemon shutdown")]
     Interrupted,
 }
 

@@ -199,7 +199,7 @@ impl Index {
                 Ok(record) => drop(record.map(|record| records.insert(record.id.clone(), record))),
                 Err(error) => {
                     is_whole = false;
-                    tracing::error!(%error, "record of an image cannot be read; pull or load it again");
+                    tracing::error!(%error, "reading the record of an image failed; pull or load it again");
                 }
             }
         }
@@ -207,7 +207,7 @@ impl Index {
         let mut names: Names = match read(&names) {
             Ok(names) => names.unwrap_or_default(),
             Err(error) => {
-                tracing::error!(%error, "names of images cannot be read; they have none now");
+                tracing::error!(%error, "reading the image names failed; all images are now untagged");
                 let _ = fs::rename(&names, root.join("names.json.damaged"));
                 Names::default()
             }

@@ -32,7 +32,7 @@ impl Drop for ContentPins {
             && self.images.0.owes_sweep.swap(false, Ordering::Relaxed)
             && let Err(error) = self.images.sweep()
         {
-            tracing::warn!(%error, "leftovers of images stay until the next prune");
+            tracing::warn!(%error, "removing unused image data failed; it stays until the next prune");
         }
     }
 }

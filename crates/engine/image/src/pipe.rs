@@ -16,7 +16,7 @@ pub type Reader = Box<dyn AsyncRead + Send + Unpin>;
 
 /// A writer that ended without a word.
 fn broken() -> io::Error {
-    io::Error::other("the archive broke off")
+    io::Error::other("the archive is truncated")
 }
 
 /// The blocking reader of what another thread writes.

@@ -319,7 +319,7 @@ async fn manifest_for_platform(
             match parse(&fetched)? {
                 ParsedManifest::Manifest(manifest) => Ok((fetched, *manifest)),
                 ParsedManifest::Index(_) => {
-                    Err(ImageError::invalid("manifest", "an index within an index"))
+                    Err(ImageError::invalid("manifest", "nested image index"))
                 }
             }
         }

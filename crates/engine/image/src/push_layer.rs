@@ -169,7 +169,7 @@ impl Images {
             Ok(true) => progress.step(&file.name, "Pushed"),
             Ok(false) => {}
             Err(error) => {
-                debug!(layer = file.name, %error, "upload of a layer failed; it is sent again")
+                debug!(layer = file.name, %error, "layer upload failed, retrying")
             }
         }
         Ok((compressed, arrived.unwrap_or(false)))

@@ -68,7 +68,7 @@ impl Images {
         let config = ImageConfig::decode(&self.0.blobs.document(&id)?)?;
         let diff_ids = &config.rootfs.diff_ids;
         if diff_ids.len() != manifest.layers().len() {
-            let why = "it has not as many layers as its config";
+            let why = "its number of layers does not match its config";
             return Err(ImageError::invalid("manifest", why));
         }
         let _diffs = self.pin(diff_ids.iter().cloned());

@@ -70,7 +70,7 @@ impl Recipe {
                 _ => part.size.unwrap_or(0),
             };
             let sum = bytes.checked_add(own);
-            bytes = sum.ok_or_else(|| damaged("an archive without end"))?;
+            bytes = sum.ok_or_else(|| damaged("unterminated archive"))?;
             Ok(())
         })?;
         Ok(bytes)

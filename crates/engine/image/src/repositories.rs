@@ -199,7 +199,7 @@ impl Index {
                 Ok(None) => {}
                 Err(error) => {
                     is_whole = false;
-                    tracing::error!(%error, "repository of the registry cannot be read; push it again");
+                    tracing::error!(%error, "reading the repository of the registry failed; push it again");
                 }
             }
         }

@@ -106,7 +106,7 @@ impl Images {
         images.0.blobs.remove_old_partials();
         images.forget_lost()?;
         if let Err(error) = images.index().tidy_repositories() {
-            tracing::warn!(%error, "what the registry need not keep stays until the next prune");
+            tracing::warn!(%error, "removing unused registry data failed; it stays until the next prune");
         }
         images.sweep()?;
         Ok(images)
@@ -126,7 +126,7 @@ impl Images {
             .map(|one| one.id.clone())
             .collect();
         for id in lost {
-            tracing::warn!(image.id = %id, "image was not on the disk when the power went; build it again");
+            tracing::warn!(image.id = %id, "image was not synced to disk before a power loss; build it again");
             index.remove(&id)?;
             index.rename(|names| {
                 names.tags.retain(|_, target| *target != id);
@@ -217,7 +217,7 @@ impl Images {
         let images = index.records.keys().filter_map(|id| {
             Image::load(&index, &self.0.blobs, id)
                 .inspect_err(|error| {
-                    tracing::warn!(image.id = %id, %error, "image left out: its config cannot be read");
+                    tracing::warn!(image.id = %id, %error, "image skipped: its config cannot be read");
                 })
                 .ok()
         });

@@ -32,7 +32,7 @@ const MAX_OPEN_UPLOADS: usize = 1000;
 pub enum UploadError {
     #[error("upload {0} is not known; it may be more than a day old")]
     Unknown(String),
-    #[error("{0} uploads are open: no other one is begun")]
+    #[error("{0} uploads are in progress: cannot start another")]
     TooMany(usize),
     #[error("upload {0} is being written by another request")]
     Busy(String),

@@ -88,7 +88,7 @@ impl fmt::Display for Warning {
             }
             Warning::IngressPortBusy { port } => write!(
                 f,
-                "ingress port {port} is also bound by a process on this host, which the mesh hides"
+                "ingress port {port} is also bound by a process on this host, which the routing mesh shadows"
             ),
         }
     }

@@ -232,7 +232,7 @@ fn ipvlan_is_made_or_the_kernel_is_named() {
         };
         if !has_ipvlan {
             let error = net.ensure_macvlan(&spec).unwrap_err();
-            let text = "make an ipvlan interface on p0: this kernel has no ipvlan";
+            let text = "create an ipvlan interface on p0: this kernel has no ipvlan";
             assert_eq!(error.to_string(), text);
             return;
         }

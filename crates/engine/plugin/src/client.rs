@@ -87,7 +87,7 @@ impl Client {
                 None => break,
             }
             if answer.len() > MAX_ANSWER_BYTES {
-                let reason = format!("the answer has over {MAX_ANSWER_BYTES} bytes");
+                let reason = format!("the response is larger than {MAX_ANSWER_BYTES} bytes");
                 return Err(self.silent(method, reason));
             }
         }
@@ -156,7 +156,7 @@ impl Client {
     }
 
     fn late(&self, method: &str, limit: Duration) -> PluginError {
-        self.silent(method, format!("no answer within {} s", limit.as_secs()))
+        self.silent(method, format!("no response within {} s", limit.as_secs()))
     }
 
     pub(crate) fn silent(&self, method: &str, reason: String) -> PluginError {

@@ -154,7 +154,7 @@ impl IpamDriver {
         let given: Given = self.call("RequestAddress", &request).await?;
         match given.address.is_empty() {
             false => Ok(given.address),
-            true => Err(self.nonsense("RequestAddress", "no address in the answer")),
+            true => Err(self.nonsense("RequestAddress", "no address in the response")),
         }
     }
 

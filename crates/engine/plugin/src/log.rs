@@ -138,7 +138,7 @@ impl LogDriver {
                 match answer.chunk().await.map_err(|error| error.to_string())? {
                     Some(more) => read.extend_from_slice(&more),
                     None if read.is_empty() => return Ok(None),
-                    None => return Err("the log breaks off within an entry".to_owned()),
+                    None => return Err("the log is truncated within an entry".to_owned()),
                 }
             },
         ))
@@ -153,7 +153,7 @@ pub fn next_entry(read: &mut BytesMut) -> Result<Option<LogEntry>, String> {
     let length = usize::try_from(u32::from_be_bytes(*head)).unwrap_or(usize::MAX);
     if length > MAX_ENTRY_BYTES {
         return Err(format!(
-            "an entry has {length} bytes, and {MAX_ENTRY_BYTES} are the most"
+            "an entry has {length} bytes, more than the maximum of {MAX_ENTRY_BYTES}"
         ));
     }
     if read.len() < 4 + length {

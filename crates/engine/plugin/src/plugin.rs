@@ -138,7 +138,7 @@ impl Plugin {
         let bad = |error| {
             self.0
                 .client
-                .silent(method, format!("the answer cannot be read: {error}"))
+                .silent(method, format!("invalid response: {error}"))
         };
         from_json(&answer).map_err(bad)
     }

@@ -200,7 +200,7 @@ impl Plugins {
             if plugin.capabilities().is_empty() {
                 asked.spawn(async move {
                     if let Err(error) = plugin.activate(plugin.glance()).await {
-                        tracing::debug!(%error, "plugin does not answer");
+                        tracing::debug!(%error, "plugin is not responding");
                     }
                 });
             }

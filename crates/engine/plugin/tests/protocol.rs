@@ -142,7 +142,7 @@ async fn a_plugin_that_hangs_holds_up_its_own_calls_only_and_not_for_ever() {
     let error = call.await.unwrap().unwrap_err();
     assert_eq!(
         error.to_string(),
-        "plugin \"hangs\": VolumeDriver.List: no answer within 0 s"
+        "plugin \"hangs\": VolumeDriver.List: no response within 0 s"
     );
 }
 

@@ -85,7 +85,7 @@ impl Security {
             let (io, peer) = match listener.accept().await {
                 Ok(accepted) => accepted,
                 Err(error) => {
-                    tracing::warn!(%error, "connection of a client cannot be accepted");
+                    tracing::warn!(%error, "accepting the connection of a client failed");
                     tokio::time::sleep(ACCEPT_RETRY_PAUSE).await;
                     continue;
                 }

@@ -122,7 +122,7 @@ fn run(flags: &FlagValues) -> Result<(), StartError> {
     for setting in &config.ignored {
         tracing::info!(
             setting,
-            "setting of dockerd has no meaning in skep and is ignored"
+            "dockerd setting does not apply to skep and is ignored"
         );
     }
     log_settings(&config);
@@ -131,7 +131,7 @@ fn run(flags: &FlagValues) -> Result<(), StartError> {
             .map_err(|err| StartError::System("set oom_score_adj", err))?;
     }
     if let Err(error) = skep_runtime::open_files::raise() {
-        tracing::warn!(%error, "limit of open files cannot be raised");
+        tracing::warn!(%error, "raising the limit of open files failed");
     }
     let _data = DirLock::take(&config.engine.data_root)?;
     data_root.announce_and_record();
@@ -254,10 +254,10 @@ async fn daemon(config: Config, flags: &FlagValues, logging: &LogHandle) -> Resu
 
 /// Runs a part of the daemon's start. The log shows which one is under way, and how long each took.
 async fn log_phase<T>(phase: &'static str, work: impl Future<Output = T>) -> T {
-    tracing::debug!(phase, "phase of the daemon's start begins");
+    tracing::debug!(phase, "daemon startup phase started");
     let start = Instant::now();
     let done = work.await;
-    tracing::debug!(phase, duration = ?start.elapsed(), "phase of the daemon's start ended");
+    tracing::debug!(phase, duration = ?start.elapsed(), "daemon startup phase finished");
     done
 }
 

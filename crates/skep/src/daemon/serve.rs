@@ -59,7 +59,7 @@ impl Server {
         {
             tracing::debug!(
                 open = self.tasks.len(),
-                "daemon ends with requests still open, their connections are closed"
+                "daemon is shutting down with requests still open, closing their connections"
             );
         }
     }
@@ -72,7 +72,7 @@ async fn accept(listener: Listener, api: Arc<Api>, tasks: TaskTracker, stop: Can
             accepted = accept_one(&listener, &api, &tasks, &stop) => accepted,
         };
         if let Err(error) = accepted {
-            tracing::warn!(%error, "connection to the API cannot be accepted");
+            tracing::warn!(%error, "accepting a connection to the API failed");
             tokio::time::sleep(ACCEPT_RETRY_PAUSE).await;
         }
     }

@@ -35,7 +35,7 @@ pub fn respond(mut call: Call, attached: AttachedStreams) -> Response {
                 let connection = TokioIo::new(connection);
                 pump(connection, attached, framing, socket).await;
             }
-            Err(error) => tracing::debug!(%error, "connection cannot be taken over for a stream"),
+            Err(error) => tracing::debug!(%error, "upgrading the connection to a stream failed"),
         }
     });
     let mut response = call::empty(StatusCode::SWITCHING_PROTOCOLS);

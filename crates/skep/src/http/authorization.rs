@@ -87,7 +87,7 @@ impl Allowed {
             return Ok(response);
         }
         let (head, body) = response.into_parts();
-        let broken = |error| ApiError::internal(format!("read the answer: {error}"));
+        let broken = |error| ApiError::internal(format!("read the response: {error}"));
         let body = body.collect().await.map_err(broken)?.to_bytes();
         self.exchange.response_status_code = Some(head.status.as_u16());
         self.exchange.response_headers = flattened(&head.headers);
@@ -111,7 +111,7 @@ fn refused(denial: Denial) -> ApiError {
         Denial::Denied { .. } => ErrorKind::NotAllowed,
         Denial::Failed { .. } => ErrorKind::Internal,
     };
-    tracing::warn!(error = %denial, "authorization plugin does not allow a request");
+    tracing::warn!(error = %denial, "authorization plugin denied a request");
     ApiError::new(kind, denial.to_string())
 }
 

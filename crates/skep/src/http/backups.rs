@@ -25,7 +25,7 @@ fn target(call: &Call, volume: Option<&str>, destination: &str) -> Result<Target
     // Its own error could show a part of it.
     let Ok(Ok(credentials)) = read else {
         return Err(ApiError::invalid(format!(
-            "header {CREDENTIALS_HEADER} is not JSON in base64"
+            "header {CREDENTIALS_HEADER} is not base64-encoded JSON"
         )));
     };
     Ok(call.api.backups.target(volume, destination, credentials)?)
@@ -58,7 +58,7 @@ pub async fn make(call: Call, volume: &str) -> Result<Response> {
         let made = backups.make(&volume, target, &progress, cancelled).await?;
         if made.is_first {
             progress.status(
-                "These are the first backups there. They cannot be restored without the password",
+                "These are the first backups in this repository. They cannot be restored without the password",
             );
         }
         if made.missing_packs > 0 {

@@ -122,7 +122,7 @@ pub fn json<T: Serialize>(status: StatusCode, value: &T) -> Result<Response> {
 }
 
 fn encoded(status: StatusCode, text: serde_json::Result<Vec<u8>>) -> Result<Response> {
-    let mut text = text.map_err(|err| ApiError::internal(format!("encode the answer: {err}")))?;
+    let mut text = text.map_err(|err| ApiError::internal(format!("encode the response: {err}")))?;
     text.push(b'\n');
     let mut response = http::Response::new(body_of(text.into()));
     *response.status_mut() = status;

@@ -64,7 +64,7 @@ pub async fn connection<I>(
             connection.as_mut().graceful_shutdown();
             match tokio::time::timeout(LAST_ANSWER_TIMEOUT, connection).await {
                 Ok(done) => log(done),
-                Err(_) => tracing::debug!("daemon ends, a connection with an open request is closed"),
+                Err(_) => tracing::debug!("daemon is shutting down, closing a connection with an open request"),
             }
         }
     }
@@ -107,6 +107,6 @@ async fn answer_to_the_end(api: Arc<Api>, request: Request<Upload>) -> Response 
 /// Disconnected clients are normal, so this is logged at debug level.
 fn log(done: Result<(), Box<dyn std::error::Error + Send + Sync>>) {
     if let Err(error) = done {
-        tracing::debug!(%error, "connection of a client has broken");
+        tracing::debug!(%error, "client connection failed");
     }
 }

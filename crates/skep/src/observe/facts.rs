@@ -207,7 +207,7 @@ fn engine_id(data_root: &Path) -> String {
     ]
     .join("-");
     if let Err(error) = std::fs::write(&path, &id) {
-        tracing::warn!(path = %path.display(), %error, "id of the engine cannot be saved, it changes with the next start");
+        tracing::warn!(path = %path.display(), %error, "saving the id of the engine failed, it changes with the next start");
     }
     id
 }

@@ -17,8 +17,8 @@ pub(super) fn print(cluster: &Cluster, port: u16, links: Option<&Links>) {
     };
     println!("\nOpen http://{}:{port}/\n", first.address);
     if let Some(Links { name, dashboard }) = links {
-        println!("By its name: {name} (your browser does not trust the certificate's CA)\n");
-        println!("See the swarm: {dashboard}\n");
+        println!("By domain: {name} (your browser does not trust the certificate's CA)\n");
+        println!("Dashboard: {dashboard}\n");
     }
     println!("In another terminal, {}:\n", what(cluster.hosts.len()));
     for line in lines(cluster) {

@@ -20,7 +20,7 @@ pub(super) fn open(host: &Host) -> Result<String> {
     let ports = [HTTPS, 8443, 0].into_iter();
     let mut bound = ports.map(|port| TcpListener::bind((Ipv4Addr::LOCALHOST, port)));
     let listener = bound.find_map(Result::ok);
-    let listener = listener.context("listen on this machine for the page's name")?;
+    let listener = listener.context("listen on this machine for the page's domain")?;
     let port = listener.local_addr()?.port();
     let to = SocketAddr::from((host.address, HTTPS));
     std::thread::spawn(move || {

@@ -14,7 +14,7 @@ Options:
       --workers N    Hosts that are workers (default 2)
       --replicas N   Tasks of the web service (default 3)
       --port PORT    Port that the web service is published on (default 8080)
-      --once         End as soon as the page has answered on every host
+      --once         Exit as soon as every host serves the page
 ";
 
 #[derive(Debug, PartialEq, Eq)]

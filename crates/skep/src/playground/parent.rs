@@ -31,7 +31,7 @@ pub(super) fn run(args: &[String]) -> Result<ExitCode> {
 fn check() -> Result<()> {
     if !rustix::process::geteuid().is_root() {
         bail!(
-            "hosts are network namespaces, which only root can make. Try:\n\n    sudo {} playground\n",
+            "hosts are network namespaces, which only root can create. Try:\n\n    sudo {} playground\n",
             guide::own_name()
         );
     }
@@ -39,7 +39,7 @@ fn check() -> Result<()> {
     let is_there = |tool: &str| std::env::split_paths(&path).any(|dir| dir.join(tool).is_file());
     for (tool, package) in TOOLS {
         if !is_there(tool) {
-            bail!("hosts are made with the program {tool:?}: install the package {package}");
+            bail!("creating hosts requires {tool:?}: install the package {package}");
         }
     }
     image::check()
@@ -75,7 +75,7 @@ async fn keep(args: &[String]) -> Result<ExitCode> {
         // The terminal's Ctrl-C is for this process alone.
         .process_group(0)
         .spawn()
-        .context("start the process that makes the hosts")?;
+        .context("start the process that creates the hosts")?;
     let ended = tokio::select! {
         status = child.wait() => Some(status?),
         () = signals.any() => None,
@@ -126,7 +126,7 @@ fn explain(status: ExitStatus, dir: &Path) {
     if status.code().is_none() {
         print_line(
             stderr(),
-            &format!("skep playground: the process that makes the hosts ended with {status}"),
+            &format!("skep playground: the process that creates the hosts ended with {status}"),
         );
     }
     let hosts = std::fs::read_dir(dir).into_iter().flatten().flatten();

@@ -59,10 +59,10 @@ pub fn services_that_fail(browser: &Browser, site: &Site) {
     for number in 0..10 {
         create(site, &format!("placeless{number}"), &ssd, "sleep 1000");
     }
-    browser.see("10 services do not run");
+    browser.see("10 services are not running");
     browser.see("no node has node.labels.ssd==yes");
     browser.screenshot("wrong");
-    browser.click("10 services do not run");
+    browser.click("10 services are not running");
     browser.click("placeless7");
     browser.see("placeless7.1 no node has node.labels.ssd==yes");
 
@@ -76,7 +76,7 @@ pub fn services_that_fail(browser: &Browser, site: &Site) {
     create(site, "hungry", &hungry, "exec tail /dev/zero");
     browser.click("Swarm");
     browser.see("hungry has failed");
-    browser.see("was killed: more memory than its limit of 8 MB");
+    browser.see("was killed: it exceeded its memory limit of 8 MB");
 
     let names: Vec<String> = (0..10).map(|number| format!("placeless{number}")).collect();
     let mut remove = vec!["service", "rm", "short", "hungry"];

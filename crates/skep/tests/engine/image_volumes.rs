@@ -131,7 +131,7 @@ async fn what_one_host_cannot_give_is_refused_with_the_reason() {
     for (option, expect) in [
         (
             ("copies", "2"),
-            "create db: a replicated volume is for a service of a swarm: make it on a manager, or name it in a service",
+            "create db: a replicated volume requires a swarm service: create it on a manager, or mount it in a service",
         ),
         (
             ("size", "3"),

@@ -111,7 +111,7 @@ fn what_starts_dockerd_starts_skep_and_what_is_unknown_does_not() {
     let log = fs::read_to_string(lab.hosts[0].dir.join("daemon.log")).unwrap();
     for flag in idle.iter().filter(|flag| flag.starts_with("--")) {
         let name = flag.split('=').next().unwrap();
-        let line = format!("has no meaning in skep and is ignored setting=\"flag {name}\"");
+        let line = format!("does not apply to skep and is ignored setting=\"flag {name}\"");
         assert_eq!(log.matches(&line).count(), 1, "{line}\n{log}");
     }
 }

@@ -10,7 +10,7 @@ use skep_testkit::{Host, Output, eventually};
 use crate::full_disk::fill;
 use crate::{IMAGE, ask, hosts, import};
 
-const READ_ONLY: &str = "the disk of this manager is full, it is read-only until there is room";
+const READ_ONLY: &str = "the disk of this manager is full, it is read-only until space is freed";
 
 #[test]
 fn the_only_manager_reads_on_a_full_disk_and_writes_when_there_is_room() {

@@ -62,7 +62,7 @@ fn the_log_has_debug_lines_though_the_daemon_writes_none(kept: &str, written: &s
         assert!(found, "{parts:?}\n{kept}");
     };
     has(&[
-        "phase of the daemon's start ended",
+        "daemon startup phase finished",
         "phase=\"engine\"",
         "duration=",
     ]);

@@ -98,7 +98,7 @@ pub fn hang_up(mut caller: Child) {
 }
 
 pub fn await_scale(host: &Host, service: &str, wanted: usize) {
-    eventually("the service is scaled by its load", || {
+    eventually("the service is autoscaled", || {
         let path = format!("/services/{service}");
         let found = host.api("GET", &path, None).unwrap().json();
         let replicas = &found["Spec"]["Mode"]["Replicated"]["Replicas"];

@@ -36,25 +36,25 @@ fn whatever_could_give_two_writers_or_too_few_replicas_is_refused_with_the_reaso
     let cluster = start(1);
     let (manager, worker) = (&cluster.hosts[0], &cluster.hosts[1]);
     let create = "volume create -d skep -o copies=2";
-    let few = "copies=3 needs 3 nodes that can have the volume, and the swarm has 2";
+    let few = "copies=3 needs 3 nodes that can store the volume, and the swarm has 2";
     assert_refused(manager, "volume create -d skep -o copies=3 notes", few);
     assert_refused(
         manager,
         &format!("{create} -o sync=true notes"),
         "it needs DRBD",
     );
-    assert_refused(worker, &format!("{create} notes"), "make it on a manager");
+    assert_refused(worker, &format!("{create} notes"), "create it on a manager");
     let mount = "--mount source=notes,target=/n,volume-driver=skep,volume-opt=copies=2";
     for (flags, why) in [
         ("--replicas 2", "the service has more than one replica"),
         ("--mode global", "the service is global"),
         (
             "--update-order start-first",
-            "the order start-first runs two",
+            "the order start-first runs two tasks at once",
         ),
         (
             "--rollback-order start-first",
-            "the order start-first runs two",
+            "the order start-first runs two tasks at once",
         ),
     ] {
         assert_refused(manager, &format!("{CREATE} {flags} {mount} box"), why);

@@ -187,7 +187,7 @@ fn forbidden(mut site: Site) {
         let shown = site
             .skep("service ps root --no-trunc --format {{.CurrentState}}|{{.Error}}")
             .ok();
-        let why = "this node does not let services have skep.privileged";
+        let why = "this node does not allow services to use skep.privileged";
         if shown.starts_with("Rejected") && shown.contains(why) {
             Ok(())
         } else {

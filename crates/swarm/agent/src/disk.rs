@@ -83,7 +83,7 @@ impl SavedState {
 
     fn decode(bytes: &[u8]) -> Result<Self, &'static str> {
         if bytes.len() < HEADER_BYTES || &bytes[..8] != FILE_MAGIC {
-            return Err("it does not start with the mark of a task file");
+            return Err("it does not start with the task file header");
         }
         let mut body = &bytes[HEADER_BYTES..];
         if Sha256::digest(body).as_slice() != &bytes[8..HEADER_BYTES] {
@@ -203,7 +203,7 @@ impl DiskWriter {
             let path = path.clone();
             let written = tokio::task::spawn_blocking(move || save(&path, &saved)).await;
             if let Ok(Err(error)) = written {
-                error!(%error, "tasks cannot be saved to disk");
+                error!(%error, "saving tasks to disk failed");
             }
         }
     }

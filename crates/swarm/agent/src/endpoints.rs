@@ -82,7 +82,7 @@ async fn stream(
                 if let Err(error) = applied {
                     // A new stream starts with whole tables, which repair those that were applied
                     // in part.
-                    warn!(%error, "endpoint tables cannot be applied");
+                    warn!(%error, "applying endpoint tables failed");
                     return Ok(());
                 }
                 worker.shared().sources.hear(&message);

@@ -80,7 +80,7 @@ impl NodePort {
                 Ok(listener) => break listener,
                 Err(error) if !has_told => {
                     has_told = true;
-                    warn!(%error, addr = %SocketAddr::new(self.address, PORT), "port for images cannot be used: \
+                    warn!(%error, addr = %SocketAddr::new(self.address, PORT), "binding the image port failed: \
                     this node pulls from other nodes but does not serve them");
                 }
                 Err(_) => {}
@@ -98,7 +98,7 @@ impl NodePort {
                     Ok(_) => {}
                     Err(error) => {
                         // The usual cause is a lack of file descriptors. A pause avoids a busy loop.
-                        debug!(%error, "port for images cannot accept a connection");
+                        debug!(%error, "accepting a connection on the image port failed");
                         tokio::time::sleep(Duration::from_millis(100)).await;
                     }
                 },

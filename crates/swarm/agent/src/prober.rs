@@ -47,7 +47,7 @@ async fn stream(
     prober: &dyn Prober,
     backoff: &mut Backoff,
 ) -> Result<(), Status> {
-    let closed = |_| Status::unavailable("stream of examinations is closed");
+    let closed = |_| Status::unavailable("connection test stream is closed");
     let (reports, outgoing) = mpsc::channel(1);
     let first = Attendance {
         session_id: session_id.to_owned(),

@@ -211,7 +211,7 @@ async fn assignments(
             };
             if message.r#type() == Type::Incremental && message.applies_to != applied {
                 warn!(expected = %applied, got = %message.applies_to,
-                    "assignments are out of sequence, asking for all");
+                    "assignments are out of sequence, requesting the full set");
                 break;
             }
             applied.clone_from(&message.results_in);

@@ -20,7 +20,7 @@ pub fn advance(task: &mut Task, owner: Owner, to: TaskState, message: &str, now:
             ?owner,
             ?from,
             ?to,
-            "task state not changed: it belongs to another part of the manager"
+            "task state not changed: the transition belongs to another manager component"
         );
         return false;
     }

@@ -36,7 +36,7 @@ pub(super) fn follow(config: &SwarmConfig, settings: &Settings) -> Result<Settin
     let addresses = match current_addresses(config) {
         Ok(addresses) => addresses,
         Err(error) => {
-            warn!(%error, "this host's addresses cannot be read");
+            warn!(%error, "reading this host's addresses failed");
             return Ok(settings.clone());
         }
     };
@@ -62,7 +62,7 @@ pub(super) fn moved(
         match addresses.moved(before, interface, default) {
             Ok(addr) => now.advertise_addr = addr,
             Err(error) => {
-                warn!(%before, %error, "this host no longer has its address, and the new one is not clear: run 'skep swarm move --advertise-addr ADDR'");
+                warn!(%before, %error, "this host no longer has its address, and the new one cannot be determined: run 'skep swarm move --advertise-addr ADDR'");
             }
         }
     }

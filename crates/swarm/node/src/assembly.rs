@@ -141,7 +141,7 @@ impl Managers for RealManagers {
 
     async fn forget(&self, state_dir: PathBuf) {
         if let Err(error) = Manager::forget(&state_dir) {
-            warn!(%error, "raft log of the former manager cannot be removed from disk");
+            warn!(%error, "removing the raft log of the former manager from disk failed");
         }
     }
 }
@@ -166,7 +166,7 @@ impl RunningManager for RealManager {
 
     async fn locked(&self, kek: &Kek) {
         if let Err(error) = self.manager.rotate_raft_key(Some(kek)).await {
-            error!(%error, "raft log cannot be encrypted with a new key");
+            error!(%error, "encrypting the raft log with a new key failed");
         }
     }
 

@@ -38,11 +38,7 @@ impl SwarmNode {
         // Sealing a large swarm takes a while.
         let sealed = tokio::task::spawn_blocking(move || backup::seal(&header, &snapshot, &kek));
         let file = sealed.await.map_err(|e| SwarmError::Ended(e.to_string()))?;
-        info!(
-            bytes = file.len(),
-            version = index,
-            "backup of the swarm is made"
-        );
+        info!(bytes = file.len(), version = index, "swarm backup created");
         Ok((file, made))
     }
 
@@ -65,7 +61,7 @@ impl SwarmNode {
         info!(
             cluster.id = header.cluster_id,
             created = header.created,
-            "swarm is restored from a backup"
+            "swarm restored from a backup"
         );
         Ok(node)
     }
@@ -74,8 +70,8 @@ impl SwarmNode {
 fn parse(key: &str) -> Result<Kek, SwarmError> {
     Kek::parse(key).map_err(|_| {
         SwarmError::Invalid(
-            "invalid backup key: it is the one that `swarm backup` printed, or the swarm's unlock \
-             key, and begins with SWMKEY-1-"
+            "invalid backup key: use the key that `swarm backup` printed, or the swarm's unlock \
+             key; both begin with SWMKEY-1-"
                 .to_owned(),
         )
     })

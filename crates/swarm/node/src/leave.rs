@@ -57,10 +57,10 @@ impl SwarmNode {
             .forget(self.inner.config.state_dir.clone())
             .await;
         if let Err(error) = self.inner.config.host.set_swarm(None).await {
-            warn!(%error, "networks of the swarm that was left cannot be removed");
+            warn!(%error, "removing the networks of the swarm that was left failed");
         }
         if let Err(error) = self.inner.dir.clear() {
-            warn!(%error, "state of the swarm that was left cannot be removed from disk");
+            warn!(%error, "removing the state of the swarm that was left from disk failed");
         }
     }
 }

@@ -238,14 +238,14 @@ impl MemberRun {
                 port = node.vxlanudp_port;
                 let info = self.swarm_info(identity, port);
                 if let Err(error) = self.config.host.set_swarm(Some(info)).await {
-                    warn!(%error, "overlay networks cannot be set up");
+                    warn!(%error, "setting up overlay networks failed");
                 }
             }
             if !known.is_empty()
                 && self.status.borrow().remotes != known
                 && let Err(error) = self.dir.save_peers(&known)
             {
-                warn!(%error, "list of managers cannot be saved");
+                warn!(%error, "saving the list of managers failed");
             }
             let is_ready = seen.is_ready && (has_manager || role == NodeRole::Worker);
             self.status.send_modify(|s| {

@@ -44,7 +44,7 @@ enum RenewError {
     Files(#[from] FilesError),
     #[error("no manager is known")]
     NoManager,
-    #[error("no manager has issued it in time")]
+    #[error("no manager issued it in time")]
     Deadline,
 }
 
@@ -154,7 +154,7 @@ impl Renewer {
             let key = manager.unlock_key().borrow().clone();
             self.key_version = key.version;
             if let Err(error) = self.follow_unlock_key(&*manager, key).await {
-                warn!(%error, "key file cannot be encrypted with the swarm's unlock key");
+                warn!(%error, "encrypting the key file with the swarm's unlock key failed");
             }
         }
     }
@@ -172,10 +172,10 @@ impl Renewer {
             .and_then(|()| self.files.load(kek.as_ref()));
         match adopted {
             Ok(credentials) => {
-                info!("root CA is replaced");
+                info!("root CA replaced");
                 self.identity.replace(credentials);
             }
-            Err(error) => warn!(%error, "root CA cannot be replaced"),
+            Err(error) => warn!(%error, "replacing the root CA failed"),
         }
     }
 
@@ -260,7 +260,7 @@ impl Renewer {
         let issued = match (renewed, addr) {
             // A rotation may have ended while this node was away.
             (Err(BootstrapError::Root(error)), Some(addr)) => {
-                debug!(%error, "root CA is downloaded again");
+                debug!(%error, "downloading the root CA again");
                 let roots = skep_rpc::refresh_root(&addr, current.certificate()).await?;
                 self.adopt_roots(roots, &current);
                 return Err(BootstrapError::Root(error).into());

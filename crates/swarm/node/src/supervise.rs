@@ -90,7 +90,7 @@ impl Supervisor {
             let state_dir = self.config.state_dir.clone();
             self.config.managers.forget(state_dir).await;
             if let Err(error) = self.forget_keys() {
-                warn!(%error, "keys of the former manager's log cannot be removed from disk");
+                warn!(%error, "removing the keys of the former manager's log from disk failed");
             }
         }
         self.until_role(NodeRole::Manager).await

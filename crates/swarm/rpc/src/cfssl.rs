@@ -182,7 +182,7 @@ pub async fn sign_by_external_ca(
         text,
     };
     let answer: Answer = serde_json::from_slice(&bytes)
-        .map_err(|error| http(format!("its answer is not CFSSL's: {error}")))?;
+        .map_err(|error| http(format!("invalid CFSSL response: {error}")))?;
     match answer.result {
         Some(signed) if answer.success && !signed.certificate.is_empty() => {
             Ok(signed.certificate.into_bytes())
@@ -255,7 +255,7 @@ fn tls_config(identity: &NodeIdentity, trust: &[u8]) -> io::Result<ClientConfig>
 }
 
 async fn connect(uri: &Uri, identity: &NodeIdentity, trust: &[u8]) -> io::Result<Box<dyn Io>> {
-    let missing = || io::Error::new(io::ErrorKind::InvalidInput, "its URL names no host");
+    let missing = || io::Error::new(io::ErrorKind::InvalidInput, "its URL has no host");
     let host = uri.host().ok_or_else(missing)?;
     let is_tls = match uri.scheme_str() {
         Some("https") => true,

@@ -108,7 +108,7 @@ async fn accept(
                 }
                 Err(error) => {
                     // The usual cause is a lack of file descriptors. A pause avoids a busy loop.
-                    warn!(%error, "manager port cannot accept a connection");
+                    warn!(%error, "accepting a connection on the manager port failed");
                     tokio::time::sleep(Duration::from_millis(100)).await;
                 }
             },
@@ -123,7 +123,7 @@ async fn handshake(
     sender: mpsc::Sender<io::Result<ServerIo>>,
 ) {
     if let Err(error) = socket::tune(&stream) {
-        debug!(%error, peer = %addr, "socket options not set");
+        debug!(%error, peer = %addr, "setting socket options failed");
     }
     let accepted = tokio::time::timeout(HANDSHAKE_TIMEOUT, acceptor.accept(stream)).await;
     let stream = match accepted {

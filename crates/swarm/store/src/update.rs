@@ -23,12 +23,12 @@ pub enum CommitError {
     TooLarge { bytes: usize, limit: usize },
     /// This manager's disk is full, so it does not write. Whether writes in flight take effect is
     /// unknown.
-    #[error("the disk of this manager is full, it is read-only until there is room: {0}")]
+    #[error("the disk of this manager is full, it is read-only until space is freed: {0}")]
     ReadOnly(String),
     /// This manager's disk does not respond, so it takes no part in the quorum. Whether writes in
     /// flight take effect is unknown.
     #[error(
-        "the disk of this manager does not answer, it takes no part in the quorum until it does"
+        "the disk of this manager is not responding, it does not participate in the quorum until it recovers"
     )]
     Hanging,
     /// Another transaction has held the write lock for too long. Nothing was proposed.

@@ -286,7 +286,7 @@ fn signal(message: Message) -> Signal {
 fn refusal(message: Message) -> BusError {
     let text = message.body.first().and_then(Value::text);
     BusError::Refused {
-        text: text.unwrap_or("it has not said why").to_owned(),
+        text: text.unwrap_or("no reason given").to_owned(),
         name: message.error,
     }
 }

@@ -15,7 +15,7 @@ pub(super) fn explain(failure: &TaskFailure<'_>) -> Option<String> {
         .filter(|text| !text.is_empty())
         .collect();
     Some(match reasons[..] {
-        [] => "no node takes tasks".to_owned(),
+        [] => "no node accepts tasks".to_owned(),
         [reason] => alone(reason, failure),
         _ => {
             let all: Vec<String> = reasons
@@ -37,11 +37,11 @@ fn alone(reason: &str, failure: &TaskFailure<'_>) -> String {
         },
         "insufficient resources" => match reservation(failure) {
             Some(reserved) => format!("no node has {reserved} left to reserve"),
-            None => "no node has as much left as it reserves".to_owned(),
+            None => "no node has enough free resources for its reservations".to_owned(),
         },
         "host-mode port already in use" => "its port is taken on every node".to_owned(),
         "max replicas per node limit exceed" => {
-            "every node has as many of its tasks as it may have".to_owned()
+            "every node has reached its max replicas per node".to_owned()
         }
         "unsupported platform" => "its image does not support the nodes' platforms".to_owned(),
         "missing plugin" => "no node has the plugin that it needs".to_owned(),
@@ -65,14 +65,16 @@ fn one_of(reason: &str, failure: &TaskFailure<'_>) -> String {
             let all = all.as_deref().unwrap_or("what its constraints ask for");
             nodes(&format!("lacks {all}"), &format!("lack {all}"))
         }
-        "insufficient resources" => nodes("has too little left", "have too little left"),
+        "insufficient resources" => {
+            nodes("has insufficient resources", "have insufficient resources")
+        }
         "host-mode port already in use" => nodes("uses its port already", "use its port already"),
         "max replicas per node limit exceed" => {
-            "others have as many of its tasks as they may".to_owned()
+            "others have reached its max replicas per node".to_owned()
         }
         "unsupported platform" => nodes(
-            "has another kind of processor",
-            "have another kind of processor",
+            "has a different CPU architecture",
+            "have a different CPU architecture",
         ),
         "missing plugin" => nodes("lacks a plugin", "lack a plugin"),
         _ if is_unavailable(reason) => match reason.starts_with("1 ") {

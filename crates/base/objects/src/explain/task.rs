@@ -71,16 +71,19 @@ impl<'a> TaskFailure<'a> {
         }
         let killed = match (self.message == OUT_OF_MEMORY, self.memory_limit) {
             (true, 0) => "was killed: its node had no memory left".to_owned(),
-            (true, limit) => format!("was killed: more memory than its limit of {}", size(limit)),
+            (true, limit) => format!(
+                "was killed: it exceeded its memory limit of {}",
+                size(limit)
+            ),
             (false, 0) => "was killed (exit code 137)".to_owned(),
             (false, limit) => format!(
-                "was killed, most likely for more memory than its limit of {}",
+                "was killed, most likely for exceeding its memory limit of {}",
                 size(limit)
             ),
         };
         match self.exit_code {
             137 => killed,
-            126 => "ended with exit code 126: a program may not be executed".to_owned(),
+            126 => "ended with exit code 126: a program is not executable".to_owned(),
             127 => "ended with exit code 127: a program was not found".to_owned(),
             134 => "crashed (exit code 134: aborted)".to_owned(),
             139 => "crashed (exit code 139: segmentation fault)".to_owned(),
@@ -112,11 +115,11 @@ fn known(text: &str) -> Option<String> {
     }
     if let Some(program) = between(text, "exec: \"", "\"") {
         let why = match text {
-            _ if text.contains("permission denied") => "may not be executed",
+            _ if text.contains("permission denied") => "is not executable",
             _ if text.contains("not found") || text.contains("no such file") => {
                 "is not in its image"
             }
-            _ if text.contains("exec format error") => "is made for another kind of processor",
+            _ if text.contains("exec format error") => "is made for a different CPU architecture",
             _ => return None,
         };
         return Some(format!("the program `{program}` {why}"));

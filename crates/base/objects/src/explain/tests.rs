@@ -27,11 +27,11 @@ fn a_container_ended_by_itself_or_was_killed() {
     let limit = 8 << 20;
     check(
         &exit(137, OUT_OF_MEMORY, limit),
-        "was killed: more memory than its limit of 8 MB",
+        "was killed: it exceeded its memory limit of 8 MB",
     );
     check(
         &exit(137, "started", limit),
-        "was killed, most likely for more memory than its limit of 8 MB",
+        "was killed, most likely for exceeding its memory limit of 8 MB",
     );
     check(
         &exit(137, OUT_OF_MEMORY, 0),
@@ -102,7 +102,7 @@ fn a_task_without_a_node_says_what_is_missing() {
             "no suitable node (2 nodes not available for new tasks)",
             "no node takes new tasks: they are down, drained or paused",
         ),
-        ("no suitable node", "no node takes tasks"),
+        ("no suitable node", "no node accepts tasks"),
     ] {
         check(&with(err), wanted);
     }

@@ -28,7 +28,7 @@ fn together(group: Vec<ServiceProblem>) -> Problem {
     let text = match (group.len(), &first.what) {
         // Its next task may run already.
         (1, What::Lacks { runs: 0, .. }) if first.times > 0 => format!("{} has failed", first.name),
-        (1, What::Lacks { runs: 0, .. }) => format!("{} does not run", first.name),
+        (1, What::Lacks { runs: 0, .. }) => format!("{} is not running", first.name),
         (1, What::Lacks { runs, wanted }) => format!("{} has {runs} of {wanted} tasks", first.name),
         (1, What::FailedJob) => format!("A task of {} failed", first.name),
         (1, What::StoppedUpdate) => format!("The update of {} has stopped", first.name),
@@ -36,7 +36,7 @@ fn together(group: Vec<ServiceProblem>) -> Problem {
         (count, _) if group.iter().all(|it| is_down(it) && it.times > 0) => {
             format!("{count} services have failed")
         }
-        (count, _) if group.iter().all(is_down) => format!("{count} services do not run"),
+        (count, _) if group.iter().all(is_down) => format!("{count} services are not running"),
         (count, _) => format!("{count} services lack tasks"),
     };
     let why = match (group.len(), first.times) {

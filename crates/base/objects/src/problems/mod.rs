@@ -45,7 +45,7 @@ pub struct Subject {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Problem {
     pub level: Level,
-    /// `web does not run`.
+    /// `web is not running`.
     pub text: String,
     /// The reason, or what follows from it.
     pub why: String,

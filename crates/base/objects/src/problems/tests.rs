@@ -85,7 +85,7 @@ fn the_loss_of_a_host_is_no_failure_of_its_service() {
     check(
         &db,
         &[lost(60), stuck],
-        &[("db does not run", "its volume is missing")],
+        &[("db is not running", "its volume is missing")],
     );
 }
 
@@ -118,7 +118,11 @@ fn one_reason_has_one_line() {
         .iter()
         .map(|s| task(&s.id, 1, "pending", 5))
         .collect();
-    let found = check(&services, &tasks, &[("53 services do not run", "says why")]);
+    let found = check(
+        &services,
+        &tasks,
+        &[("53 services are not running", "says why")],
+    );
     assert_eq!(found[0].about.len(), 53);
 }
 
@@ -130,7 +134,7 @@ fn what_is_on_its_way_is_no_problem_unless_it_is_slow() {
     let found = check(
         &web,
         &slow,
-        &[("web does not run", "pulling its image is slow")],
+        &[("web is not running", "pulling its image is slow")],
     );
     assert_eq!(found[0].level, Level::Odd);
     let updated = ServiceFacts {

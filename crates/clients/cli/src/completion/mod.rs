@@ -37,7 +37,7 @@ impl Answer {
 /// Answers `__complete` and `__completeNoDesc`.
 pub(crate) async fn complete(words: &[String], described: bool) -> Result<(), CliError> {
     let Some((partial, before)) = words.split_last() else {
-        return Err(CliError::new("__complete: a word is needed"));
+        return Err(CliError::new("__complete: an argument is required"));
     };
     let answer = answer(before, partial).await;
     for (candidate, about) in &answer.lines {

@@ -76,6 +76,6 @@ mod tests {
         let page = b"```yaml\nversion: '3.8'\n```\n";
         assert_eq!(parse(page).unwrap().file["version"], "3.8");
         let error = parse(b"a: 1\nb: \xe9\n").unwrap_err();
-        assert_eq!(error.message, "yaml: line 2: this is no UTF-8");
+        assert_eq!(error.message, "yaml: line 2: invalid UTF-8");
     }
 }

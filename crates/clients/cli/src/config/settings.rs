@@ -51,7 +51,8 @@ pub(super) fn read(bytes: &[u8]) -> (Value, Option<String>) {
         bytes,
         [0xef, 0xbb, 0xbf, ..] | [0xff, 0xfe, ..] | [0xfe, 0xff, ..]
     ) {
-        let why = "line 1: a byte order mark stands before the settings: save the file as UTF-8 without one";
+        let why =
+            "line 1: the file starts with a byte order mark: save the file as UTF-8 without one";
         return (nothing(), Some(why.to_owned()));
     }
     let text = String::from_utf8_lossy(bytes);
@@ -200,6 +201,6 @@ mod tests {
         assert!(mistake.is_some_and(|text| text.ends_with("leave out the lines with ```")));
         let (settings, mistake) = read("\u{feff}{\"a\": 1}".as_bytes());
         assert_eq!(settings, json!({}));
-        assert!(mistake.is_some_and(|text| text.contains("line 1: a byte order mark")));
+        assert!(mistake.is_some_and(|text| text.contains("line 1: the file starts with a byte order mark")));
     }
 }

@@ -82,7 +82,7 @@ impl Scanner {
             user: String::new(),
         };
         let results = step(
-            "[sbom] make a place for what is found".to_owned(),
+            "[sbom] create the output directory".to_owned(),
             results,
             vec![image],
         );

@@ -49,7 +49,7 @@ impl Archives {
             .await
             .ok()
             .flatten();
-        found.ok_or_else(|| Status::unavailable("the build context did not come"))
+        found.ok_or_else(|| Status::unavailable("the build context was not received"))
     }
 
     /// Keeps an archive until its build takes it.

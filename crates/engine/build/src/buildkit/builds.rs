@@ -89,7 +89,7 @@ impl Builds {
             let mut outputs = known.iter().flat_map(|build| build.outputs.lock().clone());
             let output = outputs.find(|output| output.id == id);
             let output = output.ok_or_else(|| {
-                Status::not_found(format!("{name}: the build that made it is over"))
+                Status::not_found(format!("{name}: the build that created it has finished"))
             })?;
             Ok((name.clone(), output))
         };

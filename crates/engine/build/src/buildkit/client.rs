@@ -209,7 +209,7 @@ impl BuildClient for SessionClient {
     }
 
     async fn send_folder(&self, export: usize, from: &Path) -> Result<(), ClientError> {
-        let caller = self.caller(names::FILE_SEND, "a place for results")?;
+        let caller = self.caller(names::FILE_SEND, "an output destination")?;
         let (packets, queue) = mpsc::channel::<Packet>(QUEUED_MESSAGES);
         let mut call = Request::new(ReceiverStream::new(queue));
         add_metadata(call.metadata_mut(), names::EXPORT_ID, &[export.to_string()]);
@@ -232,7 +232,7 @@ impl BuildClient for SessionClient {
         &self,
         export: usize,
     ) -> Result<Box<dyn AsyncWrite + Send + Unpin>, ClientError> {
-        let caller = self.caller(names::FILE_SEND, "a place for results")?;
+        let caller = self.caller(names::FILE_SEND, "an output destination")?;
         let (pieces, queue) = mpsc::channel::<BytesMessage>(QUEUED_MESSAGES);
         let mut call = Request::new(ReceiverStream::new(queue));
         add_metadata(call.metadata_mut(), names::EXPORT_ID, &[export.to_string()]);

@@ -9,7 +9,7 @@ use tonic::Status;
 use crate::request::{BuildRequest, CacheLocation, Export, Subrequest};
 
 pub(super) const LLB_NOT_SUPPORTED: &str =
-    "graphs of steps (LLB) are not supported: skep builds Dockerfiles";
+    "LLB definitions are not supported: skep builds Dockerfiles";
 /// The attribute that asks for something other than a build.
 const REQUEST_ID: &str = "requestid";
 
@@ -20,9 +20,7 @@ pub(super) fn build_request(
     attributes: BTreeMap<String, String>,
 ) -> Result<BuildRequest, Status> {
     if !request.source_policy.is_empty() {
-        return Err(Status::unimplemented(
-            "policies of sources are not supported",
-        ));
+        return Err(Status::unimplemented("source policies are not supported"));
     }
     match frontend {
         names::DOCKERFILE | "gateway.v0" => {}
@@ -30,7 +28,7 @@ pub(super) fn build_request(
             return Err(Status::unimplemented(LLB_NOT_SUPPORTED));
         }
         other => {
-            let text = format!("the front end {other} is not supported: skep builds Dockerfiles");
+            let text = format!("the frontend {other} is not supported: skep builds Dockerfiles");
             return Err(Status::unimplemented(text));
         }
     }

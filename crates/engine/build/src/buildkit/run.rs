@@ -89,7 +89,7 @@ impl BuildKit {
             }
             () = session.caller.closed() => Err(canceled()),
             () = build.cancel.cancelled() => Err(canceled()),
-            () = self.inner.stop.cancelled() => Err(Status::unavailable("the daemon is ending")),
+            () = self.inner.stop.cancelled() => Err(Status::unavailable("the daemon is shutting down")),
         }
     }
 
@@ -123,7 +123,7 @@ impl BuildKit {
             result = in_build_span(&build.request.r#ref, work) => result,
             () = session.caller.closed() => Err(canceled()),
             () = build.cancel.cancelled() => Err(canceled()),
-            () = self.inner.stop.cancelled() => Err(Status::unavailable("the daemon is ending")),
+            () = self.inner.stop.cancelled() => Err(Status::unavailable("the daemon is shutting down")),
         }
     }
 

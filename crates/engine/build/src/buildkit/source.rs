@@ -90,7 +90,7 @@ impl Build {
         let context = self.context.lock();
         let context = context.as_ref();
         let context = context.ok_or_else(|| {
-            Status::unimplemented("looking at files of a build's result is not supported")
+            Status::unimplemented("reading files of a build result is not supported")
         })?;
         let found = LayeredRoot::new([context.root.clone()]).lookup(path);
         let found = found.and_then(|file| Some((file.clone(), fs::symlink_metadata(file).ok()?)));

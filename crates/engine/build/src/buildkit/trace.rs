@@ -103,7 +103,7 @@ impl BuildKit {
             let outcome = tokio::select! {
                 outcome = in_build_span(&running.request.r#ref, work) => outcome,
                 () = running.cancel.cancelled() => Err(Status::cancelled("context canceled")),
-                () = buildkit.inner.stop.cancelled() => Err(Status::unavailable("the daemon is ending")),
+                () = buildkit.inner.stop.cancelled() => Err(Status::unavailable("the daemon is shutting down")),
             };
             guard.finish(&outcome);
             outcome
@@ -165,7 +165,7 @@ impl TracedBuild {
                     TraceMessage::Done(id.unwrap_or_default())
                 }
                 Ok(Err(status)) => TraceMessage::Failed(status.message().to_owned()),
-                Err(error) => TraceMessage::Failed(format!("the build broke: {error}")),
+                Err(error) => TraceMessage::Failed(format!("the build failed: {error}")),
             });
         }
         None

@@ -190,7 +190,9 @@ impl Cache {
             Ok(pruned) => {
                 tracing::info!(bytes = pruned.bytes, "build cache pruned to its size limit");
             }
-            Err(error) => tracing::warn!(%error, "build cache cannot be pruned to its size limit"),
+            Err(error) => {
+                tracing::warn!(%error, "pruning the build cache to its size limit failed")
+            }
         }
     }
 

@@ -84,7 +84,7 @@ impl Folders {
                 continue;
             }
             if let Err(error) = remove(&entry.path()) {
-                tracing::warn!(%error, "unused build context cannot be removed");
+                tracing::warn!(%error, "removing an unused build context failed");
             }
         }
     }

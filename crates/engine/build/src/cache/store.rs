@@ -240,7 +240,7 @@ impl Cache {
     /// Brings new snapshots to the disk and notes that they are there. Blocks.
     pub fn sync(&self) {
         if let Err(error) = self.images.settle() {
-            tracing::warn!(%error, "built images cannot be written to the disk");
+            tracing::warn!(%error, "writing built images to the disk failed");
         }
         let is_new = |snapshot: &&Arc<Snapshot>| !snapshot.record().unsynced_since.is_empty();
         let new: Vec<String> = {
@@ -259,7 +259,7 @@ impl Cache {
                 let synced = new.iter().filter_map(|id| snapshots.all.get(id));
                 synced.for_each(|snapshot| snapshot.change(|record| record.unsynced_since.clear()));
             }
-            Err(error) => tracing::warn!(%error, "build cache cannot be written to the disk"),
+            Err(error) => tracing::warn!(%error, "writing the build cache to the disk failed"),
         }
     }
 }

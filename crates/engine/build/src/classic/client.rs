@@ -87,11 +87,11 @@ impl BuildClient for ArchiveClient {
     }
 
     async fn send_folder(&self, _: usize, _: &Path) -> Result<(), ClientError> {
-        Err(ClientError::NotProvided("a place for results"))
+        Err(ClientError::NotProvided("an output destination"))
     }
 
     async fn send_file(&self, _: usize) -> Result<Box<dyn AsyncWrite + Send + Unpin>, ClientError> {
-        Err(ClientError::NotProvided("a place for results"))
+        Err(ClientError::NotProvided("an output destination"))
     }
 }
 

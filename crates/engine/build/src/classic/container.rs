@@ -110,7 +110,7 @@ impl StepContainer<'_> {
                 .stream(format!(" ---> Removed intermediate container {shown}\n"));
         }
         result?;
-        scratch.ok_or_else(|| BuildError::invalid("the directory of a step is gone"))
+        scratch.ok_or_else(|| BuildError::invalid("the directory of a step no longer exists"))
     }
 
     async fn run_to_end(&self, id: &str) -> Result<(), BuildError> {

@@ -94,7 +94,7 @@ impl ClassicBuild {
         }
         match (&mut self.task).await {
             Ok(result) => result.map(|()| None),
-            Err(error) => Err(BuildError::Invalid(format!("the build broke: {error}"))),
+            Err(error) => Err(BuildError::Invalid(format!("the build failed: {error}"))),
         }
     }
 }

@@ -269,7 +269,7 @@ impl Checkout<'_> {
         command.stdin(Stdio::null()).kill_on_drop(true);
         let output = match command.output().await {
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => {
-                let what = "a repository on a host without the program git";
+                let what = "a Git source on a host without git installed";
                 return Err(BuildError::NotSupported(what.to_owned()));
             }
             output => output.map_err(BuildError::io("run", "git"))?,

@@ -115,7 +115,7 @@ impl Execution {
             Operation::Directory { path, user } => {
                 self.make_directory(id, (path, user), key, &below).await?
             }
-            _ => return Err(BuildError::invalid("a step that builds upon nothing")),
+            _ => return Err(BuildError::invalid("a step without a base")),
         };
         self.snapshots.lock().push(snapshot.clone());
         Ok(below.with(TreeLayer::Snapshot(snapshot)))
@@ -157,7 +157,9 @@ impl Executor for Execution {
         let loaded = match &node.operation {
             Operation::Image(image) => match self.images.get(image) {
                 Some(image) => Ok(Tree::of_image(image)),
-                None => Err(BuildError::NotFound(format!("image {image} is gone"))),
+                None => Err(BuildError::NotFound(format!(
+                    "image {image} no longer exists"
+                ))),
             },
             Operation::Folder(name) => self.folder(id, name, &report).await,
             Operation::Git(repository) => self.clone_repository(repository, &mut report).await,

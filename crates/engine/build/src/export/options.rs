@@ -80,14 +80,12 @@ impl Output {
                 if output.names.is_empty() {
                     // Others build upon it, or it was only to be tried.
                     output.kind = OutputKind::Nothing;
-                    notes.add("images of several platforms are not kept in this host's store");
+                    notes.add("multi-platform images are not kept in this host's store");
                     return Ok(output);
                 }
-                "an image of several platforms in this host's store"
+                "a multi-platform image in this host's store"
             }
-            OutputKind::DockerArchive if has_several_platforms => {
-                "a docker archive of several platforms"
-            }
+            OutputKind::DockerArchive if has_several_platforms => "a multi-platform docker archive",
             _ => return Ok(output),
         };
         Err(BuildError::NotSupported(refused.to_owned()))
@@ -113,12 +111,14 @@ impl Output {
             "store" if is_off => notes.add("the image stays in this host's store: store=false"),
             "compression" => {
                 if !matches!(value, "" | "gzip" | "uncompressed") {
-                    notes.add(format!("layers travel as gzip: compression={value}"));
+                    notes.add(format!(
+                        "layers are always compressed with gzip: compression={value}"
+                    ));
                 }
             }
             "registry.insecure" if is_on => {
                 notes
-                    .add("registry.insecure has no effect: insecure-registries of daemon.json has");
+                    .add("registry.insecure has no effect: use insecure-registries in daemon.json");
             }
             key if IGNORED_OPTIONS.contains(&key) => {}
             key => match annotation(key) {

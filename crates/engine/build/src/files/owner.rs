@@ -16,7 +16,7 @@ pub(crate) fn owner(tree: &LayeredRoot, text: &str) -> Result<(u32, u32), BuildE
     if let Some(name) = names.find(|name| is_name(name))
         && tree.root().places.is_empty()
     {
-        let why = format!("unable to find {name}: a stage from scratch has no accounts");
+        let why = format!("unable to find {name}: a stage from scratch has no users or groups");
         return Err(BuildError::Invalid(why));
     }
     let id = |file: &str, name: &str, field: usize| -> Option<u32> {

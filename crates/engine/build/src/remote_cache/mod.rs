@@ -94,7 +94,7 @@ impl RemoteCache {
                     caches.push((location.clone(), Self::of(location, folder)?));
                 }
                 other => notes.add(format!(
-                    "a cache of type {other:?} is not supported: it is left out"
+                    "a cache of type {other:?} is not supported and is ignored"
                 )),
             }
         }
@@ -153,7 +153,7 @@ impl CacheReader<'_> {
         };
         let read = read.await;
         if let Err(error) = report.finish(read) {
-            tracing::debug!(%error, "build cache outside of this host cannot be read");
+            tracing::debug!(%error, "importing the remote build cache failed");
         }
     }
 

@@ -97,15 +97,15 @@ async fn unknown_options_go_by_with_a_word() {
     assert_eq!(
         notes_found,
         [
-            "a cache of type \"azblob\" is not supported: it is left out",
-            "a cache of type \"s3\" is not supported: it is left out",
+            "a cache of type \"azblob\" is not supported and is ignored",
+            "a cache of type \"s3\" is not supported and is ignored",
             "build option \"colour\" is not known and has no effect",
             "build option \"later:colour\" is not known and has no effect",
             "cache option \"age\" is not known and has no effect",
             "entitlement \"time.travel\" is not known and has no effect",
-            "layers travel as gzip: compression=zstd",
+            "layers are always compressed with gzip: compression=zstd",
             "output option \"smell\" is not known and has no effect",
-            "registry.insecure has no effect: insecure-registries of daemon.json has",
+            "registry.insecure has no effect: use insecure-registries in daemon.json",
         ]
     );
     built.result.unwrap();
@@ -130,9 +130,9 @@ async fn what_cannot_be_done_is_refused_before_the_first_step() {
         (
             export("image", &[("name", "t")]),
             &platforms,
-            "several platforms",
+            "multi-platform",
         ),
-        (export("docker", &[]), &platforms, "several platforms"),
+        (export("docker", &[]), &platforms, "multi-platform"),
         (
             export("image", &[]),
             &[("source", "other/front")],

@@ -36,7 +36,7 @@ pub enum TransferError {
     #[error("{0}")]
     Peer(String),
     /// The other side is gone.
-    #[error("the transfer of files was broken off")]
+    #[error("the file transfer was interrupted")]
     Gone,
 }
 

@@ -82,7 +82,7 @@ impl Sender<'_> {
                 Err(TransferError::Peer(why))
             }
             PacketType::Stat | PacketType::Data => {
-                let why = "a receiver of files sent some".to_owned();
+                let why = "unexpected file data from the receiver".to_owned();
                 Err(TransferError::Protocol(why))
             }
         }

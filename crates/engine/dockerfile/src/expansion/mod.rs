@@ -162,7 +162,7 @@ impl Reader<'_> {
     /// What stands after a dollar sign.
     fn variable(&mut self) -> Result<String, String> {
         if self.depth == MAX_DEPTH {
-            return Err("too many substitutions within each other".to_owned());
+            return Err("substitutions are nested too deeply".to_owned());
         }
         self.depth += 1;
         let text = self.substitution()?;

@@ -77,7 +77,7 @@ fn documents_keep_their_quotes_and_lose_their_backslashes() {
 fn what_grows_without_end_is_refused() {
     let deep = "${NONE:-".repeat(100_000);
     let expand = |text: &str, variables: &[String]| Expander::new(variables).expand(text);
-    check(&deep, Err("within each other"));
+    check(&deep, Err("nested too deeply"));
     let long = ["A=".to_owned() + &"x".repeat(1000)];
     let many = expand(&"$A".repeat(1000), &long);
     assert!(many.unwrap_err().ends_with("are too long"));

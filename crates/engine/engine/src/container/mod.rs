@@ -182,7 +182,7 @@ impl Container {
     /// something. Only the next daemon would miss them.
     pub(crate) fn note_state(&self, change: impl FnOnce(&mut RunState)) {
         if let Err(error) = self.change_state(change) {
-            tracing::warn!(container.id = %self.id, %error, "state of a container cannot be written");
+            tracing::warn!(container.id = %self.id, %error, "writing the state of a container failed");
         }
     }
 

@@ -10,7 +10,7 @@ use super::Container;
 pub(super) async fn log_phase<T>(phase: &'static str, work: impl Future<Output = T>) -> T {
     let begun = Instant::now();
     let result = work.await;
-    debug!(phase, duration = ?begun.elapsed(), "phase of a container's start ended");
+    debug!(phase, duration = ?begun.elapsed(), "container start phase finished");
     result
 }
 

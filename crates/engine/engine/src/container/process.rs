@@ -120,7 +120,7 @@ impl Container {
         match connection.call(&Request::Subscribe).await {
             Ok(_) => {}
             Err(ShimConnectionError::Silent) => {
-                tracing::warn!(container.id = %self.id, "shim of a container does not answer");
+                tracing::warn!(container.id = %self.id, "shim of a container is not responding");
                 let bundle = self.bundle.clone();
                 let _ = blocking(move || skep_runtime::shim::wake(&bundle)).await;
             }

@@ -23,7 +23,7 @@ impl Engine {
         });
         let all = futures::future::join_all(remounts);
         if tokio::time::timeout(REMOUNT_TIMEOUT, all).await.is_err() {
-            tracing::warn!("API socket is not yet mounted again in all containers that use it");
+            tracing::warn!("API socket is not yet remounted in all containers that use it");
         }
     }
 }
@@ -32,11 +32,11 @@ fn remount(bundle: &Path, sockets: &[PathBuf]) {
     match skep_runtime::shim::remount_sockets(bundle, sockets) {
         Ok(replaced) => {
             for path in replaced {
-                tracing::info!(bundle = %bundle.display(), path = %path.display(), "API socket is mounted again in a running container");
+                tracing::info!(bundle = %bundle.display(), path = %path.display(), "API socket remounted in a running container");
             }
         }
         Err(error) => {
-            tracing::error!(bundle = %bundle.display(), %error, "API socket cannot be mounted again in a running container; restart the container if it uses the socket");
+            tracing::error!(bundle = %bundle.display(), %error, "remounting the API socket in a running container failed; restart the container if it uses the socket");
         }
     }
 }

@@ -88,7 +88,7 @@ pub(crate) async fn end(plugins: Plugins, sink: PluginSink) {
         .await
         .is_err()
     {
-        tracing::warn!(plugin = %sink.plugin, "last lines of a container have not reached their log plugin");
+        tracing::warn!(plugin = %sink.plugin, "sending a container's last log lines to its log plugin failed");
     }
     let stopped = async {
         let driver = LogDriver::get(&plugins, &sink.plugin).await?;

@@ -169,7 +169,7 @@ impl Networks {
             first
         };
         if let Err(error) = released.await {
-            tracing::warn!(network.name = %record.name, %error, "plugin has not taken back all addresses of a network");
+            tracing::warn!(network.name = %record.name, %error, "plugin failed to release all addresses of a network");
         }
         let _ = std::fs::remove_file(&given.file);
         self.state().given.remove(&record.id);
@@ -248,7 +248,7 @@ impl Networks {
                     .await;
             }
             Err(error) => {
-                tracing::warn!(network.name = %network.name, %error, "plugin cannot take back the address of a container");
+                tracing::warn!(network.name = %network.name, %error, "plugin is unavailable to release the address of a container");
             }
         }
     }
@@ -282,7 +282,7 @@ impl Networks {
         for ip in self.unused(network, given) {
             let pool = network.pool_of(ip).unwrap_or_default();
             if let Err(error) = driver.release_address(pool, ip).await {
-                tracing::warn!(network.name = %network.name, %error, "plugin has not taken back the address of a container");
+                tracing::warn!(network.name = %network.name, %error, "plugin failed to release the address of a container");
                 // A plugin that says no does not count it as given.
                 if !error.is_refusal() {
                     continue;
@@ -290,7 +290,7 @@ impl Networks {
             }
             given.remove(&ip);
             if let Err(error) = save_json(file, &*given, false) {
-                tracing::warn!(network.name = %network.name, %error, "addresses that a plugin has given cannot be written");
+                tracing::warn!(network.name = %network.name, %error, "saving the addresses allocated by a plugin failed");
             }
         }
     }

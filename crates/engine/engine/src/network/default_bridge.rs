@@ -22,7 +22,7 @@ impl Networks {
     /// than it was made for. A network that cannot be had costs its containers, not the daemon.
     pub(super) fn make_default_bridge(&self) {
         if let Err(error) = self.follow_flags() {
-            tracing::error!(%error, "default bridge cannot be set up as configured");
+            tracing::error!(%error, "setting up the default bridge as configured failed");
         }
     }
 
@@ -70,7 +70,7 @@ impl Networks {
             .values()
             .any(|network| network.is_default_bridge() && network.bridge == name);
         let found = self.0.net.existing_bridge(name);
-        let found = found.map_err(|error| refused("look at the default bridge", &error))?;
+        let found = found.map_err(|error| refused("inspect the default bridge", &error))?;
         if found.is_some() || is_own {
             return Ok(());
         }
@@ -85,7 +85,7 @@ impl Networks {
             return Ok(None);
         }
         let found = self.0.net.existing_bridge(&wanted.name);
-        let found = found.map_err(|error| refused("look at the default bridge", &error))?;
+        let found = found.map_err(|error| refused("inspect the default bridge", &error))?;
         Ok(found.filter(|bridge| !bridge.is_own))
     }
 
@@ -93,7 +93,7 @@ impl Networks {
     fn has_containers(&self, old: &Option<Arc<NetworkRecord>>) -> Result<bool> {
         let Some(old) = old else { return Ok(false) };
         let bridge = self.0.net.existing_bridge(&old.bridge);
-        let bridge = bridge.map_err(|error| refused("look at the default bridge", &error))?;
+        let bridge = bridge.map_err(|error| refused("inspect the default bridge", &error))?;
         let joined = bridge.map(|bridge| bridge.endpoints).unwrap_or_default();
         let runs = !joined.is_empty()
             && live_endpoints(&self.0.config)?

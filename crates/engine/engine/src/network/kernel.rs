@@ -124,7 +124,7 @@ impl Networks {
 
     async fn sweep_now(&self) {
         if let Err(error) = self.kernel("remove leftovers", Net::sweep).await {
-            tracing::warn!(%error, "unused networks of an earlier daemon cannot be removed");
+            tracing::warn!(%error, "removing the unused networks of an earlier daemon failed");
         }
     }
 }

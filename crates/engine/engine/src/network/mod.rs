@@ -127,7 +127,7 @@ impl Networks {
                     by_id.insert(record.id.clone(), Arc::new(record));
                 }
                 Err(error) => {
-                    tracing::error!(network.file = %path.display(), %error, "record of a network cannot be read; the network is gone, and may be made again by its name");
+                    tracing::error!(network.file = %path.display(), %error, "reading the record of a network failed; the network is dropped and can be re-created with the same name");
                     let _ = std::fs::rename(&path, path.with_extension("json.damaged"));
                 }
             }

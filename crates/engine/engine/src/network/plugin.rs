@@ -147,7 +147,7 @@ impl Networks {
                 driver.remove_endpoint(&network, &endpoint).await
             };
             if let Err(error) = removed.await {
-                tracing::warn!(network.id = %network, %error, "endpoint of a container cannot be removed by its plugin");
+                tracing::warn!(network.id = %network, %error, "removing the endpoint of a container by its plugin failed");
             }
             drop(farewell);
         });

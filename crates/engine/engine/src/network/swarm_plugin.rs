@@ -51,7 +51,7 @@ impl Networks {
         // Without the mark the network is re-created, whatever a crash leaves of it.
         let _ = std::fs::remove_file(self.mark_of(&record.id));
         if let Err(error) = self.delete_by_plugin(record).await {
-            tracing::warn!(network.name = %record.name, %error, "plugin has not removed its part of a network of the swarm");
+            tracing::warn!(network.name = %record.name, %error, "plugin failed to remove a swarm network");
         }
         self.forget_on_host(record).await
     }

@@ -123,7 +123,7 @@ impl ManagedPlugins {
         let folder = entry.folder.clone();
         let unmounted = blocking(move || mounts::unmount_below(&folder)).await;
         if let Err(error) = unmounted.and_then(|unmounted| unmounted) {
-            tracing::warn!(plugin.id = %entry.id, %error, "mounts of a plugin stay");
+            tracing::warn!(plugin.id = %entry.id, %error, "removing the mounts of a plugin failed");
         }
     }
 

@@ -124,7 +124,7 @@ impl Placed<'_> {
 
     fn unset(&self, name: &str) -> EngineError {
         let plugin = &self.plugin.name;
-        let why = format!("plugin {plugin} needs {name}: set it by `docker plugin set`");
+        let why = format!("plugin {plugin} needs {name}: set it with `docker plugin set`");
         EngineError::invalid(why)
     }
 
@@ -232,7 +232,7 @@ mod tests {
             r#"{"entrypoint": ["/p"], "mounts": [{"name": "keys", "destination": "/k", "settable": ["source"]}]}"#,
         );
         let error = placed(&plugin).program().unwrap_err().to_string();
-        let expect = "plugin p:latest needs keys: set it by `docker plugin set`";
+        let expect = "plugin p:latest needs keys: set it with `docker plugin set`";
         assert_eq!(error, expect);
     }
 }

@@ -52,7 +52,7 @@ impl ManagedPlugins {
                     remove_old_images(&folder, &record.image);
                     if let Err(error) = self.add(record) {
                         let folder = folder.display();
-                        tracing::error!(plugin.dir = %folder, %error, "plugin is left out");
+                        tracing::error!(plugin.dir = %folder, %error, "plugin is skipped");
                     }
                 }
                 // What was being installed or removed.
@@ -60,7 +60,7 @@ impl ManagedPlugins {
                 Err(error) if error.is_missing_file() => remove_leftover(&folder),
                 Err(error) => {
                     let folder = folder.display();
-                    tracing::error!(plugin.dir = %folder, %error, "record of a plugin cannot be read; the plugin is left out");
+                    tracing::error!(plugin.dir = %folder, %error, "reading the record of a plugin failed; the plugin is skipped");
                 }
             }
         }
@@ -98,6 +98,6 @@ fn remove_old_images(folder: &Path, image: &str) {
 fn remove_leftover(folder: &Path) {
     if let Err(error) = mounts::remove_folder(folder) {
         let folder = folder.display();
-        tracing::warn!(plugin.dir = %folder, %error, "leftover of a plugin cannot be removed");
+        tracing::warn!(plugin.dir = %folder, %error, "removing the leftover of a plugin failed");
     }
 }

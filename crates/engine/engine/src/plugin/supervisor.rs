@@ -90,7 +90,7 @@ impl Work {
                 match self.plugins.start_program(&self.entry).await {
                     Ok(started) => run = Some(started),
                     Err(error) => {
-                        tracing::warn!(plugin.id = %id, plugin.name = %self.entry.name(), %error, "plugin cannot be started");
+                        tracing::warn!(plugin.id = %id, plugin.name = %self.entry.name(), %error, "starting a plugin failed");
                     }
                 }
             }
@@ -110,7 +110,7 @@ impl Work {
                     self.fail.send_replace(Some(why));
                     return;
                 }
-                tracing::warn!(plugin.id = %id, plugin.name = %self.entry.name(), reason = why, "plugin has ended and is started again");
+                tracing::warn!(plugin.id = %id, plugin.name = %self.entry.name(), reason = why, "plugin exited, restarting it");
             }
             let wait: Duration = delay.next(begun.elapsed());
             tokio::select! {

@@ -55,11 +55,11 @@ impl RunState {
             Err(error) if error.is_missing_file() => Self::default(),
             Err(error) => match Self::load_copy(bundle) {
                 Some(state) => {
-                    tracing::warn!(%error, "state of a container cannot be read; that of its start is used");
+                    tracing::warn!(%error, "reading the state of a container failed; using the state saved at its start");
                     state
                 }
                 None => {
-                    tracing::warn!(%error, "state of a container cannot be read, it counts as not running");
+                    tracing::warn!(%error, "reading the state of a container failed; treating it as not running");
                     Self::default()
                 }
             },

@@ -123,7 +123,7 @@ impl Volumes {
         if device_mount::is_mounted(&data)
             && let Err(error) = device_mount::unmount(&data)
         {
-            tracing::warn!(volume.name = %name, %error, "device of a volume cannot be unmounted");
+            tracing::warn!(volume.name = %name, %error, "unmounting the device of a volume failed");
         }
     }
 
@@ -159,7 +159,7 @@ fn mount_in_time(device: DeviceMount, target: &Path) -> std::result::Result<(), 
     });
     let ended = outcome.recv_timeout(MOUNT_TIMEOUT).unwrap_or_else(|_| {
         Err(format!(
-            "no answer within {} seconds",
+            "no response within {} seconds",
             MOUNT_TIMEOUT.as_secs()
         ))
     });

@@ -20,7 +20,7 @@ use crate::error::{EngineError, Result};
 
 /// The image has this name until its volume has a record.
 const MADE: &str = "image.made";
-const ALONE: &str = "a replicated volume is for a service of a swarm: make it on a manager, or name it in a service";
+const ALONE: &str = "a replicated volume requires a swarm service: create it on a manager, or mount it in a service";
 
 impl VolumeRecord {
     /// Whether the volume is a file system in an image.
@@ -65,9 +65,8 @@ impl Volumes {
             return Err(refused(ALONE.to_owned()));
         }
         if let Some(place) = image_disk::stands_on(&self.0.root) {
-            let text = format!(
-                "the driver {DRIVER} needs a disk of this host, and the data root is on {place}"
-            );
+            let text =
+                format!("the driver {DRIVER} needs a local disk, but the data root is on {place}");
             return Err(refused(text));
         }
         let dir = self.dir(&name);
@@ -162,7 +161,7 @@ impl Volumes {
             return;
         }
         if let Err(error) = image_disk::unmount(&image, &data) {
-            tracing::warn!(volume.name = %name, %error, "image of a volume cannot be unmounted as it should");
+            tracing::warn!(volume.name = %name, %error, "unmounting the image of a volume cleanly failed");
         }
     }
 }

@@ -121,7 +121,7 @@ impl Volumes {
                     // A removal that was cut short: the volume is there, and empty.
                     let _ = std::fs::create_dir_all(dir.join("_data"));
                     if let Err(error) = fill::settle(&dir) {
-                        tracing::error!(volume.name = %record.name, %error, "volume was not filled completely from its image");
+                        tracing::error!(volume.name = %record.name, %error, "populating a volume from its image did not complete");
                     }
                     known.insert(record.name.clone(), Entry::of(record));
                 }
@@ -147,10 +147,10 @@ impl Volumes {
                 }
                 Err(error) => {
                     let Some(record) = VolumeRecord::rebuilt(&dir) else {
-                        tracing::error!(volume.dir = %dir.display(), %error, "volume cannot be read and is ignored");
+                        tracing::error!(volume.dir = %dir.display(), %error, "reading a volume failed; it is ignored");
                         continue;
                     };
-                    tracing::error!(volume.name = %record.name, %error, "record of a volume cannot be read; the volume is there without its labels and options");
+                    tracing::error!(volume.name = %record.name, %error, "reading the record of a volume failed; the volume is loaded without its labels and options");
                     known.insert(record.name.clone(), Entry::of(record));
                 }
             }

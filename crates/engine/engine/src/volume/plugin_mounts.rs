@@ -40,7 +40,7 @@ impl PluginMounts {
         let file = dir.join("mounts.json");
         let paths = match load_json(&file) {
             Err(error) if !error.is_missing_file() => {
-                tracing::warn!(%error, "mounts of a plugin's volume cannot be read");
+                tracing::warn!(%error, "reading the mounts of a plugin's volume failed");
                 BTreeMap::new()
             }
             paths => paths.unwrap_or_default(),
@@ -102,7 +102,7 @@ impl PluginMounts {
                 driver.unmount(name, &user).await
             };
             if let Err(error) = unmounted.await {
-                tracing::warn!(volume.name = %name, container.id = %user, %error, "volume cannot be unmounted by its plugin");
+                tracing::warn!(volume.name = %name, container.id = %user, %error, "unmounting a volume by its plugin failed");
                 // A plugin that says no has no such mount, as after a boot.
                 if !error.is_refusal() {
                     continue;
@@ -110,7 +110,7 @@ impl PluginMounts {
             }
             paths.remove(&user);
             if let Err(error) = save_json(&self.file, &*paths, false) {
-                tracing::warn!(volume.name = %name, %error, "mounts of a plugin's volume cannot be written");
+                tracing::warn!(volume.name = %name, %error, "writing the mounts of a plugin's volume failed");
             }
         }
     }

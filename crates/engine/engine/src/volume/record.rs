@@ -43,7 +43,7 @@ impl VolumeRecord {
                 let Some(spare) = spare.filter(is_its) else {
                     return Err(error);
                 };
-                tracing::warn!(volume.name = %spare.name, %error, "record of a volume is damaged, and is restored from its spare");
+                tracing::warn!(volume.name = %spare.name, %error, "record of a volume is damaged, restoring it from its backup copy");
                 // The spare serves again if this fails.
                 let _ = spare.write(&dir.join("volume.json"));
                 spare

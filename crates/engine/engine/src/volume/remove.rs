@@ -53,7 +53,7 @@ impl Volumes {
                 if !force {
                     return Err(error);
                 }
-                tracing::warn!(volume.name = %name, %error, "volume is forgotten, though its plugin has not deleted it");
+                tracing::warn!(volume.name = %name, %error, "volume record removed, but its plugin failed to delete the volume");
             }
             self.delete_now(name)
         })
@@ -173,7 +173,7 @@ pub(super) fn remove_behind(doomed: Vec<PathBuf>) {
     std::thread::spawn(move || {
         for dir in doomed {
             if let Err(error) = skep_image::tree::remove_all(&dir) {
-                tracing::warn!(volume.dir = %dir.display(), %error, "files of a removed volume cannot be deleted");
+                tracing::warn!(volume.dir = %dir.display(), %error, "deleting the files of a removed volume failed");
             }
         }
     });

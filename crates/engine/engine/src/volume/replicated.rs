@@ -192,7 +192,7 @@ impl Volumes {
 
 fn only_for_its_service(name: &str) -> EngineError {
     EngineError::conflict(format!(
-        "{name} is a replicated volume: only the task of its service can have it"
+        "{name} is a replicated volume: only the task of its service can mount it"
     ))
 }
 

@@ -38,12 +38,12 @@ impl DataMap {
             end = offset
                 .checked_add(*length)
                 .filter(|end| *end <= real_bytes)
-                .ok_or_else(|| bad("a part is beyond its end"))?;
+                .ok_or_else(|| bad("a region extends past the end of the file"))?;
             sum += length;
         }
         match sum == stored_bytes {
             true => Ok(Self { parts, real_bytes }),
-            false => Err(bad("its parts are not what the archive holds")),
+            false => Err(bad("its regions do not match the data in the archive")),
         }
     }
 
@@ -51,7 +51,7 @@ impl DataMap {
     pub fn of_header(from: &mut impl Read, header: &Header, stored_bytes: u64) -> io::Result<Self> {
         let gnu = header
             .as_gnu()
-            .ok_or_else(|| bad("its header is not GNU's"))?;
+            .ok_or_else(|| bad("its header is not in GNU format"))?;
         let mut parts = Vec::new();
         let mut add = |all: &[GnuSparseHeader]| -> io::Result<()> {
             for part in all.iter().filter(|part| !part.is_empty()) {
@@ -59,7 +59,7 @@ impl DataMap {
             }
             match parts.len() <= MAX_PARTS {
                 true => Ok(()),
-                false => Err(bad("its map does not end")),
+                false => Err(bad("its map is unterminated")),
             }
         };
         add(&gnu.sparse)?;
@@ -121,13 +121,13 @@ impl DataMap {
                 let count = numbers.first().copied().unwrap_or(u64::MAX);
                 if count <= MAX_PARTS as u64 && numbers.len() as u64 == 1 + 2 * count {
                     let stored = content_bytes.checked_sub(taken);
-                    let stored = stored.ok_or_else(|| bad("its map is longer than it"))?;
+                    let stored = stored.ok_or_else(|| bad("its map is longer than the entry"))?;
                     let map = Self::new(pairs(&numbers[1..])?, real_bytes(records)?, stored)?;
                     return Ok((map, taken));
                 }
             }
             if numbers.len() > 2 * MAX_PARTS || taken >= content_bytes {
-                return Err(bad("its map does not end"));
+                return Err(bad("its map is unterminated"));
             }
         }
     }
@@ -183,7 +183,7 @@ fn pairs(numbers: &[u64]) -> io::Result<Vec<DataRange>> {
             .iter()
             .map(|[offset, length]| (*offset, *length))
             .collect()),
-        false => Err(bad("its map is not whole")),
+        false => Err(bad("its map is incomplete")),
     }
 }
 

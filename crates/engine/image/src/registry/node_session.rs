@@ -118,7 +118,7 @@ impl NodeSession {
         let request = self.request(method, &self.url(reference, path));
         let request = request.header(header::ACCEPT, accept);
         let reading = async { Answer::read(self.web.send(request).await?).await };
-        let silent = |_| ImageError::Unreachable("it does not answer in time".to_owned());
+        let silent = |_| ImageError::Unreachable("it did not respond in time".to_owned());
         let answer = tokio::time::timeout(DOCUMENT_TIMEOUT, reading).await;
         let answer = answer.map_err(silent)??;
         match answer.status.is_success() {
@@ -151,7 +151,7 @@ impl NodeSession {
         let digest = answer.headers.get(DIGEST_HEADER);
         let digest = digest.and_then(|digest| digest.to_str().ok());
         let digest = digest.filter(|digest| is_digest(digest)).map(str::to_owned);
-        digest.ok_or_else(|| ImageError::invalid("answer of a node", "it has no digest"))
+        digest.ok_or_else(|| ImageError::invalid("response from a node", "it has no digest"))
     }
 
     /// How long a blob is there.
@@ -160,7 +160,7 @@ impl NodeSession {
         let answer = self.read(Method::HEAD, reference, &path).await?;
         let length = answer.headers.get(header::CONTENT_LENGTH);
         let length = length.and_then(|length| length.to_str().ok()?.parse().ok());
-        length.ok_or_else(|| ImageError::invalid("answer of a node", "it has no length"))
+        length.ok_or_else(|| ImageError::invalid("response from a node", "it has no length"))
     }
 
     /// A layer from a byte on.

@@ -166,7 +166,7 @@ impl RegistryRoute {
         }
         if !self.addresses.is_empty() {
             let image = self.reference.familiar();
-            tracing::info!(image, %error, "the next registry is asked");
+            tracing::info!(image, %error, "trying the next registry");
         }
         self.note(error);
         Ok(())

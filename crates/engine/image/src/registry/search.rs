@@ -99,7 +99,7 @@ async fn pages(
             )));
         }
         let page: Results = serde_json::from_slice(&answer.body)
-            .map_err(|error| ImageError::invalid("answer of the registry", error))?;
+            .map_err(|error| ImageError::invalid("registry response", error))?;
         let is_last = page.results.is_empty();
         found.extend(page.results);
         found.truncate(limit);

@@ -260,7 +260,7 @@ impl Session {
 /// itself keeps the scheme of the request, because a registry behind a proxy often believes that it has
 /// no TLS.
 pub(super) fn resolved(asked: &str, given: &str) -> Result<String, ImageError> {
-    let bad = |error| ImageError::invalid("address that the registry gives", error);
+    let bad = |error| ImageError::invalid("URL returned by the registry", error);
     let asked = Url::parse(asked).map_err(bad)?;
     let mut url = asked.join(given).map_err(bad)?;
     let is_same_host = url.host_str() == asked.host_str()

@@ -155,8 +155,8 @@ fn location(asked: &str, response: &Response) -> Result<String, ImageError> {
     match location.and_then(|location| location.to_str().ok()) {
         Some(location) => resolved(asked, location),
         None => Err(ImageError::invalid(
-            "answer of the registry",
-            "it does not say where the upload goes",
+            "registry response",
+            "it has no upload location",
         )),
     }
 }
@@ -183,7 +183,7 @@ fn refuses_single_request(status: StatusCode) -> bool {
 
 fn with_digest(upload: &str, digest: &str) -> Result<String, ImageError> {
     let mut url = Url::parse(upload)
-        .map_err(|error| ImageError::invalid("address that the registry gives", error))?;
+        .map_err(|error| ImageError::invalid("URL returned by the registry", error))?;
     url.query_pairs_mut().append_pair("digest", digest);
     Ok(url.into())
 }

@@ -120,16 +120,13 @@ impl Answer {
             next_part(&mut response)
                 .await
                 .map_err(|source| ImageError::Stream {
-                    what: "read answer of the registry",
+                    what: "read registry response",
                     source,
                 })?
         {
             body.extend_from_slice(&part);
             if body.len() > MAX_ANSWER_BYTES {
-                return Err(ImageError::invalid(
-                    "answer of the registry",
-                    "it is too large",
-                ));
+                return Err(ImageError::invalid("registry response", "it is too large"));
             }
         }
         let body = body.into();
@@ -155,7 +152,7 @@ pub(crate) async fn next_part_within(
         Ok(part) => part.map_err(|error| io::Error::other(error_texts::innermost(&error))),
         Err(_) => Err(io::Error::new(
             io::ErrorKind::TimedOut,
-            "the server sends no more",
+            "the server stopped sending data",
         )),
     }
 }

@@ -78,7 +78,7 @@ impl Images {
 
 fn note(session: &NodeSession, digest: &str, error: &ImageError, failed: &mut Vec<String>) {
     let node = &session.node.id;
-    debug!(node.id = node, image = digest, %error, "a node does not have what a client of the registry requested");
+    debug!(node.id = node, image = digest, %error, "a node does not have the content requested by a registry client");
     failed.push(node.clone());
 }
 
@@ -91,7 +91,9 @@ impl BlobElsewhere {
                 .await;
             let layer = layer.map_err(io::Error::other)?;
             if part.start > 0 && !layer.goes_on {
-                return Err(io::Error::other("a node does not give a part of a blob"));
+                return Err(io::Error::other(
+                    "fetching part of a blob from a node failed",
+                ));
             }
             let left = part.end.saturating_sub(part.start);
             let rest = stream::try_unfold((layer, left), async |(mut layer, left)| {

@@ -36,8 +36,7 @@ impl Images {
                 copies.map(|copy| (copy.id, why(copy.service))).collect()
             }
             None => {
-                let why =
-                    "it may be of a service: the managers do not say whether another node has it";
+                let why = "a service may need it, and the managers cannot confirm that another node has it";
                 let made_here = images.iter().filter(|image| image.digests.is_empty());
                 made_here
                     .map(|image| (image.id().to_owned(), why.to_owned()))

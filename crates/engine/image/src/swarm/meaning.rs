@@ -40,7 +40,7 @@ impl Images {
             Ok(found) => Ok(found),
             Err(error) => {
                 let name = reference.familiar();
-                debug!(%error, image = name, "the registry does not say what an image is, the one here is taken");
+                debug!(%error, image = name, "resolving an image in the registry failed, using the local image");
                 self.described(&reference, &image).await
             }
         }

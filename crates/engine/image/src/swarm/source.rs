@@ -154,7 +154,7 @@ impl Source {
                 self.failures.lock().push(reason);
                 let name = self.reference.familiar();
                 let told = format!(
-                    "The registry does not answer; {name} is what it is on node {}",
+                    "The registry does not answer; using {name} from node {}",
                     node.hostname
                 );
                 Ok((Some(digest), Some(told)))
@@ -259,7 +259,7 @@ impl Source {
     pub fn note(&self, session: &NodeSession, error: &ImageError, failed: &mut Vec<String>) {
         let node = &session.node;
         let image = self.reference.familiar();
-        debug!(node.id = node.id, image, %error, "a node did not give a part of an image");
+        debug!(node.id = node.id, image, %error, "fetching part of an image from a node failed");
         failed.push(node.id.clone());
         let mut failures = self.failures.lock();
         let name = node.to_string();

@@ -246,7 +246,7 @@ async fn without_a_registry_nodes_say_what_a_tag_is_and_errors_name_who_failed()
     let options = skep_image::PullOptions::default();
     images.pull(&away, &options, &progress).await.unwrap();
     let said = statuses(&mut lines);
-    let told = |line: &String| line.contains("is what it is on node host-n1");
+    let told = |line: &String| line.contains("from node host-n1");
     assert!(said.iter().any(told), "{said:?}");
 
     let (_there, images, nodes) = member(&[&first]);

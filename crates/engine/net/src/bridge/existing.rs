@@ -12,7 +12,7 @@ pub(crate) fn existing_bridge(
     host: &mut HostNamespace,
     name: &str,
 ) -> Result<Option<ExistingBridge>, NetError> {
-    let failed = || NetError::netlink(format!("look at bridge {name}"));
+    let failed = || NetError::netlink(format!("inspect bridge {name}"));
     let Some(link) = host.route.link(name).map_err(failed())? else {
         return Ok(None);
     };

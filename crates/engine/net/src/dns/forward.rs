@@ -145,13 +145,13 @@ impl Question {
         match answer {
             Ok(answer) => match answer.get(3).map(|flags| flags & 0x0f) {
                 Some(SERVFAIL | REFUSED) => {
-                    tracing::debug!(%server, "name server could not answer, the next one is asked");
+                    tracing::debug!(%server, "name server failed to answer, trying the next one");
                     None
                 }
                 _ => Some(answer),
             },
             Err(error) => {
-                tracing::debug!(%server, %error, "name server cannot be reached, the next one is asked");
+                tracing::debug!(%server, %error, "name server is unreachable, trying the next one");
                 None
             }
         }

@@ -109,7 +109,7 @@ impl DnsStarter {
         ];
         let server = DnsServer { zone, tasks };
         let redirected = nft.commit(redirect(&ports));
-        redirected.map_err(NetError::netlink("lead name queries to the daemon"))?;
+        redirected.map_err(NetError::netlink("redirect DNS queries to the daemon"))?;
         Ok(server)
     }
 }

@@ -160,7 +160,7 @@ fn create(
     };
     let failed = || {
         NetError::netlink(format!(
-            "make interface {ifname} of endpoint {}",
+            "create interface {ifname} of endpoint {}",
             spec.endpoint_id
         ))
     };
@@ -222,7 +222,7 @@ pub(crate) fn remove_addresses(
     attached: &AttachedEndpoint,
 ) -> Result<(), NetError> {
     for address in &attached.spec.addresses {
-        let failed = NetError::netlink(format!("take address {address} back"));
+        let failed = NetError::netlink(format!("remove address {address}"));
         sandbox
             .route
             .delete_address(attached.index, *address)

@@ -120,7 +120,7 @@ impl Firewalld {
         }
         tracing::info!(
             zone = ZONE,
-            "firewalld has a new zone for containers and loads its rules again"
+            "added a firewalld zone for containers, reloading firewalld"
         );
         self.0.call(&IN_FORCE, "reload", &[]).map(drop)
     }

@@ -159,7 +159,7 @@ impl Forwarding<'_> {
         let set = self
             .rules
             .set_forwarding(&mut self.host.nft, self.v4, changes);
-        set.map_err(NetError::netlink("note how forwarding was"))
+        set.map_err(NetError::netlink("save the previous forwarding setting"))
     }
 
     /// Turns forwarding off again, and sets its policy to what it was, if this daemon or one before it
@@ -198,7 +198,7 @@ fn keep_accepting_router_advertisements() {
             && !is_template
             && let Err(error) = std::fs::write(&switch, "2")
         {
-            tracing::warn!(%error, interface = ?name, "an interface ignores IPv6 routers from now on: the host may lose its default route");
+            tracing::warn!(%error, interface = ?name, "an interface now ignores IPv6 router advertisements: the host may lose its default route");
         }
     }
 }

@@ -28,7 +28,7 @@ pub(crate) fn ensure_interface(
     mtu: u32,
 ) -> Result<(), NetError> {
     let name = name(&host.instance);
-    let failed = || NetError::netlink(format!("make ingress interface {name}"));
+    let failed = || NetError::netlink(format!("create ingress interface {name}"));
     let mac = mac_for(spec.node_addresses.iter().map(|c| c.addr));
     let bridge = namespace.bridge_for(&spec.node_addresses);
     // The hardware address tells tasks who to answer: another one needs another interface.

@@ -91,7 +91,7 @@ impl LocalNetworks {
         let names = self.container_interfaces();
         let names: Vec<&str> = names.iter().map(String::as_str).collect();
         let owner = &self.rules.table(true).name;
-        let failed = || NetError::netlink("complement the host's firewall");
+        let failed = || NetError::netlink("add rules to the host's firewall");
         for (family, v4) in [(Family::Ip, true), (Family::Ip6, false)] {
             if !self.rules.is_on(v4) {
                 continue;

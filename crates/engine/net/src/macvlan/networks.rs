@@ -90,7 +90,7 @@ impl Macvlans {
         let network = network.ok_or_else(|| NetError::UnknownNetwork(spec.network_id.clone()))?;
         let parent = parent::ensure(&host.instance, network, &mut host.route)?;
         let failed =
-            || NetError::netlink(format!("make interface of endpoint {}", spec.endpoint_id));
+            || NetError::netlink(format!("create interface of endpoint {}", spec.endpoint_id));
         let mark = alias(&host.instance, &spec.endpoint_id);
         let links = sandbox.route.links().map_err(failed())?;
         let link = match links.into_iter().find(|link| link.alias == mark) {
@@ -131,7 +131,7 @@ fn try_interface(
     let driver = spec.wire.driver();
     let article = if driver == "ipvlan" { "an" } else { "a" };
     let attempt = format!(
-        "make {article} {driver} interface on {}",
+        "create {article} {driver} interface on {}",
         spec.parent_name()
     );
     let failed = |error| parent::refused(attempt.clone(), driver, error);

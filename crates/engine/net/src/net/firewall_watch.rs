@@ -61,7 +61,7 @@ async fn run(inner: Weak<Inner>, mut watch: NftWatch, own: u32, name: String) {
         let events = match events {
             Ok(events) => events,
             Err(error) => {
-                tracing::error!(%error, "changes of the firewall are not noticed any more: rules that another program removes stay away until the daemon restarts");
+                tracing::error!(%error, "watching the firewall failed: rules that another program removes are not restored until the daemon restarts");
                 return;
             }
         };

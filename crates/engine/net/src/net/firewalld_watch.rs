@@ -25,7 +25,7 @@ impl FirewalldWatch {
         let watch = async move {
             loop {
                 if let Err(error) = listen(&inner).await {
-                    tracing::debug!(%error, "restarts of firewalld are not noticed for now");
+                    tracing::debug!(%error, "watching firewalld for restarts failed");
                 }
                 tokio::time::sleep(RECONNECT_DELAY).await;
             }

@@ -268,7 +268,7 @@ impl Inner {
     /// Puts back what another program removed.
     pub fn restore_rules(&self, lost: &LostRules) {
         if let Err(error) = self.change(|state| state.restore_rules(lost)) {
-            tracing::error!(%error, "firewall rules that another program removed could not be written again: containers may be unreachable");
+            tracing::error!(%error, "firewall rules that another program removed could not be restored: containers may be unreachable");
         }
     }
 

@@ -72,7 +72,7 @@ pub(crate) fn raise_neighbour_limits(settings: &Path) {
             let path = dir.join(name);
             if let Err(error) = raise(&path, wanted) {
                 tracing::warn!(path = %path.display(), %error,
-                    "the kernel's neighbour table cannot be made larger: with hundreds of containers on overlay networks packets may be lost");
+                    "enlarging the kernel's neighbour table failed: with hundreds of containers on overlay networks packets may be lost");
             }
         }
     }

@@ -73,7 +73,7 @@ impl OverlayNamespace {
     /// Registers the interface of a local endpoint. The bridge may have learned its address while that belonged
     /// to another node.
     pub fn add_local(&mut self, interface: &str, mac: Mac) -> Result<(), NetError> {
-        let failed = || NetError::netlink(format!("set the place of {interface}"));
+        let failed = || NetError::netlink(format!("add the forwarding entry of {interface}"));
         let Some(port) = self.route.link(interface).map_err(failed())? else {
             return Ok(());
         };
@@ -83,7 +83,7 @@ impl OverlayNamespace {
     /// Unregisters a local endpoint, because another node may use its address before the kernel has
     /// removed the interface.
     pub fn remove_local(&mut self, interface: &str, mac: Mac) -> Result<(), NetError> {
-        let failed = || NetError::netlink(format!("forget the place of {interface}"));
+        let failed = || NetError::netlink(format!("remove the forwarding entry of {interface}"));
         let Some(port) = self.route.link(interface).map_err(failed())? else {
             return Ok(());
         };

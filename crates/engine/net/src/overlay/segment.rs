@@ -182,7 +182,7 @@ fn subnets_by_vni(spec: &OverlaySpec) -> Vec<(u32, Vec<Cidr>)> {
 }
 
 fn ensure_bridge(route: &mut RouteSocket, name: &str, mtu: u32) -> Result<u32, NetError> {
-    let failed = || NetError::netlink(format!("make bridge {name} of an overlay network"));
+    let failed = || NetError::netlink(format!("create bridge {name} of an overlay network"));
     if route.link(name).map_err(failed())?.is_none() {
         let new = NewLink {
             mtu: Some(mtu),
@@ -211,7 +211,7 @@ fn read_peers(route: &mut RouteSocket, index: u32) -> Result<Peers, NetError> {
 fn forget(change: &PeerChange, index: u32, route: &mut RouteSocket) -> Result<(), NetError> {
     let mut gone = change.stale_fdb.iter();
     let forgotten = gone.try_for_each(|entry| route.unpin_from_port(index, entry.mac));
-    forgotten.map_err(NetError::netlink("forget peers of an overlay network"))
+    forgotten.map_err(NetError::netlink("remove peers of an overlay network"))
 }
 
 fn apply(change: &PeerChange, index: u32, route: &mut RouteSocket) -> Result<(), NetError> {

@@ -206,7 +206,7 @@ impl State {
         }
         let mesh = self.swarm.restore_ingress(&mut self.host, &gone);
         if is_host || matches!(mesh, Ok(true)) || matches!(ipsec, Ok(true)) {
-            tracing::warn!(program = %lost.program, "another program removed this daemon's firewall tables; they are written again");
+            tracing::warn!(program = %lost.program, "another program removed this daemon's firewall tables; restoring them");
         }
         results.extend([mesh.map(drop), ipsec.map(drop)]);
         NetError::collect(results)

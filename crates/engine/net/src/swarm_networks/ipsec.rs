@@ -15,7 +15,8 @@ use crate::overlay::wireguard::TunnelNodes;
 use crate::overlay::{IpsecKey, SwarmSpec, Tunnel, Way};
 use crate::warning::Warning;
 
-const NO_ESP: &str = "the kernel has no ESP (modules esp4 and esp6), by which dockerd encrypts";
+const NO_ESP: &str =
+    "the kernel has no ESP (modules esp4 and esp6), which dockerd uses for encryption";
 
 /// The kernel's IPsec, which nobody is asked for before there is need of it.
 #[derive(Debug, Default)]
@@ -150,9 +151,9 @@ impl SwarmNetworks {
         if !self.has_ipsec(host) {
             Some(NO_ESP)
         } else if self.ipsec_keys.is_empty() {
-            Some("the managers have given out no keys yet")
+            Some("the managers have not distributed any keys yet")
         } else if swarm.data_path_addr.is_unspecified() {
-            Some("a router translates this node's address, which IPsec does not pass")
+            Some("this node is behind NAT, which IPsec cannot traverse")
         } else {
             None
         }

@@ -113,7 +113,7 @@ impl SwarmNetworks {
         self.underlay_mtu = ETHERNET_MTU;
         self.tables.clear();
         if let Err(error) = self.journal.remove() {
-            tracing::warn!(%error, "the endpoint tables of the swarm cannot be removed from disk");
+            tracing::warn!(%error, "removing the endpoint tables of the swarm from disk failed");
         }
     }
 
@@ -210,7 +210,7 @@ impl SwarmNetworks {
             ..EndpointsMessage::default()
         });
         if let Err(error) = stored {
-            tracing::warn!(%error, "endpoint tables cannot be written to disk: a restart without a manager would miss this change");
+            tracing::warn!(%error, "writing endpoint tables to disk failed: a restart without a manager would miss this change");
         }
     }
 

@@ -103,7 +103,7 @@ impl SwarmNetworks {
         if self.node_key.is_old()
             && let Err(error) = self.rotate_key()
         {
-            tracing::warn!(%error, "this node's key for encrypted networks cannot be replaced: the old one stays in use");
+            tracing::warn!(%error, "replacing this node's key for encrypted networks failed: the old one stays in use");
         }
     }
 

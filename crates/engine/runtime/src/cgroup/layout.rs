@@ -76,7 +76,7 @@ impl Layout {
     pub(super) fn paths_for(&self, cgroups_path: &Path) -> Result<CgroupPaths, CgroupError> {
         if cgroups_path.components().any(|c| c == Component::ParentDir) {
             return Err(CgroupError::Invalid(format!(
-                "cgroupsPath {} leads upwards",
+                "cgroupsPath {} escapes its parent cgroup",
                 cgroups_path.display()
             )));
         }

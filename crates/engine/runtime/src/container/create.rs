@@ -231,7 +231,7 @@ fn set_up_from_outside(
         socket::send(init.as_fd(), b"tree", Some(tree.as_fd()))
             .context(|| "pass a mount to the init".into())?;
     }
-    socket::send(init.as_fd(), b"go", None).context(|| "let the init go".into())?;
+    socket::send(init.as_fd(), b"go", None).context(|| "resume the init process".into())?;
     let Some(hooks) = creation.spec.hooks() else {
         return Ok(());
     };
@@ -246,7 +246,7 @@ fn set_up_from_outside(
             let state = creation.state("creating", pid);
             super::hooks::run("prestart", hooks.prestart().as_deref(), &state)?;
             super::hooks::run("createRuntime", hooks.create_runtime().as_deref(), &state)?;
-            socket::send(init.as_fd(), b"go", None).context(|| "let the init go".into())?;
+            socket::send(init.as_fd(), b"go", None).context(|| "resume the init process".into())?;
         }
     }
     Ok(())

@@ -104,7 +104,7 @@ pub(crate) fn enter(entry: &ExecContext<'_>) -> Result<i32, CreateError> {
         };
         report::send(entry.report, &pid_report, None).context(|| "report".into())?;
         entry.cgroup.move_child_in(birth)?;
-        socket::send(ours.as_fd(), b"go", None).context(|| "let the process go".into())?;
+        socket::send(ours.as_fd(), b"go", None).context(|| "resume the process".into())?;
         match entry.seccomp.filter(|_| notifies) {
             Some(profile) => {
                 let (version, state) = &entry.state;

@@ -96,7 +96,7 @@ pub(super) fn tree(mount: &Mount, spec: &Spec, bundle: &Path) -> Result<OwnedFd,
 
 /// A user namespace that nobody is in, for the sake of its mappings.
 pub(super) fn namespace_of(user: &UserNamespace) -> Result<OwnedFd, CreateError> {
-    let context = || "make a user namespace for id mappings".into();
+    let context = || "create a user namespace for id mappings".into();
     let (ours, theirs) = rustix::pipe::pipe_with(rustix::pipe::PipeFlags::CLOEXEC)
         .map_err(io::Error::from)
         .context(context)?;

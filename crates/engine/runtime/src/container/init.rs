@@ -106,7 +106,9 @@ fn set_up<'a>(init: &Init<'a>) -> Result<PreparedProcess<'a>, CreateError> {
 
 fn wait_for_creator(init: &Init<'_>) -> Result<(), CreateError> {
     let mut buffer = [0; 16];
-    match socket::receive(&init.creator, &mut buffer).context(|| "wait for the creator".into())? {
+    match socket::receive(&init.creator, &mut buffer)
+        .context(|| "wait for the parent process".into())?
+    {
         // It has failed, and told why.
         (0, _) => clone::exit_now(1),
         _ => Ok(()),
@@ -119,7 +121,7 @@ fn receive_mount_trees(init: &Init<'_>) -> Result<VecDeque<OwnedFd>, CreateError
     let mut trees = VecDeque::new();
     loop {
         let mut buffer = [0; 16];
-        let context = || "wait for the creator".into();
+        let context = || "wait for the parent process".into();
         match socket::receive(&init.creator, &mut buffer).context(context)? {
             // It has failed, and told why.
             (0, _) => clone::exit_now(1),

@@ -100,7 +100,7 @@ pub(super) fn pass_on(
     let sent = socket::send(connection.as_fd(), &message, Some(listener.as_fd()));
     sent.context(on("send the container process state to", &path))?;
     drop(connection);
-    socket::send(process.as_fd(), b"go", None).context(|| "let the process go".into())
+    socket::send(process.as_fd(), b"go", None).context(|| "resume the process".into())
 }
 
 /// Connects; who has others wait, or does not read, is waited for no longer than [`CONNECT_TIMEOUT`].

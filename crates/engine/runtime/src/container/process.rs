@@ -101,7 +101,7 @@ pub(super) fn prepare_process<'a>(
     attributes::set_io_priority(process)?;
     attributes::set_scheduler(process)?;
     // Nothing is opened from here on: a shim may have more open than the limit allows.
-    open_files::restore_original().context(|| "put back the limit of open files".into())?;
+    open_files::restore_original().context(|| "restore the limit of open files".into())?;
     credentials::set_rlimits(process.rlimits().as_deref().unwrap_or_default())?;
     let capabilities = Capabilities::resolve(process.capabilities().as_ref());
     let has_no_new_privileges = process.no_new_privileges() == Some(true);

@@ -118,7 +118,7 @@ pub fn stands_on(dir: &Path) -> Option<&'static str> {
     match rustix::fs::statfs(dir).ok()?.f_type {
         NFS => Some("NFS"),
         TMPFS => Some("tmpfs"),
-        CIFS | SMB2 => Some("a share of another host"),
+        CIFS | SMB2 => Some("a network file system"),
         OVERLAY => Some("overlayfs"),
         _ => None,
     }

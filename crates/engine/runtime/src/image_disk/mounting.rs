@@ -49,7 +49,7 @@ impl ImageError {
     }
 }
 
-const LAST_WRITES: &str = "write what is left of";
+const LAST_WRITES: &str = "flush pending writes of";
 
 fn failed(doing: &'static str, path: &Path) -> impl FnOnce(io::Error) -> ImageError {
     let path = path.to_owned();
@@ -214,7 +214,7 @@ pub fn end_others(image: &Path) -> Result<(), ImageError> {
         };
         let ended = attempt();
         let _ = std::fs::remove_dir(&place);
-        ended.map_err(failed("end another mount of", image))?;
+        ended.map_err(failed("unmount another mount of", image))?;
     }
     Ok(())
 }

@@ -238,7 +238,7 @@ pub(super) fn wait_until_ready(
                 None => terminal = Some(master),
             },
             Some((Report::Terminal, None)) => {
-                return Err(OciError::Refused("the terminal did not come".into()));
+                return Err(OciError::Refused("the terminal was not received".into()));
             }
             Some((Report::Ready, _)) => return Ok(terminal),
             Some((Report::Failed(refusal), _)) => {
@@ -246,9 +246,7 @@ pub(super) fn wait_until_ready(
             }
             Some((Report::NotExecuted(text), _)) => return Err(OciError::Refused(text)),
             None => {
-                return Err(OciError::Refused(
-                    "the process ended while it was set up".into(),
-                ));
+                return Err(OciError::Refused("the process exited during setup".into()));
             }
         }
     }

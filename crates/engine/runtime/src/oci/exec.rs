@@ -113,7 +113,7 @@ pub(super) fn exec(global: &GlobalOptions, args: &[String]) -> Result<ExitCode, 
     })?;
     drop(theirs);
     let terminal = wait_until_ready(&ours, console_socket.as_deref())?;
-    socket::send(ours.as_fd(), b"s", None).map_err(system("let the process go"))?;
+    socket::send(ours.as_fd(), b"s", None).map_err(system("resume the process"))?;
     write_pid_file(args.value("pid-file").map(Path::new), pid)?;
     if is_detached {
         // Until it executes it needs this end; then the end comes by itself.

@@ -91,21 +91,21 @@ Usage:  skep oci [OPTIONS] COMMAND [ARG...]
 An OCI runtime with runc's command line, for engines that call one
 
 Commands:
-  create    Create a container out of a bundle
-  delete    Remove what is left of a container
+  create    Create a container from a bundle
+  delete    Delete a container and its resources
   exec      Run another process in a container
-  features  Tell what this runtime can do
+  features  Show the features of this runtime
   kill      Send a signal to a container
   list      List containers
   pause     Suspend all processes of a container
-  resume    Let them go on
+  resume    Resume all processes of a container
   run       Create and start a container
-  start     Start what was created
-  state     Tell the state of a container
+  start     Start a created container
+  state     Show the state of a container
 
 Options:
       --root string         Directory of the containers' states (default \"/run/skep/oci\")
-      --log string          File for errors, beside standard error
+      --log string          Log errors to this file as well as to standard error
       --log-format string   Format of that file (\"text\"|\"json\")
   -v, --version             Print version information and quit
 ";

@@ -55,7 +55,7 @@ pub(super) fn cached(
     let program = compile::compile(&profile()?);
     if program.len() > MAX_INSTRUCTIONS {
         return Err(SeccompError::Profile(format!(
-            "{} instructions are too many",
+            "too many instructions: {}",
             program.len()
         )));
     }

@@ -165,8 +165,7 @@ impl Server {
             Ok(Some((Report::Failed(refusal), _))) => self.exec_failed(at, refusal),
             Ok(None) if pending.is_let_go => self.mark_exec_running(at),
             Ok(None) | Err(_) => {
-                let message =
-                    "OCI runtime exec failed: the process ended while it was set up".into();
+                let message = "OCI runtime exec failed: the process exited during setup".into();
                 self.exec_failed(
                     at,
                     Refusal {

@@ -97,7 +97,7 @@ impl Server {
             return Ok(());
         }
         let message = match process {
-            Some(exec) => format!("no exec {exec} runs here"),
+            Some(exec) => format!("exec {exec} is not running"),
             None => "the container has ended".into(),
         };
         Err(Refusal {

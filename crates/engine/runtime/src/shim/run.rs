@@ -280,7 +280,7 @@ fn watch_creation(from: &OwnedFd, streams: &mut Streams) -> Result<(i32, CgroupP
             },
             Ok(Some((Report::Failed(refusal), _))) => break refusal,
             Ok(Some((Report::NotExecuted(text), _))) => break failed(text),
-            Ok(None) => break failed("the container's process ended while it was set up".into()),
+            Ok(None) => break failed("the container's process exited during setup".into()),
             Err(e) => break failed(format!("read report: {e}")),
         }
     };

@@ -78,7 +78,7 @@ impl Scope {
         let mut pauses = Backoff::polling(Duration::from_micros(100), Duration::from_millis(10));
         while unit_of(&fs::read_to_string(&path)?) != Some(&self.unit) {
             if Instant::now() > deadline {
-                let text = format!("{} does not begin", self.unit);
+                let text = format!("{} did not start", self.unit);
                 return Err(std::io::Error::new(std::io::ErrorKind::TimedOut, text).into());
             }
             std::thread::sleep(pauses.next_delay());

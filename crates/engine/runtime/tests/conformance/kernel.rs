@@ -101,7 +101,7 @@ fn cgroups_and_limits() {
             "/linux/cgroupsPath",
             json!("/a/../../b"),
             "true",
-            Refused("leads upwards"),
+            Refused("escapes its parent cgroup"),
         ),
         (
             "/linux/resources",

@@ -28,7 +28,7 @@ fn bad_configurations_are_refused() {
     );
     refused(
         Bundle::shell("true").set("/linux/cgroupsPath", "/a/../../b".into()),
-        "leads upwards",
+        "escapes its parent cgroup",
     );
     refused(
         Bundle::shell("true").add_mount(json!({ "destination": "/x", "type": "bind", "source": "/does/not/exist", "options": ["bind"] })),

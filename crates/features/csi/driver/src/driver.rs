@@ -113,7 +113,7 @@ impl Driver {
             Ok(Err(status)) => Err(failed(status.code(), status.message().to_owned())),
             Err(_) => Err(failed(
                 Code::DeadlineExceeded,
-                format!("no answer within {} seconds", Q::TIMEOUT.as_secs()),
+                format!("no response within {} seconds", Q::TIMEOUT.as_secs()),
             )),
         }
     }

@@ -67,7 +67,7 @@ impl Records {
             Web::new()?.tell(&address, &body).await
         };
         let called = tokio::time::timeout(PROVIDER_TIMEOUT, called).await;
-        let called = called.unwrap_or_else(|_| Err("no answer within three minutes".to_owned()));
+        let called = called.unwrap_or_else(|_| Err("no response within three minutes".to_owned()));
         // Everybody who may see a service sees this error, and an address can have a password or a token.
         let setter = if setter.starts_with('/') {
             setter

@@ -73,7 +73,7 @@ where
     tokio::spawn(async move {
         match upgrade.await {
             Ok(connection) => work(headers, TokioIo::new(connection)).await,
-            Err(error) => tracing::debug!(%error, "connection cannot be taken over for a stream"),
+            Err(error) => tracing::debug!(%error, "upgrading the connection to a stream failed"),
         }
     });
     let mut response = call::empty(StatusCode::SWITCHING_PROTOCOLS);

@@ -39,7 +39,7 @@ pub fn refuse_limits(query: &Query) -> Result<()> {
     let is_set = |name: &&str| !matches!(query.get(name), "" | "0");
     if let Some(name) = LIMITS.iter().find(|name| is_set(name)) {
         return Err(ApiError::not_implemented(format!(
-            "{name} is not supported: steps of a build have no limits of their own, but cgroup-parent does"
+            "{name} is not supported: build steps have no resource limits: set them on the cgroup given by cgroup-parent"
         )));
     }
     let options: Vec<String> = json(query, "securityopt")?;

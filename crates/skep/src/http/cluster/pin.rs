@@ -38,7 +38,7 @@ pub async fn pin(call: &Call, image: &mut String) -> Vec<String> {
             tracing::warn!(
                 image = *image,
                 reason,
-                "digest of the service's image cannot be read, nodes may run different versions"
+                "reading the digest of the service's image failed, nodes may run different versions"
             );
             vec![warning(image)]
         }

@@ -63,7 +63,7 @@ impl LogHandle {
     /// Takes over the level of another configuration.
     pub fn set(&self, config: &Config) {
         if let Err(error) = self.0.reload(filter(config)) {
-            tracing::warn!(%error, "log level cannot be changed");
+            tracing::warn!(%error, "changing the log level failed");
         }
     }
 }

@@ -68,7 +68,7 @@ fn backups(facts: &Facts) -> [MetricFamily; 3] {
         ),
         gauge_by(
             "skep_volume_backup_failed",
-            "Whether the last try to back up a volume failed",
+            "Whether the last backup of a volume failed",
             "volume",
             last.iter()
                 .map(|it| (it.volume.as_str(), f64::from(u8::from(it.has_failed)))),
@@ -99,12 +99,12 @@ async fn activity(engine: &Engine) -> [MetricFamily; 3] {
         ),
         gauge(
             "engine_daemon_events_subscribers_total",
-            "The clients that follow events",
+            "The number of event subscribers",
             engine.events().listeners() as f64,
         ),
         counter(
             "engine_daemon_events_total",
-            "Events since metrics are served",
+            "The number of events since the metrics endpoint started",
             EVENTS.load(Ordering::Relaxed),
         ),
     ]

@@ -46,7 +46,7 @@ pub async fn spawn(
     let listener = match TcpListener::bind(&address).await {
         Ok(listener) => listener,
         Err(error) => {
-            tracing::error!(addr = %address, %error, "metrics are not served");
+            tracing::error!(addr = %address, %error, "serving metrics failed");
             return None;
         }
     };
@@ -119,7 +119,7 @@ impl Metrics {
         all.retain(|family| !family.get_metric().is_empty());
         let text = TextEncoder::new().encode_to_string(&all);
         let mut text = text.unwrap_or_else(|error| {
-            tracing::error!(%error, "metrics cannot be written");
+            tracing::error!(%error, "writing metrics failed");
             String::new()
         });
         let socket = self.engine.config().exec_root.join(skep_proxy::SOCKET);

@@ -70,7 +70,7 @@ async fn begin(metrics: &Metrics, plugin: Plugin) -> Option<Reader> {
         true => match plugin.host_path(SOCKET.as_ref()) {
             Ok(socket) => socket,
             Err(error) => {
-                tracing::warn!(plugin = %plugin.name(), %error, "metrics are not served to a plugin");
+                tracing::warn!(plugin = %plugin.name(), %error, "serving metrics to a plugin failed");
                 return None;
             }
         },
@@ -81,7 +81,7 @@ async fn begin(metrics: &Metrics, plugin: Plugin) -> Option<Reader> {
     let listener = match bind(&socket) {
         Ok(listener) => listener,
         Err(error) => {
-            tracing::warn!(plugin = %plugin.name(), path = %socket.display(), %error, "metrics are not served to a plugin");
+            tracing::warn!(plugin = %plugin.name(), path = %socket.display(), %error, "serving metrics to a plugin failed");
             return None;
         }
     };
@@ -114,6 +114,6 @@ async fn tell(plugin: &Plugin, method: &str, limit: Duration) {
     let method = format!("MetricsCollector.{method}");
     let told: Result<Value, _> = plugin.call(&method, &json!({}), limit).await;
     if let Err(error) = told {
-        tracing::warn!(%error, "metrics plugin does not answer");
+        tracing::warn!(%error, "metrics plugin is not responding");
     }
 }

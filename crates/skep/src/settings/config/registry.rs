@@ -43,7 +43,10 @@ pub(super) fn own_registry(given: &FlagValues) -> Result<Option<OwnRegistryConfi
     let path = |flag: &str| given.value(flag).map(PathBuf::from);
     let certificate = match (path("registry-cert"), path("registry-key")) {
         (Some(_), Some(_)) if plain.is_some() => {
-            return Err(wrong("registry-cert", "an address with http:// has none"));
+            return Err(wrong(
+                "registry-cert",
+                "an http:// address does not use TLS",
+            ));
         }
         (Some(cert), Some(key)) => Some((cert, key)),
         (None, None) => None,
@@ -54,7 +57,7 @@ pub(super) fn own_registry(given: &FlagValues) -> Result<Option<OwnRegistryConfi
     if copies == 0 {
         return Err(wrong(
             "registry-copies",
-            "this node has one: want 1 or more",
+            "must be at least 1, since this node stores a replica",
         ));
     }
     Ok(Some(OwnRegistryConfig {
@@ -100,11 +103,11 @@ mod tests {
         for (line, reason) in [
             ("--registry 5000", "want an address and a port"),
             ("--registry-copies 3", "requires --registry"),
-            ("--registry :1 --registry-copies 0", "want 1 or more"),
+            ("--registry :1 --registry-copies 0", "must be at least 1"),
             ("--registry :1 --registry-cert c", "needs --registry-key"),
             (
                 "--registry http://192.0.2.1:1 --registry-cert c --registry-key k",
-                "has none",
+                "does not use TLS",
             ),
         ] {
             let refusal = read(line).unwrap_err();

@@ -43,7 +43,7 @@ pub(super) fn runtime(name: &str, text: &str) -> Result<Runtime, ConfigError> {
         return Err(refuse(why.to_owned()));
     }
     if !OWN_RUNTIME.contains(&entry.runtime_type.as_str()) {
-        let why = "needs a program of containerd, which skep does not use";
+        let why = "needs a containerd shim, which skep does not use";
         return Err(refuse(format!("runtimeType {} {why}", entry.runtime_type)));
     }
     let mut runtime = Runtime::default();

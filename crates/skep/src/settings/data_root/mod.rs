@@ -79,7 +79,7 @@ impl DataRoot {
 
     /// Logs the choice and records it, once the directory exists. A full system disk does not keep the daemon from starting.
     pub fn announce_and_record(&self) {
-        tracing::info!(path = %self.path.display(), "data root is chosen");
+        tracing::info!(path = %self.path.display(), "data root selected");
         if purged_with_docker(&self.path).is_some() {
             tracing::warn!(path = %self.path.display(), "purging Docker's packages would delete the data root; remove them without purging");
         }

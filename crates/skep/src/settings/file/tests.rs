@@ -56,10 +56,7 @@ fn what_comes_from_a_web_page_is_read_or_explained() {
     );
     assert_eq!(read("").expect("good"), None);
     for (text, expected) in [
-        (
-            "{\"debug\":\u{a0}true}",
-            "a no-break space stands there (U+00A0)",
-        ),
+        ("{\"debug\":\u{a0}true}", "found a no-break space (U+00A0)"),
         (
             "{\n  // more\n}",
             "at line 2 column 3: JSON has no comments",
@@ -141,5 +138,5 @@ fn dockers_file_is_read_where_ours_is_missing() {
     assert!(!settings.is_dockers);
     std::fs::write(&ours, b"{\"mtu\":\"\xe4\"}").expect("written");
     let text = merged("").expect_err("not UTF-8").to_string();
-    assert!(text.ends_with("line 1: this is no UTF-8"), "{text}");
+    assert!(text.ends_with("line 1: invalid UTF-8"), "{text}");
 }

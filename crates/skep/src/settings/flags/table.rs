@@ -14,18 +14,14 @@ pub const FLAGS: &[Flag] = &[
     applied(
         "apparmor-profile",
         Value,
-        "AppArmor profile of containers that name none",
+        "Default AppArmor profile for containers",
     ),
     applied(
         "backup-credentials",
         Value,
-        "File with the password and the keys for backups of volumes",
+        "File with the password and credentials for volume backups",
     ),
-    applied(
-        "backup-to",
-        Value,
-        "Place for backups of volumes whose labels name none",
-    ),
+    applied("backup-to", Value, "Default destination for volume backups"),
     applied("bip", Value, "Address and subnet of the default bridge"),
     applied("bridge", Value, "Name of the default bridge").short('b'),
     applied("cgroup-parent", Value, "Parent cgroup of all containers"),
@@ -43,7 +39,7 @@ pub const FLAGS: &[Flag] = &[
     applied(
         "default-stop-timeout",
         Value,
-        "Seconds that containers have to end which do not say (default 10)",
+        "Default stop timeout for containers, in seconds (default 10)",
     ),
     applied(
         "default-address-pool",
@@ -83,7 +79,7 @@ pub const FLAGS: &[Flag] = &[
     applied(
         "insecure-registry",
         List,
-        "Registry to speak to without verified TLS",
+        "Registry to access without TLS verification",
     )
     .key("insecure-registries"),
     applied("label", List, "Key=value labels of the daemon").key("labels"),
@@ -95,7 +91,7 @@ pub const FLAGS: &[Flag] = &[
     applied(
         "min-api-version",
         Value,
-        "Oldest version of the API that clients may speak",
+        "Minimum API version that clients may use",
     ),
     applied(
         "log-format",
@@ -124,7 +120,7 @@ pub const FLAGS: &[Flag] = &[
     applied(
         "dashboard-oidc-client",
         Value,
-        "The dashboard's id at the OpenID provider",
+        "OpenID Connect client ID of the dashboard",
     ),
     applied(
         "dashboard-oidc-issuer",
@@ -134,12 +130,12 @@ pub const FLAGS: &[Flag] = &[
     applied(
         "dashboard-oidc-secret",
         Value,
-        "File with the dashboard's secret at the OpenID provider",
+        "File with the dashboard's OpenID Connect client secret",
     ),
     applied(
         "dashboard-proxy",
         List,
-        "Address of a proxy before the dashboard, which tells its clients' addresses",
+        "Address of a trusted reverse proxy in front of the dashboard",
     )
     .key("dashboard-proxies"),
     applied(
@@ -173,7 +169,7 @@ pub const FLAGS: &[Flag] = &[
     applied(
         "registry-copies",
         Value,
-        "Nodes that keep what is pushed to the registry (default 2)",
+        "Number of nodes that store each image pushed to the registry (default 2)",
     ),
     applied("registry-key", Value, "The key of that certificate"),
     applied(
@@ -190,7 +186,7 @@ pub const FLAGS: &[Flag] = &[
     applied(
         "stop-containers",
         Bool,
-        "Stop containers when the daemon ends, as dockerd does by default",
+        "Stop containers when the daemon exits, as dockerd does by default",
     ),
     applied(
         "swarm-default-advertise-addr",
@@ -200,7 +196,7 @@ pub const FLAGS: &[Flag] = &[
     applied(
         "tls",
         Bool,
-        "Use TLS; implied by --tlsverify; --tls=false serves tcp in the clear",
+        "Use TLS; implied by --tlsverify; --tls=false serves unencrypted TCP",
     ),
     applied(
         "tlscacert",
@@ -213,7 +209,7 @@ pub const FLAGS: &[Flag] = &[
     applied(
         "service-extras",
         Value,
-        "What services may have here beyond Docker's API: all, none, or a list (default all)",
+        "Service options beyond Docker's API to allow on this node: all, none, or a list (default all)",
     ),
     applied(
         "default-cgroupns-mode",
@@ -228,9 +224,9 @@ pub const FLAGS: &[Flag] = &[
     applied(
         "icc",
         Bool,
-        "Containers on the default bridge reach each other (default true)",
+        "Enable inter-container communication on the default bridge (default true)",
     ),
-    applied("init", Bool, "Run an init in containers that do not say"),
+    applied("init", Bool, "Run an init process in containers by default"),
     applied(
         "ip",
         Value,
@@ -239,27 +235,27 @@ pub const FLAGS: &[Flag] = &[
     applied(
         "no-new-privileges",
         Bool,
-        "Set no-new-privileges for containers that do not say",
+        "Set no-new-privileges for containers by default",
     ),
     applied(
         "selinux-enabled",
         Bool,
-        "Give containers SELinux labels of their own",
+        "Enable SELinux labels for containers",
     ),
     applied(
         "seccomp-profile",
         Value,
-        "Seccomp profile of containers that name none: a file, \"builtin\" or \"unconfined\"",
+        "Default seccomp profile: a file, \"builtin\" or \"unconfined\"",
     ),
     applied(
         "tear-down",
         Bool,
-        "End all containers, take networks, rules and mounts away, and exit; data stay",
+        "Stop all containers, remove networks, firewall rules and mounts, and exit; data is kept",
     ),
     applied(
         "userns-remap",
         Value,
-        "Give containers ids of their own: \"default\", user or user:group",
+        "User and group for user namespaces: \"default\", user or user:group",
     ),
     applied("validate", Bool, "Validate the configuration and exit"),
     applied("version", Bool, "Print version information and quit").short('v'),
@@ -271,7 +267,7 @@ pub const FLAGS: &[Flag] = &[
     applied(
         "allow-direct-routing",
         Bool,
-        "Published ports are reached by containers' own addresses too",
+        "Allow direct access to published ports on container IP addresses",
     ),
     applied(
         "bip6",
@@ -303,7 +299,7 @@ pub const FLAGS: &[Flag] = &[
     applied(
         "experimental",
         Bool,
-        "Say that experimental features are on",
+        "Report experimental features as enabled",
     ),
     applied("feature", List, "Enable a feature (cdi)").key("features"),
     applied(
@@ -319,7 +315,7 @@ pub const FLAGS: &[Flag] = &[
     applied(
         "host-gateway-ip",
         List,
-        "What host-gateway stands for in --add-host",
+        "IP address that host-gateway resolves to in --add-host",
     )
     .key("host-gateway-ips"),
     applied("http-proxy", Value, "Proxy for http requests to registries"),
@@ -331,7 +327,7 @@ pub const FLAGS: &[Flag] = &[
     applied(
         "ip-forward",
         Bool,
-        "Turn the kernel's forwarding on (default true)",
+        "Enable IP forwarding in the kernel (default true)",
     ),
     applied(
         "ip-forward-no-drop",
@@ -341,7 +337,7 @@ pub const FLAGS: &[Flag] = &[
     applied(
         "ip-masq",
         Bool,
-        "Containers on the default bridge show the host's address (default true)",
+        "Enable IP masquerading on the default bridge (default true)",
     ),
     applied(
         "ip6tables",
@@ -353,26 +349,26 @@ pub const FLAGS: &[Flag] = &[
         Bool,
         "Write firewall rules for IPv4 (default true)",
     ),
-    applied("ipv6", Bool, "The default bridge has IPv6"),
+    applied("ipv6", Bool, "Enable IPv6 on the default bridge"),
     applied(
         "live-restore",
         Bool,
-        "Leave containers running when the daemon ends (default true)",
+        "Leave containers running when the daemon exits (default true)",
     ),
     applied(
         "max-concurrent-downloads",
         Value,
-        "Layers brought at a time (default 3)",
+        "Maximum concurrent layer downloads (default 3)",
     ),
     applied(
         "max-concurrent-uploads",
         Value,
-        "Layers sent at a time (default 5)",
+        "Maximum concurrent layer uploads (default 5)",
     ),
     applied(
         "max-download-attempts",
         Value,
-        "How often a layer is asked for (default 5)",
+        "Maximum download attempts for each layer (default 5)",
     ),
     applied(
         "no-proxy",
@@ -410,25 +406,25 @@ pub const FLAGS: &[Flag] = &[
         "bridge-accept-fwmark",
         Value,
         &[""],
-        "packets are not let in by their mark",
+        "accepting packets by firewall mark is not supported",
     ),
     refused(
         "cpu-rt-period",
         Value,
         &["0"],
-        "the real-time scheduler is left to the host",
+        "skep does not configure the real-time scheduler",
     ),
     refused(
         "cpu-rt-runtime",
         Value,
         &["0"],
-        "the real-time scheduler is left to the host",
+        "skep does not configure the real-time scheduler",
     ),
     refused(
         "firewall-backend",
         Value,
         &["", "nftables", "iptables"],
-        "rules are nftables', beside which the chain DOCKER-USER of iptables counts",
+        "skep uses nftables; the iptables chain DOCKER-USER still applies",
     ),
     refused(
         "nri-opt",

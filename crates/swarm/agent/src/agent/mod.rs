@@ -90,7 +90,7 @@ impl Agent {
             // The task file is not needed to find the containers: they have their task's id, and
             // the managers send the tasks again.
             Err(error @ DiskError::Damaged { .. }) => {
-                warn!(%error, "saved tasks cannot be read, waiting for those of the manager");
+                warn!(%error, "reading the saved tasks failed, waiting for assignments from the manager");
                 disk::SavedState::default()
             }
             other => other?,

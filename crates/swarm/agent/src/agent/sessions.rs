@@ -224,7 +224,7 @@ impl Sessions {
         }
         if let Some(node) = &message.node {
             if let Err(error) = self.worker.executor().configure(node).await {
-                warn!(%error, "this node's network addresses cannot be set up");
+                warn!(%error, "setting up this node's network addresses failed");
             }
             self.worker.shared().disk.set_node(node);
         }

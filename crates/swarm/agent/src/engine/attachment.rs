@@ -38,7 +38,7 @@ impl Controller for AttachmentController {
 
     async fn start(&self) -> Result<(), TaskError> {
         let network = self.task.networks.first().cloned();
-        let missing = || TaskError::Fatal("attachment names no network".to_owned());
+        let missing = || TaskError::Fatal("attachment has no network".to_owned());
         let attachments = self.host.engine.networks().attachments();
         attachments.give(&self.task.id, network.ok_or_else(missing)?);
         Ok(())
@@ -47,7 +47,7 @@ impl Controller for AttachmentController {
     async fn wait(&self) -> Result<(), TaskError> {
         // After a restart the daemon learns its networks from the tasks on disk.
         if let Err(error) = self.host.use_networks(&self.task).await {
-            warn!(%error, container.id = %self.container_id, "network of a running container cannot be restored");
+            warn!(%error, container.id = %self.container_id, "restoring the network of a running container failed");
         }
         let attachments = self.host.engine.networks().attachments();
         attachments.over(&self.task.id, &self.container_id).await;

@@ -19,7 +19,7 @@ pub(super) fn apply(
         Extras::read(&spec.labels, service).map_err(|e| TaskError::Fatal(e.to_string()))?;
     if let Some(extra) = allowed.refused(&extras) {
         return Err(TaskError::Fatal(format!(
-            "this node does not let services have {} (daemon option service-extras)",
+            "this node does not allow services to use {} (daemon option service-extras)",
             extra.label()
         )));
     }

@@ -71,7 +71,7 @@ pub(super) fn files(
 /// The error for a missing secret or config. It may be retried, since the manager may send the
 /// object in a later message than the task.
 fn missing(what: &str, name: &str) -> TaskError {
-    TaskError::Temporary(format!("{what} {name} is not here yet"))
+    TaskError::Temporary(format!("{what} {name} has not been received yet"))
 }
 
 fn is_template(driver: Option<&Driver>) -> bool {

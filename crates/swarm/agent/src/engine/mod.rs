@@ -235,7 +235,7 @@ impl Executor for EngineExecutor {
         let containers = match self.host.engine.list(&options).await {
             Ok(containers) => containers,
             Err(error) => {
-                warn!(%error, "containers of former tasks cannot be listed");
+                warn!(%error, "listing the containers of former tasks failed");
                 return;
             }
         };
@@ -253,7 +253,7 @@ impl Executor for EngineExecutor {
                 link: false,
             };
             if let Err(error) = self.host.engine.remove(&container.id, options).await {
-                warn!(%error, container.id = %container.id, "container of a former task cannot be removed");
+                warn!(%error, container.id = %container.id, "removing the container of a former task failed");
             }
         }
     }

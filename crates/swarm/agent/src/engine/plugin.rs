@@ -189,7 +189,7 @@ impl Host {
                 continue;
             }
             if let Err(error) = plugins.remove(&id, true).await {
-                tracing::warn!(%error, plugin.id = %id, "plugin of a former service cannot be removed");
+                tracing::warn!(%error, plugin.id = %id, "removing the plugin of a former service failed");
             }
         }
     }

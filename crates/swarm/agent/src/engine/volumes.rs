@@ -133,7 +133,7 @@ impl Host {
         let folder = folder.filter(|folder| *folder != Path::new("/"));
         let folder = folder.ok_or_else(|| {
             TaskError::Fatal(format!(
-                "label {SOCKET_LABEL}: {socket:?} is not the absolute path of a socket in a folder of its own"
+                "label {SOCKET_LABEL}: {socket:?} is not the absolute path of a socket in a dedicated directory"
             ))
         })?;
         let failed = |error: std::io::Error| {

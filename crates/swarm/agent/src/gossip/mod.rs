@@ -142,7 +142,7 @@ impl GossipPart {
                 return;
             }
         };
-        info!(addr = %self.address, "this node takes part in the gossip of dockerd nodes");
+        info!(addr = %self.address, "this node joined the gossip cluster of dockerd nodes");
         let presences = self.worker.shared().presences.clone();
         presences.set_listeners(true);
         self.worker.shared().heard.set_listening(makes_tables);
@@ -165,7 +165,7 @@ impl GossipPart {
                 if !is_needed {
                     ends.cancel();
                     running.await;
-                    info!("this node has left the gossip: no dockerd is a node of the swarm");
+                    info!("this node left the gossip cluster: the swarm has no dockerd nodes");
                 }
             }
         }
@@ -303,14 +303,11 @@ async fn follow(worker: &Worker, own_node: &str, mut heard: mpsc::Receiver<Netwo
         };
         if let Err(error) = worker.executor().apply_endpoints(&message).await {
             // The next change brings the whole table again.
-            warn!(%error, "endpoint tables cannot be applied");
+            warn!(%error, "applying endpoint tables failed");
             applied.remove(&network);
         }
         let is_applied = applied.contains_key(&network);
-        debug!(
-            network.id = network,
-            "endpoint table has come out of the gossip"
-        );
+        debug!(network.id = network, "endpoint table updated from gossip");
         worker.shared().heard.set(&network, is_applied);
     }
     std::future::pending().await
@@ -324,7 +321,7 @@ async fn follow_names(worker: &Worker, mut heard: mpsc::Receiver<NetworkNews>) {
             continue;
         };
         if let Err(error) = worker.executor().apply_endpoints(&change).await {
-            warn!(%error, "names of containers on dockerd nodes cannot be applied");
+            warn!(%error, "applying the names of containers on dockerd nodes failed");
         }
     }
     std::future::pending().await

@@ -87,7 +87,7 @@ impl TaskActor {
         if ran.contains(&self.status.task_state())
             && self.controller.status().await.container.is_none()
         {
-            debug!("task has no container here, and begins again");
+            debug!("task has no container on this node, starting it from the beginning");
             self.status.state = TaskState::Assigned.into();
             self.status.runtime_status = None;
             self.task.status = Some(self.status.clone());

@@ -75,7 +75,7 @@ impl Streams {
         self.tasks.spawn(async move {
             let served = timeout(LIMIT, serve(stream, &keys, &events)).await;
             if let Ok(Err(error)) = served {
-                tracing::trace!(%error, "a stream of the gossip ended early");
+                tracing::trace!(%error, "a gossip stream ended early");
             }
             drop(permit);
         });

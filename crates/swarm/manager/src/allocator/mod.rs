@@ -164,7 +164,7 @@ impl Allocator {
                 self.retry_blocked();
             }
             Err(error) => {
-                tracing::warn!(network.id = id, %error, "network cannot get its subnet");
+                tracing::warn!(network.id = id, %error, "allocating a subnet for a network failed");
                 self.blocked.networks.insert(id.to_owned());
             }
         }

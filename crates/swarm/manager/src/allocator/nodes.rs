@@ -75,7 +75,7 @@ impl Allocator {
                     Err(error) => {
                         if error != networks::NetworkError::Asked {
                             tracing::warn!(node.id = id, network.id = network_id, %error,
-                                "node cannot get an address on a network");
+                                "allocating a network address for a node failed");
                         }
                         self.blocked.nodes.insert(id.to_owned());
                         continue;

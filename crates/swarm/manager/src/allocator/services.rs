@@ -67,7 +67,7 @@ impl Allocator {
                 self.blocked.services.insert(id.to_owned());
             }
             Err(error) => {
-                tracing::warn!(service.id = id, %error, "service cannot get its addresses and ports");
+                tracing::warn!(service.id = id, %error, "allocating addresses and ports for a service failed");
                 self.blocked.services.insert(id.to_owned());
                 // Its tasks show the error.
                 self.refused.insert(id.to_owned(), error.message(pass.tx));

@@ -46,24 +46,24 @@ pub struct Header {
 #[derive(Debug, thiserror::Error)]
 pub enum BackupError {
     /// The file is not a backup.
-    #[error("not a backup of a swarm: it does not begin as one")]
+    #[error("not a swarm backup: invalid file header")]
     NotABackup,
     /// A newer program wrote the file.
     #[error(
-        "backup has format {0}, and this program knows format {FORMAT_VERSION} only: use a newer one"
+        "backup has format {0}, but this version of skep supports only format {FORMAT_VERSION}: upgrade skep"
     )]
     Version(u8),
     /// The file is shorter than its header says.
-    #[error("backup is cut short: it ends at byte {0}")]
+    #[error("backup is truncated: it ends at byte {0}")]
     Short(usize),
     /// The checksum does not match.
-    #[error("backup is damaged: its checksum does not match what is in it")]
+    #[error("backup is damaged: its checksum does not match its content")]
     Damaged,
     /// The key does not open the backup.
     #[error("backup cannot be opened: invalid key provided")]
     Key,
     /// The backup opens, but its content cannot be decoded.
-    #[error("backup holds what cannot be read: {0}")]
+    #[error("backup contains unreadable data: {0}")]
     Content(String),
 }
 

@@ -29,8 +29,8 @@ pub enum RestoreError {
     NoCluster,
     /// The new manager cannot sign its own certificate.
     #[error(
-        "backup does not hold the key of the swarm's CA, which an external CA keeps: a new manager \
-         cannot be certified without it"
+        "backup does not hold the key of the swarm's CA, which an external CA keeps: a new \
+         manager's certificate cannot be issued without it"
     )]
     NoSigningKey,
     /// The store refuses the objects.

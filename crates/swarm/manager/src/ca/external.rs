@@ -127,7 +127,7 @@ fn check(
         && certificate.role() == request.role
         && certificate.cluster_id() == request.cluster_id;
     if !is_asked {
-        return Err("its certificate is for another subject than was asked for".to_owned());
+        return Err("its certificate does not have the requested subject".to_owned());
     }
     let roots = RootBundle::from_pem(wanted_root(cluster)).map_err(|e| e.to_string())?;
     roots

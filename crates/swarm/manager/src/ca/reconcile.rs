@@ -44,7 +44,7 @@ pub fn plan(view: &View) -> Round {
         .ok()
         .and_then(|root| root.first_as_issuer());
     let Some(issuer) = issuer else {
-        warn!("root CA rotation waits: the new root CA cannot be read");
+        warn!("root CA rotation is blocked: the new root CA cannot be read");
         return Round::Renew(Vec::new());
     };
     let mut left = view
@@ -174,7 +174,7 @@ async fn step(
             }
             Err(UpdateError::Commit(error)) => Err(error),
             Err(UpdateError::Refused(error)) => {
-                warn!(%error, "root CA rotation cannot be finished");
+                warn!(%error, "finishing a root CA rotation failed");
                 Ok(Some(ROUND_PAUSE))
             }
         },

@@ -40,8 +40,8 @@ pub enum RotationError {
     ExternalToExternal,
     /// The same for a new root whose key is in the store.
     #[error(
-        "the key of the current root CA is held by an external CA, so that it cannot vouch for another \
-         root: give that key first, with --ca-cert and --ca-key of the current root"
+        "the key of the current root CA is held by an external CA, so it cannot cross-sign a new \
+         root: provide that key first, with --ca-cert and --ca-key of the current root"
     )]
     KeyElsewhere,
     /// The certificate or the key is unusable.

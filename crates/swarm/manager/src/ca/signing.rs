@@ -61,7 +61,7 @@ pub fn plan<'a>(
     let signer = match current_signer(cluster) {
         Ok(signer) => signer,
         Err(error) => {
-            warn!(%error, "certificates cannot be signed");
+            warn!(%error, "signing certificates failed");
             return Vec::new();
         }
     };
@@ -101,7 +101,7 @@ async fn ask_external(
         }
         let signed = external::sign(cluster, urls, identity, node, now).await;
         if let Err(error) = &signed {
-            warn!(node.id, %error, "external CA has not signed a certificate");
+            warn!(node.id, %error, "external CA failed to sign a certificate");
         }
         match outcome(node, certificate, signed) {
             Some(outcome) => outcomes.push(outcome),
@@ -174,7 +174,7 @@ pub async fn run(store: Store, identity: NodeIdentity, stop: CancellationToken) 
             answered = answer(&store, &identity, &next.0, &next.1) => answered,
         };
         if let Err(error) = answered {
-            info!(%error, "signed certificates not stored, trying again");
+            info!(%error, "storing signed certificates failed, retrying");
             if !retry::wait_for_retry(&error, &mut backoff, &stop).await {
                 return;
             }

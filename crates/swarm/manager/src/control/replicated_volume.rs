@@ -120,7 +120,7 @@ pub fn declare(tx: &mut Tx, spec: &ServiceSpec, id: &str) -> Answer<()> {
             }
         }
         let other = || {
-            service_with(tx, name, Some(id)).map(|it| format!("the service {} has it", it.name()))
+            service_with(tx, name, Some(id)).map(|it| format!("the service {} uses it", it.name()))
         };
         if let Some(why) = second_writer(spec).map(str::to_owned).or_else(other) {
             let why = format!("a replicated volume is for one task at a time, and {why}");
@@ -140,14 +140,12 @@ fn second_writer(spec: &ServiceSpec) -> Option<&'static str> {
             Some("the service has more than one replica")
         }
         Some(Mode::ReplicatedJob(job)) if job.max_concurrent > 1 => {
-            Some("the job runs more than one at once")
+            Some("the job runs more than one task at once")
         }
         _ if orders.any(|it| it.order() == UpdateOrder::StartFirst) => {
-            Some("the order start-first runs two")
+            Some("the order start-first runs two tasks at once")
         }
-        _ if labels.is_some_and(Autoscale::is_asked_for) => {
-            Some("the service is scaled by its load")
-        }
+        _ if labels.is_some_and(Autoscale::is_asked_for) => Some("the service is autoscaled"),
         _ => None,
     }
 }

@@ -89,7 +89,7 @@ pub fn update(tx: &mut Tx, request: UpdateSecretRequest) -> Answer<UpdateSecretR
     };
     if registry(&spec) != registry(&stored) {
         return Err(ControlError::Invalid(format!(
-            "the label {REGISTRY_LABEL} cannot be changed: it keeps credentials from services"
+            "the label {REGISTRY_LABEL} cannot be changed: it prevents services from reading the credentials"
         )));
     }
     if name(&spec) != name(&stored) || other_data || spec.driver != stored.driver {

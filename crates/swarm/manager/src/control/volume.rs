@@ -40,7 +40,7 @@ pub fn create(tx: &mut Tx, request: CreateVolumeRequest) -> Answer<CreateVolumeR
         .filter(|it| it.name == skep_lease::DRIVER)
     {
         if !asks_for_replication(&driver) || spec.access_mode.is_some() {
-            return refuse("the driver skep takes no options of cluster volumes, but copies=2");
+            return refuse("the driver skep does not support cluster volume options: use copies=2");
         }
         let volume = replicated_volume::create(tx, spec.annotations.unwrap_or_default(), driver)?;
         return Ok(CreateVolumeResponse {
@@ -78,14 +78,14 @@ fn validate(view: &View, spec: &VolumeSpec) -> Answer<()> {
     let mut keys = BTreeSet::new();
     for secret in &spec.secrets {
         if !keys.insert(&secret.key) {
-            return refuse(format!("secret key {} is there twice", secret.key));
+            return refuse(format!("duplicate secret key {}", secret.key));
         }
         let Some(found) = find_secret(view, &secret.secret) else {
             return refuse(format!("secret {} not found", secret.secret));
         };
         if found.spec.as_ref().is_some_and(|it| it.driver.is_some()) {
             return refuse(format!(
-                "secret {} comes from a plugin, which makes it for tasks only",
+                "secret {} comes from a plugin, which provides it to tasks only",
                 secret.secret
             ));
         }
@@ -96,10 +96,10 @@ fn validate(view: &View, spec: &VolumeSpec) -> Answer<()> {
 fn validate_capacity(range: Option<&CapacityRange>) -> Answer<()> {
     let Some(range) = range else { return Ok(()) };
     if range.required_bytes < 0 || range.limit_bytes < 0 {
-        return refuse("a volume cannot have less than no bytes");
+        return refuse("a volume's size cannot be negative");
     }
     if range.limit_bytes > 0 && range.required_bytes > range.limit_bytes {
-        return refuse("a volume cannot need more bytes than its limit");
+        return refuse("a volume's required bytes cannot exceed its limit");
     }
     Ok(())
 }
@@ -168,9 +168,7 @@ pub fn update(tx: &mut Tx, request: UpdateVolumeRequest) -> Answer<UpdateVolumeR
         return refuse("only the labels, the availability and the size of a volume can be changed");
     }
     if origin(&spec) != origin(&was) {
-        return refuse(
-            "labels that say what a volume is made of cannot be changed (skep.volume.*)",
-        );
+        return refuse("labels that define a volume's source cannot be changed (skep.volume.*)");
     }
     let is_being_created = stored.volume_info.is_none() && !was_never_asked_for(&stored);
     if is_being_created && spec.capacity_range != was.capacity_range {
@@ -213,7 +211,7 @@ pub fn remove(tx: &mut Tx, request: &RemoveVolumeRequest) -> Answer<RemoveVolume
     }
     if let Some((name, _)) = snapshots(&volume).next() {
         return Err(ControlError::Precondition(format!(
-            "volume has the snapshot {name}: remove it before, or use force to keep it"
+            "volume has the snapshot {name}: remove it first, or use force to keep it"
         )));
     }
     tx.edit_volume(&volume.id, |volume| volume.pending_delete = true)?;

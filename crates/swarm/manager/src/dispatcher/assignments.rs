@@ -90,7 +90,7 @@ impl AssignmentStream {
                 change = self.changes.recv() => change,
             };
             let change = change.ok_or_else(|| {
-                Status::aborted("another stream took this one's place, or it fell behind")
+                Status::aborted("this stream was replaced by another, or fell behind")
             })?;
             self.apply(change, &mut changes);
             // Changes that have arrived meanwhile join this message, so a busy stream sends fewer

@@ -97,7 +97,7 @@ pub async fn watch(dispatcher: Arc<Dispatcher>, node: String, address: String, s
             // This manager was held up, and the answer with it.
             heard = Some(Instant::now());
         } else {
-            debug!("host of a silent node does not answer");
+            debug!("host of an unresponsive node is unreachable");
             let now = Instant::now();
             dispatcher.sessions().host_is_absent(&node, id, asked, now);
             dispatcher.rearm.notify_one();

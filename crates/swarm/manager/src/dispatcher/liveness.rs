@@ -39,7 +39,7 @@ pub async fn run(dispatcher: Arc<Dispatcher>) {
                 let planned = next.unwrap_or_else(Instant::now);
                 let down = dispatcher.sessions().expire(planned, Instant::now());
                 for node in &down {
-                    warn!(node.id = %node, "node does not respond and counts as down");
+                    warn!(node.id = %node, "node is not responding, marking it as down");
                 }
                 unwritten.extend(down);
             }
@@ -58,7 +58,7 @@ pub async fn run(dispatcher: Arc<Dispatcher>) {
             }
             Err(CommitError::Stopped) => return,
             Err(error) => {
-                info!(%error, nodes = unwritten.len(), "state of silent nodes not stored, trying again");
+                info!(%error, nodes = unwritten.len(), "storing the state of unresponsive nodes failed, retrying");
                 retry_at = Some(Instant::now() + backoff.next_delay());
             }
         }

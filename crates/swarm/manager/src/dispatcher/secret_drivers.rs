@@ -95,7 +95,7 @@ async fn fetch(plugins: Plugins, mut secret: Secret, request: SecretRequest) -> 
                 return Some(secret);
             }
             Err(error) => {
-                warn!(task.id = %request.task_id, %error, "secret of a driver cannot be had");
+                warn!(task.id = %request.task_id, %error, "fetching a secret from its driver failed");
                 tokio::time::sleep(backoff.next_delay()).await;
             }
         }

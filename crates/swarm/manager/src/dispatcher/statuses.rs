@@ -122,7 +122,7 @@ pub async fn run(dispatcher: Arc<Dispatcher>) {
         match retry::write_each(&dispatcher.store, &batch, write).await {
             Ok(()) => backoff.reset(),
             Err(error) => {
-                info!(%error, "task states not stored, trying again");
+                info!(%error, "storing task states failed, retrying");
                 dispatcher.statuses.put_back(batch);
                 if !retry::wait_for_retry(&error, &mut backoff, &dispatcher.stop).await {
                     return;

@@ -100,12 +100,14 @@ impl Engines {
             let id = state.last;
             let Some((_, attendant)) = state.attendants.get(node) else {
                 return Err(Status::unavailable(format!(
-                    "the engine of node {node} cannot be asked through the managers"
+                    "the engine of node {node} cannot be reached through the managers"
                 )));
             };
             let request = EngineRequest { id };
             if attendant.send(Ok(request)).is_err() {
-                return Err(Status::unavailable(format!("node {node} is gone")));
+                return Err(Status::unavailable(format!(
+                    "node {node} is no longer connected"
+                )));
             }
             state.awaited.insert(id, (node.to_owned(), sender));
             id

@@ -85,11 +85,11 @@ pub async fn run(store: Store, stop: CancellationToken) {
                 is_due = false;
             }
             Err(UpdateError::Refused(error)) => {
-                warn!(%error, "network keys cannot be rotated");
+                warn!(%error, "rotating network keys failed");
                 is_due = false;
             }
             Err(UpdateError::Commit(error)) => {
-                info!(%error, "network keys not rotated, trying again");
+                info!(%error, "rotating network keys failed, retrying");
                 if !retry::wait_for_retry(&error, &mut backoff, &stop).await {
                     break;
                 }

@@ -180,7 +180,7 @@ async fn wait_for_part(part: &'static str, stopping: impl Future<Output = ()>) {
     {
         error!(
             part,
-            "part of the leader's work did not stop in time after the leadership ended"
+            "a leader component did not stop in time after leadership ended"
         );
     }
 }

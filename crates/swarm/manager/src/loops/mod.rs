@@ -149,7 +149,7 @@ async fn run(store: Store, config: LoopsConfig, stop: CancellationToken) {
                     if !stages.oversized.take_found() && too_large {
                         pace.slow_down();
                     }
-                    tracing::warn!(%error, "orchestration starts again after an error");
+                    tracing::warn!(%error, "restarting orchestration after an error");
                 }
             },
         }

@@ -110,7 +110,7 @@ impl Leadership {
         );
         leader.spawn_services(&self.store, Arc::new(self.control.clone()));
         self.leads.send_replace(true);
-        debug!(duration = ?elected.elapsed(), "the parts of the leader have started");
+        debug!(duration = ?elected.elapsed(), "leader components started");
         let mut membership = self.node.membership();
         loop {
             tokio::select! {
@@ -153,7 +153,7 @@ impl Leadership {
             };
             // What was written lacks the cluster object, so nobody takes it for a complete swarm.
             if let Err(error) = written {
-                error!(%error, "swarm cannot be restored from the backup");
+                error!(%error, "restoring the swarm from the backup failed");
                 return false;
             }
         }
@@ -168,7 +168,7 @@ impl Leadership {
                     Err(error) => error,
                 },
             };
-            error!(%error, "new swarm cannot be stored, trying again");
+            error!(%error, "storing the new swarm failed, trying again");
             tokio::select! {
                 () = deposed.cancelled() => return false,
                 () = tokio::time::sleep(RETRY_PAUSE) => {}

@@ -12,9 +12,7 @@ const STALL_TIMEOUT: Duration = Duration::from_secs(10);
 pub(super) async fn watch(store: &Store, node: &RaftNode) {
     loop {
         store.detect_stall(STALL_TIMEOUT).await;
-        error!(
-            "a transaction does not end and blocks all writes of this manager, restart its daemon"
-        );
+        error!("a transaction is stuck and blocks all writes of this manager, restart its daemon");
         let has_others = node.membership().borrow().len() > 1;
         if has_others
             && node.is_leading()

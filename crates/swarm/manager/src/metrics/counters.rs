@@ -42,20 +42,23 @@ impl Default for Counters {
         Self {
             commits: counter(
                 "skep_store_commits_total",
-                "Transactions that this manager has applied since it began",
+                "Transactions that this manager has applied since it started",
             ),
-            changes: counter("skep_store_changes_total", "Objects changed by those"),
+            changes: counter(
+                "skep_store_changes_total",
+                "Objects changed by applied transactions",
+            ),
             scheduling: histogram(
                 "swarm_dispatcher_scheduling_delay_seconds",
-                "From a task's creation to its running",
+                "Time from task creation to the running state",
             ),
             statuses: counter(
                 "skep_dispatcher_statuses_total",
-                "Reports about tasks that were taken",
+                "Task status updates accepted",
             ),
             nodes_lost: counter(
                 "skep_dispatcher_nodes_lost_total",
-                "How often a node fell silent and was given up",
+                "Times a node missed its heartbeats and was marked down",
             ),
             control: histogram(
                 "skep_control_call_seconds",

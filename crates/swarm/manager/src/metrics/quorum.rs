@@ -45,7 +45,7 @@ impl Raft {
         vec![
             gauge(
                 "swarm_manager_leader",
-                "Whether this manager leads",
+                "Whether this manager is the leader",
                 flag(self.leads),
             ),
             gauge(
@@ -66,22 +66,22 @@ impl Raft {
             ),
             gauge(
                 "skep_raft_unreachable_members",
-                "The members that did not take this manager's last message",
+                "The members that this manager's last message failed to reach",
                 self.unreachable as f64,
             ),
             gauge(
                 "skep_raft_reachable_members",
-                "The members that answered lately, as far as a leader knows",
+                "The members that recently responded to the leader",
                 self.member.members_reachable as f64,
             ),
             gauge(
                 "skep_raft_read_only",
-                "Whether this manager's disk is full, so that it takes no part",
+                "Whether this manager's disk is full, which makes it read-only",
                 flag(self.read_only),
             ),
             counter(
                 "skep_raft_leader_changes_total",
-                "How often this manager saw another leader than before",
+                "Leader changes seen by this manager",
                 self.member.leader_changes,
             ),
         ]
@@ -113,27 +113,27 @@ impl Raft {
             ),
             counter(
                 "skep_raft_messages_sent_total",
-                "Raft messages given to the network",
+                "Raft messages sent",
                 member.messages_sent,
             ),
             counter(
                 "skep_raft_messages_received_total",
-                "Raft messages taken from the network",
+                "Raft messages received",
                 member.messages_received,
             ),
             counter(
                 "skep_raft_snapshots_received_total",
-                "Snapshots taken from a leader",
+                "Snapshots received from a leader",
                 member.snapshots_received,
             ),
             taken(
                 "skep_raft_sync_seconds",
-                "How long each wait for the disk of the log took",
+                "Duration of each sync of the raft log to disk",
                 &member.sync_seconds,
             ),
             taken(
                 "swarm_raft_snapshot_latency_seconds",
-                "How long each snapshot took, from its beginning to its being on the disk",
+                "Time to create a snapshot and write it to disk",
                 &member.snapshot_seconds,
             ),
         ]
@@ -145,12 +145,12 @@ impl Raft {
         vec![
             taken(
                 "swarm_raft_transaction_latency_seconds",
-                "From a transaction's proposal to its commit",
+                "Time from a transaction's proposal to its commit",
                 &store.commit_seconds,
             ),
             taken(
                 "swarm_store_write_tx_latency_seconds",
-                "From a transaction's proposal to its commit",
+                "Time from a transaction's proposal to its commit",
                 &store.commit_seconds,
             ),
             counter(
@@ -160,17 +160,17 @@ impl Raft {
             ),
             counter(
                 "skep_store_failed_transactions_total",
-                "Transactions of this manager that failed on their way",
+                "Transactions of this manager that failed before commit",
                 store.failed,
             ),
             gauge(
                 "skep_store_pending_transactions",
-                "Transactions on their way",
+                "Transactions in flight",
                 store.pending as f64,
             ),
             gauge(
                 "skep_store_watchers",
-                "Parts of this manager that follow the store",
+                "Store watchers on this manager",
                 store.watchers as f64,
             ),
         ]

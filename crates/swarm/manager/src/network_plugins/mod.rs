@@ -30,7 +30,7 @@ const MAX_DELAY: Duration = Duration::from_secs(30);
 enum CallError {
     #[error(transparent)]
     Plugin(#[from] PluginError),
-    #[error("write down what a plugin has given: {0}")]
+    #[error("store a plugin's allocation: {0}")]
     Store(#[from] UpdateError<TxError>),
     #[error(transparent)]
     Unreadable(#[from] UnreadableRecord),
@@ -135,7 +135,7 @@ impl Reconciler {
                 Ok(()) if network.is_none() => return,
                 Ok(()) => backoff.reset(),
                 Err(error) if error.to_string() != told => {
-                    tracing::warn!(network.id = %self.id, %error, "plugin cannot do what a network of the swarm needs");
+                    tracing::warn!(network.id = %self.id, %error, "plugin request for a swarm network failed");
                 }
                 Err(_) => {}
             }

@@ -46,7 +46,7 @@ pub(super) async fn announce(quorum: Quorum, own_addr: String) {
         }
         info!(
             addr = own_addr,
-            "address of this manager changed, telling the other managers"
+            "address of this manager changed, notifying the other managers"
         );
         tell(&quorum, &node, &members, &own_addr).await;
         let known = membership.wait_for(|members| is_known(members));

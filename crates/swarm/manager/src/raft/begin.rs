@@ -63,7 +63,7 @@ pub enum QuorumError {
     #[error(transparent)]
     Join(#[from] JoinError),
     /// The member has started already.
-    #[error("this manager's raft has already begun")]
+    #[error("this manager's raft has already started")]
     Begun,
     /// The manager was stopped while it started.
     #[error("this manager was stopped while it started")]

@@ -48,7 +48,7 @@ pub enum JoinError {
         status: Status,
     },
     /// No other manager is known.
-    #[error("no other manager is known to join the quorum by")]
+    #[error("no other manager is known through which to join the quorum")]
     NoKnownManager,
     /// The other manager did not answer in time.
     #[error("manager {0} did not answer in time")]
@@ -104,7 +104,7 @@ impl Quorum {
         let node = view.as_ref().and_then(|view| view.node(node_id));
         let wanted = node.and_then(|node| node.spec.as_ref().map(NodeSpec::desired_role));
         if wanted == Some(NodeRole::Worker) {
-            let text = format!("node {node_id} is to be a worker");
+            let text = format!("the desired role of node {node_id} is worker");
             return Err(Status::failed_precondition(text));
         }
         Ok(())

@@ -21,7 +21,7 @@ impl RaftMembership for MembershipService {
         let node = self
             .0
             .node()
-            .ok_or_else(|| Status::unavailable("raft has not begun"))?;
+            .ok_or_else(|| Status::unavailable("raft has not started"))?;
         let membership = node.membership().borrow().clone();
         Ok(Response::new(JoinResponse {
             raft_id: member.raft_id,
@@ -60,7 +60,7 @@ fn reachable_addr(addr: &str, caller: &Caller) -> Result<String, Status> {
         .remote_addr
         .as_deref()
         .and_then(|remote| remote.parse().ok())
-        .ok_or_else(|| Status::invalid_argument("the address names no host"))?;
+        .ok_or_else(|| Status::invalid_argument("the address has no host"))?;
     Ok(SocketAddr::new(source.ip(), port).to_string())
 }
 

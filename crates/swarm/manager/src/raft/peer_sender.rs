@@ -204,7 +204,7 @@ async fn within<T>(call: impl Future<Output = Result<T, Status>>) -> Result<T, S
 }
 
 fn not_in_time() -> Status {
-    Status::deadline_exceeded("raft message not taken in time")
+    Status::deadline_exceeded("sending a raft message timed out")
 }
 
 #[cfg(test)]

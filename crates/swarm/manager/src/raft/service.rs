@@ -25,7 +25,7 @@ impl RaftService {
         let node = self
             .0
             .node()
-            .ok_or_else(|| Status::unavailable("raft has not begun"))?;
+            .ok_or_else(|| Status::unavailable("raft has not started"))?;
         let membership = node.membership();
         let membership = membership.borrow();
         let (own, from) = (node.status().borrow().raft_id, message.from());
@@ -77,7 +77,7 @@ impl Raft for RaftService {
         let node = self
             .0
             .node()
-            .ok_or_else(|| Status::unavailable("raft has not begun"))?;
+            .ok_or_else(|| Status::unavailable("raft has not started"))?;
         let addr = node
             .membership()
             .borrow()
@@ -112,7 +112,7 @@ impl SnapshotAssembly {
             && piece.index() == self.message.index();
         if !is_same {
             return Err(Status::invalid_argument(
-                "pieces of different raft messages",
+                "chunks of different raft messages",
             ));
         }
         let slice = piece

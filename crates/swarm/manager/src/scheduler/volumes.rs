@@ -216,7 +216,7 @@ fn candidate(
             return Err("is in use by another task".to_owned());
         }
         Sharing::ReadOnly if !mount.readonly => {
-            return Err("is for reading only: mount it with readonly".to_owned());
+            return Err("is read-only: mount it with readonly".to_owned());
         }
         Sharing::OneWriter if !mount.readonly && has_writer => {
             return Err("has a task that writes to it".to_owned());

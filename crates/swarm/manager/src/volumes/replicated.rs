@@ -17,7 +17,7 @@ pub fn named<'a>(view: &'a View, name: &str) -> Option<&'a Arc<Volume>> {
 pub fn blocker(node: &Node) -> Option<&str> {
     let description = node.description.as_ref();
     let Some(engine) = description.and_then(|it| it.engine.as_ref()) else {
-        return Some("it has not described itself yet");
+        return Some("it has not reported its description yet");
     };
     let mut plugins = engine.plugins.iter();
     match plugins.any(|it| it.r#type == "Volume" && it.name == DRIVER) {
@@ -71,7 +71,7 @@ pub fn architectures_for(view: &View, copies: u8) -> Result<Vec<String>, String>
         ""
     };
     Err(format!(
-        "copies={copies} needs {copies} nodes{alike} that can have the volume, and the swarm has {most}{}",
+        "copies={copies} needs {copies} nodes{alike} that can store the volume, and the swarm has {most}{}",
         reasons.concat()
     ))
 }

@@ -112,7 +112,7 @@ pub async fn fetch_root(addr: &str, token: &JoinToken) -> Result<RootBundle, Boo
                 return Err(BootstrapError::Fingerprint { expected });
             }
             Err(error) if tries < MAX_TRIES && error.is_transient() && !error.is_refused() => {
-                debug!(%error, addr, "root CA not downloaded, trying again");
+                debug!(%error, addr, "downloading the root CA failed, retrying");
                 tokio::time::sleep(RETRY_PAUSE).await;
             }
             Err(error) => return Err(error),
@@ -224,7 +224,7 @@ async fn issue_certificate(
             Err(status) if status.code() == Code::NotFound => {
                 return Err(BootstrapError::Rpc(status));
             }
-            Err(error) => debug!(%error, "certificate not received, trying again"),
+            Err(error) => debug!(%error, "requesting a certificate failed, retrying"),
         }
         tokio::time::sleep(backoff.next_delay()).await;
     }

@@ -212,7 +212,7 @@ async fn forward_call(
         Err(error) if error.code() == Code::Aborted => return Err(error),
         Err(error) => error,
     };
-    debug!(%error, method = method.name, "leader did not answer a forwarded call, asking again");
+    debug!(%error, method = method.name, "leader did not answer a forwarded call, retrying");
     match link.leader(true).await? {
         leader @ Leader::Remote { .. } => ask(leader, build(&body), link).await,
         // This manager was elected meanwhile. It answers the caller's next call.
@@ -227,7 +227,7 @@ async fn ask(
     link: &Arc<dyn LeaderLink>,
 ) -> Result<Response<Body>, Status> {
     let Leader::Remote { raft_id, channel } = leader else {
-        return Err(Status::unavailable("this manager leads now"));
+        return Err(Status::unavailable("this manager is now the leader"));
     };
     let link = link.clone();
     let mut deposed: Deposition = Box::pin(async move { link.deposed(raft_id).await });

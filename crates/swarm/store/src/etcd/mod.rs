@@ -136,7 +136,7 @@ fn replay(dir: &Path, index: u64) -> Result<Replay, EtcdError> {
         let segment = segment::read(&bytes, &mut sum);
         let segment = segment.map_err(|damage| damaged(damage.offset, &damage.what))?;
         if let Some(offset) = segment.torn_at.filter(|_| n + 1 < files.len()) {
-            return Err(damaged(offset, &"it is cut off, and later files exist"));
+            return Err(damaged(offset, &"it is truncated, and later files exist"));
         }
         for record in &segment.records {
             replay.take(record).map_err(|error| damaged(0, &error))?;

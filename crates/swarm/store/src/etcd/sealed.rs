@@ -13,7 +13,7 @@ pub enum SealError {
     /// No key fits.
     #[error("it is encrypted with a key that this node does not have")]
     Key,
-    #[error("its seal cannot be read")]
+    #[error("its encryption envelope cannot be decoded")]
     Malformed,
     /// The record of a swarm that runs in FIPS mode.
     #[error("it is encrypted in FIPS mode, which skep does not support")]

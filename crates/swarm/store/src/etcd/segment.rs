@@ -91,7 +91,7 @@ fn check(body: &[u8], sum: &mut Option<u32>) -> Result<Record, &'static str> {
         (_, before) => crc32c(before.unwrap_or_default(), data_of(&record)) == told,
     };
     if !is_right {
-        return Err("a record's sum is wrong");
+        return Err("a record's checksum is wrong");
     }
     *sum = Some(told);
     Ok(record)
@@ -191,6 +191,6 @@ mod tests {
         let last = bytes.len() - 100;
         bytes[last] ^= 1;
         let damage = read(&bytes, &mut None).unwrap_err();
-        assert_eq!(damage.what, "a record's sum is wrong");
+        assert_eq!(damage.what, "a record's checksum is wrong");
     }
 }

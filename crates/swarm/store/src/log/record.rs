@@ -86,6 +86,6 @@ pub(crate) fn parse(mut bytes: &[u8]) -> Result<Vec<Record>, String> {
     if bytes.is_empty() {
         Ok(records)
     } else {
-        Err("a record's head is cut off".to_owned())
+        Err("a record's header is truncated".to_owned())
     }
 }

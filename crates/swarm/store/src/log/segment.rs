@@ -32,7 +32,7 @@ pub(crate) fn read(
     let (sequence, seal) = match read_header(file, kind, bytes, keys)? {
         Header::Good { sequence, seal } => (sequence, seal),
         Header::Torn if has_frame(bytes) => {
-            return Err(corrupt(file, 0, "its header is broken and frames follow"));
+            return Err(corrupt(file, 0, "its header is corrupt and frames follow"));
         }
         Header::Torn => return Ok(None),
     };
@@ -41,11 +41,11 @@ pub(crate) fn read(
     while let Some(frame) = parse_frame(&bytes[at..]) {
         let expected = payloads.len() as u64 + 1;
         if frame.number != expected {
-            let what = format!("frame {} where frame {expected} belongs", frame.number);
+            let what = format!("found frame {}, expected frame {expected}", frame.number);
             return Err(corrupt(file, at, what));
         }
         let records = seal.open(&frame);
-        let records = records.ok_or_else(|| corrupt(file, at, "the seal is broken"))?;
+        let records = records.ok_or_else(|| corrupt(file, at, "decryption failed"))?;
         payloads.push(Payload {
             offset: at as u64,
             records,
@@ -69,7 +69,7 @@ fn check_tail(file: &str, tail: &[u8], at: usize, good: u64, seal: &Seal) -> Res
     match later_frame(tail, good, seal) {
         Some(later) => {
             let what = format!(
-                "frame {} is broken and a good one follows at {}",
+                "frame {} is corrupt and a valid one follows at {}",
                 good + 1,
                 at + later
             );

@@ -69,13 +69,13 @@ pub(crate) fn read(
         .read(&name)
         .map_err(disk_error(disk.as_ref(), "read", &name))?;
     let segment = segment::read(&path, FileKind::Snapshot, &bytes, keys)?;
-    let segment = segment.ok_or_else(|| corrupt(&path, 0, "its header is broken"))?;
+    let segment = segment.ok_or_else(|| corrupt(&path, 0, "its header is corrupt"))?;
     let end = segment.len;
     drop(bytes);
     let mut payloads = segment.payloads.into_iter();
     let head = payloads
         .next()
-        .ok_or_else(|| corrupt(&path, end, "it is cut off"))?;
+        .ok_or_else(|| corrupt(&path, end, "it is truncated"))?;
     let metadata = SnapshotMetadata::decode(head.records.as_slice())
         .map_err(|error| corrupt(&path, 64, format!("its metadata: {error}")))?;
     let mut data = Vec::new();
@@ -85,7 +85,7 @@ pub(crate) fn read(
         data.extend_from_slice(&payload.records);
     }
     if !whole {
-        return Err(corrupt(&path, end, "it is cut off"));
+        return Err(corrupt(&path, end, "it is truncated"));
     }
     Ok((metadata, data))
 }

@@ -49,7 +49,7 @@ pub enum MembershipError {
     #[error("raft member {0:x} is not in the cluster")]
     NotFound(u64),
     /// No voter would be left.
-    #[error("raft member {0:x} is the last that votes and cannot be removed")]
+    #[error("raft member {0:x} is the last voter and cannot be removed")]
     LastVoter(u64),
     /// SwarmKit's managers do not make this kind of change.
     #[error("configuration change of type {0} is not known")]

@@ -87,7 +87,7 @@ impl ServiceState {
             .into_iter()
             .flatten()
             .find(|service| text(service, "/Spec/Name") == name)
-            .ok_or_else(|| CliError::new(format!("service {name} is gone")))?;
+            .ok_or_else(|| CliError::new(format!("service {name} no longer exists")))?;
         let filter =
             json!({"service": {text(service, "/ID"): true}, "_up-to-date": {"true": true}});
         let path = url("/tasks", &[("filters", &filter.to_string())]);

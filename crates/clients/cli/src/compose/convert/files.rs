@@ -60,7 +60,7 @@ fn content(parts: &Parts<'_>, entry: &Value) -> Result<Vec<u8>, CliError> {
             })
         }
         [None, None, _] => Err(CliError::new(
-            "a file, content, an environment variable, a driver or external is needed",
+            "one of file, content, environment, driver or external is required",
         )),
         _ => Err(CliError::new(
             "only one of file, content and environment can be given",

@@ -81,7 +81,7 @@ impl LayerWriter {
         copy_state: &mut SourceCopy<'_>,
     ) -> Result<(), BuildError> {
         if (copy_state.is_cancelled)() {
-            return Err(BuildError::invalid("the build was broken off"));
+            return Err(BuildError::invalid("the build was canceled"));
         }
         match sources {
             [source] if source.meta.is_dir() => self.put_directory(source, copy_state),

@@ -81,7 +81,9 @@ impl Receiver {
     pub fn take(&mut self, packet: Packet) -> Result<Option<Packet>, TransferError> {
         let answer = match packet.r#type() {
             PacketType::Stat => match packet.stat {
-                Some(_) if self.is_listed => return Err(protocol("a file after the last")),
+                Some(_) if self.is_listed => {
+                    return Err(protocol("received a file after the end of the list"));
+                }
                 Some(stat) => return self.entry(stat),
                 None => {
                     while !self.open.is_empty() {
@@ -106,7 +108,7 @@ impl Receiver {
                 let why = String::from_utf8_lossy(&packet.data).into_owned();
                 return Err(TransferError::Peer(why));
             }
-            PacketType::Req => return Err(protocol("a sender of files asked for some")),
+            PacketType::Req => return Err(protocol("unexpected file request from the sender")),
         };
         Ok(answer)
     }
@@ -125,7 +127,7 @@ impl Receiver {
             self.leave()?;
         }
         let Some(folder) = self.open.last_mut() else {
-            let why = format!("{} comes without its folder", path.display());
+            let why = format!("{} was sent without its parent directory", path.display());
             return Err(protocol(why));
         };
         if folder.last.as_os_str() >= name {

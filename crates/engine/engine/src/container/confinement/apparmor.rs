@@ -69,7 +69,7 @@ pub(crate) fn ensure(profile: &str) -> Result<()> {
             "AppArmor enabled on system but the {DEFAULT} profile could not be loaded: {why}"
         ))
     };
-    let parser = parser().ok_or_else(|| failed("there is no apparmor_parser".to_owned()))?;
+    let parser = parser().ok_or_else(|| failed("apparmor_parser not found".to_owned()))?;
     let load = || -> std::io::Result<std::process::Output> {
         let mut child = Command::new(parser)
             .args(["--replace", "--skip-cache"])
@@ -101,7 +101,7 @@ pub(crate) fn prepare() {
             "AppArmor is on, and containers run unconfined: apparmor_parser is missing (Debian: apparmor)"
         );
     } else if let Err(error) = ensure(DEFAULT) {
-        tracing::warn!(%error, "AppArmor profile cannot be loaded");
+        tracing::warn!(%error, "loading the AppArmor profile failed");
     }
 }
 

@@ -9,9 +9,9 @@ pub(crate) fn warn_without_contexts() {
     let why = match (is_enabled(), Contexts::load()) {
         (true, Some(_)) => return,
         (true, None) => {
-            "the host's policy has no containers, which the package container-selinux brings"
+            "the host's policy has no container types: install the package container-selinux"
         }
-        (false, _) => "this kernel has no SELinux in force",
+        (false, _) => "SELinux is not enabled in this kernel",
     };
     tracing::warn!("could not enable SELinux for containers: {why}");
 }

@@ -146,7 +146,7 @@ impl Creation {
         let new = dir.clone();
         self.background.tasks.spawn_blocking(move || {
             if let Err(error) = record::sync_new(&new) {
-                tracing::warn!(%error, "record of a new container cannot be synced to disk");
+                tracing::warn!(%error, "syncing the record of a new container to disk failed");
             }
         });
         let state = RunState::default();

@@ -204,7 +204,7 @@ async fn thaw_after_commit(container: &Container) {
     match container.thaw().await {
         Ok(()) => container.publish_event("unpause", BTreeMap::new()),
         Err(error) => {
-            tracing::warn!(container.id = %container.id, %error, "container stays paused after a commit");
+            tracing::warn!(container.id = %container.id, %error, "unpausing a container after a commit failed");
         }
     }
 }

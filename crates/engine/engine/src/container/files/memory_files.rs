@@ -79,7 +79,7 @@ impl MemoryFiles {
     pub(crate) fn forget(&self, id: &str) {
         let _turn = self.turn.lock();
         if let Err(error) = remove_tree(&self.dir.join(id)) {
-            tracing::warn!(container.id = %id, %error, "secrets and configs of a container cannot be removed from memory");
+            tracing::warn!(container.id = %id, %error, "removing the secrets and configs of a container from memory failed");
         }
         self.unmount_when_empty();
     }
@@ -92,7 +92,7 @@ impl MemoryFiles {
                 continue;
             }
             if let Err(error) = remove_tree(&entry.path()) {
-                tracing::warn!(path = %entry.path().display(), %error, "secrets and configs without a container cannot be removed from memory");
+                tracing::warn!(path = %entry.path().display(), %error, "removing orphaned secrets and configs from memory failed");
             }
         }
         self.unmount_when_empty();
@@ -134,7 +134,7 @@ impl MemoryFiles {
                 let _ = std::fs::remove_dir(&self.dir);
             }
             Err(error) => {
-                tracing::warn!(%error, "tmpfs of secrets and configs cannot be unmounted")
+                tracing::warn!(%error, "unmounting the tmpfs of secrets and configs failed")
             }
         }
     }

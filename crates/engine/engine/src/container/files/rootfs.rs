@@ -209,7 +209,7 @@ fn own_thread<T: Send>(work: impl FnOnce() -> Result<T> + Send) -> Result<T> {
         thread.join().unwrap_or_else(|_| {
             Err(EngineError::refused(
                 skep_objects::ErrorKind::Internal,
-                "a thread at work in a root file system ended early",
+                "a worker thread in a root file system exited early",
             ))
         })
     })

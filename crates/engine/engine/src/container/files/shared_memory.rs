@@ -34,7 +34,7 @@ pub(in crate::container) fn unmount(bundle: &Path) {
             let _ = std::fs::remove_dir(&dir);
         }
         Err(error) => {
-            tracing::warn!(path = %dir.display(), %error, "shared memory of a container cannot be unmounted");
+            tracing::warn!(path = %dir.display(), %error, "unmounting the shared memory of a container failed");
         }
     }
 }

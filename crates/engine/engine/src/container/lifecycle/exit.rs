@@ -101,7 +101,7 @@ impl Lifecycle {
             },
         );
         if let Err(error) = recorded {
-            tracing::error!(container.id = %container.id, %error, "exit of a container cannot be recorded");
+            tracing::error!(container.id = %container.id, %error, "recording the exit of a container failed");
         }
         if again.get() {
             self.restart_later(container.clone(), run, waiting);
@@ -189,7 +189,7 @@ impl Lifecycle {
         self.background.tasks.spawn(async move {
             let options = RemoveOptions { force: true, volumes: true, link: false };
             if let Err(error) = lifecycle.remove_container(&container, options).await {
-                tracing::warn!(container.id = %container.id, %error, "container with --rm cannot be removed after its end");
+                tracing::warn!(container.id = %container.id, %error, "removing an exited --rm container failed");
             }
         });
     }

@@ -182,7 +182,7 @@ impl Lifecycle {
             return Err(EngineError::Shim {
                 doing: "stop",
                 id: container.id.clone(),
-                reason: "its process does not end".to_owned(),
+                reason: "its process did not exit".to_owned(),
             });
         }
         self.end_with_shim(container, exits).await;

@@ -50,7 +50,7 @@ impl Lifecycle {
             && container.live().files.is_empty()
         {
             return Err(EngineError::conflict(
-                "the secrets of this task are gone with the daemon that had them",
+                "the secrets of this task were lost when the daemon restarted",
             )
             .into());
         }

@@ -147,7 +147,7 @@ impl Lifecycle {
         }
         if let Err(error) = self.end_at_once(container, state.exits).await {
             // It goes all the same; what cannot be deleted is reported.
-            tracing::warn!(container.id = %container.id, %error, "container removed although its process has not ended");
+            tracing::warn!(container.id = %container.id, %error, "container removed although its process has not exited");
             self.end_with_shim(container, state.exits).await;
         }
     }

@@ -64,7 +64,7 @@ impl Lifecycle {
             Ok(record) => record,
             Err(error) if error.is_missing_file() || Record::is_unwritten(dir) => {
                 if let Err(error) = skep_image::tree::remove_all(dir) {
-                    tracing::warn!(container.dir = %dir.display(), %error, "incomplete container directory cannot be removed");
+                    tracing::warn!(container.dir = %dir.display(), %error, "removing an incomplete container directory failed");
                 }
                 return;
             }
@@ -72,7 +72,7 @@ impl Lifecycle {
                 let Some(id) = dir.file_name().and_then(|name| name.to_str()) else {
                     return;
                 };
-                tracing::error!(container.id = %id, %error, "record of a container cannot be read; the container can only be removed");
+                tracing::error!(container.id = %id, %error, "reading the record of a container failed; the container can only be removed");
                 Record::damaged(id, &error)
             }
         };
@@ -105,7 +105,7 @@ impl Lifecycle {
             if !known {
                 let path = entry.path();
                 if let Err(error) = skep_runtime::shim::recover(&path) {
-                    tracing::debug!(bundle = %path.display(), %error, "runtime files without a container cannot be cleaned up");
+                    tracing::debug!(bundle = %path.display(), %error, "removing orphaned runtime files failed");
                 }
                 let _ = shared_memory::remove_bundle(&path);
             }
@@ -208,11 +208,11 @@ impl Lifecycle {
                 state.pid = shim.pid;
             });
             if let Err(error) = recorded {
-                tracing::warn!(container.id = %container.id, %error, "state of a container cannot be written");
+                tracing::warn!(container.id = %container.id, %error, "writing the state of a container failed");
             }
         }
         if let Err(error) = self.networking.adopt(container).await {
-            tracing::warn!(container.id = %container.id, %error, "network of a running container cannot be restored");
+            tracing::warn!(container.id = %container.id, %error, "restoring the network of a running container failed");
         }
         for volume in container.record().volumes() {
             self.mounts.volumes.adopt(volume, &container.id);
@@ -249,7 +249,7 @@ impl Lifecycle {
             link: false,
         };
         if let Err(error) = self.remove_container(container, options).await {
-            tracing::warn!(container.id = %container.id, %error, "removal that was interrupted cannot be completed");
+            tracing::warn!(container.id = %container.id, %error, "completing an interrupted removal failed");
         }
     }
 
@@ -271,7 +271,7 @@ impl Lifecycle {
             let Err(error) = self.start(&container.id).await else {
                 return;
             };
-            tracing::warn!(container.id = %container.id, %error, "container cannot be started with the daemon");
+            tracing::warn!(container.id = %container.id, %error, "starting a container at daemon startup failed");
             if error.kind() != ErrorKind::Unavailable {
                 return;
             }

@@ -55,7 +55,7 @@ impl Lifecycle {
                 // Like after a reboot, the restart policy starts the container again with the daemon.
                 let by_user = container.state().manually_stopped;
                 if let Err(error) = lifecycle.stop_container(&container, None, None).await {
-                    tracing::warn!(container.id = %container.id, %error, "container cannot be stopped");
+                    tracing::warn!(container.id = %container.id, %error, "stopping a container failed");
                 }
                 let _ = container.change_state(|state| state.manually_stopped = by_user);
             }

@@ -110,7 +110,7 @@ impl Networking {
                     .adopt(network.clone(), &member, &settings, [false; 2])
                     .await;
                 if let Err(error) = adopted.and(self.serve_names(&record).await) {
-                    tracing::warn!(container.id = %container.id, network.id = %network.id, %error, "network of a running container cannot be restored");
+                    tracing::warn!(container.id = %container.id, network.id = %network.id, %error, "restoring the network of a running container failed");
                 }
             }
         }

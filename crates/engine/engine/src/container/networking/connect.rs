@@ -106,7 +106,7 @@ impl Networking {
                     .networks
                     .leave(&network, &container.id, &joined.settings);
                 if let Err(error) = left.await {
-                    tracing::warn!(container.id = %container.id, network.id = %network.id, %error, "address of a container cannot be released");
+                    tracing::warn!(container.id = %container.id, network.id = %network.id, %error, "releasing the address of a container failed");
                 }
                 return Err(error);
             }

@@ -84,9 +84,7 @@ impl Networking {
         }
         let owner = record.id.clone();
         self.networks
-            .kernel("take back published ports", move |net| {
-                net.unpublish(&owner)
-            })
+            .kernel("unpublish ports", move |net| net.unpublish(&owner))
             .await?;
         let mut again = RunState {
             endpoints: state.endpoints.clone(),

@@ -168,7 +168,7 @@ impl Networking {
         match left {
             Ok(()) => self.metrics.networks.release.since(begun),
             Err(error) => {
-                tracing::warn!(container.id = id, %error, "network of an ended container cannot be removed");
+                tracing::warn!(container.id = id, %error, "removing the network of an ended container failed");
             }
         }
         self.release_attachments(state.attachments.values().cloned())

@@ -33,7 +33,7 @@ impl Networking {
             }
         }
         if let Err(error) = self.rename_attachments(container).await {
-            tracing::warn!(container.id = %container.id, %error, "new name of a container cannot be sent to the managers");
+            tracing::warn!(container.id = %container.id, %error, "sending the new name of a container to the managers failed");
         }
         Ok(())
     }

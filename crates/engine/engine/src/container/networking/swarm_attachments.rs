@@ -225,7 +225,7 @@ impl Networking {
                     .disconnect_container(name, network, &container.id, true)
                     .await;
                 if let Err(error) = left {
-                    tracing::warn!(container.id = %container.id, %error, "container cannot be disconnected from a swarm network");
+                    tracing::warn!(container.id = %container.id, %error, "disconnecting a container from a swarm network failed");
                 }
             }
         }

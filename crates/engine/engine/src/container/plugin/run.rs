@@ -87,7 +87,7 @@ impl PluginPrograms {
             return None;
         };
         if !is_on_host_network && let Err(error) = self.keep_netns(id).await {
-            tracing::warn!(plugin.id = %id, %error, "network of a plugin cannot be taken over");
+            tracing::warn!(plugin.id = %id, %error, "restoring the network of a plugin failed");
         }
         Some(PluginRun { bundle, shim: None })
     }
@@ -113,7 +113,7 @@ impl PluginPrograms {
             }
             abandon(&bundle).await;
             if let Err(error) = std::fs::remove_dir_all(&bundle) {
-                tracing::warn!(plugin.id = %id, %error, "runtime files of a plugin cannot be removed");
+                tracing::warn!(plugin.id = %id, %error, "removing the runtime files of a plugin failed");
             }
         }
         let networks = &self.bundles.networking.networks;
@@ -121,7 +121,7 @@ impl PluginPrograms {
         let remove = move |net: &skep_net::Net| net.remove_netns(&netns);
         let removed = networks.kernel("remove the network of a plugin", remove);
         if let Err(error) = removed.await {
-            tracing::warn!(plugin.id = %id, %error, "network of a plugin cannot be removed");
+            tracing::warn!(plugin.id = %id, %error, "removing the network of a plugin failed");
         }
     }
 

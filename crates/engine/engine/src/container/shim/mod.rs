@@ -21,10 +21,10 @@ const START_TIMEOUT: Duration = Duration::from_secs(120);
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum ShimConnectionError {
     /// The shim is gone, or nearly.
-    #[error("the shim does not answer: {0}")]
+    #[error("the shim is not responding: {0}")]
     Disconnected(String),
     /// The shim exists but does not answer, because it is stopped or busy.
-    #[error("the shim does not answer in time")]
+    #[error("the shim did not respond in time")]
     Silent,
     #[error(transparent)]
     Refused(Refusal),

@@ -69,7 +69,7 @@ pub(in crate::container) fn map_mounts(
     for mount in record.mounts.iter_mut().filter(is_own) {
         if mount.lower.len() > 1 {
             return Err(EngineError::NotSupported(
-                "a mount of an image of several layers with user namespaces".to_owned(),
+                "a mount of a multi-layer image with user namespaces".to_owned(),
             ));
         }
         mount.options.push("idmap".to_owned());

@@ -63,7 +63,7 @@ pub(crate) fn resources(host: &mut HostConfig) -> Result<Vec<String>> {
         .filter(|own| host.oom_score_adj < *own && host.oom_score_adj < 0)
     {
         return Err(EngineError::invalid(format!(
-            "oom score adj {} cannot be set: the daemon has {own} itself and not the capability CAP_SYS_RESOURCE, which a lower one takes",
+            "oom score adj {} cannot be set: the daemon's own is {own}, and a lower value requires CAP_SYS_RESOURCE",
             host.oom_score_adj
         )));
     }

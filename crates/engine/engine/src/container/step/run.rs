@@ -174,7 +174,7 @@ impl Steps {
             };
             let Ok(Some(frame)) = next else {
                 abandon(bundle).await;
-                let why = "the step was broken off";
+                let why = "the step was canceled";
                 return Err(EngineError::refused(ErrorKind::Unavailable, why));
             };
             match frame.kind {

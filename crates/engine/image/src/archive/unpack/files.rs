@@ -67,7 +67,7 @@ pub(super) fn remove_hidden(dir: &OwnedFd, hidden: &str) -> Result<(), EntryErro
 
 pub(super) fn target_of(entry: &Entry) -> Result<PathBuf, EntryError> {
     let target = entry.target.clone();
-    target.ok_or_else(|| EntryError::Refused("is a link to nothing".to_owned()))
+    target.ok_or_else(|| EntryError::Refused("is a link without a target".to_owned()))
 }
 
 pub(super) fn make_directory(dir: &OwnedFd, name: &Path) -> Result<(), EntryError> {

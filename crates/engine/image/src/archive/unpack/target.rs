@@ -146,7 +146,7 @@ impl Target {
                 Component::RootDir | Component::CurDir => {}
                 Component::ParentDir | Component::Prefix(_) => {
                     return Err(EntryError::Refused(
-                        "has a path that leaves its root".to_owned(),
+                        "has a path that escapes its root".to_owned(),
                     ));
                 }
             }

@@ -132,7 +132,7 @@ impl LegacyTables {
     }
 
     fn failed(&self, source: io::Error) -> NetError {
-        FileError::on("change the host's firewall by", &self.program)(source).into()
+        FileError::on("change the host's firewall with", &self.program)(source).into()
     }
 }
 

@@ -136,7 +136,7 @@ pub(super) async fn receive(socket: &UdpSocket, buffer: &mut [u8]) -> io::Result
         let (fd, flags) = (socket.as_raw_fd(), MsgFlags::empty());
         let message = recvmsg::<SockaddrStorage>(fd, &mut slices, Some(&mut control), flags)?;
         let from = message.address.as_ref().and_then(address);
-        let from = from.ok_or_else(|| io::Error::other("a datagram of no internet address"))?;
+        let from = from.ok_or_else(|| io::Error::other("a datagram without an IP address"))?;
         let size = message.cmsgs()?.find_map(|control| match control {
             ControlMessageOwned::UdpGroSegments(size) => usize::try_from(size).ok(),
             _ => None,

@@ -61,7 +61,7 @@ pub(super) fn userspace(
     })??;
     let device = place
         .netns
-        .run(|| device(interface).map_err(failed(format!("make tunnel device {interface}"))))??;
+        .run(|| device(interface).map_err(failed(format!("create tunnel device {interface}"))))??;
     Engine::start(runtime, key.clone(), device, socket)
         .map_err(failed(format!("serve tunnel device {interface}")))
 }

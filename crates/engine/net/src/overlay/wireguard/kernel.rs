@@ -29,7 +29,7 @@ impl KernelTunnel {
         host_route: &mut RouteSocket,
     ) -> Result<Option<Self>, NetError> {
         let interface = place.interface;
-        let failed = || NetError::netlink(format!("make tunnel device {interface}"));
+        let failed = || NetError::netlink(format!("create tunnel device {interface}"));
         let opened = place
             .netns
             .run(|| WireGuardSocket::open().map_err(failed()))??;

@@ -241,7 +241,7 @@ impl Controller for EngineController {
         let mut status = self.watch()?;
         // After a restart the daemon learns its networks from the tasks on disk.
         if let Err(error) = self.host.use_networks(&self.task()).await {
-            warn!(%error, container.name = %self.name, "network of a running task cannot be restored");
+            warn!(%error, container.name = %self.name, "restoring the network of a running task failed");
         }
         let starts = status.borrow().starts;
         let decided = |s: &EngineStatus| {

@@ -49,7 +49,7 @@ pub enum NetworkError {
         "network {0} is not allocated: it was removed, or the address pools have no free subnet"
     )]
     Unknown(String),
-    #[error("a plugin of the network has yet to answer")]
+    #[error("waiting for a response from the network's plugin")]
     Asked,
     /// What a plugin has answered, or why it has not.
     #[error("{0}")]

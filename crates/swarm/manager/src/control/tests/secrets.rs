@@ -49,7 +49,7 @@ async fn credentials_for_a_registry_stay_what_they_are() {
     refused(
         fixture.control.update_secret(Request::new(update)).await,
         Code::InvalidArgument,
-        "the label skep.registry cannot be changed: it keeps credentials from services",
+        "the label skep.registry cannot be changed: it prevents services from reading the credentials",
     );
 }
 

@@ -71,7 +71,7 @@ async fn a_volume_that_no_driver_could_make_is_refused() {
     refused(
         create(&fixture, |spec| spec.capacity_range = Some(larger)).await,
         invalid,
-        "a volume cannot need more bytes than its limit",
+        "a volume's required bytes cannot exceed its limit",
     );
     let secret = VolumeSecret {
         key: "password".to_owned(),
@@ -123,7 +123,7 @@ async fn a_volume_can_grow_and_be_drained_and_nothing_else() {
     refused(
         update(&fixture, adopt).await,
         Code::InvalidArgument,
-        "labels that say what a volume is made of cannot be changed (skep.volume.*)",
+        "labels that define a volume's source cannot be changed (skep.volume.*)",
     );
 }
 

@@ -49,7 +49,7 @@ pub fn validate_network_spec(spec: &NetworkSpec) -> Validation {
     }
     let giver = spec.ipam.as_ref().and_then(|ipam| ipam.driver.as_ref());
     if giver.is_some_and(|giver| giver.name == NO_ADDRESSES) && driver_plugin(spec).is_none() {
-        return refuse("IPAM driver null needs a network plugin that gives out the addresses");
+        return refuse("IPAM driver null needs a network plugin that assigns the addresses");
     }
     validate_vnis(spec)?;
     validate_ipam(spec.ipam.as_ref())

@@ -90,9 +90,7 @@ fn validate_autoscale(spec: &ServiceSpec) -> Validation {
         Err(error) => return refuse(error.to_string()),
     };
     if !matches!(spec.mode, Some(Mode::Replicated(_))) {
-        return refuse(
-            "label skep.autoscale.min: only replicated services are scaled by their load",
-        );
+        return refuse("label skep.autoscale.min: only replicated services can be autoscaled");
     }
     let resources = spec.task.as_ref().and_then(|task| task.resources.as_ref());
     let has_memory = resources.is_some_and(|resources| {

@@ -101,7 +101,7 @@ pub async fn run(store: Store, quorum: Arc<dyn MembershipControl>, stop: Cancell
                     backoff.reset();
                 }
                 Err(error) => {
-                    info!(%error, "node roles not stored, trying again");
+                    info!(%error, "storing node roles failed, retrying");
                     if !retry::wait_for_retry(&error, &mut backoff, &stop).await {
                         return;
                     }
@@ -139,7 +139,7 @@ async fn work(
                     | UpdateError::Commit(CommitError::TooLarge { .. })),
                 ) => {
                     left = true;
-                    warn!(node.id = id, %error, "node role cannot be stored");
+                    warn!(node.id = id, %error, "storing a node role failed");
                 }
                 Err(UpdateError::Commit(error)) => return Err(error),
             },
@@ -148,7 +148,7 @@ async fn work(
                 if let Err(error) = quorum.remove(member.raft_id).await {
                     warn!(
                         node.id = member.node_id,
-                        error, "demoted manager cannot be removed from the quorum"
+                        error, "removing a demoted manager from the quorum failed"
                     );
                 }
             }

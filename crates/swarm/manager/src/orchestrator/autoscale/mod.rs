@@ -222,7 +222,7 @@ impl Stage for Autoscaler {
                 service.id = id,
                 from = replicas(&service),
                 to = wanted,
-                "service scaled by its load"
+                "service autoscaled"
             );
             if let Some(history) = self.histories.get_mut(&id) {
                 history.changed = Some(now);

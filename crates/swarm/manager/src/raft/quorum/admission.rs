@@ -19,7 +19,7 @@ impl Quorum {
     pub(crate) async fn admit(&self, node_id: &str, addr: &str) -> Result<RaftMember, Status> {
         let node = self
             .node()
-            .ok_or_else(|| Status::unavailable("raft has not begun"))?;
+            .ok_or_else(|| Status::unavailable("raft has not started"))?;
         if !node.status().borrow().is_leading {
             return Err(Status::failed_precondition(
                 "this manager is not the leader of the swarm",
@@ -72,7 +72,7 @@ impl Quorum {
             if answer.status() == health_check_response::ServingStatus::Serving {
                 Ok(())
             } else {
-                Err(Status::unavailable("its raft does not serve"))
+                Err(Status::unavailable("its raft service is not serving"))
             }
         };
         let checked = tokio::time::timeout(HEALTH_TIMEOUT, check).await;

@@ -43,7 +43,7 @@ pub enum RemoveError {
     #[error(transparent)]
     Conf(#[from] ConfError),
     /// The raft member has not started.
-    #[error("this manager's raft has not begun")]
+    #[error("this manager's raft has not started")]
     NotBegun,
 }
 
@@ -252,7 +252,7 @@ pub(super) async fn end(node: &RaftNode) {
         .await
         .is_err()
     {
-        warn!("raft does not stop: the disk does not respond");
+        warn!("stopping raft timed out: the disk is not responding");
     }
 }
 

@@ -40,7 +40,11 @@ impl Log {
                 continue;
             };
             if Some(segment.sequence) != sequence_of(name) {
-                return Err(corrupt(&path, 16, "its number is not that of its name"));
+                return Err(corrupt(
+                    &path,
+                    16,
+                    "its number does not match its file name",
+                ));
             }
             if segment.torn && !is_last {
                 return Err(corrupt(

@@ -60,7 +60,7 @@ impl RecoveredLog {
                 self.fit(&snapshot);
                 self.snapshot = Some(snapshot);
             }
-            Record::Continued => return Err("a write goes on within its frame".to_owned()),
+            Record::Continued => return Err("a write continues within its frame".to_owned()),
         }
         Ok(())
     }

@@ -13,7 +13,7 @@ impl Consensus {
     /// Follows the sender of a message that only leaders send.
     fn follow(&mut self, leader: u64) -> Result<(), CoreError> {
         if self.leads() {
-            return Err(refused(format!("{leader:x} leads in the same term")));
+            return Err(refused(format!("{leader:x} is leader in the same term")));
         }
         self.become_follower(self.term, Some(leader));
         Ok(())

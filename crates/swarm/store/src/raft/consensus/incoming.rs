@@ -46,7 +46,7 @@ impl Consensus {
                 Ok(())
             }
             other => Err(refused(format!(
-                "{} is not for others",
+                "{} is a local message",
                 other.as_str_name()
             ))),
         }
@@ -72,7 +72,7 @@ impl Consensus {
         }
         match message.r#type() {
             MessageType::App if !is_consecutive(message) => {
-                Err(refused("entries do not follow each other".to_owned()))
+                Err(refused("entries are not consecutive".to_owned()))
             }
             MessageType::AppResp
             | MessageType::HeartbeatResp
@@ -80,7 +80,7 @@ impl Consensus {
             | MessageType::PreVoteResp
                 if !is_known =>
             {
-                Err(refused("an answer from a non-member".to_owned()))
+                Err(refused("a response from a non-member".to_owned()))
             }
             _ => Ok(()),
         }

@@ -251,7 +251,7 @@ impl Worker {
         {
             Ok(helper) => self.helpers.push(helper),
             Err(error) => {
-                tracing::error!(%error, part = name, "a thread for raft cannot be started")
+                tracing::error!(%error, part = name, "starting a thread for raft failed")
             }
         }
     }

@@ -151,7 +151,7 @@ impl Replica {
             Ok(made) => made,
             Err(error) => {
                 // The log still has everything. The next interval tries again.
-                tracing::warn!(%error, "snapshot not written, trying again later");
+                tracing::warn!(%error, "writing a snapshot failed, retrying later");
                 return;
             }
         };

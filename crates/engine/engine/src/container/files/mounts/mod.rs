@@ -239,7 +239,7 @@ impl Mounts {
         let (volumes, id) = (self.volumes.clone(), container.id.clone());
         let unmounted = blocking(move || names.iter().for_each(|name| volumes.unmount(name, &id)));
         if let Err(error) = unmounted.await {
-            tracing::warn!(container.id = %container.id, %error, "volumes of an ended container cannot be unmounted");
+            tracing::warn!(container.id = %container.id, %error, "unmounting the volumes of an ended container failed");
         }
     }
 

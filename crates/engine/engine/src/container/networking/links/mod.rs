@@ -197,7 +197,7 @@ impl Networking {
                 continue;
             };
             if let Err(error) = self.refresh_links(&other, &record).await {
-                tracing::warn!(container.id = %other.id, %error, "links of a container cannot be updated");
+                tracing::warn!(container.id = %other.id, %error, "updating the links of a container failed");
             }
         }
     }

@@ -214,7 +214,7 @@ fn image_mount(mount: &MountRecord, is_external: bool) -> Result<Value> {
     if !mount.subpath.is_empty() {
         if is_external {
             return Err(EngineError::NotSupported(
-                "a subpath of an image of several layers with another runtime".to_owned(),
+                "a subpath of a multi-layer image with another runtime".to_owned(),
             ));
         }
         paths::check_layers(&mount.lower, &mount.subpath)?;

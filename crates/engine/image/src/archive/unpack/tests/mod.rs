@@ -82,7 +82,7 @@ fn nothing_is_written_outside_the_root() {
     let mut dots = Builder::new(Vec::new());
     entry(&mut dots, EntryType::Regular, "../owned", None, b"x");
     let (dir, result) = applied(dots);
-    assert!(result.unwrap_err().to_string().contains("leaves its root"));
+    assert!(result.unwrap_err().to_string().contains("escapes its root"));
     assert!(!outside(&dir));
 
     let mut link = Builder::new(Vec::new());

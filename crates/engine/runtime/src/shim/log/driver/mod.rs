@@ -159,7 +159,7 @@ impl Delivery {
             let length = u32::from_ne_bytes(length.try_into().unwrap_or_default());
             let length = usize::try_from(length).unwrap_or(usize::MAX);
             if length > MAX_RECORD_BYTES {
-                return Err(io::Error::other("a record that cannot be"));
+                return Err(io::Error::other("invalid record"));
             }
             text.resize(length, 0);
             self.pipe.read_exact(&mut text)?;

@@ -42,7 +42,7 @@ fn a_node_may_refuse_what_services_never_had() {
         .unwrap_err()
         .to_string();
     assert!(
-        error.contains("does not let services have skep.privileged"),
+        error.contains("does not allow services to use skep.privileged"),
         "{error}"
     );
 }

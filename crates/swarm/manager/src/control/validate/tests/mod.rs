@@ -269,7 +269,7 @@ fn labels_of_scaling_by_load_are_whole_and_fit_the_service() {
     );
     check(
         &[("cpu", "70")],
-        "label skep.autoscale.min: only replicated services are scaled by their load",
+        "label skep.autoscale.min: only replicated services can be autoscaled",
         |spec| spec.mode = Some(Mode::GlobalJob(GlobalJob {})),
     );
 }

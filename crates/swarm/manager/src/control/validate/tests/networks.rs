@@ -132,7 +132,7 @@ fn drivers_that_do_not_go_together_are_refused() {
     check(true, "bridge", "", mesh);
     check(false, "weave", "null", "");
     check(false, "overlay", "infoblox", "");
-    let why = "IPAM driver null needs a network plugin that gives out the addresses";
+    let why = "IPAM driver null needs a network plugin that assigns the addresses";
     check(false, "overlay", "null", why);
 }
 

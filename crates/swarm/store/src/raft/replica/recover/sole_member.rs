@@ -18,7 +18,7 @@ pub(super) fn remove_other_members(opened: &mut OpenedMember) -> Result<Vec<Entr
     if members.is_removed(me.raft_id) {
         return Err(OpenError::Inconsistent {
             place: opened.log.disk().describe(""),
-            what: "this manager was removed from the swarm, it cannot become a new one".into(),
+            what: "this manager was removed from the swarm, it cannot force a new cluster".into(),
         });
     }
     let others = members
