@@ -1,4 +1,4 @@
-//! The delay before the next try. The caller decides which errors are worth one, and when to give up.
+//! The delay before a retry. The caller decides which errors to retry, and when to give up.
 
 use std::time::Duration;
 
@@ -35,8 +35,8 @@ impl Backoff {
         Self::new(Growth::Linear { base, step }, max)
     }
 
-    /// Between two looks at something on this host that gives no sign when it changes: `first`, `2 first`,
-    /// `4 first`, … up to `max`. Nobody else waits for the same, so the delay is not random.
+    /// Polling interval for something on this host that has no change notification: `first`, `2 first`,
+    /// `4 first`, … up to `max`. No other client polls the same thing, so there is no jitter.
     pub fn polling(first: Duration, max: Duration) -> Self {
         Self::new(Growth::Exact { first }, max)
     }

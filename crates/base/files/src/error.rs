@@ -1,4 +1,4 @@
-//! What was attempted with a file, and why it failed.
+//! The file operation that failed, and why.
 
 use std::error::Error;
 use std::fmt;

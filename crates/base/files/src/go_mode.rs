@@ -1,4 +1,4 @@
-//! The mode of a file as Go has it: permissions where the kernel has them, and all else in other places.
+//! File modes in Go's format: the permission bits match the kernel's, all other bits are in different positions.
 
 const DIR: u32 = 1 << 31;
 const SYMLINK: u32 = 1 << 27;

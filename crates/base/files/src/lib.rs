@@ -1,12 +1,11 @@
-//! Files that are replaced as a whole: a reader, and whoever comes after a crash, finds the old content or
-//! the new one, never a part.
+//! Atomic file replacement: a reader finds the old content or the new one, never a part, even after a crash.
 //!
-//! The content is written to a file beside the one that it replaces, which then takes its name. [`replace`]
-//! does this for content in memory, [`NewFile`] for what comes in parts. What is on the disk when they return
-//! is for the caller to choose ([`Durability`]): each sync costs milliseconds.
+//! The content is written to a temporary file next to the target, and then renamed. [`replace`] does this for
+//! content in memory, [`NewFile`] for streamed content. The caller chooses what is synced to disk when they
+//! return ([`Durability`]): each sync costs milliseconds.
 //!
-//! [`FileError`] says which file refused what; the errors of other crates contain it. [`go_mode`] has the modes of
-//! files as Go's programs send and store them. [`in_user_namespace`] says whether root may do everything to files.
+//! [`FileError`] says which operation failed on which file; the errors of other crates contain it. [`go_mode`] has the
+//! modes of files as Go's programs send and store them. [`in_user_namespace`] says whether root may do everything to files.
 
 mod error;
 pub mod go_mode;
@@ -109,7 +108,7 @@ pub fn replace(path: &Path, content: &[u8], mode: u32, durability: Durability) -
     file.commit(durability)
 }
 
-/// Removes temporary files of killed processes. Nobody may be writing in the folder.
+/// Removes temporary files of killed processes. No process may be writing to the directory.
 pub fn remove_unfinished(folder: &Path) {
     for entry in fs::read_dir(folder).into_iter().flatten().flatten() {
         let name = entry.file_name();

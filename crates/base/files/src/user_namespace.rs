@@ -1,5 +1,5 @@
-//! Whether root is the machine's own. In an unprivileged LXC container it is not: it can make no device nodes, and set no
-//! extended attributes that begin with `trusted.`.
+//! Whether root is the host's real root. In an unprivileged LXC container it is not: it cannot create device
+//! nodes or set extended attributes that begin with `trusted.`.
 
 use std::os::unix::fs::MetadataExt as _;
 use std::sync::LazyLock;

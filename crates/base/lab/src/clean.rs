@@ -60,7 +60,7 @@ pub fn end_cgroup(name: &str) -> Result<()> {
     remove_all(cgroups)
 }
 
-/// A cgroup is busy for a moment after its last process.
+/// A cgroup stays busy briefly after its last process exits.
 fn remove_all(cgroups: impl Fn() -> Vec<PathBuf>) -> Result<()> {
     within(END_TIMEOUT, "the cgroups go", || {
         for cgroup in cgroups().into_iter().rev() {
@@ -98,13 +98,13 @@ fn end_processes(dir: &Path, members: impl Fn() -> Vec<u32>) -> Result<()> {
     })
 }
 
-/// Lets images go on that a killed daemon has left standing still: not even SIGKILL ends who writes to one.
+/// Thaws images that a killed daemon left frozen: not even SIGKILL ends a process that writes to one.
 fn thaw_volumes(dir: &Path) {
     let table = fs::read_to_string("/proc/self/mountinfo").unwrap_or_default();
     let images = table.lines().filter(|it| it.contains(" - ext4 /dev/loop"));
     let places = images.filter_map(|line| line.split(' ').nth(4).map(Path::new));
     for place in places.filter(|it| it.starts_with(dir) && it.ends_with("_data")) {
-        // Most do not stand still, which it takes for an error.
+        // Most are not frozen, which `fsfreeze` reports as an error.
         let _ = Command::new("fsfreeze").arg("-u").arg(place).output();
     }
 }
@@ -136,7 +136,7 @@ pub(crate) fn processes(dir: &Path) -> Vec<(u32, String)> {
         .collect()
 }
 
-/// Takes away the mounts at a directory and below.
+/// Unmounts the mounts at a directory and below.
 pub fn unmount_all(dir: &Path) {
     for mount in mounts(dir).into_iter().rev() {
         let _ = umount2(&mount, MntFlags::MNT_DETACH);

@@ -230,7 +230,7 @@ impl Host {
         http::request_with(&self.socket(), method, path, header, body)
     }
 
-    /// Sends the API a body that is no JSON.
+    /// Sends the API a body that is not JSON.
     pub fn upload(&self, path: &str, body: &[u8]) -> Result<Answer> {
         http::upload(&self.socket(), path, body)
     }

@@ -27,7 +27,7 @@ pub struct LabSpec {
 }
 
 impl LabSpec {
-    /// Hosts that nobody else can reach.
+    /// Hosts that are unreachable from outside the lab.
     pub fn new(program: impl Into<PathBuf>, hosts: usize) -> Self {
         Self {
             program: program.into(),
@@ -117,7 +117,7 @@ impl Lab {
         Ok(())
     }
 
-    /// A namespace on the switch that is no host, where clients are, and its address.
+    /// A namespace on the switch that is not a host, where clients are, and its address.
     pub fn make_client(&self) -> Result<(PathBuf, Ipv4Addr)> {
         self.make_namespace("client", CLIENT, "pc")?;
         Ok((

@@ -1,4 +1,4 @@
-//! Hosts out of network namespaces, for `skep playground` and for tests.
+//! Simulated hosts built from network namespaces, for `skep playground` and for tests.
 //!
 //! A [`Lab`] is a number of [`Host`]s on one switch: each has a network namespace, a host name, a
 //! state directory, a socket, and runs `skep daemon`. A [`Cluster`] is a lab whose hosts have joined

@@ -4,7 +4,7 @@ use std::process::Command;
 
 use anyhow::{Context, Result, bail};
 
-/// The range that RFC 2544 sets apart for tests: no pool of Docker's lies in it.
+/// The range that RFC 2544 sets apart for tests: it contains none of Docker's pools.
 pub(crate) const NETWORK: [u8; 2] = [198, 18];
 /// This machine's end of the cable to the switch of a lab.
 pub(crate) fn outer(name: &str) -> String {

@@ -38,7 +38,7 @@ pub struct HeldLocation {
 }
 
 impl LabLocation {
-    /// Takes a new location. If this machine is to reach the hosts, nobody else has their addresses.
+    /// Takes a new location. If this machine is to reach the hosts, their addresses are not in use elsewhere.
     pub fn take(is_reachable: bool) -> Result<HeldLocation> {
         if !nix::unistd::geteuid().is_root() {
             bail!("hosts are network namespaces, which only root can create: run as root");
@@ -83,7 +83,7 @@ impl LabLocation {
         let text = fs::read_to_string(record).ok()?;
         let (dir, subnet) = text.strip_suffix('\n')?.split_once('\n')?;
         let dir = PathBuf::from(dir);
-        // What is swept goes by both: neither may be anything else than a lab's.
+        // The cleanup relies on both the name and the directory, so both must belong to a lab.
         let name = name_of(&dir).filter(|name| record.file_name() == Some(name.as_ref()))?;
         Some(Self {
             name,
@@ -144,7 +144,7 @@ pub fn sweep_killed() -> Result<Vec<String>> {
             }
         }
     }
-    // One that does not go keeps nobody from the others.
+    // A lab that cannot be removed does not block the removal of the others.
     let stay: Vec<String> = killed
         .iter()
         .filter_map(|(location, _)| clear(location, false).err())

@@ -27,7 +27,7 @@ pub struct Flow {
     /// The port it was opened to, before translation.
     pub destination_port: u16,
     pub reply_source: IpAddr,
-    /// Whom is answered: who opened it, before or after translation.
+    /// The destination of replies: the initiator of the connection, before or after translation.
     pub reply_destination: IpAddr,
     /// Whether it ever answered.
     pub answered: bool,
@@ -67,7 +67,7 @@ impl NftSocket {
             .collect())
     }
 
-    /// Deletes connections; those that ended meanwhile are no error.
+    /// Deletes connections; those that ended meanwhile are not an error.
     pub fn delete_flows(&mut self, flows: &[Flow]) -> Result<(), NetlinkError> {
         let messages = flows.iter().map(|flow| {
             let mut m = Message::new(DELETE, 0).fixed(&[family(flow.v4), 0, 0, 0]);

@@ -1,4 +1,4 @@
-//! What the kernel answers when it refuses.
+//! Errors that the kernel returns for netlink requests.
 
 use std::io;
 

@@ -1,5 +1,5 @@
-//! The kernel's network behind a typed wrapper one thin layer high: rtnetlink, nf_tables, conntrack,
-//! WireGuard and IPsec over raw netlink sockets, without any program or C library, and network namespaces.
+//! A thin, typed wrapper around kernel networking: rtnetlink, nf_tables, conntrack, WireGuard and IPsec over
+//! raw netlink sockets, without any program or C library, and network namespaces.
 //!
 //! - [`route`]: links, addresses, routes, rules and neighbours.
 //! - [`nft`]: rules, sets and atomic transactions.

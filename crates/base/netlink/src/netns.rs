@@ -1,5 +1,5 @@
-//! Network namespaces: made and entered on threads of their own, which end afterwards. A thread of
-//! the async runtime never changes its namespace.
+//! Network namespaces: created and entered on dedicated threads, which exit afterwards. A thread of the async
+//! runtime never changes its namespace.
 
 use std::fs::{self, File};
 use std::io;
@@ -218,8 +218,8 @@ fn is_pinned(pin: &Path) -> bool {
     rustix::fs::statfs(pin).is_ok_and(|s| u64::try_from(s.f_type) == Ok(NSFS))
 }
 
-/// Writes a network sysctl of the calling thread's namespace: `ipv4/conf/all/rp_filter`. A sysctl
-/// that this kernel does not have is no error.
+/// Writes a network sysctl of the calling thread's namespace: `ipv4/conf/all/rp_filter`. A sysctl that this
+/// kernel does not have is not an error.
 pub fn sysctl(name: &str, value: &str) -> Result<(), NetnsError> {
     let path = Path::new("/proc/sys/net").join(name);
     if fs::read_to_string(&path).is_ok_and(|old| old.trim() == value) {

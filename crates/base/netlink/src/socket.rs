@@ -229,7 +229,7 @@ impl Socket {
                 Err(e) => return Err(e),
             }
         }
-        // A table that never stands still: the last view is as good as any.
+        // The table keeps changing: the last dump is as good as any.
         last
     }
 

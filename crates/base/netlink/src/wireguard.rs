@@ -89,7 +89,7 @@ impl WireGuardSocket {
         let new = set
             .chunks(PEERS_PER_MESSAGE)
             .map(|c| peers(self.family, name, c));
-        // An address is one peer's: who had it before is gone first.
+        // An address belongs to one peer, so its previous owner is removed first.
         let messages: Vec<Message> = gone.chain(new).collect();
         self.socket.requests(messages).into_iter().collect()
     }

@@ -1,8 +1,8 @@
 //! Decodes text files of users: UTF-8, or the encoding that a byte order mark names.
 //!
-//! Windows editors write such marks, and Windows shells write UTF-16. What is copied from a web page may
-//! stand between lines of ```` ``` ````, and have spaces that are none. Every file that a user may have
-//! written is decoded here.
+//! Windows editors write such marks, and Windows shells write UTF-16. Text copied from a web page may be
+//! enclosed in lines of ```` ``` ````, and contain characters that only look like spaces. Every file that a
+//! user may have written is decoded here.
 
 use std::borrow::Cow;
 
@@ -36,8 +36,8 @@ fn unmarked(bytes: &[u8]) -> Result<Cow<'_, str>, TextError> {
     }
 }
 
-/// What stands between a first line that begins with ```` ``` ```` and the next such line, with every line
-/// at its number.
+/// The text between a first line that begins with ```` ``` ```` and the next such line, with line numbers
+/// preserved.
 fn between_fences(text: &str) -> Option<String> {
     const FENCE: &str = "```";
     let start = text.trim_start();
@@ -62,8 +62,7 @@ pub fn odd_space(letter: char) -> Option<&'static str> {
     }
 }
 
-/// Why a text is no JSON: what the parser says, and what the letter is that it stumbled at, where it looks
-/// like another one.
+/// Why a text is not JSON: the parser's error, and the offending character if it looks like another one.
 pub fn json_problem(text: &str, error: &serde_json::Error) -> String {
     let line = text.split('\n').nth(error.line().saturating_sub(1));
     let mut letters = line.unwrap_or_default().char_indices();

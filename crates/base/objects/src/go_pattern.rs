@@ -4,8 +4,8 @@
 use std::iter::Peekable;
 use std::str::Chars;
 
-/// `*` and `?` stand for letters other than a slash, `[a-z]` for one of a class, and a backslash goes before what is
-/// meant as it is. A pattern matches the whole text or nothing.
+/// `*` and `?` match characters other than a slash, `[a-z]` one of a class, and a backslash escapes the next
+/// character. A pattern matches the whole text or nothing.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct GoPattern(Vec<Part>);
 
@@ -16,7 +16,7 @@ enum Part {
     AnyLetter,
     /// `*`
     AnyLetters,
-    /// `[a-z]`, or `[^a-z]` for all others. To Go a slash is a letter like any other here.
+    /// `[a-z]`, or `[^a-z]` for all others. To Go a slash is a character like any other here.
     Class {
         ranges: Vec<(char, char)>,
         is_negated: bool,
@@ -25,12 +25,12 @@ enum Part {
     Anything,
     /// `**/`: no folder or any number of them. [`Part::WithinFolders`] comes next.
     Folders,
-    /// The letters of those folders, up to a slash.
+    /// The characters of those folders, up to a slash.
     WithinFolders,
 }
 
 impl GoPattern {
-    /// Reads a pattern as `path.Match` does; none if a class has no end, or a backslash is the last letter.
+    /// Reads a pattern as `path.Match` does; none if a class has no end, or a backslash is the last character.
     #[must_use]
     pub fn parse(text: &str) -> Option<Self> {
         Self::read(text, false)
@@ -84,8 +84,8 @@ impl GoPattern {
         folder.is_empty() || reached[..self.0.len()].contains(&true)
     }
 
-    /// The parts that may come next after these letters; the last entry means the end. All ways through the
-    /// pattern are followed at once, so that no pattern takes long.
+    /// The parts that may come next after these characters; the last entry means the end. All ways through
+    /// the pattern are followed at once, so that no pattern takes long.
     fn reached(&self, letters: impl Iterator<Item = char>) -> Vec<bool> {
         let mut now = vec![false; self.0.len() + 1];
         now[0] = true;
@@ -105,7 +105,7 @@ impl GoPattern {
                         next[at + 1] |= is_in != *is_negated;
                     }
                     Part::Anything => next[at] = true,
-                    // It was left before any letter, for what is within the folders or after them.
+                    // It was left before any character, for what is within the folders or after them.
                     Part::Folders => {}
                     Part::WithinFolders => {
                         next[at] = true;
@@ -159,7 +159,7 @@ fn letter_of_class(letters: &mut Peekable<Chars<'_>>) -> Option<char> {
     }
 }
 
-/// Whether a text has signs of a pattern before which no backslash stands.
+/// Whether a text contains unescaped pattern metacharacters.
 #[must_use]
 pub fn has_wildcards(text: &str) -> bool {
     let mut letters = text.chars();

@@ -1,4 +1,4 @@
-//! The nouns of skep: messages, specs, objects, ids, API JSON, validation. Pure: no I/O, no clock.
+//! skep's core types: messages, specs, objects, ids, API JSON, validation. Pure: no I/O, no clock.
 //!
 //! - [`swarmkit`]: SwarmKit's messages (`docker.swarmkit.v1`), which are skep's domain objects too.
 //! - [`raftpb`]: raft's messages, as etcd sends them.

@@ -1,4 +1,4 @@
-//! Platforms, `os/architecture/variant`: read, brought into one form and compared as containerd does.
+//! Platforms, `os/architecture/variant`: parsed, normalized and compared as containerd does.
 
 use std::fmt;
 
@@ -34,7 +34,7 @@ pub enum PlatformError {
     /// More than three parts.
     #[error("{0:?}: cannot parse platform specifier: invalid argument")]
     Format(String),
-    /// A part is empty or has invalid letters.
+    /// A part is empty or has invalid characters.
     #[error(
         "{0:?} is an invalid component of {1:?}: platform specifier component must match \
          \"^[A-Za-z0-9_.-]+$\": invalid argument"

@@ -1,4 +1,4 @@
-//! A task in the few words that a view of a whole swarm needs.
+//! A compact summary of a task, for views of a whole swarm.
 
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 

@@ -1,4 +1,4 @@
-//! The notes on a CSI volume: what its driver was asked for and has answered, for whoever leads next.
+//! The notes on a CSI volume: the requests to its driver and the responses, stored for the next leader.
 
 pub use crate::SNAPSHOT_LABEL as SNAPSHOT;
 use crate::records::notes;

@@ -5,7 +5,7 @@ use std::str::FromStr;
 
 use time::{Date, OffsetDateTime};
 
-/// A text that is no retention policy.
+/// A text that is not a retention policy.
 #[derive(Debug, thiserror::Error)]
 #[error("invalid retention policy {0:?}: expected a value like 7d,4w,12m")]
 pub struct InvalidRetentionPolicy(String);

@@ -8,7 +8,7 @@ use jiff::Timestamp;
 use jiff::tz::Offset;
 use time::{Duration, OffsetDateTime, Time, UtcOffset};
 
-/// A text that is no schedule.
+/// A text that is not a schedule.
 #[derive(Debug, thiserror::Error)]
 #[error(
     "invalid schedule {0:?}: expected @hourly, @daily, @weekly, @monthly, @every 6h or a five-field cron expression"
@@ -143,7 +143,7 @@ impl Fields {
 }
 
 impl Schedule {
-    /// The first moment after `after`, in the host's time.
+    /// The first scheduled time after `after`, in the host's time zone.
     #[must_use]
     pub fn next_after(&self, after: OffsetDateTime) -> Option<OffsetDateTime> {
         match self {
@@ -154,8 +154,8 @@ impl Schedule {
         }
     }
 
-    /// How much later than a moment of the schedule something starts, so that not all start at once: up to a tenth of
-    /// the pause and a quarter of an hour, and always the same for a `name`.
+    /// The delay after a scheduled time, so that not all jobs start at once: up to a tenth of the interval,
+    /// at most 15 minutes, and always the same for a `name`.
     #[must_use]
     pub fn delay_of(&self, name: &str) -> Duration {
         let first = self.next_after(OffsetDateTime::UNIX_EPOCH);

@@ -1,4 +1,4 @@
-//! `eq`, `lt` and their like.
+//! Comparison functions such as `eq` and `lt`.
 
 use std::cmp::Ordering;
 

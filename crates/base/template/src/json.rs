@@ -21,7 +21,7 @@ pub fn indented_json(value: &Value) -> String {
     written(value, PrettyFormatter::with_indent(b"    "))
 }
 
-/// Escapes the letters that are dangerous in HTML. In JSON they occur only in texts.
+/// Escapes the characters that are dangerous in HTML. In JSON they occur only in texts.
 pub fn escaped(json: &str) -> String {
     without_separators(json)
         .replace('&', "\\u0026")

@@ -1,11 +1,11 @@
 //! Go templates, for `--format` and for placeholders in services and configs.
 //!
 //! The whole language and Go's built-in functions are supported; [`Library`] names the additional ones.
-//! Values are JSON. `types.rs` has their Go types. Where the type is unknown, the name of a field tells
-//! the zero value of a missing one (`values.rs`). Texts are UTF-8, so a partial letter such as `"\xff"`
+//! Values are JSON. `types.rs` has their Go types. Where the type is unknown, the name of a field tells the
+//! zero value of a missing one (`values.rs`). Strings are UTF-8, so a partial character such as `"\xff"`
 //! becomes a replacement character. Complex numbers and hexadecimal floats are not supported. Times,
-//! durations and file modes have methods (`methods`). Templates nest up to 64 levels and call each
-//! other up to 256 levels deep. The work of a rendering is limited (`budget.rs`).
+//! durations and file modes have methods (`methods`). Templates nest up to 64 levels and call each other up
+//! to 256 levels deep. The work of a rendering is limited (`budget.rs`).
 
 mod budget;
 mod compare;

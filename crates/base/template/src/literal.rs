@@ -1,4 +1,4 @@
-//! Numbers, letters and texts as Go writes them.
+//! Number, character and string literals in Go's syntax.
 
 use serde_json::Number;
 
@@ -60,7 +60,7 @@ fn underscores_fit(digits: &str, has_digit_before: bool) -> bool {
     was_digit || !digits.ends_with('_')
 }
 
-/// Parses a letter in quotes, and returns its code.
+/// Parses a character literal, and returns its code.
 pub(super) fn letter(token: &Token) -> Result<u32, TemplateFault> {
     let inner = &token.text[1..];
     let mut letters = inner.chars();

@@ -1,8 +1,8 @@
-//! Quotes texts and letters as Go's `%q` does.
+//! Quotes strings and characters as Go's `%q` does.
 
 use std::fmt::Write as _;
 
-/// Quotes a text, and escapes letters that cannot be printed.
+/// Quotes a text, and escapes characters that cannot be printed.
 pub fn quoted(text: &str) -> String {
     let mut out = String::from("\"");
     for c in text.chars() {
@@ -12,7 +12,7 @@ pub fn quoted(text: &str) -> String {
     out
 }
 
-/// The same, with all letters outside ASCII escaped.
+/// The same, with all characters outside ASCII escaped.
 pub(super) fn quoted_ascii(text: &str) -> String {
     let mut out = String::from("\"");
     for c in text.chars() {
@@ -22,7 +22,7 @@ pub(super) fn quoted_ascii(text: &str) -> String {
     out
 }
 
-/// Quotes a letter.
+/// Quotes a character.
 pub(super) fn quoted_letter(c: char, is_ascii: bool) -> String {
     let mut out = String::from("'");
     push(&mut out, c, '\'', is_ascii);
@@ -30,7 +30,7 @@ pub(super) fn quoted_letter(c: char, is_ascii: bool) -> String {
     out
 }
 
-/// Whether Go prints a letter without escaping it.
+/// Whether Go prints a character without escaping it.
 pub(super) fn is_print(c: char) -> bool {
     let is_space = c != ' ' && c.is_whitespace();
     let is_format = matches!(

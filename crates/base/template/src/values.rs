@@ -40,8 +40,7 @@ const POINTERS: &str = " Health Healthcheck Init SizeRw SizeRootFs UsageData Clu
     StopGracePeriod Resources Replicated Global ReplicatedJob GlobalJob JobIteration Cluster CSIInfo MaxAttempts Window \
     Replicas BindOptions VolumeOptions TmpfsOptions ImageOptions DriverConfig Manifests Descriptor ConfigFrom TLSInfo ";
 
-/// What a field is that the API leaves out where it is empty; nothing for names that it does not
-/// leave out.
+/// The zero value of a field that the API omits when empty; none for fields that it never omits.
 pub(super) fn absent(name: &str) -> Option<ZeroValue> {
     let padded = format!(" {name} ");
     [

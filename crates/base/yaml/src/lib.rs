@@ -16,14 +16,14 @@ use skep_objects::encoding;
 
 use tag_marks::TagMarks;
 
-/// How deep maps and lists may be nested, also through aliases. Docker allows 10000, which nobody writes by hand.
+/// How deep maps and lists may be nested, also through aliases. Docker allows 10000, which no handwritten file needs.
 const MAX_DEPTH: usize = 200;
 /// How much memory a document may take, before and after its aliases are expanded.
 const MAX_BYTES: usize = 64 << 20;
 /// The memory that is counted for a node, without its text.
 const NODE_BYTES: usize = 64;
 
-/// Why a text is no valid YAML, with Docker's message.
+/// Why a text is not valid YAML, with Docker's message.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{message}")]
 pub struct YamlError {

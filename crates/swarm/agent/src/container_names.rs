@@ -8,8 +8,8 @@ use skep_gossip::NetworkNews;
 use skep_objects::skep_v1::{EndpointsMessage, NetworkEndpoints, TaskEndpoint};
 use tokio::sync::Mutex;
 
-/// Shared by those who change endpoint tables. Who does holds the lock until the change is applied, so that the order
-/// is the same in both places.
+/// Shared by all writers of endpoint tables. A writer holds the lock until its change is applied, so that the
+/// order is the same in both places.
 pub(crate) type SharedNames = Arc<Mutex<ContainerNames>>;
 
 /// What the gossip and the managers said last.
@@ -50,7 +50,7 @@ impl ContainerNames {
             .retain(|_, containers| !containers.is_empty());
     }
 
-    /// Takes over what the gossip says of a network. Returns what that changes in its endpoint table.
+    /// Applies the gossip's entries for a network. Returns the resulting changes to its endpoint table.
     pub fn hear(&mut self, news: &NetworkNews) -> Option<EndpointsMessage> {
         let of_dockerd = news.endpoints.iter().filter(|it| it.is_dockerd);
         let records = of_dockerd.filter_map(|it| it.record.as_ref());

@@ -27,7 +27,7 @@ pub enum TaskError {
         code: i64,
         /// Why the container was stopped, if it did not exit by itself.
         cause: Option<String>,
-        /// Whether the kernel ended it for want of memory.
+        /// Whether the kernel killed it because it ran out of memory.
         out_of_memory: bool,
     },
     /// The container is unhealthy and has to be stopped.
@@ -36,7 +36,7 @@ pub enum TaskError {
     /// A user restarted the container, so it runs again.
     #[error("container was restarted")]
     Restarted,
-    /// Something else has to come first, and the task says what.
+    /// The task is waiting for something, and reports what.
     #[error("{0}")]
     Waiting(String),
     /// A later try may succeed.
@@ -79,8 +79,8 @@ pub trait Executor: Send + Sync + 'static {
     /// Describes this machine, without its TLS certificate.
     fn describe(&self) -> NodeDescription;
 
-    /// Wakes whoever wants to know that the machine may describe itself in another way. Without it, managers hear of such
-    /// a change a little later.
+    /// Signals that the machine's description may have changed. Without it, managers learn of such a change a
+    /// little later.
     fn changes(&self) -> Option<watch::Receiver<()>> {
         None
     }
@@ -114,7 +114,7 @@ pub trait Executor: Send + Sync + 'static {
         false
     }
 
-    /// Takes over the keys that the managers give out for networks with dockerd nodes.
+    /// Applies the keys that the managers distribute for networks with dockerd nodes.
     async fn set_network_keys(&self, _keys: &[EncryptionKey]) -> Result<(), TaskError> {
         Ok(())
     }

@@ -1,5 +1,6 @@
-//! The networks whose endpoint tables have come out of the gossip. A node asks for a table when it gets its first task on
-//! the network, and a container starts faster than the answers come: it would find no names, and could not answer its clients.
+//! The networks whose endpoint tables have been received through the gossip. A node asks for a table when it gets its first
+//! task on the network, and a container starts faster than the answers come: it would find no names, and could not answer
+//! its clients.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

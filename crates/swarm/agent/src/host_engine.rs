@@ -1,5 +1,5 @@
-//! Lets managers ask this node's engine, through tunnels that it opens to the leader, and tells them its
-//! load. A manager without this service runs dockerd; then there is neither.
+//! Lets managers call this node's engine, through tunnels that it opens to the leader, and reports its load
+//! to them. A manager without this service runs dockerd; then there is neither.
 
 use std::time::Duration;
 
@@ -29,7 +29,7 @@ const MAX_TUNNELS: usize = 256;
 pub trait HostEngine: Send + Sync + 'static {
     /// A connection to its API; none while the daemon starts.
     fn connect(&self) -> Option<DuplexStream>;
-    /// What the host has to do, since the last time that this was asked.
+    /// The host's load since the previous call.
     async fn load(&self) -> HostLoad;
 }
 
@@ -124,13 +124,13 @@ async fn serve(mut client: EnginesClient<Channel>, session_id: String, id: u64, 
     };
     let requests = async {
         while let Ok(Some(part)) = incoming.message().await {
-            // Nothing means that the other side has said all. What it asked for is still answered.
+            // An empty part means that the peer has finished sending. Its request is still answered.
             let written = match part.data.is_empty() {
                 true => writer.shutdown().await,
                 false => writer.write_all(&part.data).await,
             };
             if written.is_err() {
-                // The engine hears no more, but what it said may still be on its way.
+                // The engine no longer reads, but its response may still be in transit.
                 return std::future::pending().await;
             }
         }

@@ -35,7 +35,7 @@ pub(crate) async fn run(worker: &Worker, readings: Sender<Vec<TaskUsage>>) -> In
                 _ = ticks.tick() => {
                     let usage = meter.read(worker).await;
                     if !usage.is_empty() {
-                        // The receiver is gone only if nobody needs readings any more.
+                        // The receiver is gone only if readings are no longer needed.
                         let _ = readings.send(usage).await;
                     }
                 }

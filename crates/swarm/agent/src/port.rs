@@ -21,10 +21,10 @@ const TLS_HANDSHAKE: u8 = 0x16;
 const PORT_PAUSE: Duration = Duration::from_secs(5);
 /// How long a caller may take for its first byte.
 const FIRST_BYTE_TIMEOUT: Duration = Duration::from_secs(10);
-/// Connections at a time. One too many is closed, and its node goes elsewhere.
+/// The limit of concurrent connections. Any further one is closed, and its node tries elsewhere.
 const MAX_CONNECTIONS: usize = 256;
 
-/// The port, and who takes what comes in.
+/// The port, and the receivers of its connections.
 #[derive(Debug)]
 pub struct NodePort {
     address: IpAddr,
@@ -116,7 +116,7 @@ impl NodePort {
         match timeout(FIRST_BYTE_TIMEOUT, stream.peek(&mut first)).await {
             Ok(Ok(1..)) if first == [TLS_HANDSHAKE] => accept(stream).await,
             Ok(Ok(1..)) => {
-                // Without a member nobody wants it.
+                // Without a gossip member the connection is dropped.
                 let gossip = self.gossip.lock().clone();
                 let _ = gossip.map(|gossip| gossip.try_send(stream));
             }

@@ -9,14 +9,14 @@ use tokio::sync::watch;
 
 use crate::drain::takes_traffic;
 
-/// How long after the word that a task leaves a dockerd may still send to it. It is notified at once, and again five
-/// times a second, since packets may be lost.
+/// How long after the announcement that a task leaves a dockerd may still send to it. It is notified at once,
+/// and again five times a second, since packets may be lost.
 const FAREWELL: Duration = Duration::from_secs(1);
 
 /// What a task is to its clients.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Presence {
-    /// It has its addresses, and nobody answers there yet.
+    /// The task has its addresses, but does not serve on them yet.
     Prepared,
     Serving,
     Leaving,

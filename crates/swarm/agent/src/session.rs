@@ -256,7 +256,7 @@ async fn statuses(
     }
 }
 
-/// Tells of cluster volumes that this node has given back.
+/// Reports the cluster volumes that this node has released.
 async fn volume_reports(
     mut client: DispatcherClient<Channel>,
     session_id: &str,

@@ -1,4 +1,4 @@
-//! Where this node's endpoint tables come from: the managers send them, or dockerd's gossip has to do.
+//! The source of this node's endpoint tables: the managers, or else dockerd's gossip.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -18,7 +18,7 @@ pub(crate) enum TableSource {
     Gossip,
 }
 
-/// The source of the moment. Clones share it.
+/// The current source. Clones share it.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct TableSources(Arc<watch::Sender<TableSource>>);
 
@@ -36,7 +36,7 @@ impl TableSources {
         self.set(TableSource::Gossip);
     }
 
-    /// Takes over what a manager says of the nodes.
+    /// Applies a manager's information about the nodes.
     pub(crate) fn hear(&self, message: &EndpointsMessage) {
         let addresses = message.dockerd_nodes.iter().flat_map(|it| &it.addresses);
         let dockerds = addresses.filter_map(|text| text.parse().ok()).collect();

@@ -1,8 +1,8 @@
-//! Brings the entries of this member to the endpoints that it has.
+//! Keeps this member's entries in sync with its endpoints.
 //!
-//! dockerd takes over the first word about an endpoint and that it is disabled, but no other change. So an endpoint
-//! that changes gets a new key. One that was disabled and comes back also needs a pause, or dockerd's load balancer
-//! sends nothing to it ever again.
+//! dockerd applies the first announcement of an endpoint and its disabling, but no other change. So an
+//! endpoint that changes gets a new key. One that was disabled and comes back also needs a pause, or
+//! dockerd's load balancer sends nothing to it ever again.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
@@ -20,11 +20,11 @@ const PAUSE: Duration = Duration::from_secs(2);
 /// An address that this member announces.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct OwnEndpoint {
-    /// Tells it apart from the others on its network.
+    /// Distinguishes it from the other endpoints on its network.
     pub id: String,
     pub network: String,
     pub peer: PeerRecord,
-    /// Who is there. None while nobody is to be reached there by name or service.
+    /// The endpoint at the address. `None` while it must not be reachable by name or through a service.
     pub record: Option<EndpointRecord>,
 }
 
@@ -85,7 +85,7 @@ impl Announcer {
     }
 
     fn delete(&self, now: Instant, id: &(String, String), key: &str, database: &mut Database) {
-        // Who is there goes first: nothing is to be sent to an address that is nowhere.
+        // The endpoint record is withdrawn first: no traffic may be sent to an address without a node.
         for table in [ENDPOINTS, PEERS] {
             database.delete(now, place(&id.0, table, key));
         }

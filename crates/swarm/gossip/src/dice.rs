@@ -1,4 +1,4 @@
-//! Choices that look random, out of a seed: the same seed makes the same choices.
+//! Pseudo-random choices: the same seed gives the same choices.
 
 #[derive(Debug)]
 pub(crate) struct Dice(u64);

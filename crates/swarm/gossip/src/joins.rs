@@ -1,9 +1,9 @@
-//! Networks that this member has come to, until the members there have said what is on them.
+//! Networks that this member has joined, until the members on them have sent their entries.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
-/// How long members are waited for that do not say what they know.
+/// How long to wait for members that do not send their entries.
 pub const JOIN_TIMEOUT: Duration = Duration::from_secs(5);
 
 #[derive(Debug)]
@@ -33,7 +33,7 @@ impl Joins {
         }
     }
 
-    /// Ends the joins that wait for nobody, and returns their networks. `members` are those on a network.
+    /// Ends the joins that no longer wait for any member, and returns their networks. `members` are those on a network.
     pub fn end<'a>(&mut self, now: Instant, members: impl Fn(&str) -> Vec<&'a str>) -> Vec<String> {
         let mut ended = Vec::new();
         self.0.retain(|network, join| {

@@ -9,7 +9,7 @@
 //! - `joins` - whose answer is missing on a network that this member has come to.
 //! - `message`, `record`, `frame` - the formats.
 //!
-//! Invariants: whatever is received, memory and the work for one message are bounded. Unsealed messages are not read.
+//! Invariants: whatever is received, memory and the work for one message are bounded. Unencrypted messages are not read.
 
 mod announcer;
 mod database;

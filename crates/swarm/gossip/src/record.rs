@@ -1,4 +1,4 @@
-//! What members say of networks and of the addresses on them, as protobuf messages.
+//! The protobuf messages in which members announce networks and the addresses on them.
 
 use prost::Message;
 
@@ -159,7 +159,7 @@ pub struct PeerRecord {
     pub node_address: String,
 }
 
-/// Who is at an address: names, and the service that it belongs to.
+/// The endpoint at an address: names, and the service that it belongs to.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct EndpointRecord {
     #[prost(string, tag = "1")]

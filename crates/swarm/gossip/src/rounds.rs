@@ -1,4 +1,4 @@
-//! News that are passed on in rounds: to a few members at a time, and so many times in all that everybody hears.
+//! News that is gossiped in rounds: to a few members at a time, and often enough that every member receives it.
 
 use std::collections::VecDeque;
 
@@ -6,7 +6,7 @@ use std::collections::VecDeque;
 pub(crate) const MEMBERS_PER_ROUND: usize = 3;
 /// What may wait. Whatever is dropped comes with the next exchange of everything.
 const MAX_WAITING: usize = 4096;
-/// What a packet may carry before it is sealed.
+/// The largest payload of a packet, before encryption.
 pub(crate) const MAX_PACKET_BYTES: usize = 1400;
 /// The longest that a packet's own head can be, and what a message adds to it.
 const HEAD_BYTES: usize = 16;

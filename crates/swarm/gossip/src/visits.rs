@@ -1,4 +1,4 @@
-//! Members that are to be visited: they hear who this one is, and both tell each other everything.
+//! Pending visits to members: this member introduces itself, and both exchange their full state.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 /// Visits under way at once.
 const MAX_AT_ONCE: usize = 8;
 const MAX_WAITING: usize = 10_000;
-/// Attempts before the member is left to whoever finds it again.
+/// Attempts before giving up on the member until it is discovered again.
 const ATTEMPTS: u32 = 5;
 const PAUSE: Duration = Duration::from_millis(500);
 

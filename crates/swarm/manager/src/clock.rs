@@ -1,4 +1,4 @@
-//! Time as an argument: the loops receive the current moment and never read a clock.
+//! Time as an argument: the loops receive the current time and never read a clock.
 
 use std::time::{Duration, SystemTime};
 
@@ -7,7 +7,7 @@ use prost_types::Timestamp;
 /// Time since an arbitrary start. It never jumps.
 pub type MonotonicTime = Duration;
 
-/// One moment on two clocks: the wall clock for stored times, the monotonic clock for deadlines.
+/// One instant on two clocks: the wall clock for stored times, the monotonic clock for deadlines.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Moment {
     /// For timestamps in objects.
@@ -31,7 +31,7 @@ impl Moment {
     }
 }
 
-/// The clock that the leader's loops get their moments from.
+/// The clock that the leader's loops read the time from.
 #[derive(Debug, Clone)]
 pub struct Clock {
     start: tokio::time::Instant,

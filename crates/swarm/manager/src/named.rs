@@ -17,7 +17,7 @@ pub fn labels_of_swarm(cluster: &Cluster) -> Option<&BTreeMap<String, String>> {
     Some(&annotations.labels)
 }
 
-/// Whose labels count in this swarm. It costs one look, because it is asked for each task.
+/// Which tools' labels are read in this swarm. It costs one lookup, because it is called for each task.
 pub fn readers(view: &View) -> Settings {
     let labels = view.the_cluster().and_then(|it| labels_of_swarm(it));
     let tools = labels.and_then(|labels| labels.get(HTTP_LABELS_LABEL));

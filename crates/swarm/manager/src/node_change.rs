@@ -1,4 +1,4 @@
-//! Tells the changes of a node that matter for its tasks from all others, such as heartbeats and
+//! Distinguishes the changes of a node that matter for its tasks from all others, such as heartbeats and
 //! certificates. The orchestrator and the scheduler look at a node again only after such a change.
 
 use skep_objects::swarmkit::Node;

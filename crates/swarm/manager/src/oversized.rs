@@ -1,8 +1,8 @@
 //! Objects that are too large for a log entry. The leader's loops skip them.
 //!
-//! A task repeats its service's spec and its networks, so it can be too large although both were
-//! small enough to be stored. Such a task must not stop the loops for everybody else. They skip its
-//! service, or the object itself if it has none, until a user changes it.
+//! A task repeats its service's spec and its networks, so it can be too large although both were small enough
+//! to be stored. Such a task must not stop the loops for all other objects. They skip its service, or the
+//! object itself if it has none, until a user changes it.
 
 use std::collections::BTreeSet;
 

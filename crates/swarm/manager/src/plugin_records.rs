@@ -1,7 +1,7 @@
-//! What plugins have given to networks of the swarm, and what is wanted of them.
+//! What plugins have allocated for swarm networks, and the pending requests to them.
 //!
-//! The allocator may not wait for a plugin. So it and [`crate::network_plugins`], which makes the calls, speak through the
-//! store, where the next leader finds what is still to be asked for or given back.
+//! The allocator must not wait for a plugin. So it communicates with [`crate::network_plugins`], which makes
+//! the calls, through the store, where the next leader finds the pending requests and releases.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! What is wrong with the swarm, by a manager's store and what the features say.
+//! The problems of the swarm, derived from a manager's store and the status of the features.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 

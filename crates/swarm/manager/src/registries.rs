@@ -1,7 +1,7 @@
 //! Registries that the swarm has credentials for: each is a secret whose label names the registry.
 //!
 //! No service can refer to such a secret. Its content leaves the managers only with a pull that needs it: a
-//! task's, or one that somebody asks a node for.
+//! task's, or one that a user requests on a node.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE;

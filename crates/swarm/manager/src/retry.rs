@@ -1,9 +1,8 @@
 //! Repeats writes of the leader's parts until they succeed.
 //!
-//! During a handover of leadership nobody can write. If the handover fails, the leader continues to
-//! lead, and a part that had given up would be missing until the next election. So a part ends only
-//! when it is asked to or the store stops. A change that can never be written does not hold up the
-//! others.
+//! During a handover of leadership no write succeeds. If the handover fails, the leader continues to lead,
+//! and a part that had given up would be missing until the next election. So a part ends only when it is
+//! asked to or the store stops. A change that can never be written does not hold up the others.
 
 use skep_rpc::Backoff;
 use skep_store::{CommitError, Store, Tx, TxError, UpdateError};

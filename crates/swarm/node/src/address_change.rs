@@ -66,7 +66,7 @@ pub(super) fn moved(
             }
         }
     }
-    // An address that was the advertised one goes with it.
+    // An address that equalled the advertised one changes with it.
     let instead = |ip: IpAddr, interface: &str| {
         let goes_along = ip == before.ip() && addresses.interface_of(ip).is_none();
         let along = goes_along.then(|| now.advertise_addr.ip());

@@ -35,7 +35,7 @@ impl SwarmNode {
                 .unwrap_or_default(),
             index,
         };
-        // Sealing a large swarm takes a while.
+        // Encrypting a large swarm takes a while.
         let sealed = tokio::task::spawn_blocking(move || backup::seal(&header, &snapshot, &kek));
         let file = sealed.await.map_err(|e| SwarmError::Ended(e.to_string()))?;
         info!(bytes = file.len(), version = index, "swarm backup created");

@@ -1,4 +1,4 @@
-//! What a daemon tells its swarm node about itself.
+//! The configuration that a daemon passes to its swarm node.
 
 use std::path::PathBuf;
 use std::sync::Arc;

@@ -1,5 +1,4 @@
-//! What a node says when it cannot do what was asked of it as a member of a swarm. Texts are
-//! Docker's: scripts and the CLI look for parts of them.
+//! The errors of a node's swarm operations. Texts are Docker's: scripts and the CLI look for parts of them.
 
 use skep_agent::disk::DiskError;
 use skep_manager::ManagerError;
@@ -104,7 +103,7 @@ pub enum SwarmError {
     /// The host's networks cannot be set up for a swarm.
     #[error(transparent)]
     Engine(#[from] skep_engine::EngineError),
-    /// The node ended while somebody waited for it.
+    /// The node stopped while a caller was waiting for it.
     #[error("{0}")]
     Ended(String),
     /// The backup cannot be read.

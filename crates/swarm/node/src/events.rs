@@ -13,7 +13,7 @@ use skep_store::{Event as Change, Object};
 
 type Attributes = BTreeMap<String, String>;
 
-/// The event that tells of a change; none for what users are not told of, such as tasks.
+/// The event for a change; none for objects that have no user-visible events, such as tasks.
 pub fn event(change: &Change) -> Option<Event> {
     let (action, object, old) = match change {
         Change::Created(object) => ("create", object, None),

@@ -1,4 +1,4 @@
-//! What this host has to do: processors, memory, the disk with the engine's data.
+//! Measures the load of this host: CPU, memory, and the disk with the engine's data.
 
 use std::path::{Path, PathBuf};
 use std::time::Instant;

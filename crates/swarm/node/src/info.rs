@@ -25,7 +25,7 @@ impl SwarmNode {
         manager.map(|manager| manager.metrics()).unwrap_or_default()
     }
 
-    /// Every object of the swarm, for users to read; none on a node that is no manager.
+    /// Every object of the swarm, for users to read; none on a node that is not a manager.
     pub fn objects(&self) -> Option<serde_json::Value> {
         let manager = self.membership().manager().ok()?;
         Some(objects::readable(&manager.capture().0))
@@ -50,7 +50,7 @@ impl SwarmNode {
         view.is_ok_and(|view| !view.nodes().any(|node| skep_manager::is_dockerd(node)))
     }
 
-    /// Who this node is to the others; nobody outside a swarm.
+    /// This node's identity; `None` outside a swarm.
     pub fn identity(&self) -> Option<skep_rpc::NodeIdentity> {
         match &*self.membership() {
             MembershipState::Member(member) => member.status.borrow().identity.clone(),

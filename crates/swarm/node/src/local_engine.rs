@@ -1,4 +1,4 @@
-//! [`LocalEngine`]: gives the agent access to this daemon's own API, for managers that ask by way of it.
+//! [`LocalEngine`]: gives the agent access to this daemon's own API, for requests that managers send through the agent.
 
 use std::path::Path;
 use std::sync::{Arc, OnceLock};

@@ -1,4 +1,4 @@
-//! How a membership begins, and what is known of it while it lasts.
+//! How a membership starts, and its state while it lasts.
 
 use std::sync::Arc;
 

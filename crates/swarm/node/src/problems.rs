@@ -1,4 +1,4 @@
-//! What is wrong with the swarm, by this manager's store and the leader's view of the nodes.
+//! The problems of the swarm, derived from this manager's store and the leader's view of the nodes.
 
 use skep_objects::problems::Problem;
 use skep_objects::skep_v1::NodeLoad;

@@ -227,7 +227,7 @@ impl Renewer {
     fn set_kek(&self, kek: Option<Kek>, version: u64) -> Result<(), RenewError> {
         let old = self.kek.borrow().clone();
         if old != kek && self.files.set_kek(old.as_ref(), kek.as_ref(), version)? {
-            // Docker's words: whoever rotates keys waits for them before the next restart.
+            // Docker's message: users who rotate keys wait for it before the next restart.
             info!(is_locked = kek.is_some(), "successfully rotated KEK");
             self.kek.send_replace(kek);
         }
@@ -279,7 +279,7 @@ impl Renewer {
         let certificate = credentials.certificate();
         let old = self.kek.borrow().clone();
         let is_worker = certificate.role() == NodeRole::Worker;
-        // Sealed with the key in use; a new one follows by its version.
+        // Encrypted with the key in use; a new one follows by its version.
         let seal = if is_worker { None } else { old.clone() };
         self.files
             .save(credentials.key(), certificate, seal.as_ref())?;

@@ -20,8 +20,8 @@ impl SwarmNode {
         }
     }
 
-    /// A new certificate by the swarm's root, for a server that is reached by these names and addresses. None on a node
-    /// that is no manager.
+    /// A new certificate by the swarm's root, for a server that is reached by these names and addresses. None
+    /// on a node that is not a manager.
     pub fn certify_server(&self, names: &[String]) -> Option<Result<ServerCertificate, SignError>> {
         let view = self.view().ok()?;
         let cluster = view.the_cluster()?;

@@ -64,7 +64,7 @@ pub struct Settings {
 }
 
 impl Settings {
-    /// Of a node that is no member yet.
+    /// Of a node that is not a member yet.
     pub fn new(listen_addr: SocketAddr, advertise_addr: SocketAddr) -> Self {
         Self {
             listen_addr,

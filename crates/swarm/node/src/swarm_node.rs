@@ -78,7 +78,7 @@ impl SwarmNode {
     /// this, early requests would be told that there is no swarm.
     pub async fn settled(&self) {
         let mut settled = self.inner.settled.clone();
-        // An end of who tells is an end of waiting.
+        // The wait also ends if the sender is dropped.
         let _ = settled.wait_for(|is_settled| *is_settled).await;
     }
 

@@ -1,4 +1,4 @@
-//! All tasks of the swarm, and then their changes, in the few words that a view of the whole needs. The
+//! All tasks of the swarm, and then their changes, as compact summaries for a view of the whole swarm. The
 //! dashboard follows it: ten thousand tasks in full would be thirty megabytes.
 
 use std::collections::BTreeMap;
@@ -33,7 +33,7 @@ pub struct TaskNews {
 /// The stream of it.
 pub type TaskFeed = BoxStream<'static, TaskNews>;
 
-/// Tells all tasks of `view`, and then what `watch` says of tasks.
+/// Sends all tasks of `view`, and then the task changes from `watch`.
 pub(crate) fn feed(view: &View, watch: Watch) -> TaskFeed {
     let tasks: Vec<TaskRow> = view.all::<Task>().map(|task| TaskRow::of(task)).collect();
     let mut parts: Vec<TaskNews> = tasks

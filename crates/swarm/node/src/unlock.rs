@@ -1,4 +1,4 @@
-//! Unlocks a manager, and tells the key for it.
+//! Unlocks a manager, and returns the unlock key.
 
 use skep_rpc::Kek;
 

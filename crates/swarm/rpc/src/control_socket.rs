@@ -24,7 +24,7 @@ struct RemoveTaskResponse {}
 /// Ends a task, and has the managers make another in its place.
 ///
 /// # Errors
-/// Nobody answers, or refuses.
+/// The socket does not respond, or the request is refused.
 pub async fn remove_task(socket: &Path, task_id: &str) -> Result<(), Status> {
     let unavailable = |error: crate::ConnectError| Status::unavailable(error.to_string());
     let config = unverified_client_config();

@@ -1,5 +1,5 @@
-//! Servers for client programs that know the nodes of their swarm too. A node shows its certificate where it is asked
-//! for one of its swarm's; browsers and registry clients have none to show.
+//! Servers for client programs that also authenticate the nodes of their swarm. A node presents its
+//! certificate when asked for one from its swarm; browsers and registry clients have none to present.
 
 use std::sync::Arc;
 
@@ -11,8 +11,8 @@ use rustls_pki_types::CertificateDer;
 use crate::identity::Credentials;
 use crate::peer::PeerCertificate;
 
-/// Verifies certificates of nodes, and lets in who has none. Roots of all swarms have the same name, so the swarm is
-/// asked for by its id.
+/// Verifies certificates of nodes, and accepts clients without one. Roots of all swarms have the same name,
+/// so the swarm is asked for by its id.
 pub fn optional_node_verifier(credentials: &Credentials) -> Option<Arc<dyn ClientCertVerifier>> {
     let provider = Arc::new(rustls::crypto::ring::default_provider());
     let swarm = common_name(credentials.certificate().cluster_id());
@@ -37,7 +37,7 @@ fn common_name(text: &str) -> Vec<u8> {
     const UTF8: u8 = 0x0c;
     const OID_OF_CN: [u8; 5] = [0x06, 0x03, 0x55, 0x04, 0x03];
     let element = |tag: u8, content: &[u8]| {
-        // Ids have 25 letters: a length is one byte.
+        // Ids have 25 characters: a length is one byte.
         let length = u8::try_from(content.len()).unwrap_or(0);
         [&[tag, length], content].concat()
     };

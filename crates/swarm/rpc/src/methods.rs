@@ -4,7 +4,7 @@
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AllowedCallers {
-    /// Everybody, even a node without a certificate.
+    /// Any caller, even a node without a certificate.
     Anyone,
     /// Workers and managers of this swarm.
     Members,

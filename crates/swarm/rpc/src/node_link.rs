@@ -1,5 +1,5 @@
-//! TLS between any two nodes, for what is no gRPC: HTTP/1.1 to the port on which nodes hand images on, and volume
-//! replication on the same port. Each end knows the other by its certificate.
+//! TLS between any two nodes, for traffic other than gRPC: HTTP/1.1 to the port on which nodes share images,
+//! and volume replication on the same port. Each end identifies the other by its certificate.
 
 use std::io;
 use std::net::SocketAddr;
@@ -25,7 +25,7 @@ pub type NodeStream = TlsStream<TcpStream>;
 /// Takes a connection of another node of this swarm; gives that node's id.
 ///
 /// # Errors
-/// The other end shows no certificate of this swarm, or breaks off.
+/// The peer presents no certificate of this swarm, or closes the connection.
 pub async fn accept_node(
     stream: TcpStream,
     identity: &NodeIdentity,

@@ -1,7 +1,7 @@
 //! Encryption of files: NaCl secretbox (XSalsa20-Poly1305), as in SwarmKit's managers.
 //!
-//! The data encryption key (DEK) seals the log and the snapshots. The caller keeps it, in the headers
-//! of the node's key file.
+//! The data encryption key (DEK) encrypts the log and the snapshots. The caller keeps it, in the headers of
+//! the node's key file.
 
 use std::fmt;
 

@@ -35,7 +35,7 @@ pub(crate) enum Access {
     Direct(usize),
     /// This member leads: writes go to raft.
     Leader(Arc<dyn Proposer>),
-    /// Nobody may write, for this reason.
+    /// Writes are refused, for this reason.
     Refused(CommitError),
 }
 

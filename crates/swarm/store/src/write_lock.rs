@@ -48,8 +48,8 @@ impl WriteLock {
         *self.stalled.borrow() == Some(self.holder()) && self.lock.try_lock().is_err()
     }
 
-    /// Returns when one holder has kept other writers waiting for `timeout`, and fails those writers. No timer runs
-    /// while nobody waits.
+    /// Returns when one holder has kept other writers waiting for `timeout`, and fails those writers. No
+    /// timer runs while no writer waits.
     pub async fn detect_stall(&self, timeout: Duration) {
         loop {
             self.contended.notified().await;

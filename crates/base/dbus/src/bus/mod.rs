@@ -188,8 +188,8 @@ impl Bus {
         }
     }
 
-    /// The connection once more, for those who wait until it is readable beside other things. It is not to
-    /// be read from.
+    /// A second handle to the connection, for callers that poll it along with other descriptors. Do not read
+    /// from it.
     pub fn watched(&self) -> io::Result<UnixStream> {
         self.socket.try_clone()
     }

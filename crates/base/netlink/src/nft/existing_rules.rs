@@ -44,7 +44,7 @@ pub enum Verdict {
     Accept,
     /// It passes nothing any more; rejected ones too.
     Drop,
-    /// The chain that led here goes on.
+    /// Evaluation continues in the calling chain.
     Return,
     Jump(String),
     Goto(String),

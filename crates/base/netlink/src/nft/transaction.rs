@@ -1,4 +1,4 @@
-//! Transactions: what is applied whole or not at all.
+//! Atomic transactions.
 
 use super::chain::{Chain, Policy, Table};
 use super::element::Element;

@@ -1,7 +1,7 @@
-//! Writes the remarks that the `nft` program needs to print a map whose key contains a number. Without
-//! them it fails on the map, and then on the whole ruleset.
+//! Writes the user data that the `nft` program needs to print a map whose key contains a number. Without it,
+//! `nft` fails on the map, and then on the whole ruleset.
 //!
-//! The kernel stores the remarks unread: type, length and value, nested, in host byte order.
+//! The kernel stores the user data without parsing it: type, length and value, nested, in host byte order.
 
 use super::Field;
 

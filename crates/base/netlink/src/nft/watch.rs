@@ -27,7 +27,7 @@ pub enum Event {
         /// Name of the program whose it was.
         program: String,
     },
-    /// Something was done that nobody can tell any more.
+    /// Notifications were lost, so the changes are unknown.
     Missed,
 }
 

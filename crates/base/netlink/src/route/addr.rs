@@ -48,7 +48,7 @@ fn broadcast(cidr: Cidr) -> Option<IpAddr> {
 }
 
 impl RouteSocket {
-    /// Gives a link an address; one that it has is no error.
+    /// Adds an address to a link; it is not an error if the link already has it.
     pub fn add_address(&mut self, index: u32, cidr: Cidr) -> Result<(), NetlinkError> {
         match self.request(message(NEWADDR, flag::CREATE | flag::EXCL, index, cidr)) {
             Err(e) if e.exists() => Ok(()),
@@ -56,7 +56,7 @@ impl RouteSocket {
         }
     }
 
-    /// Takes an address from a link; one that it has not is no error.
+    /// Removes an address from a link; it is not an error if the link does not have it.
     pub fn delete_address(&mut self, index: u32, cidr: Cidr) -> Result<(), NetlinkError> {
         match self.request(message(DELADDR, 0, index, cidr)) {
             Err(e) if e.missing() => Ok(()),

@@ -1,4 +1,4 @@
-//! What kinds of links there are, and how each is asked for.
+//! The kinds of links, and the attributes that request each.
 
 use std::net::IpAddr;
 use std::os::fd::{AsRawFd, BorrowedFd};

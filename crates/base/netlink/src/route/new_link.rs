@@ -122,8 +122,7 @@ impl RouteSocket {
             .map_or(Ok(()), |request| self.request(request))
     }
 
-    /// Makes a link so that it has its alias from the moment that it has its name; until then it is
-    /// called `unmarked`.
+    /// Creates a link that already has its alias when it gets its name; until then it is called `unmarked`.
     pub fn create_marked(
         &mut self,
         new: NewLink<'_>,

@@ -106,7 +106,7 @@ impl Route {
             0,
             0,
             0,
-            // A route is deleted whoever added it.
+            // A route is deleted regardless of which program added it.
             if kind == DELROUTE { 0 } else { PROTO_STATIC },
             scope,
             if self.local { TYPE_LOCAL } else { TYPE_UNICAST },

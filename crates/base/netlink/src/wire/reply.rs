@@ -1,4 +1,4 @@
-//! What the kernel answers.
+//! Parses the kernel's replies.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 

@@ -1,4 +1,4 @@
-//! Go's `omitempty`, and other habits of its JSON encoder that serde has no word for.
+//! Go's `omitempty`, and other behaviour of its JSON encoder that serde lacks.
 
 use serde::{Deserialize, Deserializer};
 

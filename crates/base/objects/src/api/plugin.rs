@@ -1,4 +1,4 @@
-//! Managed plugins: what their images say of them, and how they are set up on a host.
+//! Managed plugins: the configuration in their images, and their settings on a host.
 
 use serde::{Deserialize, Serialize};
 
@@ -19,7 +19,7 @@ pub struct Plugin {
     pub settings: PluginSettings,
 }
 
-/// The config of a plugin's image: `config.json` of who builds one.
+/// The config of a plugin's image: the `config.json` that its author writes.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 pub struct PluginConfig {
@@ -36,7 +36,7 @@ pub struct PluginConfig {
     pub mounts: Option<Vec<PluginMount>>,
     pub network: PluginNetwork,
     pub pid_host: bool,
-    /// What the plugin mounts below this path of its own, the host sees too.
+    /// Mounts that the plugin makes below this path are propagated to the host.
     pub propagated_mount: String,
     pub user: PluginUser,
     pub work_dir: String,
@@ -138,7 +138,7 @@ pub struct PluginSettings {
     pub mounts: Option<Vec<PluginMount>>,
 }
 
-/// A right on the host that somebody has to grant before a plugin is installed.
+/// A privilege on the host that the user must grant before a plugin is installed.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 pub struct PluginPrivilege {

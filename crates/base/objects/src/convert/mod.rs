@@ -23,7 +23,7 @@ use crate::swarmkit as proto;
 #[error("{0}")]
 pub struct ConvertError(pub String);
 
-/// The refusal of a word: `invalid Role: "chief"`.
+/// The error for an invalid enum value: `invalid Role: "chief"`.
 fn invalid(what: &str, word: &str) -> ConvertError {
     ConvertError(format!("invalid {what}: {word:?}"))
 }

@@ -1,5 +1,5 @@
-//! What failed, in sentences for users. The dashboard, the command line and the examination of a swarm all take
-//! them from here. Answers of the API keep Docker's texts.
+//! What failed, in sentences for users. The dashboard, the command line and `swarm doctor` all take them from
+//! here. Answers of the API keep Docker's texts.
 //!
 //! - [`TaskFailure`]: why a task ended, or has no node.
 //! - [`refusal()`]: what an API does not do, and why.

@@ -1,4 +1,4 @@
-//! Why no node takes a task.
+//! Why a task cannot be scheduled on any node.
 
 use super::size;
 use super::task::TaskFailure;

@@ -1,4 +1,4 @@
-//! Why an API did not do what it was asked.
+//! Why an API refused a request.
 
 use super::between;
 

@@ -1,4 +1,4 @@
-//! One line for one reason: problems that several services have alike.
+//! Groups problems that several services share, with one line for each cause.
 
 use super::services::{ServiceProblem, What};
 use super::{Problem, Subject};

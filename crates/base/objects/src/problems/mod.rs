@@ -1,4 +1,4 @@
-//! What is wrong with a swarm, the worst first: what somebody should know who looks at it, or who is called.
+//! The problems of a swarm, most severe first: what an operator should know when checking it or when alerted.
 //!
 //! The rules are pure. The managers apply them to their store, and the dashboard to what a dockerd answers.
 
@@ -26,9 +26,9 @@ pub const NO_INGRESS_ADDRESS: &str = "this node has no address on the ingress ne
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Level {
-    /// Somebody has to do something.
+    /// An operator has to act.
     Bad,
-    /// Perhaps nobody has to: shown, not told.
+    /// May need no action: displayed, but no alert is sent.
     Odd,
 }
 

@@ -2,7 +2,7 @@
 
 use super::{Level, NodeFacts, Problem, Subject};
 
-/// From here on a disk is worth a word, and from there on it needs somebody.
+/// Disk usage thresholds: the first is worth reporting, the second needs an operator.
 const FULL_PERCENT: u64 = 90;
 const VERY_FULL_PERCENT: u64 = 97;
 

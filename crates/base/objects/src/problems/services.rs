@@ -1,5 +1,5 @@
-//! Whether a service has what it should have. What failed just now is not well until it has run for a while:
-//! otherwise a service that ends after four seconds, again and again, would be well every other moment.
+//! Whether a service has the tasks it should have. After a failure it is not healthy until it has run for a
+//! while: otherwise a service that keeps exiting after four seconds would flap between healthy and unhealthy.
 
 use super::{Level, ServiceFacts};
 use crate::task_row::TaskRow;
@@ -8,7 +8,7 @@ use crate::task_row::TaskRow;
 const MEMORY_MS: i64 = 10 * 60_000;
 /// So long a task has to run after a failure before all is well; longer where those before it ran longer.
 const STEADY_MS: i64 = 30_000;
-/// How long a task may be on its way before that is worth a word.
+/// How long a task may take to start before that is reported.
 const SLOW_MS: i64 = 30_000;
 
 /// A problem of one service.

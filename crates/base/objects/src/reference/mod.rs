@@ -9,7 +9,7 @@ pub const DEFAULT_DOMAIN: &str = "docker.io";
 const OFFICIAL_PREFIX: &str = "library/";
 const MAX_NAME_BYTES: usize = 255;
 
-/// Why a string is no image reference. The texts are Docker's.
+/// Why a string is not an image reference. The texts are Docker's.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ReferenceError {
     /// The text does not follow the grammar.

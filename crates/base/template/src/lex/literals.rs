@@ -1,4 +1,4 @@
-//! Reads texts, letters and numbers.
+//! Lexes string, character and number literals.
 
 use super::{Kind, Lexer, is_word};
 use crate::quote::quoted;
@@ -85,7 +85,7 @@ impl Lexer<'_> {
         }
     }
 
-    /// Skips one of these letters, if it is next.
+    /// Skips one of these characters, if it is next.
     fn accept(&mut self, letters: &str) -> bool {
         let next = self.peek().filter(|c| letters.contains(*c));
         self.at += next.map_or(0, char::len_utf8);

@@ -46,7 +46,7 @@ const KEYWORDS: [&str; 10] = [
     "block", "break", "continue", "define", "else", "end", "if", "range", "template", "with",
 ];
 
-/// The letters that Go's templates treat as spaces.
+/// The characters that Go's templates treat as spaces.
 const SPACES: [char; 4] = [' ', '\t', '\r', '\n'];
 
 /// Splits a template into tokens. The last one is the end or an error.

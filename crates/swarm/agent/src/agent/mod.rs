@@ -205,7 +205,7 @@ fn start_services(config: &AgentConfig, port: &Arc<NodePort>) -> (RunningService
     (services, tokio::spawn(Arc::clone(port).run(accept)))
 }
 
-/// Connections of other nodes break off, and they go on elsewhere.
+/// Connections from other nodes are dropped, and those nodes continue elsewhere.
 async fn close_port(listener: JoinHandle<()>) {
     listener.abort();
     let _ = listener.await;

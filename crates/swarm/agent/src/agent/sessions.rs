@@ -148,7 +148,7 @@ impl Sessions {
         }
     }
 
-    /// Returns when the machine describes itself in another way, because its plugins have changed.
+    /// Returns when the machine's description changes because its plugins have changed.
     async fn machine_changed(&self) {
         let executor = self.worker.executor();
         let before = executor.describe();

@@ -1,5 +1,5 @@
-//! Tasks that install a plugin on their node. A node has one plugin of a service, however many tasks the service has
-//! had there; the last of them takes it away.
+//! Tasks that install a plugin on their node. A node has one plugin of a service, however many tasks the
+//! service has had there; the last of them removes it.
 
 use std::sync::Arc;
 
@@ -112,7 +112,7 @@ impl Controller for PluginController {
 
     async fn wait(&self) -> Result<(), TaskError> {
         let (name, is_disabled) = (self.name()?, self.spec()?.disabled);
-        // Before the first look, so that no change is missed.
+        // Before the first check, so that no change is missed.
         let (_, mut events) = self.host.engine.events().subscribe();
         loop {
             let why = match self.plugins().inspect(&name) {
@@ -120,7 +120,7 @@ impl Controller for PluginController {
                 Ok(plugin) if plugin.enabled && is_disabled => "plugin enabled",
                 Ok(plugin) if !plugin.enabled && !is_disabled => "plugin disabled",
                 Ok(_) => {
-                    // After a loss of events there is another look too.
+                    // Lost events also trigger another check.
                     while events
                         .recv()
                         .await

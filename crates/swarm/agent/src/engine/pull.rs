@@ -106,8 +106,8 @@ impl Puller {
         }
     }
 
-    /// Gets an image by its digest. One that was loaded here from an archive may have it too: that shows once its layers
-    /// are packed as they travel.
+    /// Gets an image by its digest. One that was loaded here from an archive may have it too: that is known
+    /// once its layers are packed for transfer.
     async fn bring(
         &self,
         reference: &Reference,

@@ -1,4 +1,4 @@
-//! Has a task wait for its replicated volumes: until this node may write, and the task before it has ended.
+//! Makes a task wait for its replicated volumes: until this node may write, and the previous task has stopped.
 
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ use tokio::time::Instant;
 use super::Host;
 use crate::executor::TaskError;
 
-/// How long a task waits before it says why. It pauses after that, so a move should be over before.
+/// How long a task waits before it reports the reason. It pauses after that, so a move should finish sooner.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long it waits for the same reason before it begins again.
 const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
@@ -22,7 +22,7 @@ pub(super) fn is_replicated(task: &Task, volume: &VolumeAttachment) -> bool {
 }
 
 impl Host {
-    /// `told` is the reason that the task has given last. Only a task that `starts` needs the volumes for itself alone.
+    /// `told` is the reason that the task last reported. Only a task that `starts` needs exclusive use of the volumes.
     pub(super) async fn await_replicated(
         &self,
         task: &Task,
@@ -65,7 +65,7 @@ impl Host {
         starts: bool,
     ) -> Option<String> {
         let gate = gate.unwrap_or_else(|| Err("it is not assigned to this node yet".to_owned()));
-        // A backup is no container.
+        // A backup is not a container.
         let is_container = |user: &String| self.engine.watch_container(user).is_ok();
         let users = self.engine.volumes().users_of(&volume.source);
         let is_taken = starts && users.iter().any(is_container);

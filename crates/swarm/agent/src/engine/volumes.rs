@@ -167,16 +167,16 @@ impl Host {
     }
 
     fn driver_folder(&self, task_id: &str) -> PathBuf {
-        // The path of a socket has room for some hundred letters.
+        // A socket path is limited to about a hundred bytes.
         let short = task_id.get(..12).unwrap_or(task_id);
         self.engine.config().exec_root.join("csi").join(short)
     }
 
-    /// Removes the sockets of a driver whose container has ended: nobody answers there.
+    /// Removes the sockets of a driver whose container has exited: nothing listens on them.
     pub(super) fn forget_sockets(&self, task_id: &str) {
         let entries = std::fs::read_dir(self.driver_folder(task_id));
         for entry in entries.into_iter().flatten().flatten() {
-            // The container may begin again, and re-creates it.
+            // The container may restart, and re-creates it.
             let _ = std::fs::remove_file(entry.path());
         }
     }

@@ -1,7 +1,7 @@
 //! Takes part in dockerd's gossip while a dockerd is a node of the swarm.
 //!
-//! Under skep's managers this node says what it has, and hears the names of containers outside services: all else of its
-//! tables comes from them. Under dockerd's managers the whole tables come out of the gossip.
+//! Under skep managers this node announces its endpoints, and learns only the names of containers outside services:
+//! the rest of its tables comes from the managers. Under dockerd managers the whole tables come from the gossip.
 
 mod need;
 mod own;
@@ -70,7 +70,7 @@ impl GossipTask {
         GossipTask { leave, running }
     }
 
-    /// Ends without a word: the daemon comes back, and meanwhile the others keep what they know.
+    /// Stops without announcing it: the daemon will restart, and meanwhile the other members keep their state.
     pub async fn stop(self) {
         self.running.abort();
         let _ = self.running.await;
@@ -272,7 +272,7 @@ impl GossipPart {
     }
 }
 
-/// Brings the kernel and the names to what the others announce.
+/// Applies the other members' announcements to the kernel and the names.
 async fn follow(worker: &Worker, own_node: &str, mut heard: mpsc::Receiver<NetworkNews>) {
     let mut applied: BTreeMap<String, Table> = BTreeMap::new();
     let sources = worker.shared().sources.subscribe();

@@ -12,9 +12,9 @@ const HANDOVER: Duration = Duration::from_secs(30);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Role {
-    /// Says what this node has.
+    /// Announces this node's endpoints.
     Announces,
-    /// Also makes the tables of what the others say.
+    /// Also builds the tables from the other members' announcements.
     MakesTables,
 }
 

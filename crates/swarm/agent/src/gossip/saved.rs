@@ -1,4 +1,5 @@
-//! What a member needs before any manager answers: dockerd nodes give up a member that is silent for some seconds.
+//! The state that a member needs before any manager responds: dockerd nodes declare a member dead after a few seconds of
+//! silence.
 //!
 //! It is in the daemon's runtime folder, so that keys are never on a disk.
 
@@ -30,7 +31,7 @@ pub(super) struct SavedPart {
 }
 
 impl SavedPart {
-    /// Reads what the daemon before has left.
+    /// Reads the state that the previous daemon saved.
     pub fn load(runtime_dir: Option<&Path>) -> SavedPart {
         let path = runtime_dir.map(|folder| folder.join("gossip"));
         let bytes = path.as_ref().and_then(|path| std::fs::read(path).ok());

@@ -36,7 +36,7 @@ impl Table {
         table
     }
 
-    /// What leads from the table before to this one; all of it, if there was none.
+    /// The difference from the previous table; the whole table if there was none.
     pub fn change_from(&self, before: Option<&Table>, network_id: String) -> NetworkEndpoints {
         let none = Table::default();
         let old = before.unwrap_or(&none);

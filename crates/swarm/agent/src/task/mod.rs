@@ -231,7 +231,7 @@ impl TaskActor {
         }
     }
 
-    /// Reports why the task does not go on, unless it has.
+    /// Reports why the task is blocked, unless that was already reported.
     fn explain(&mut self, reason: &str) {
         if self.status.err == reason {
             return;

@@ -1,4 +1,4 @@
-//! Who is on which network.
+//! Tracks which members are on which networks.
 
 use std::collections::BTreeSet;
 
@@ -34,7 +34,7 @@ impl Database {
             .collect()
     }
 
-    /// Brings this member to these networks, and no others.
+    /// Joins these networks, and leaves all others.
     pub fn set_networks(&mut self, wanted: &BTreeSet<String>) {
         let left: Vec<String> = self.own.keys().cloned().collect();
         for network in left.iter().filter(|network| !wanted.contains(*network)) {
@@ -59,7 +59,7 @@ impl Database {
         }
     }
 
-    /// Forgets where members were that have gone: others may go on saying it.
+    /// Forgets the networks of departed members: other members may keep announcing them.
     pub fn retain_members(&mut self, is_up: impl Fn(&str) -> bool) {
         self.presences.retain(|member, _| is_up(member));
     }

@@ -1,11 +1,11 @@
-//! The entries of networks: where addresses are, and who is there.
+//! The entries of networks: which node has an address, and which endpoint uses it.
 
 use std::time::{Duration, Instant};
 
 use super::{Database, Effect};
 use crate::record::{CREATE, DELETE, Kind, TableEvent, UPDATE};
 
-/// How long a deleted entry is remembered, so that an older word does not bring it back.
+/// How long a deleted entry is remembered, so that an older update does not restore it.
 const MEMORY_SECS: u64 = 1800;
 /// What entries may take in memory. Ten thousand containers take 5 MB.
 const MAX_BYTES: usize = 64 << 20;
@@ -53,7 +53,7 @@ impl Entry {
         }
     }
 
-    /// The entry as a member hears of it that knows nothing.
+    /// The entry as it is sent to a member that has no state yet.
     pub(super) fn message(&self, now: Instant, place: &Place) -> Vec<u8> {
         let action = if self.deleted_until.is_some() {
             DELETE
@@ -180,14 +180,14 @@ impl Database {
         if self.bytes + entry.bytes(&place) > MAX_BYTES {
             return;
         }
-        // What comes with everything else is not news.
+        // Entries from a bulk sync are not gossiped further.
         if !in_bulk {
             self.pass_on_entry(&event, false);
         }
         self.put(place, entry);
     }
 
-    /// Others say what this member said, perhaps before it restarted: what still holds is kept, the rest deleted.
+    /// Other members repeat this member's entries, perhaps from before a restart: valid ones are kept, the rest deleted.
     fn hear_of_own(&mut self, now: Instant, place: Place, event: &TableEvent) {
         let is_deleted = event.action == DELETE;
         let Some(own) = self.entries.get_mut(&place) else {

@@ -1,7 +1,7 @@
-//! What members say of the addresses on each network, and who is on which.
+//! The addresses that members announce on each network, and which members are on which network.
 //!
-//! Each entry belongs to the member that made it. Two clocks order everything: one the members on networks, the other
-//! the entries. A clock is never behind what was received.
+//! Each entry belongs to the member that made it. Two logical clocks order everything: one for network
+//! membership, the other for entries. A clock is never behind what was received.
 
 mod attachments;
 mod entries;
@@ -28,7 +28,7 @@ const SYNC_BYTES: usize = 8 << 20;
 /// What is to be done because of something that was received or decided.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Effect {
-    /// Everybody hears of this.
+    /// Broadcast to all members.
     TellAll { subject: String, message: Vec<u8> },
     /// The members on a network hear of it; of the own entries at once.
     TellNetwork {
@@ -171,8 +171,8 @@ impl Database {
         });
     }
 
-    /// Messages with all entries of these networks, also those of others and the deleted. A question wants an
-    /// answer. Who reads them hears first that this member is on the networks.
+    /// Messages with all entries of these networks, also those of others and the deleted. A request asks for
+    /// a reply. The receiver first learns that this member is on the networks.
     pub fn everything(
         &mut self,
         now: Instant,
@@ -242,7 +242,7 @@ impl Database {
         }
     }
 
-    /// A member has gone: what it said does not hold any more.
+    /// A member has gone: its entries are no longer valid.
     pub fn forget(&mut self, member: &str) {
         self.presences.remove(member);
         self.drop_entries(|_, entry| entry.owner == member);

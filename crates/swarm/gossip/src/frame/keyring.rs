@@ -1,10 +1,10 @@
-//! The keys of the gossip: one seals, and all of them open.
+//! The gossip keys: one encrypts, and all of them decrypt.
 
 use ring::aead::{AES_128_GCM, Aad, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
 
-/// The only kind of sealed text that members write.
+/// The only encryption format that members write.
 const VERSION: u8 = 1;
-/// What sealing adds: the kind, the nonce and the tag.
+/// The overhead of encryption: the kind, the nonce and the tag.
 pub(crate) const OVERHEAD: usize = 1 + NONCE_LEN + 16;
 
 /// A key that managers have given out.
@@ -23,13 +23,13 @@ impl std::fmt::Debug for GossipKey {
 
 #[derive(Debug, Default)]
 pub(crate) struct Keyring {
-    /// The one that seals comes first.
+    /// The encryption key comes first.
     keys: Vec<LessSafeKey>,
 }
 
 impl Keyring {
-    /// Of the keys by their time the second seals: every member has that one, whether it has heard of the last
-    /// rotation or not.
+    /// The second oldest key encrypts: every member has that one, whether it has heard of the last rotation
+    /// or not.
     pub fn new(mut keys: Vec<GossipKey>) -> Keyring {
         keys.sort();
         if keys.len() > 1 {
@@ -42,7 +42,7 @@ impl Keyring {
         }
     }
 
-    /// Seals a text. A nonce must not be used twice.
+    /// Encrypts a message. A nonce must not be used twice.
     pub fn seal(&self, nonce: [u8; NONCE_LEN], plain: &[u8], extra: &[u8]) -> Option<Vec<u8>> {
         let mut text = plain.to_vec();
         let sealing = Nonce::assume_unique_for_key(nonce);

@@ -1,4 +1,4 @@
-//! Packets and streams as members send them: sealed, with a checksum, and perhaps compressed.
+//! Packets and streams as members send them: encrypted, with a checksum, and perhaps compressed.
 //!
 //! ```text
 //! packet:  sealed(messages)
@@ -16,13 +16,13 @@ pub(crate) use self::keyring::{Keyring, OVERHEAD};
 const CHECKSUM: u8 = 12;
 const COMPRESSED: u8 = 9;
 const SEALED: u8 = 10;
-/// Bytes before the sealed part of a stream.
+/// Bytes before the encrypted part of a stream.
 pub(crate) const HEAD_BYTES: usize = 5;
 /// The largest text in a stream.
 pub(crate) const MAX_STREAM_BYTES: usize = 20 << 20;
 const MAX_PACKET_BYTES: usize = 1 << 16;
 
-/// Seals what a packet is to carry.
+/// Encrypts the payload of a packet.
 pub(crate) fn seal_packet(keys: &Keyring, nonce: [u8; 12], messages: &[u8]) -> Option<Vec<u8>> {
     let mut plain = vec![CHECKSUM];
     plain.extend(crc32fast::hash(messages).to_be_bytes());
@@ -44,7 +44,7 @@ pub(crate) fn seal_stream(keys: &Keyring, nonce: [u8; 12], message: &[u8]) -> Op
     Some(out)
 }
 
-/// How many bytes follow the head of a stream. None for what is not sealed, or too long.
+/// How many bytes follow the head of a stream. None for a stream that is not encrypted, or too long.
 pub(crate) fn stream_length(head: [u8; HEAD_BYTES]) -> Option<usize> {
     let [SEALED, length @ ..] = head else {
         return None;

@@ -1,4 +1,4 @@
-//! The part of MessagePack that members use: maps from names to numbers, truth values and byte strings.
+//! The part of MessagePack that members use: maps from names to numbers, booleans and byte strings.
 //!
 //! Nested maps and arrays are refused, and strings borrow from the input, so no length in a message causes an allocation.
 

@@ -36,9 +36,9 @@ pub(crate) struct Identity {
     pub address: SocketAddr,
     /// Higher than that of all runs before.
     pub incarnation: u32,
-    /// Whether other skep nodes are asked for what they know, and not dockerd's alone.
+    /// Whether to ask other skep nodes for their state too, not only dockerd nodes.
     pub asks_all: bool,
-    /// For choices that ought to look random.
+    /// The seed for pseudo-random choices.
     pub seed: u64,
 }
 
@@ -120,7 +120,7 @@ impl Gossip {
         }
     }
 
-    /// Brings this member to these networks and endpoints.
+    /// Sets this member's networks and endpoints.
     pub fn set(&mut self, now: Instant, networks: &BTreeSet<String>, endpoints: Vec<OwnEndpoint>) {
         for network in networks.iter().filter(|it| !self.database.is_own(it)) {
             self.joins.begin(now, network.clone());
@@ -144,7 +144,7 @@ impl Gossip {
         std::mem::take(&mut self.outputs)
     }
 
-    /// Whether every member that shares a network has said what it knows, or is not to be reached.
+    /// Whether every member that shares a network has sent its entries, or is unreachable.
     pub fn is_complete(&self) -> bool {
         let mut up = self.members.up();
         self.visits.is_empty()
@@ -153,13 +153,13 @@ impl Gossip {
             })
     }
 
-    /// Whether there is anybody else.
+    /// Whether there is any other member.
     pub fn has_others(&self) -> bool {
         self.members.up().next().is_some()
     }
 
-    /// Networks whose endpoints have changed since the last call. One that this member has come to is named only when
-    /// the members there have said what they know.
+    /// Networks whose endpoints have changed since the last call. One that this member has joined is listed
+    /// only after its members have sent their entries.
     pub fn changed_networks(&mut self, now: Instant) -> BTreeSet<String> {
         let mut changed = self.database.changed();
         changed.extend(self.joins.end(now, |network| {
@@ -229,7 +229,7 @@ impl Gossip {
         }
     }
 
-    /// Says that this member leaves for good. The packets go to everybody, since there are no rounds any more.
+    /// Announces that this member leaves permanently. The packets go to all members, since no more rounds follow.
     pub fn leave(&mut self, now: Instant) {
         self.database.set_networks(&BTreeSet::new());
         self.database.tell_presence(false);

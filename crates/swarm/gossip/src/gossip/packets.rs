@@ -1,4 +1,4 @@
-//! Packets: what comes in one, and what goes out in rounds.
+//! Handles incoming packets, and sends the packets of gossip rounds.
 
 use std::net::SocketAddr;
 use std::time::Instant;
@@ -33,7 +33,7 @@ impl Gossip {
                 }
                 let back = source.unwrap_or(sender);
                 self.send(back, &Message::Ack(number));
-                // Somebody who knows this member and is not known.
+                // The sender knows this member, but is unknown to it.
                 if !from.is_empty() && self.members.get(&from).is_none() {
                     self.join(now, back);
                 }
@@ -147,7 +147,7 @@ impl Gossip {
             let members = self.members_on(network);
             let count = members.len();
             let chosen = self.dice.pick(members, MEMBERS_PER_ROUND);
-            // Who comes later hears everything at once.
+            // Members that join later get the full state at once.
             if chosen.is_empty() || news.is_empty() {
                 return false;
             }

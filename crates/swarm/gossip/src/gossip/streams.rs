@@ -1,4 +1,4 @@
-//! Streams: the exchange of everything that two members know.
+//! Streams: the full state exchange between two members.
 
 use std::net::SocketAddr;
 use std::time::Instant;
@@ -94,7 +94,7 @@ impl Gossip {
         let members = &self.members;
         self.database
             .retain_members(|name| members.get(name).is_some_and(Member::is_up));
-        // One that was cut off does not hear that others gave it up, unless it is notified.
+        // A partitioned member does not learn that it was declared dead unless it is notified.
         let lost = self.members.lost().collect();
         for to in self.dice.pick(lost, 1) {
             self.visits.plan(now, to);

@@ -23,7 +23,7 @@ use crate::joins::JOIN_TIMEOUT;
 pub const PORT: u16 = 7946;
 /// How often members are looked for that are not known.
 const SEARCH: Duration = Duration::from_secs(3);
-/// Changes of one moment are sent together.
+/// Changes that are close in time are sent together.
 const TELL_PAUSE: Duration = Duration::from_millis(20);
 /// How long a leaving member repeats that it leaves.
 const FAREWELL: Duration = Duration::from_millis(300);
@@ -32,7 +32,7 @@ const FAREWELL: Duration = Duration::from_millis(300);
 pub struct MemberConfig {
     pub node_id: String,
     pub address: IpAddr,
-    /// Whether other skep nodes are asked for what they know, and not dockerd's alone: nobody else tells this node.
+    /// Whether to ask other skep nodes for their state too, not only dockerd nodes: this node has no other source.
     pub asks_all: bool,
 }
 
@@ -87,8 +87,8 @@ impl Member {
         })
     }
 
-    /// Takes part with whatever `part` says. Tells `news` of changed networks, if there is a receiver. When
-    /// `leave` is cancelled, the member leaves for good; when the future is dropped, it is thought to restart.
+    /// Runs the member as `part` specifies. Notifies `news` of changed networks, if there is a receiver. When `leave`
+    /// is cancelled, the member leaves for good; when the future is dropped, it is thought to restart.
     pub async fn run(
         mut self,
         mut part: watch::Receiver<Part>,
@@ -119,7 +119,7 @@ impl Member {
             };
             tokio::select! {
                 received = running.udp.recv_from(&mut packet) => {
-                    // An error belongs to a packet sent before: nobody listened there.
+                    // An error belongs to a packet sent before: nothing listened at its destination.
                     if let Ok((length, from)) = received
                         && let Some(messages) = open_packet(&running.streams.keys, &packet[..length])
                     {
@@ -235,7 +235,7 @@ fn nonce(random: &SystemRandom) -> Option<[u8; 12]> {
     Some(nonce)
 }
 
-/// Tells of changed networks, at first only once all members have said what they know.
+/// Reports changed networks, the first time only after all members have sent their entries.
 struct Notifier {
     started: Instant,
     news: mpsc::Sender<NetworkNews>,

@@ -1,4 +1,4 @@
-//! Streams between members: one message each way, sealed.
+//! Streams between members: one message each way, encrypted.
 
 use std::io;
 use std::net::SocketAddr;
@@ -148,7 +148,7 @@ async fn read(stream: &mut TcpStream, keys: &Keyring) -> io::Result<Vec<u8>> {
     let mut head = [0; HEAD_BYTES];
     stream.read_exact(&mut head).await?;
     let length = stream_length(head).ok_or_else(unreadable)?;
-    // Memory grows with what arrives, not with what is promised.
+    // Memory grows with what arrives, not with the declared length.
     let mut sealed = Vec::new();
     let mut promised = stream.take(length as u64);
     promised.read_to_end(&mut sealed).await?;

@@ -1,4 +1,4 @@
-//! The members, and what is believed of each: by their own word, by others', and by whether they answer.
+//! The members and their states, based on their own announcements, those of others, and probes.
 
 mod probes;
 #[cfg(test)]
@@ -17,9 +17,9 @@ pub(crate) use self::probes::{Probe, Probes};
 const MAX_MEMBERS: usize = 10_000;
 /// How long a member that has gone is remembered: old news of it must not bring it back, and it may still object.
 const MEMORY: Duration = Duration::from_secs(600);
-/// How long a suspected member has to object in a small group.
+/// How long a suspected member has to refute the suspicion in a small group.
 const SUSPICION: Duration = Duration::from_secs(4);
-/// How much longer it is while nobody else suspects it.
+/// The factor by which that time is longer while no other member confirms the suspicion.
 const LONE_SUSPICION: u32 = 6;
 /// Others that must share a suspicion.
 const CONFIRMATIONS: usize = 2;
@@ -56,7 +56,7 @@ pub(crate) struct Members {
     incarnation: u32,
     is_leaving: bool,
     all: BTreeMap<String, Member>,
-    /// What is passed on to everybody.
+    /// News to broadcast to all members.
     pub rounds: Rounds,
     changes: Vec<MemberChange>,
 }
@@ -93,14 +93,14 @@ impl Members {
         all.map(|(name, member)| (name.as_str(), member))
     }
 
-    /// Members that were given up, and did not say that they leave.
+    /// Members that were declared dead without announcing that they leave.
     pub fn lost(&self) -> impl Iterator<Item = SocketAddr> {
         let all = self.all.values();
         let lost = all.filter(|member| member.belief == Belief::Dead);
         lost.map(|member| member.address)
     }
 
-    /// Whoever gets news: also members that were lost a moment ago, and may object.
+    /// The recipients of gossip, including members that were recently declared dead and may refute that.
     pub fn listeners(&self) -> Vec<SocketAddr> {
         let hears = |member: &&Member| member.belief != Belief::Left;
         let listeners = self.all.values().filter(hears);
@@ -138,7 +138,7 @@ impl Members {
         self.rounds.add(format!("member {}", news.name), message);
     }
 
-    /// Takes over the state of another member. Its word that somebody is dead is a suspicion only.
+    /// Merges the state of another member. Its claim that a member is dead counts only as a suspicion.
     pub fn merge(&mut self, now: Instant, state: Vec<News>) {
         for mut news in state {
             match news.belief {
@@ -163,7 +163,7 @@ impl Members {
         }
     }
 
-    /// Objects to whatever is older than this run, or not true.
+    /// Refutes any claim that is older than this run, or false.
     fn hear_of_itself(&mut self, news: &News) {
         let is_true = news.belief == Belief::Alive && news.address == Some(self.address);
         let is_new = news.incarnation > self.incarnation;
@@ -249,13 +249,13 @@ impl Members {
         }
     }
 
-    /// How long a suspected member has to object.
+    /// How long a suspected member has to refute the suspicion.
     fn suspicion_timeout(&self, member: &Member) -> Duration {
         let members = self.up().count() + 1;
         let digits = u32::try_from(members).unwrap_or(u32::MAX).max(10).ilog10();
         let short = SUSPICION * digits;
         let others = member.suspected_by.len().saturating_sub(1);
-        // Three members have nobody who could share a suspicion.
+        // With three members, no other member could confirm a suspicion.
         if members <= CONFIRMATIONS + 1 || others >= CONFIRMATIONS {
             short
         } else {
@@ -263,7 +263,7 @@ impl Members {
         }
     }
 
-    /// Gives up members that did not object to a suspicion, and forgets those that went long ago.
+    /// Declares members dead that did not refute a suspicion, and forgets those that left long ago.
     pub fn expire(&mut self, now: Instant) {
         let age = |member: &Member| now.saturating_duration_since(member.since);
         self.all

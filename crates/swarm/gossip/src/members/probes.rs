@@ -1,4 +1,4 @@
-//! Asks one member after the other whether it lives, directly, through others, and by a stream.
+//! Probes the members in turn for liveness: directly, through other members, and over a stream.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 const ANSWER: Duration = Duration::from_millis(500);
 /// Time for one member.
 const PERIOD: Duration = Duration::from_secs(1);
-/// How many times as long a member waits that misses answers itself.
+/// The factor by which a member that misses responses itself extends its timeouts.
 const MAX_SLOWNESS: u32 = 7;
 /// Pings for others under way.
 const MAX_RELAYS: usize = 1024;
@@ -25,9 +25,9 @@ pub(crate) enum Probe {
         name: String,
         number: u32,
     },
-    /// Nobody has heard of it.
+    /// No member got a response from it.
     Suspect(String),
-    /// Somebody else asked, and there is no answer.
+    /// A ping on behalf of another member got no response.
     Refuse {
         to: SocketAddr,
         number: u32,
@@ -58,7 +58,7 @@ pub(crate) struct Probes {
     last: String,
     next_at: Option<Instant>,
     relays: BTreeMap<u32, Relay>,
-    /// How badly this member hears answers itself.
+    /// The local health score: it rises when this member misses responses.
     slowness: u32,
 }
 
@@ -123,7 +123,7 @@ impl Probes {
         overdue
     }
 
-    /// Another member wants to know whether somebody answers. Returns the number of the ping.
+    /// Handles another member's request for an indirect ping. Returns the number of the ping.
     pub fn relay(&mut self, now: Instant, to: SocketAddr, number: u32) -> Option<u32> {
         if self.relays.len() >= MAX_RELAYS {
             return None;
@@ -140,7 +140,7 @@ impl Probes {
         Some(own)
     }
 
-    /// Somebody answers. Returns who else wants to know, and the number there.
+    /// Handles an ack. Returns the member that requested the ping, if any, and that member's number for it.
     pub fn answered(&mut self, number: u32) -> Option<(SocketAddr, u32)> {
         if self.asked.as_ref().is_some_and(|it| it.number == number) {
             self.asked = None;

@@ -44,7 +44,7 @@ pub(crate) struct News {
 pub(crate) enum Message {
     Ping {
         number: u32,
-        /// Who is meant; empty is whoever reads it.
+        /// The intended recipient; empty means any.
         name: String,
         /// Where the answer goes, if not to the sender.
         source: Option<SocketAddr>,

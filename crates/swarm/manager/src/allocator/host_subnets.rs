@@ -1,12 +1,12 @@
-//! The subnets that the nodes use for themselves, as they tell in their descriptions. A swarm network
-//! with one of them would hide it from its tasks, and the ingress network from the nodes.
+//! The subnets that the nodes use for themselves, as reported in their descriptions. A swarm network with one
+//! of them would hide it from its tasks, and the ingress network from the nodes.
 
 use skep_objects::SUBNETS_LABEL;
 use skep_objects::swarmkit::Node;
 
 use super::cidr::Cidr;
 
-/// What is better left to the nodes.
+/// Subnets that the allocator avoids because nodes use them.
 #[derive(Debug, Clone, Default)]
 pub struct HostSubnets {
     /// Nodes are in them.
@@ -44,7 +44,7 @@ impl HostSubnets {
         told.map(|told| Self::parse(told)).unwrap_or_default()
     }
 
-    /// How much it would hurt to take a block: not at all, somewhat, or much.
+    /// How badly a block conflicts with the nodes' subnets: not at all, somewhat, or severely.
     #[must_use]
     pub fn conflict_level(&self, block: &Cidr) -> u8 {
         let hit = |subnets: &[Cidr]| subnets.iter().any(|subnet| subnet.overlaps(block));

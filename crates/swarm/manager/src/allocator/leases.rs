@@ -1,4 +1,4 @@
-//! Addresses that plugins give out. The allocator writes down who needs one, and who no longer does.
+//! Addresses that plugins allocate. The allocator records which objects need one, and which no longer do.
 
 use std::collections::{BTreeSet, HashMap};
 
@@ -43,7 +43,7 @@ impl Leases {
         self.doubt(&lease.owner);
     }
 
-    /// Has the leases of a task, service or node looked at, if it has any.
+    /// Queues a check of the leases of a task, service or node, if it has any.
     pub fn doubt(&mut self, owner: &str) {
         if self.networks.contains_key(owner) {
             self.doubtful.insert(owner.to_owned());
@@ -107,8 +107,8 @@ impl Allocator {
         new.try_for_each(|lease| lease.put(pass.tx))
     }
 
-    /// Ends the leases that one owner does not need. Returns whether there was an owner to look at. Nothing is pending
-    /// then, so whoever still waits for an address is blocked.
+    /// Releases the leases that one owner does not need. Returns whether there was an owner to check. Nothing
+    /// is pending then, so any object that still waits for an address is blocked.
     pub(super) fn end_leases(&mut self, pass: &mut Pass<'_>) -> Result<bool, TxError> {
         let Some(owner) = self.leases.doubtful.pop_first() else {
             return Ok(false);

@@ -65,7 +65,7 @@ impl Pools {
         self.taken.iter().all(|(_, taken)| !taken.overlaps(block))
     }
 
-    /// The first free block of those that conflict_level the nodes least.
+    /// The first free block of those that conflict least with the nodes.
     pub fn take_next(&mut self, network: &str) -> Option<Cidr> {
         let size = self.size;
         let find = |conflict_level| {

@@ -9,7 +9,7 @@
 //!  end - 32     32        SHA-256 over everything before
 //! ```
 //!
-//! The sealed part repeats the header, so that a changed header is noticed.
+//! The encrypted part repeats the header, so that a changed header is noticed.
 
 use prost::Message;
 use serde::{Deserialize, Serialize};

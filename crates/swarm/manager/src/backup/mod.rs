@@ -1,4 +1,4 @@
-//! A backup of a swarm: every object of the store at one moment, sealed with a key.
+//! A backup of a swarm: every object of the store at one point in time, encrypted with a key.
 //!
 //! A manager makes the backup from its own replica, with or without a quorum, while the swarm keeps
 //! running. A node outside any swarm can restore it. The restored swarm has one manager and the

@@ -30,7 +30,7 @@ pub fn urls(cluster: &Cluster) -> Vec<String> {
         .collect()
 }
 
-/// Refuses CA settings with which nobody could sign. A root without a key in the store needs an
+/// Refuses CA settings that leave no way to sign certificates. A root without a key in the store needs an
 /// external CA that signs for it.
 pub async fn check_settings(
     cluster: &Cluster,

@@ -17,7 +17,7 @@ use crate::retry;
 
 /// Pause between two rounds, when more nodes must renew than one round allows.
 const ROUND_PAUSE: Duration = Duration::from_secs(3);
-/// Nodes last_asked in one round. Each renewal is work for the managers.
+/// Nodes asked to renew in one round. Each renewal is work for the managers.
 const NODES_PER_ROUND: usize = 30;
 
 /// What a round of the rotation has to do.
@@ -25,8 +25,8 @@ const NODES_PER_ROUND: usize = 30;
 pub enum Round {
     /// No rotation runs.
     Idle,
-    /// Tell these nodes to renew. The list is empty while all remaining nodes have been last_asked and
-    /// not renewed yet.
+    /// Tell these nodes to renew. The list is empty while all remaining nodes have been asked and not renewed
+    /// yet.
     Renew(Vec<String>),
     /// Replace the old root: every node has a certificate of the new one.
     Finish(RootRotation),
@@ -146,8 +146,8 @@ pub async fn run(store: Store, stop: CancellationToken) {
     }
 }
 
-/// Runs one round. Returns how long to wait for the next one if nothing happens before. `last_asked` is
-/// when nodes were last_asked last.
+/// Runs one round. Returns how long to wait for the next one if nothing happens before. `last_asked` is when
+/// nodes were last asked to renew.
 async fn step(
     store: &Store,
     view: &View,

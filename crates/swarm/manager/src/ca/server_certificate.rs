@@ -10,7 +10,7 @@ use super::signer::{SignError, certificate_life, current_signer};
 /// those of nodes.
 ///
 /// # Errors
-/// The root's key is not in the swarm, but at an external authority.
+/// The root's key is not in the swarm, but at an external CA.
 pub fn certify_server(
     cluster: &Cluster,
     names: &[String],

@@ -59,7 +59,7 @@ pub fn create(tx: &mut Tx, annotations: Annotations, driver: Driver) -> Answer<V
     Ok(Volume::clone(&*tx.create_volume(volume)?))
 }
 
-/// Refuses a driver or options that the volume has not, and a volume that is being removed.
+/// Refuses a driver or options that differ from the volume's, and a volume that is being removed.
 fn check_same(volume: &Volume, driver: Option<&Driver>) -> Answer<()> {
     let name = volume.name();
     if volume.pending_delete {
@@ -80,7 +80,7 @@ fn check_same(volume: &Volume, driver: Option<&Driver>) -> Answer<()> {
     }
 }
 
-/// Another service than `but` that mounts volumes of this name.
+/// A service other than `but` that mounts volumes of this name.
 fn service_with<'a>(view: &'a View, name: &str, but: Option<&str>) -> Option<&'a Service> {
     let has = |service: &&Service| {
         let task = service.spec.as_ref().and_then(|spec| spec.task.as_deref());

@@ -1,4 +1,4 @@
-//! Cluster volumes. The API only says what is wanted: the leader has drivers create, grow and delete them.
+//! Cluster volumes. The API only records the desired state: the leader has drivers create, grow and delete them.
 
 use std::{
     collections::{BTreeMap, BTreeSet},

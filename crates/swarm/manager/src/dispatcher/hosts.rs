@@ -1,8 +1,8 @@
-//! Asks the host of a silent node whether it is there.
+//! Probes whether the host of a silent node is reachable.
 //!
-//! A kernel accepts or refuses a connection at once, however busy its processors are. So a host that
-//! says neither is off or cut off, and one that does has a daemon that is late or restarts. Only a
-//! host that answered while its node was well is judged by this: a firewall may drop the question.
+//! A kernel accepts or refuses a connection at once, however busy its CPUs are. So a host that does neither
+//! is down or partitioned, and one that responds has a daemon that is slow or restarting. This applies only
+//! to hosts that responded while their node was healthy: a firewall may drop the probe.
 
 use std::{
     fmt::Debug,
@@ -25,7 +25,7 @@ use super::{
     sessions::{STALL, Session},
 };
 
-/// A port that firewalls between nodes of a swarm let through, also for dockerd. Nobody has to listen.
+/// A port that firewalls between nodes of a swarm let through, also for dockerd. It needs no listener.
 const PROBED_PORT: u16 = 7946;
 /// Connections tried in the given time, since packets get lost.
 const CONNECTION_TRIES: u32 = 4;
@@ -79,7 +79,7 @@ pub async fn watch(dispatcher: Arc<Dispatcher>, node: String, address: String, s
             sleep(timing.grace).await;
             continue;
         };
-        // The first question is asked at once: it shows whether this host answers at all.
+        // The first probe is sent at once: it shows whether this host responds at all.
         let due = heard.map(|heard: Instant| heard.max(called) + silence);
         if let Some(due) = due
             && due > Instant::now()
@@ -94,14 +94,14 @@ pub async fn watch(dispatcher: Arc<Dispatcher>, node: String, address: String, s
         } else if heard.is_none() {
             return;
         } else if asked.elapsed() > silence + STALL {
-            // This manager was held up, and the answer with it.
+            // This manager was stalled, which delayed the response too.
             heard = Some(Instant::now());
         } else {
             debug!("host of an unresponsive node is unreachable");
             let now = Instant::now();
             dispatcher.sessions().host_is_absent(&node, id, asked, now);
             dispatcher.rearm.notify_one();
-            // If the node called meanwhile, it is asked again after its next silence.
+            // If the node sent a message meanwhile, it is probed again after its next silence.
             heard = Some(now);
         }
     }

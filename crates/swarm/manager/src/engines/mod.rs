@@ -1,8 +1,8 @@
-//! Connects managers with the engines of other nodes, and keeps what the nodes say of their load.
+//! Connects managers with the engines of other nodes, and stores the load that the nodes report.
 //!
-//! Every skep agent keeps a stream open here. Whoever wants a node's engine has the leader ask the node to
-//! open a tunnel, and gets its other end. A manager can have any node run any container, so that this gives
-//! it no power that it has not.
+//! Every skep agent keeps a stream open here. To reach a node's engine, a caller has the leader ask the node
+//! to open a tunnel, and gets its other end. A manager can already run any container on any node, so this
+//! grants it no new privilege.
 
 mod server;
 mod tunnel_io;
@@ -122,7 +122,7 @@ impl Engines {
         }
     }
 
-    /// Hands a node's tunnel to whoever awaits it. Another node cannot answer in its place.
+    /// Hands a node's tunnel to the caller that awaits it. Another node cannot answer in its place.
     fn serve(&self, node: &str, id: u64, end: NodeEnd) -> Result<(), Status> {
         let gone = || Status::not_found("no client is waiting for this tunnel");
         let mut state = self.state();

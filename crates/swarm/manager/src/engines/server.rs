@@ -15,7 +15,7 @@ use tonic::{Request, Response, Status, Streaming};
 use super::{Engines, NodeEnd};
 use crate::{dispatcher::Dispatcher, leader_part::LeaderPart};
 
-/// Parts of a connection that may wait: who reads slowly is written to slowly.
+/// The number of buffered parts of a connection: a slow reader slows down the writer.
 const MAX_WAITING_PARTS: usize = 8;
 
 type Parts = Pin<Box<dyn Stream<Item = Result<TunnelPart, Status>> + Send>>;
@@ -89,7 +89,7 @@ impl engines_server::Engines for EnginesServer {
         let first = wanted.message().await?.ok_or_else(missing)?;
         let NodeEnd { from_node, to_node } = engines.open(&first.node_id).await?;
         let whole = CancellationToken::new();
-        // The tunnel ends with the answers, whose reader may have gone without a word.
+        // The tunnel ends with the response stream, whose reader may have gone without notice.
         let guard = whole.clone().drop_guard();
         tokio::spawn(whole.run_until_cancelled_owned(async move {
             loop {

@@ -95,8 +95,8 @@ fn was_not_taken(status: &Status) -> bool {
                 || status.message().contains("Connection refused"))
 }
 
-/// The error for a request that a leader did not answer before another manager was elected. Reads
-/// are repeated. Of a write nobody knows whether it took effect.
+/// The error for a request that a leader did not answer before another manager was elected. Reads are
+/// retried. For a write it is unknown whether it took effect.
 fn unanswered(method: &str) -> Status {
     let error = if is_read(method) {
         CommitError::NotLeader

@@ -151,7 +151,7 @@ impl Leadership {
                 () = deposed.cancelled() => return false,
                 written = restoration.write(&self.store) => written,
             };
-            // What was written lacks the cluster object, so nobody takes it for a complete swarm.
+            // What was written lacks the cluster object, so it is never mistaken for a complete swarm.
             if let Err(error) = written {
                 error!(%error, "restoring the swarm from the backup failed");
                 return false;

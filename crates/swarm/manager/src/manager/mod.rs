@@ -222,9 +222,8 @@ impl Manager {
             .unwrap_or_else(stopped)
     }
 
-    /// Encrypts the raft log with a new key. This is necessary when autolock is turned on, after
-    /// the node's key file was locked with `kek`: until then anybody could read the old key from
-    /// disk.
+    /// Encrypts the raft log with a new key. This is necessary when autolock is turned on, after the node's
+    /// key file was locked with `kek`: until then the old key was readable on disk.
     pub async fn rotate_raft_key(&self, kek: Option<&Kek>) -> Result<(), keys::DekError> {
         keys::rotate(&self.files, kek, &self.node).await
     }

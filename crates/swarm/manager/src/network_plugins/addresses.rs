@@ -47,7 +47,7 @@ impl Reconciler {
         refused
     }
 
-    /// Tells all who wait for an address why.
+    /// Reports the reason to everything that waits for an address.
     pub(super) async fn explain_to_all(&mut self, error: &CallError) -> Result<(), CallError> {
         let mut waiting = self.due();
         let problem = error.to_string();

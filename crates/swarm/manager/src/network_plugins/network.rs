@@ -1,4 +1,4 @@
-//! A network's way: its pools, then the allocator's part, then its plugin's; and back when it is removed.
+//! The lifecycle of a network: its pools, then the allocator's step, then its plugin's; in reverse on removal.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! Pools and addresses of a plugin. What is asked for together is given whole, or given back.
+//! Pools and addresses of a plugin. Those requested together are all allocated, or else released.
 
 use std::net::IpAddr;
 
@@ -42,7 +42,7 @@ fn request(space: &str, network: &Network, config: &IpamConfig, v6: bool) -> Poo
     }
 }
 
-/// The pools of a new network, with their gateways. The plugin chooses what nobody asked for.
+/// The pools of a new network, with their gateways. The plugin chooses what the user did not specify.
 pub(super) async fn request_all(
     driver: &IpamDriver,
     space: &str,

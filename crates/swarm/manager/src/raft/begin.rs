@@ -100,7 +100,7 @@ impl Quorum {
         )));
         self.end_with_member(tokio::spawn(settings::follow(store.clone(), node.clone())));
         if joins {
-            // Whoever promoted this manager relies on it from now on.
+            // The user who promoted this manager relies on it from now on.
             let joined = Instant::now();
             let voting = tokio::time::timeout(CATCH_UP_TIMEOUT, has_vote(&node));
             let has_vote = config.stop.run_until_cancelled(voting).await;

@@ -1,5 +1,5 @@
-//! Groups of tasks with cluster volumes. What they can have depends on volumes and on each other's tasks, so that they
-//! are tried again whenever one of these changes.
+//! Groups of tasks with cluster volumes. Their placement depends on volumes and on each other's tasks, so
+//! they are retried whenever one of these changes.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

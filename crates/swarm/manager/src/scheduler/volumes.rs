@@ -118,7 +118,7 @@ impl VolumeChoices {
         choices
     }
 
-    /// Why no node can have the volumes, if that is not for want of a fitting node.
+    /// Why no node can have the volumes, if that is not for lack of a suitable node.
     pub fn problem(&self) -> Option<&str> {
         self.problem.as_deref()
     }
@@ -201,8 +201,8 @@ fn candidate(
             None => "is not created yet".to_owned(),
         });
     };
-    // A task on a node that is down has ended, as far as anybody can tell. The volume is attached elsewhere when the
-    // storage system has taken it from that node.
+    // A task on a node that is down is presumed to have stopped. The volume is attached elsewhere when the
+    // storage system has detached it from that node.
     let active: Vec<&VolumeUse> = users
         .of(&volume.id)
         .map(|(_, user)| user)

@@ -28,7 +28,7 @@ pub const DETACHED: &str = "the volume was detached from the node while it was d
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum NodePresence {
     Here,
-    /// It is down, and may come back any moment.
+    /// The node is down, and may come back at any time.
     Away,
     /// It has been down for long.
     Lost,

@@ -1,4 +1,4 @@
-//! What nodes say when they have unmounted a volume.
+//! Handles the reports of nodes that have unmounted a volume.
 
 use skep_objects::swarmkit::update_volume_status_request::VolumeStatusUpdate;
 use skep_objects::swarmkit::volume_publish_status::State;

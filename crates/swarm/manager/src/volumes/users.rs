@@ -19,7 +19,7 @@ pub struct VolumeUse {
 pub struct VolumeUsers(BTreeMap<String, BTreeMap<String, VolumeUse>>);
 
 impl VolumeUsers {
-    /// Takes up a task's current state. Returns whether that changes who uses a volume.
+    /// Records a task's current state. Returns whether that changes who uses a volume.
     pub fn apply(&mut self, task: &Task) -> bool {
         if task.volumes.is_empty() {
             return false;

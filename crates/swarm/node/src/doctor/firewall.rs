@@ -19,7 +19,7 @@ const MANAGERS_PORT: u16 = 2377;
 pub(super) struct SwarmPorts {
     /// Ports of the managers.
     pub(super) managers: BTreeSet<u16>,
-    /// Of overlay networks; 0 where nobody has said.
+    /// The port of overlay networks; 0 if not specified.
     pub(super) data_path: u32,
     /// Where this host takes their packets.
     pub(super) addr: Option<IpAddr>,
@@ -79,7 +79,7 @@ impl SwarmPorts {
         })
     }
 
-    /// By which interfaces packets come: all that lead elsewhere, where nobody has said.
+    /// The interfaces on which packets arrive; if not specified, all that lead to other hosts.
     fn interfaces(&self) -> Vec<String> {
         // It may be an address that a router translates.
         let own = self

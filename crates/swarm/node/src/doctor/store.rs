@@ -1,4 +1,4 @@
-//! Checks the asked manager's copy of the store.
+//! Checks the store replica of the queried manager.
 
 use super::finding::Finding;
 use crate::features::Features;

@@ -1,4 +1,4 @@
-//! Finds networks of the swarm that have a subnet which a node is in itself.
+//! Finds swarm networks whose subnet overlaps one that a node itself is in.
 
 use skep_manager::hidden_subnet;
 use skep_objects::swarmkit::{Network, Node};

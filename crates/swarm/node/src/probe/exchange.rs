@@ -75,7 +75,7 @@ impl ProbeExchange {
         Ok(outcome)
     }
 
-    /// Sends everybody a small packet and a full one on each port; answers what the kernel refused.
+    /// Sends every peer a small packet and a full-size one on each port. Returns what the kernel refused.
     fn send(&self, socket: &Socket) -> Vec<String> {
         let mut failures = Vec::new();
         for to in &self.targets {

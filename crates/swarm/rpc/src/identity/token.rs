@@ -1,6 +1,6 @@
 //! Join tokens: `SWMTKN-1-<digest of the root bundle>-<secret>`, both in base 36.
 //!
-//! The digest covers every byte of the bundle, so nobody can add a root to it on the way.
+//! The digest covers every byte of the bundle, so no root can be added to it in transit.
 
 use std::fmt;
 

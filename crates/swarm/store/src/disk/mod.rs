@@ -24,7 +24,7 @@ pub trait Disk: Send + Sync + fmt::Debug + 'static {
     fn read(&self, name: &str) -> io::Result<Vec<u8>>;
     /// A new, empty file for writing; one of that name is replaced.
     fn create(&self, name: &str) -> io::Result<Box<dyn DiskFile>>;
-    /// Makes the bytes of a file durable, whoever wrote them.
+    /// Makes the bytes of a file durable, regardless of which process wrote them.
     fn sync(&self, name: &str) -> io::Result<()>;
     /// Cuts a file to a length, durably.
     fn truncate(&self, name: &str, len: u64) -> io::Result<()>;

@@ -1,5 +1,5 @@
-//! The raft log and the snapshots of a dockerd manager: etcd's files, sealed by SwarmKit. Read and written whole, for a
-//! manager that moves from one program to the other. `docs/internals/adopt-swarm.md` shows the format.
+//! The raft log and the snapshots of a dockerd manager: etcd's files, encrypted by SwarmKit. Read and written whole,
+//! for a manager that moves from one program to the other. `docs/internals/adopt-swarm.md` shows the format.
 //!
 //! ```text
 //! raft/wal-v3-encrypted/<number 16 hex>-<first index 16 hex>.wal     `segment`, `wal`

@@ -1,4 +1,4 @@
-//! A file of etcd's log: records in frames, with a sum that runs on over all files.
+//! A file of etcd's log: records in frames, with a running checksum across all files.
 //!
 //! ```text
 //! frame:   length u64 LE | Record | 0 to 7 zeros, so that frames begin at multiples of 8

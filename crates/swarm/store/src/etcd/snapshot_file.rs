@@ -1,4 +1,4 @@
-//! A snapshot of etcd's: `1 CRC-32C of the rest | 2 raftpb.Snapshot`, whose data is sealed.
+//! A snapshot of etcd's: `1 CRC-32C of the rest | 2 raftpb.Snapshot`, whose data is encrypted.
 
 use prost::Message;
 use skep_objects::raftpb::Snapshot;

@@ -1,4 +1,4 @@
-//! What the records of etcd's log say together, and a log written as one file.
+//! Combines the records of etcd's log, and writes a log as one file.
 
 use prost::Message;
 use skep_objects::raftpb::{ConfState, Entry, HardState};
@@ -25,7 +25,7 @@ struct SnapshotMark {
 pub(crate) struct Replay {
     pub(crate) identity: Option<RaftMember>,
     pub(crate) hard_state: HardState,
-    /// Still sealed.
+    /// Still encrypted.
     entries: Vec<Entry>,
 }
 

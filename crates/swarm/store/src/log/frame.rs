@@ -49,7 +49,7 @@ impl FileKind {
     }
 }
 
-/// What a file's frames are sealed with.
+/// The key that a file's frames are encrypted with.
 #[derive(Debug, Clone)]
 pub(crate) struct Seal {
     key: Dek,

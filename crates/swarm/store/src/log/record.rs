@@ -23,7 +23,7 @@ const CONTINUED: u8 = 128;
 /// Unknown kinds from here on may be skipped.
 const OPTIONAL: u8 = 129;
 
-/// Who the member is whose log this is.
+/// The identity of the member that owns this log.
 pub(crate) type Identity = RaftMember;
 
 #[derive(Debug, Clone, PartialEq)]

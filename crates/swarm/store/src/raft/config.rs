@@ -18,7 +18,7 @@ pub struct RaftConfig {
     pub node_id: String,
     /// Where the other managers reach this one.
     pub addr: String,
-    /// What the log and the snapshots are sealed with.
+    /// The key that the log and the snapshots are encrypted with.
     pub keys: DekSet,
     /// Make this manager the only member, whatever the log says. This loses what only the others
     /// had. It is for a quorum that cannot be restored.

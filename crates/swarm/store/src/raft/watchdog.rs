@@ -1,9 +1,9 @@
 //! Watches a leader's thread from outside, in case its disk hangs.
 //!
-//! The thread that drives raft waits for the disk. Meanwhile it sends no heartbeats, so the other
-//! members elect a leader, and this member does not hear of it. So somebody else must withdraw its
-//! claim to lead. The vigil does so before the others can have elected a leader. The thread itself
-//! steps down when its disk responds again.
+//! The thread that drives raft waits for the disk. Meanwhile it sends no heartbeats, so the other members
+//! elect a leader, and this member does not hear of it. So another thread must withdraw its claim to lead.
+//! The watchdog does so before the others can have elected a leader. The thread itself steps down when its
+//! disk responds again.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

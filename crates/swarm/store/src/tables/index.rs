@@ -112,7 +112,7 @@ impl IndexedObject for Service {
     }
 }
 
-/// A key would cost memory for every task, and nobody looks a task up by one.
+/// A key would cost memory for every task, and tasks are never looked up by one.
 impl IndexedObject for Task {
     fn keys<'a>(&'a self, _: &mut Vec<KeyRef<'a>>) {}
 

@@ -3,7 +3,7 @@
 //! - `object`: the kinds. `table`: the objects of a kind, and their indices.
 //! - `index`, `task_locations`: by what objects are found besides their ids.
 //! - `share`: parts that many objects have in common are in memory once.
-//! - `view`: all tables at one moment. `event`: a change of them.
+//! - `view`: a snapshot of all tables. `event`: a change of them.
 
 pub(crate) mod event;
 pub(crate) mod index;

@@ -129,8 +129,8 @@ impl Tx {
         Ok(object)
     }
 
-    /// Replaces an object. Its version must be the stored one, which proves that nobody wrote it
-    /// since the caller read it.
+    /// Replaces an object. Its version must be the stored one, which proves that it was not written since the
+    /// caller read it.
     pub fn update<T: StoreObject>(&mut self, object: T) -> Result<Arc<T>, TxError> {
         let stored = self.existing::<T>(object.id())?;
         if object.version() != stored.version() {

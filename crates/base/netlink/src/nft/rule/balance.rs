@@ -1,4 +1,4 @@
-//! Sharing connections among backends by maps, so that rules need not know the backends.
+//! Load balancing through maps, so that rules need not know the backends.
 
 use super::Rule;
 use crate::nft::expr::{Expr, L4PROTO, PRIORITY, REG1, REG32, VERDICT};

@@ -1,4 +1,4 @@
-//! VXLAN packets that IPsec is to encrypt, and those that it has not.
+//! Matches VXLAN packets that IPsec must encrypt, and those that it did not encrypt.
 
 use super::Rule;
 use crate::nft::expr::{Expr, MARK, REG1, SECPATH, TRANSPORT};

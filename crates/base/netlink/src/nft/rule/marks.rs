@@ -1,4 +1,4 @@
-//! What one packet of a connection tells the next: marks, zones, remembered flows.
+//! State that carries over between the packets of a connection: marks, zones, remembered flows.
 
 use std::net::IpAddr;
 

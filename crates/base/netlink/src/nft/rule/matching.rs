@@ -1,4 +1,4 @@
-//! What a packet must be like.
+//! Match conditions on packets.
 
 use super::{Key, Rule};
 use crate::Cidr;

@@ -1,4 +1,4 @@
-//! Translation and refusal.
+//! Address translation (NAT) and rejection.
 
 use std::net::IpAddr;
 
@@ -38,7 +38,7 @@ impl Rule {
             })
     }
 
-    /// `redirect to :0`: to this host itself, where nobody is.
+    /// `redirect to :0`: to this host itself, where nothing listens.
     #[must_use]
     pub fn redirect_to_nobody(self) -> Rule {
         self.with(Expr::Immediate {

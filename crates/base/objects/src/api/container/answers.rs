@@ -1,4 +1,4 @@
-//! The answers about containers: `inspect`, lists, and the results of single operations.
+//! Responses about containers: `inspect`, lists, and the results of single operations.
 
 use std::collections::BTreeMap;
 

@@ -1,5 +1,5 @@
-//! What a service's tasks install where they are no containers. Docker has one type for the API and for managers, which
-//! keep it as the payload of a generic task.
+//! The plugin that a service's tasks install instead of running containers. Docker has one type for the API
+//! and for managers, which keep it as the payload of a generic task.
 
 use prost::Message;
 use serde::{Deserialize, Serialize};

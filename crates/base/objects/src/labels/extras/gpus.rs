@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use crate::api::container::DeviceRequest;
 
-/// Reads `all`, a number, or `count=`, `device=`, `driver=`, `capabilities=`, `options=` as fields of
-/// CSV: a field with commas of its own stands in double quotes.
+/// Reads `all`, a number, or `count=`, `device=`, `driver=`, `capabilities=`, `options=` as fields of CSV: a
+/// field that contains commas is enclosed in double quotes.
 pub fn parse_gpus(text: &str) -> Result<DeviceRequest, String> {
     let mut request = DeviceRequest {
         count: 1,

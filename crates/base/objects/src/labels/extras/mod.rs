@@ -195,7 +195,7 @@ impl Extras {
 pub struct AllowedExtras(BTreeSet<Extra>);
 
 impl Default for AllowedExtras {
-    /// All: who may create a service may mount the host's root directory too.
+    /// Allows all: a user who may create a service may also mount the host's root directory.
     fn default() -> Self {
         Self(Extra::ALL.into())
     }

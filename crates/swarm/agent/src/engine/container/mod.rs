@@ -38,7 +38,7 @@ pub(super) fn is_node_local(network: &Network) -> bool {
         .as_ref()
         .or(spec.and_then(|s| s.driver_config.as_ref()));
     let driver = driver.map_or("", |d| d.name.as_str());
-    // Of a plugin's network that spans the swarm, managers say who gives out the addresses.
+    // For a plugin's swarm-scoped network, the managers specify which driver allocates the addresses.
     let giver = network.ipam.as_ref().and_then(|ipam| ipam.driver.as_ref());
     match driver {
         "" | "overlay" => false,

@@ -40,7 +40,7 @@ pub(super) struct EngineController {
     dependencies: Dependencies,
     /// Whether the container exists. Log readers wait for it.
     is_created: watch::Sender<bool>,
-    /// Why it has last said that it waits for a replicated volume.
+    /// The last reported reason for waiting for a replicated volume.
     waits_for: Mutex<String>,
 }
 

@@ -1,4 +1,4 @@
-//! Waits until a task serves its clients, and until it has served them.
+//! Waits until a task accepts connections, and until its open connections have closed.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -41,8 +41,8 @@ impl EngineController {
         }
     }
 
-    /// The TCP ports that the image exposes, if other tasks can reach this one through a service
-    /// address. Tasks of jobs serve nobody.
+    /// The TCP ports that the image exposes, if other tasks can reach this one through a service address.
+    /// Tasks of jobs serve no clients.
     fn exposed_tcp(&self) -> BTreeSet<u16> {
         let task = self.task();
         if !takes_traffic(&task) || task.job_iteration.is_some() {
@@ -58,7 +58,7 @@ impl EngineController {
     pub(super) fn named_port(&self) -> Option<PortConfig> {
         let task = self.task();
         let labels = &task.service_annotations.as_ref()?.labels;
-        // Whose labels are read, managers know. They may change their mind while the task runs.
+        // Only managers know which kinds of labels are read, and that may change while the task runs.
         let settings = skep_routes::Settings {
             reads_traefik: true,
             reads_caddy: true,

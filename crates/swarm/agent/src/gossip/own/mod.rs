@@ -96,7 +96,7 @@ fn mac(ip: Ipv4Addr) -> String {
     format!("02:42:{a:02x}:{b:02x}:{c:02x}:{d:02x}")
 }
 
-/// Who is at the address; nobody yet, before the task runs.
+/// The endpoint at the address; `None` before the task runs.
 fn record(
     task: &Task,
     attachment: &NetworkAttachment,

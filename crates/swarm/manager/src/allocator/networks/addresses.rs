@@ -65,7 +65,7 @@ fn take_requested(
             let address = Cidr::new(address, subnet.cidr().prefix());
             address.is_some_and(|address| subnet.contains(address))
         };
-        // An address outside of all subnets is for the first to refuse.
+        // An address outside all subnets goes to the first subnet, which refuses it.
         let at = subnets.iter().position(holds).unwrap_or(0);
         if let Some(subnet) = subnets.get_mut(at) {
             taken.push(subnet.take(address)?);

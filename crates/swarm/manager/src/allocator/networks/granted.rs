@@ -1,4 +1,4 @@
-//! Networks in which plugins have a part.
+//! Networks that plugins allocate in whole or in part.
 
 use skep_objects::swarmkit::Network;
 
@@ -20,7 +20,7 @@ impl Networks {
             .iter()
             .filter_map(|pool| pool.subnet.parse().ok());
         for subnet in subnets {
-            // Other networks keep off it. Whether it may overlap with theirs is the plugin's affair.
+            // Other networks avoid it. The plugin decides whether it may overlap with their subnets.
             self.pools.take(&network.id, subnet);
         }
         let given = grant.pools.iter().map(GrantedPool::config).collect();

@@ -1,4 +1,4 @@
-//! IPv6 subnets of networks whose users name none.
+//! IPv6 subnets for networks whose spec has none.
 
 use std::net::Ipv6Addr;
 

@@ -1,4 +1,4 @@
-//! What the host of a silent node says about it.
+//! Applies the result of probing the host of a silent node.
 
 use tokio::time::Instant;
 

@@ -45,7 +45,7 @@ pub(super) fn examine(answer: &ExamineResponse, name: &dyn Fn(&str) -> String) -
     found
 }
 
-/// What a node tells of itself.
+/// What a node reports about itself.
 fn examine_node(name: &str, node: &ExaminedNode, report: &ProbeReport) -> Vec<Finding> {
     let mut found = vec![
         disk(name, &report.disk_path, report.disk_free_bytes),

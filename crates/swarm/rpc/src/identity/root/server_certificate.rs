@@ -1,5 +1,5 @@
-//! Certificates for ports that client programs connect to, such as browsers and clients of registries. Who trusts the
-//! swarm's root then knows the host. No node takes such a certificate for that of another one.
+//! Certificates for ports that client programs connect to, such as browsers and clients of registries. A
+//! client that trusts the swarm's root can verify the host. Nodes never accept one as a node certificate.
 
 use rcgen::{
     CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa, KeyUsagePurpose,

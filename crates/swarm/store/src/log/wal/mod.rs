@@ -110,7 +110,7 @@ impl Log {
         }
     }
 
-    /// Takes away what a full disk has left of a frame. In any segment but the last it would look like damage.
+    /// Removes a partial frame that a full disk left behind. In any segment but the last it would look like damage.
     fn cut_torn_end(&mut self) -> Result<(), AppendError> {
         let Some(current) = self.current.as_mut().filter(|current| current.is_torn) else {
             return Ok(());

@@ -1,4 +1,4 @@
-//! What the files of the log say after a start.
+//! The state recovered from the log files at startup.
 
 use skep_objects::raftpb::{Entry, HardState, SnapshotMetadata};
 
@@ -19,8 +19,8 @@ impl RecoveredLog {
     /// Adds a segment's records. Returns the highest index among its entries.
     pub(super) fn replay(&mut self, file: &str, segment: &Segment) -> Result<u64, LogError> {
         let mut highest = 0;
-        // The records of one write, which may have several frames. If the last one is missing, nobody was told of
-        // the others.
+        // The records of one write, which may have several frames. If the last one is missing, the others
+        // were never acknowledged.
         let mut write = Vec::new();
         for payload in &segment.payloads {
             let at = usize::try_from(payload.offset).unwrap_or_default();

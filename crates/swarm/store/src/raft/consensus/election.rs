@@ -1,15 +1,15 @@
-//! Elections: when a member stands, whom it votes for, and when it has won.
+//! Elections: when a member campaigns, whom it votes for, and when it has won.
 //!
-//! A candidate needs the votes of a majority, and a member votes once a term, for somebody whose log is not behind
-//! its own. So a leader has every committed entry. With pre-vote a member first asks whether it would win, and
-//! only then begins a term: one that was cut off does not depose a working leader when it returns.
+//! A candidate needs the votes of a majority, and a member votes once a term, for a candidate whose log is not behind
+//! its own. So a leader has every committed entry. With pre-vote a member first asks whether it would win, and only
+//! then begins a term: one that was cut off does not depose a working leader when it returns.
 
 use skep_objects::raftpb::{Entry, EntryType, Message, MessageType};
 
 use super::Consensus;
 use crate::raft::core::Role;
 
-/// Marks votes for somebody to whom the leader hands over. They are not refused for the leader's sake.
+/// Marks vote requests of the target of a leadership transfer. They are not refused because a leader exists.
 pub(super) const HANDOVER: &[u8] = b"CampaignTransfer";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -70,7 +70,7 @@ impl Consensus {
         self.count_votes();
     }
 
-    /// Answers somebody who asks for a vote in this member's term, or for a pre-vote in a later one.
+    /// Answers a request for a vote in this member's term, or for a pre-vote in a later one.
     pub(super) fn answer_candidate(&mut self, message: &Message) {
         let candidate = message.from();
         let is_pre_vote = message.r#type() == MessageType::PreVote;
@@ -78,7 +78,7 @@ impl Consensus {
             Some(vote) => vote == candidate,
             None => self.leader.is_none(),
         };
-        // A pre-vote binds nobody.
+        // A pre-vote is not binding.
         let may_vote = is_free || (is_pre_vote && message.term() > self.term);
         let grants = may_vote && self.log.is_covered_by(message.index(), message.log_term());
         let kind = match is_pre_vote {
@@ -108,9 +108,9 @@ impl Consensus {
         self.outgoing.push(kind, candidate, self.term, refusal);
     }
 
-    /// Follows the later term of somebody who refused its vote. If the term was the only reason, this member stands
-    /// again at the next tick. The other may never win, and not ask this one because it does not know that this one
-    /// votes: after a whole timeout it would be a term ahead again.
+    /// Adopts the later term of a member that refused its vote. If the term was the only reason, this member
+    /// campaigns again at the next tick. The other may never win, and not ask this one because it does not
+    /// know that this one votes: after a whole timeout it would be a term ahead again.
     pub(super) fn take_later_refusal(&mut self, refusal: &Message) {
         let own = (self.log.last_term(), self.log.last());
         // A dockerd does not tell where its log ends, and may have more.

@@ -90,7 +90,7 @@ impl Consensus {
     fn accept_later_term(&mut self, message: &Message) -> bool {
         let term = message.term();
         match message.r#type() {
-            // While a leader is heard nobody needs another one: who asks was cut off, or removed.
+            // While the leader is in contact no election is needed: the candidate was partitioned or removed.
             MessageType::Vote | MessageType::PreVote
                 if self.hears_leader() && message.context() != HANDOVER =>
             {
@@ -99,8 +99,8 @@ impl Consensus {
             // The term of a pre-vote has not begun.
             MessageType::PreVote => {}
             MessageType::PreVoteResp if !message.reject() => {}
-            // Who refuses its vote below goes on waiting for a leader. Otherwise a member that cannot win could
-            // keep the only one that can from standing, for ever.
+            // A member that refuses its vote below keeps its election timer running. Otherwise a member that
+            // cannot win could keep the only one that can from campaigning, for ever.
             MessageType::Vote => {
                 let waited = if self.role == Role::Follower {
                     self.elapsed
@@ -135,8 +135,8 @@ impl Consensus {
                     .push(MessageType::AppResp, from, self.term, answer);
             }
             MessageType::PreVote => self.refuse_vote(MessageType::PreVoteResp, from),
-            // Of two candidates of which only one can win, the other could always be a term ahead. Who has a leader
-            // says nothing: the candidate may be a removed member.
+            // Of two candidates of which only one can win, the other could always be a term ahead. A member
+            // that has a leader does not reply: the candidate may be a removed member.
             MessageType::Vote if self.leader.is_none() => {
                 self.refuse_vote(MessageType::VoteResp, from);
             }

@@ -94,7 +94,7 @@ impl MemoryLog {
         self.entries.push_back(entry);
     }
 
-    /// Takes a leader's entries that follow each other. What differs from them goes, with all that is behind it.
+    /// Appends consecutive entries of a leader. A conflicting entry is removed, with all that follow it.
     /// Entries that are there already stay, since the message may be an old one.
     pub(super) fn merge(&mut self, entries: Vec<Entry>) {
         let is_new = |entry: &Entry| self.term_of(entry.index()) != Some(entry.term());

@@ -1,7 +1,7 @@
 //! Changes of the members, one at a time.
 //!
-//! A change takes effect when its entry is applied. The next one may be proposed after that, so whoever has the next
-//! one in its log knows that the one before is committed, and the majorities of any two leaders share a member.
+//! A change takes effect when its entry is applied. The next one may be proposed after that, so a member that has the
+//! next one in its log knows that the one before is committed, and the majorities of any two leaders share a member.
 
 use skep_objects::raftpb::{ConfChange, ConfChangeType};
 

@@ -8,8 +8,8 @@
 //! - `replication`: the leader's side of the log. `follower`: the other side.
 //! - `ready`: the work for the disk and the store.
 //!
-//! Invariants: one leader a term. A leader never changes its own log, it only appends. What tells others of this
-//! member's log or vote leaves after both are on disk. Nothing here asks a clock, a disk or chance.
+//! Invariants: one leader a term. A leader never changes its own log, it only appends. Messages about this
+//! member's log or vote are sent after both are on disk. Nothing here uses a clock, a disk or randomness.
 //!
 //! [paper]: https://raft.github.io/raft.pdf
 
@@ -45,13 +45,13 @@ pub(crate) struct Consensus {
     id: u64,
     config: CoreConfig,
     term: u64,
-    /// Who got this member's vote in this term.
+    /// The candidate that this member voted for in this term.
     vote: Option<u64>,
     role: Role,
     leader: Option<u64>,
     log: MemoryLog,
     members: Members,
-    /// Ticks since this member heard of its leader or gave a vote. On a leader: since it counted who answers.
+    /// Ticks since this member heard of its leader or gave a vote. On a leader: since its last quorum check.
     elapsed: usize,
     /// So many ticks without a leader are an election.
     timeout: usize,
@@ -62,7 +62,7 @@ pub(crate) struct Consensus {
     change_until: u64,
     /// The last entry that this member committed as a leader.
     own_commit: u64,
-    /// On a leader: who is to lead next. Meanwhile there are no new entries.
+    /// On a leader: the target of a leadership transfer. Meanwhile there are no new entries.
     successor: Option<u64>,
     succession: Option<Succession>,
     outgoing: Outgoing,

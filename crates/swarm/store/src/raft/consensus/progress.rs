@@ -13,8 +13,8 @@ use std::collections::VecDeque;
 /// How entries go to a member.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Flow {
-    /// Nobody knows where the logs part. One message with entries goes, and the next one follows its answer, or
-    /// that to a heartbeat.
+    /// It is unknown where the logs diverge. One message with entries is sent, and the next one follows its
+    /// response, or the response to a heartbeat.
     Probe { is_waiting: bool },
     /// Entries follow each other without waiting for answers.
     Stream,
@@ -34,7 +34,7 @@ pub(super) struct Progress {
     unanswered: VecDeque<u64>,
     /// The commit index that the member has confirmed.
     pub(super) known_commit: u64,
-    /// Whether it has answered since the leader last counted who does.
+    /// Whether it has responded since the leader's last quorum check.
     pub(super) is_active: bool,
 }
 

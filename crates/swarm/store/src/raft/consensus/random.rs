@@ -1,4 +1,4 @@
-//! Numbers that look random and follow from a seed, so that tests can repeat them.
+//! Seeded pseudo-random numbers, so that tests are reproducible.
 
 /// SplitMix64.
 #[derive(Debug)]

@@ -68,7 +68,7 @@ impl Consensus {
         }
     }
 
-    /// Whether this member accepts new entries: it leads, hands over to nobody, and was not removed.
+    /// Whether this member accepts new entries: it leads, is not transferring leadership, and was not removed.
     pub(super) fn accepts_entries(&self) -> bool {
         self.leads() && self.successor.is_none() && self.members.contains(self.id)
     }
@@ -132,7 +132,7 @@ impl Consensus {
         if index > last || !progress.accept(index) {
             return;
         }
-        // Who was removed, or has a vote now, must know at once. Other commits go with the next entries.
+        // A member that was removed or became a voter must know at once. Other commits go with the next entries.
         if self.commit() && self.has_pending_change() {
             self.send_entries(true);
         } else {
@@ -152,7 +152,7 @@ impl Consensus {
         if progress.matched < last {
             self.send_entries_to(message.from(), true);
         }
-        // A member that has not applied its own vote yet could not stand when it was asked.
+        // A member that has not applied its own vote yet could not campaign when it was asked.
         self.hand_over_if_ready(message.from());
     }
 

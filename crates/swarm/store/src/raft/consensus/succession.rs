@@ -1,19 +1,19 @@
-//! Elections that follow each other quickly, because the leader's program is known to have ended.
+//! Fast successive elections, used when the leader's process is known to have exited.
 
 use super::Consensus;
 use crate::raft::core::Role;
 
-/// How often a member stands quickly, the first time included. One try is in vain if the others still heard the old
-/// leader, or have entries that this member lacks.
+/// How often a member campaigns early, the first time included. One try is in vain if the others still heard
+/// the old leader, or have entries that this member lacks.
 const QUICK_TRIES: usize = 4;
 
 #[derive(Debug)]
 pub(super) struct Succession {
-    /// The term of the last look.
+    /// The term at the last check.
     term: u64,
-    /// Ticks until this member stands.
+    /// Ticks until this member campaigns.
     left: usize,
-    /// Ticks from one time that it stands to the next.
+    /// Ticks between two campaigns of this member.
     pause: usize,
     /// After so many more it waits as long as always.
     tries: usize,
@@ -34,7 +34,7 @@ impl Consensus {
         });
     }
 
-    /// Whether this member stands at this tick, however long it has waited.
+    /// Whether this member campaigns at this tick, however long it has waited.
     pub(super) fn stands_early(&mut self) -> bool {
         let Some(succession) = &mut self.succession else {
             return false;
@@ -44,7 +44,7 @@ impl Consensus {
             return false;
         }
         if succession.term != self.term {
-            // Somebody stands, and may win.
+            // A member is campaigning, and may win.
             succession.term = self.term;
             succession.left = succession.pause;
         }

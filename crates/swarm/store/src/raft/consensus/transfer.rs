@@ -1,5 +1,5 @@
-//! Handing over leadership. The leader accepts nothing new, waits until its successor has everything, and asks it to
-//! stand at once. The others vote although they hear a leader.
+//! Leadership transfer. The leader accepts nothing new, waits until its successor has everything, and asks it
+//! to campaign at once. The others vote although they hear a leader.
 
 use skep_objects::raftpb::{Message, MessageType};
 
@@ -20,7 +20,7 @@ impl Consensus {
         }
     }
 
-    /// Asks the successor to stand if this is the one and it has all entries. Returns whether it did.
+    /// Asks the successor to campaign if this is the one and it has all entries. Returns whether it did.
     pub(super) fn hand_over_if_ready(&mut self, member: u64) -> bool {
         let matched = self.members.get(member).map(|peer| peer.progress.matched);
         let is_ready = self.successor == Some(member) && matched == Some(self.log.last());

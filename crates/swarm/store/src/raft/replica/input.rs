@@ -1,4 +1,4 @@
-//! What a member hears: ticks, messages, and reports about other members.
+//! The inputs of a member: ticks, messages, and reports about other members.
 
 use skep_objects::raftpb::{Message, MessageType};
 
@@ -29,9 +29,9 @@ impl Replica {
         self.advance();
     }
 
-    /// Asks the other members whether this one was removed. A member whose log does not name it
-    /// never starts an election, so nobody would tell it. After a long silence it sends a message
-    /// that members ignore, but that they answer if the sender was removed.
+    /// Asks the other members whether this one was removed. A member whose log does not name it never starts
+    /// an election, so it would never find out. After a long silence it sends a message that members ignore,
+    /// but that they answer if the sender was removed.
     fn ask_if_removed(&mut self) {
         let Some(last) = self.heard.values().max() else {
             return;

@@ -1,4 +1,4 @@
-//! Another key for the log and the snapshots.
+//! Rotates the key of the log and the snapshots.
 
 use tokio::sync::oneshot;
 

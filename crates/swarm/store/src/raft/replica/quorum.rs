@@ -161,7 +161,7 @@ impl Replica {
             matched + MAX_LEARNER_LAG >= commit && matched > 0 && self.was_heard(member.raft_id)
         };
         if let Some(member) = self.membership.learners().find(has_caught_up).cloned() {
-            // Nobody waits for the answer. If this fails, the next tick tries again.
+            // No caller waits for the result. If this fails, the next tick tries again.
             let (reply, _) = oneshot::channel();
             let what = MemberChange::Promote(member);
             self.conf_queue.push_back(ConfRequest { what, reply });

@@ -42,7 +42,7 @@ impl Scanner<'_> {
         Ok(byte)
     }
 
-    /// The next byte that is no space.
+    /// The next byte that is not whitespace.
     fn next_solid(&mut self) -> Result<u8, Fault> {
         loop {
             let byte = self.next()?;
@@ -88,7 +88,7 @@ impl Scanner<'_> {
         }
     }
 
-    /// Reads a value that is whole, or goes into one that is not, which is true.
+    /// Reads a complete value, or enters an object or array that continues, and then returns true.
     fn begin(&mut self, within: &mut Vec<Enclosure>) -> Result<bool, Fault> {
         match self.next_solid()? {
             b'{' => {

@@ -7,9 +7,9 @@ use super::{OpenError, OpenedMember, conf_entry};
 use crate::raft::core::CoreStart;
 use crate::raft::membership::{Member, Membership, removal};
 
-/// Makes this member the only one. Appends the removal of all others, and counts every entry in the
-/// log as committed. Nobody can tell any more which entries were not, and their writers were never
-/// told that they failed. Returns the new entries.
+/// Makes this member the only one. Appends the removal of all others, and counts every entry in the log as
+/// committed. It is no longer known which entries were not, and their writers were never told that they
+/// failed. Returns the new entries.
 pub(super) fn remove_other_members(opened: &mut OpenedMember) -> Result<Vec<Entry>, OpenError> {
     let core = &mut opened.core;
     let last = core.entries.last().map_or(core.before.0, Entry::index);
