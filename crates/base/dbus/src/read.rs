@@ -139,8 +139,8 @@ fn split(signature: &[u8]) -> Result<(&[u8], &[u8]), BusError> {
     Ok(signature.split_at(length))
 }
 
-/// How long the first complete type is. Each type has a value of one byte or more, so that an array
-/// comes to its end.
+/// The length of the first complete type. Every type's value has at least one byte, so reading an array
+/// terminates.
 fn type_length(signature: &[u8], depth: usize) -> Result<usize, BusError> {
     if depth > MAX_DEPTH {
         return Err(TOO_DEEP);

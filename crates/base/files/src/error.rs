@@ -5,7 +5,7 @@ use std::fmt;
 use std::io;
 use std::path::PathBuf;
 
-/// Reads `open /run/skep/x: Permission denied (os error 13)`.
+/// Displayed as `open /run/skep/x: Permission denied (os error 13)`.
 #[derive(Debug)]
 pub struct FileError {
     /// A verb that goes before the path.

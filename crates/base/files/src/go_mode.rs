@@ -11,9 +11,9 @@ const CHAR_DEVICE: u32 = 1 << 21;
 const STICKY: u32 = 1 << 20;
 const IRREGULAR: u32 = 1 << 19;
 
-/// For each bit of the kernel's permissions, Go's.
+/// Maps the kernel's permission bits to Go's.
 const PERMISSIONS: [(u32, u32); 3] = [(0o4000, SETUID), (0o2000, SETGID), (0o1000, STICKY)];
-/// For each type of the kernel, Go's bits.
+/// Maps the kernel's file types to Go's bits.
 const TYPES: [(u32, u32); 7] = [
     (0o100_000, 0),
     (0o040_000, DIR),
@@ -35,7 +35,7 @@ pub fn to_go(mode: u32) -> u32 {
     )
 }
 
-/// The type as the kernel has it; none for one that it does not know.
+/// The kernel's file type; `None` for a type that the kernel does not have.
 #[must_use]
 pub fn kind(go: u32) -> Option<u32> {
     let bits = go & (DIR | SYMLINK | DEVICE | PIPE | SOCKET | CHAR_DEVICE | IRREGULAR);

@@ -42,8 +42,8 @@ pub struct NewFile {
 }
 
 impl NewFile {
-    /// Begins a file that only one thread writes at a time. What a killed process left of it is overwritten
-    /// by the next.
+    /// Begins a file that only one thread writes at a time. A killed process's leftover is overwritten by the
+    /// next writer.
     pub fn create(path: &Path, mode: u32) -> io::Result<NewFile> {
         NewFile::create_beside(path, mode, ".tmp".into())
     }
@@ -120,7 +120,7 @@ pub fn remove_unfinished(folder: &Path) {
     }
 }
 
-/// Writes the names of a folder's files to the disk.
+/// Syncs a directory, so that the names of its files are durable.
 pub fn sync_folder(folder: &Path) -> io::Result<()> {
     // The parent of a bare file name is empty.
     let is_here = folder.as_os_str().is_empty();

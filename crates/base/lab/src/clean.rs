@@ -13,10 +13,10 @@ use nix::unistd::Pid;
 use crate::link::{ip, outer};
 use crate::wait::within;
 
-/// How long processes may take to end that were killed.
+/// How long killed processes may take to exit.
 const END_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Ends everything on a host at once, and takes its mounts and what lay in memory.
+/// Kills everything on a host at once, and removes its mounts and in-memory files.
 pub(crate) fn lose_power(dir: &Path, exec_root: &Path, cgroup: &str) -> Result<()> {
     let cgroup = cgroup.trim_start_matches('/');
     end_processes(dir, || members(&cgroups(|name| name == cgroup)))?;
@@ -25,7 +25,7 @@ pub(crate) fn lose_power(dir: &Path, exec_root: &Path, cgroup: &str) -> Result<(
     Ok(())
 }
 
-/// Removes everything of a lab but its directory. What cannot be removed is reported, after all the rest went.
+/// Removes everything of a lab but its directory. Failures are reported after the rest was removed.
 pub(crate) fn sweep(dir: &Path, name: &str) -> Result<()> {
     let prefix = format!("{name}-");
     let cgroups = || cgroups(|cgroup| cgroup.starts_with(&prefix));
@@ -35,7 +35,7 @@ pub(crate) fn sweep(dir: &Path, name: &str) -> Result<()> {
     for space in namespaces(name) {
         let _ = ip(&["netns", "delete", &space]);
     }
-    // Its other end went with the switch, and took it along.
+    // It may already have been removed together with its peer on the switch.
     let _ = ip(&["link", "delete", &outer(name)]);
     ended?;
     removed?;
@@ -47,7 +47,7 @@ pub(crate) fn sweep(dir: &Path, name: &str) -> Result<()> {
     }
 }
 
-/// Ends everything in a cgroup, and removes it from every hierarchy.
+/// Kills everything in a cgroup, and removes it from every hierarchy.
 pub fn end_cgroup(name: &str) -> Result<()> {
     let cgroups = || cgroups(|cgroup| cgroup == name);
     within(END_TIMEOUT, "the processes end", || {
@@ -75,7 +75,7 @@ fn remove_all(cgroups: impl Fn() -> Vec<PathBuf>) -> Result<()> {
 
 fn kill_all(pids: &[u32]) {
     for pid in pids.iter().filter_map(|pid| i32::try_from(*pid).ok()) {
-        // It may have ended by itself.
+        // It may have exited by itself.
         let _ = kill(Pid::from_raw(pid), Signal::SIGKILL);
     }
 }

@@ -44,7 +44,7 @@ impl Cluster {
         }
     }
 
-    /// A cluster of so many managers, of which the first starts as the leader.
+    /// A cluster with this number of managers, of which the first starts as the leader.
     pub fn managers(managers: usize) -> ClusterBuilder {
         ClusterBuilder {
             managers,
@@ -78,7 +78,7 @@ impl Cluster {
 }
 
 impl ClusterBuilder {
-    /// So many workers besides.
+    /// Adds this number of workers.
     pub fn workers(mut self, workers: usize) -> Self {
         self.workers = workers;
         self

@@ -12,7 +12,7 @@ use std::time::Duration;
 pub struct Output {
     pub stdout: String,
     pub stderr: String,
-    /// The exit code; 128 and the signal's number where one ended it.
+    /// The exit code; 128 plus the signal's number if a signal killed it.
     pub code: i32,
 }
 
@@ -43,7 +43,7 @@ impl Output {
 /// How long a command may take: more than anything that it waits for.
 const DEADLINE: Duration = Duration::from_secs(120);
 
-/// Runs a command to its end. One that hangs is ended, and says so in its standard error.
+/// Runs a command to completion. If it hangs, it is killed, and a note is added to its standard error.
 pub(crate) fn run(mut command: Command, input: Option<&[u8]>) -> Output {
     command.stdin(if input.is_some() {
         Stdio::piped()
@@ -76,7 +76,7 @@ fn follow(mut child: Child, input: Option<&[u8]>, name: &str) -> Output {
         let stderr = scope.spawn(move || read(stderr, &sender));
         let is_late = (0..2).any(|_| ended.recv_timeout(DEADLINE).is_err());
         if is_late {
-            // It has not been waited for, so its id is still its own.
+            // It has not been waited for, so its process id cannot have been reused.
             let _ = child.kill();
         }
         let code = child.wait().map_or(127, |status| {
@@ -96,11 +96,11 @@ fn follow(mut child: Child, input: Option<&[u8]>, name: &str) -> Output {
     })
 }
 
-/// Reads to the end, and tells that it is there.
+/// Reads to the end, and signals when it is done.
 fn read(pipe: Option<impl Read>, ended: &Sender<()>) -> String {
     let mut all = Vec::new();
     if let Some(mut pipe) = pipe {
-        // What came before an error is what there is.
+        // After an error, keep what was read so far.
         let _ = pipe.read_to_end(&mut all);
     }
     let _ = ended.send(());

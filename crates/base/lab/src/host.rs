@@ -127,7 +127,7 @@ impl Host {
         mount_tmpfs(&self.data_root(), MsFlags::empty())
     }
 
-    /// Takes the daemon that was started, and waits until it answers.
+    /// Adopts the daemon that was started, and waits until it answers.
     pub fn await_daemon(&mut self, child: Child) -> Result<()> {
         self.daemon = Some(child);
         let socket = self.socket();
@@ -154,17 +154,17 @@ impl Host {
         self.daemon.as_ref().map(Child::id)
     }
 
-    /// Ends the daemon as a service manager would, and waits for it.
+    /// Stops the daemon as a service manager would, and waits for it.
     pub fn stop(&mut self) {
         self.end(Signal::SIGTERM);
     }
 
-    /// Ends the daemon as a crash would.
+    /// Kills the daemon, to simulate a crash.
     pub fn kill(&mut self) {
         self.end(Signal::SIGKILL);
     }
 
-    /// Ends everything on the host at once: only its disk is left.
+    /// Kills everything on the host at once: only its disk is left.
     pub fn lose_power(&mut self) {
         self.kill();
         clean::lose_power(&self.dir, &self.exec_root(), self.cgroup())
@@ -174,7 +174,7 @@ impl Host {
     /// Sends the daemon a signal.
     pub fn signal(&self, signal: Signal) {
         if let Some(pid) = self.pid().and_then(|pid| i32::try_from(pid).ok()) {
-            // It may have ended already.
+            // It may have exited already.
             let _ = kill(Pid::from_raw(pid), signal);
         }
     }
@@ -219,7 +219,7 @@ impl Host {
         http::request(&self.socket(), method, path, body)
     }
 
-    /// Asks the API with one more header.
+    /// Sends an API request with an extra header.
     pub fn api_with(
         &self,
         method: &str,

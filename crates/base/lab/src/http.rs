@@ -28,13 +28,13 @@ impl Answer {
         String::from_utf8_lossy(&self.body).into_owned()
     }
 
-    /// The body as JSON; null where it is none.
+    /// The body as JSON; null if it is not JSON.
     pub fn json(&self) -> Value {
         serde_json::from_slice(&self.body).unwrap_or(Value::Null)
     }
 }
 
-/// Asks over a unix socket.
+/// Sends a request over a Unix socket.
 pub fn request(socket: &Path, method: &str, path: &str, body: Option<&Value>) -> Result<Answer> {
     let stream =
         UnixStream::connect(socket).with_context(|| format!("connect {}", socket.display()))?;
@@ -74,14 +74,14 @@ pub fn upload(socket: &Path, path: &str, body: &[u8]) -> Result<Answer> {
     )
 }
 
-/// Asks over TCP from this namespace.
+/// Sends a request over TCP from this namespace.
 pub fn get(address: SocketAddr, path: &str) -> Result<Answer> {
     let stream = TcpStream::connect_timeout(&address, Duration::from_secs(5))?;
     stream.set_read_timeout(Some(Duration::from_secs(10)))?;
     exchange(stream, "GET", path, &address.to_string(), &json_body(None))
 }
 
-/// Asks over TCP from another network namespace, on a thread that enters it.
+/// Sends a request over TCP from another network namespace, on a thread that enters it.
 pub fn get_in(namespace: &Path, address: SocketAddr, path: &str) -> Result<Answer> {
     let path = path.to_owned();
     within_namespace(namespace, move || get(address, &path))
@@ -170,7 +170,7 @@ fn exchange(
     Ok(Answer { status, head, body })
 }
 
-/// Reads until the connection ends, or as much as the head tells: some servers keep it open all the same.
+/// Reads until the connection closes, or up to the length in the headers: some servers keep it open anyway.
 fn read_answer(stream: &mut impl Read) -> Result<Vec<u8>> {
     let (mut bytes, mut part) = (Vec::new(), vec![0; 64 << 10]);
     loop {

@@ -39,7 +39,7 @@ impl LabSpec {
     }
 }
 
-/// Hosts on a switch, and nothing of them left once it is dropped.
+/// Hosts on a switch. They are removed completely when this is dropped.
 #[derive(Debug)]
 pub struct Lab {
     location: LabLocation,
@@ -126,7 +126,7 @@ impl Lab {
         ))
     }
 
-    /// What is left of the lab outside its directory, in words.
+    /// Describes what is left of the lab outside its directory.
     pub fn leaks(&self) -> Vec<String> {
         leaks::leaks(&self.location.dir, &self.location.name, &self.hosts)
     }

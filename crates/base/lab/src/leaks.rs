@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use crate::clean::{cgroups, mounts, processes};
 use crate::host::Host;
 
-/// What is left of a lab's containers and networks, in words. Its daemons do not count.
+/// Describes what is left of a lab's containers and networks. Its daemons do not count.
 pub fn leaks(dir: &Path, name: &str, hosts: &[Host]) -> Vec<String> {
     let daemons: Vec<u32> = hosts.iter().filter_map(Host::pid).collect();
     let mut found: Vec<String> = processes(dir)

@@ -78,7 +78,7 @@ impl LabLocation {
         Path::new(RECORDS).join(&self.name)
     }
 
-    /// Reads a record; nothing where it was not written to its end.
+    /// Reads a record; `None` if it is incomplete.
     fn read(record: &Path) -> Option<Self> {
         let text = fs::read_to_string(record).ok()?;
         let (dir, subnet) = text.strip_suffix('\n')?.split_once('\n')?;
@@ -98,7 +98,7 @@ impl HeldLocation {
         &self.location
     }
 
-    /// Removes everything that is there; tells what would not go. `SKEP_KEEP` keeps the files.
+    /// Removes everything at the location, and reports what could not be removed. `SKEP_KEEP` keeps the files.
     pub fn clear(&mut self) -> Result<()> {
         if std::mem::replace(&mut self.is_clear, true) {
             return Ok(());
@@ -121,7 +121,7 @@ impl Drop for HeldLocation {
     }
 }
 
-/// Removes what labs left whose processes were killed; their names.
+/// Removes the leftovers of labs whose processes were killed. Returns their names.
 pub fn sweep_killed() -> Result<Vec<String>> {
     let mut killed = Vec::new();
     {
@@ -138,7 +138,7 @@ pub fn sweep_killed() -> Result<Vec<String>> {
                 Err(TryLockError::Error(error)) => return Err(error.into()),
             }
             match LabLocation::read(&record) {
-                // Its lock is kept until it is gone: one process is enough for that.
+                // Hold its lock until it is removed, so that only one process removes it.
                 Some(location) => killed.push((location, lock)),
                 None => fs::remove_file(&record)?,
             }
@@ -165,7 +165,7 @@ fn clear(location: &LabLocation, is_kept: bool) -> Result<()> {
         fs::remove_dir_all(&location.dir)
             .with_context(|| format!("remove {}", location.dir.display()))?;
     }
-    // The last thing: until then the next lab finds what is left.
+    // Remove this last: until then the next lab can find the leftovers.
     fs::remove_file(location.record())
         .with_context(|| format!("remove {}", location.record().display()))
 }
@@ -177,13 +177,13 @@ fn lock_records() -> Result<File> {
     Ok(file)
 }
 
-/// `skep` and what is random in the directory's name.
+/// `skep` and the random part of the directory's name.
 fn name_of(dir: &Path) -> Option<String> {
     let tag = dir.file_name()?.to_str()?.strip_prefix(PREFIX)?;
     (!tag.is_empty()).then(|| format!("skep{}", tag.to_lowercase()))
 }
 
-/// Addresses that no living lab has, and that this machine knows no way to.
+/// Addresses that no running lab uses, and to which this machine has no route.
 fn free_subnet() -> Result<u8> {
     let routes = fs::read_to_string("/proc/net/route").context("read the machine's routes")?;
     let records = fs::read_dir(RECORDS)?.flatten();

@@ -8,7 +8,7 @@ use anyhow::{Result, bail};
 pub const DEADLINE: Duration = Duration::from_secs(60);
 const POLL_PAUSE: Duration = Duration::from_millis(25);
 
-/// Asks until there is an answer. After `deadline` the last refusal is the error.
+/// Polls until there is a result. After `deadline` the last failure is the error.
 pub fn within<T>(
     deadline: Duration,
     what: &str,
@@ -21,7 +21,7 @@ pub fn within<T>(
             Err(refusal) if start.elapsed() > deadline => {
                 bail!("{what}: not within {deadline:?}; last: {refusal}")
             }
-            // There is no event to wait for: the other side is a process that we only ask.
+            // There is no event to wait for: the other process can only be polled.
             Err(_) => std::thread::sleep(POLL_PAUSE),
         }
     }

@@ -22,17 +22,17 @@ const TUPLE_PROTO: u16 = 2;
 pub struct Flow {
     pub protocol: u8,
     pub source: IpAddr,
-    /// Whom it was opened to, before translation.
+    /// The destination address, before translation.
     pub destination: IpAddr,
-    /// The port it was opened to, before translation.
+    /// The destination port, before translation.
     pub destination_port: u16,
     pub reply_source: IpAddr,
     /// The destination of replies: the initiator of the connection, before or after translation.
     pub reply_destination: IpAddr,
-    /// Whether it ever answered.
+    /// Whether a reply was ever seen.
     pub answered: bool,
-    /// Addresses and ports of its answers, as the kernel wrote them, which name the connection. Those of its requests do
-    /// not: once it has ended, its client may use the same port for one that leads to another backend.
+    /// The reply tuple as the kernel wrote it, which identifies the connection. The original tuple does not:
+    /// once the connection has ended, its client may reuse the port for one that leads to another backend.
     reply_tuple: Vec<u8>,
     v4: bool,
 }

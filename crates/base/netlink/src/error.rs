@@ -8,7 +8,7 @@ pub enum NetlinkError {
     /// The kernel refused the request.
     #[error("{}", io::Error::from_raw_os_error(*errno))]
     Refused { errno: i32 },
-    /// A part of the kernel that is not in this one, by the name of its module.
+    /// A feature that this kernel lacks, by the name of its module.
     #[error(
         "this kernel has no module {module}: install it, and load it with `modprobe {module}`; for an LXC container on its host"
     )]
@@ -30,12 +30,12 @@ impl NetlinkError {
         matches!(self, NetlinkError::Refused { errno: e } if *e == errno)
     }
 
-    /// The kernel had more to tell than there was room for.
+    /// The receive buffer overflowed.
     pub fn is_overrun(&self) -> bool {
         matches!(self, NetlinkError::Socket(e) if e.raw_os_error() == Some(libc::ENOBUFS))
     }
 
-    /// The kernel does not know such objects.
+    /// The kernel does not support such objects.
     pub fn is_unknown_kind(&self) -> bool {
         self.is(libc::EOPNOTSUPP) || matches!(self, NetlinkError::NoModule { .. })
     }

@@ -45,7 +45,7 @@ impl AsFd for Netns {
     }
 }
 
-/// Runs a closure on a thread that ends with it.
+/// Runs a closure on a temporary thread.
 fn on_thread<T: Send>(path: &Path, f: impl FnOnce() -> T + Send) -> Result<T, NetnsError> {
     std::thread::scope(|scope| {
         let thread = std::thread::Builder::new()
@@ -113,7 +113,7 @@ impl Netns {
         }
     }
 
-    /// Runs a closure in a new namespace, which ends with it: for asking the kernel what it can do.
+    /// Runs a closure in a new, temporary namespace, to probe what the kernel supports.
     pub fn run_in_new<T: Send>(f: impl FnOnce() -> T + Send) -> Result<T, NetnsError> {
         let own = Path::new(OWN);
         let made = on_thread(own, || -> Result<T, NetnsError> {
@@ -133,7 +133,7 @@ impl Netns {
         })
     }
 
-    /// Unpins a namespace and removes the file; it ends when no process is in it.
+    /// Unpins a namespace and removes the file. The namespace is destroyed once no process is in it.
     pub fn unpin(pin: &Path) -> Result<(), NetnsError> {
         while is_pinned(pin) {
             unmount(pin, UnmountFlags::DETACH).map_err(failed("unpin network namespace", pin))?;
@@ -189,7 +189,7 @@ impl NetnsSockets {
         }
     }
 
-    /// Runs what makes a socket.
+    /// Runs a closure that creates a socket.
     pub fn run<T: Send>(&self, f: impl FnOnce() -> io::Result<T> + Send) -> io::Result<T> {
         if self.is_process_own {
             return f();
@@ -197,7 +197,7 @@ impl NetnsSockets {
         self.netns.run(f).map_err(io::Error::other).flatten()
     }
 
-    /// The same off the async threads, where it takes a thread.
+    /// The same, but off the async threads if a separate thread is needed.
     pub async fn make<T: Send + 'static>(
         &self,
         f: impl FnOnce() -> io::Result<T> + Send + 'static,

@@ -32,8 +32,8 @@ const RECEIVE_BUFFER: usize = 4 << 20;
 const MAX_DUMP_ATTEMPTS: usize = 8;
 
 thread_local! {
-    /// Where this thread receives. Of so much memory most answers touch a page, and to allocate it for each
-    /// would have the heap put in order every time.
+    /// This thread's receive buffer. Most replies touch only one page of it, and allocating so much for each
+    /// reply would make the allocator consolidate the heap every time.
     static ANSWER: RefCell<Vec<u8>> = const { RefCell::new(Vec::new()) };
 }
 
@@ -89,13 +89,13 @@ impl Socket {
         Ok(Socket { fd, seq: 0 })
     }
 
-    /// By what the kernel tells this socket from others.
+    /// The port id by which the kernel identifies this socket.
     pub(super) fn port(&self) -> Result<u32, NetlinkError> {
         let own = getsockname(&self.fd).and_then(SocketAddrNetlink::try_from);
         Ok(own.map_err(broken)?.pid())
     }
 
-    /// What has arrived and was not asked for; `None` if nothing has.
+    /// Unsolicited messages that have arrived; `None` if there are none.
     pub(super) fn receive_now(&self) -> Result<Option<Vec<Reply>>, NetlinkError> {
         self.receive(RecvFlags::DONTWAIT)
     }
@@ -105,14 +105,14 @@ impl Socket {
         self.seq
     }
 
-    /// Sends one request and waits for the kernel's verdict.
+    /// Sends one request and waits for the kernel's acknowledgement or error.
     pub fn request(&mut self, message: Message) -> Result<(), NetlinkError> {
         self.requests(vec![message])
             .pop()
             .unwrap_or(Err(NetlinkError::Malformed))
     }
 
-    /// Sends many independent requests with few system calls; a verdict for each, in order.
+    /// Sends many independent requests with few system calls. Returns a result for each, in order.
     pub fn requests(&mut self, messages: Vec<Message>) -> Vec<Result<(), NetlinkError>> {
         let mut out = Vec::with_capacity(messages.len());
         for chunk in messages.chunks(64) {

@@ -2,8 +2,8 @@
 
 use std::process::Command;
 
-/// Runs a test in a network namespace of its own, which goes with the thread, even on panic.
-/// Programs started inside are in it too.
+/// Runs a test in its own network namespace, which is destroyed with the thread, even on panic. Programs
+/// started inside are in it too.
 pub(crate) fn in_new_netns<T: Send>(f: impl FnOnce() -> T + Send) -> T {
     std::thread::scope(|scope| {
         let run = || {

@@ -43,7 +43,7 @@ const PEERS_PER_MESSAGE: usize = 256;
 pub struct Peer {
     pub key: [u8; 32],
     pub endpoint: SocketAddr,
-    /// The only addresses that it may speak for.
+    /// The peer's allowed IPs: the only source addresses that it may use.
     pub allowed: Cidr,
 }
 

@@ -51,7 +51,7 @@ impl GoPattern {
                     let is_first = parts.is_empty();
                     let ends_name = letters.next_if_eq(&'/').is_some();
                     let rest: String = letters.clone().collect();
-                    // To Docker `**.md` is an ending, unless something else in it must be matched too.
+                    // Docker treats `**.md` as a suffix match, unless the pattern has other wildcards.
                     let is_ending = is_first && !ends_name && !rest.contains(WILDCARDS);
                     if rest.is_empty() || is_ending {
                         Part::Anything
@@ -71,7 +71,7 @@ impl GoPattern {
         Some(Self(parts))
     }
 
-    /// Whether it is a pattern of this whole text.
+    /// Whether the pattern matches the whole text.
     #[must_use]
     pub fn matches(&self, text: &str) -> bool {
         self.reached(text.chars())[self.0.len()]

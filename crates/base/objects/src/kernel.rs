@@ -19,7 +19,7 @@ pub const ULIMITS: [&str; 15] = [
     "stack",
 ];
 
-/// Whether each IPC namespace has this kernel parameter for itself.
+/// Whether this kernel parameter is separate for each IPC namespace.
 #[must_use]
 pub fn is_ipc_sysctl(name: &str) -> bool {
     const NAMES: [&str; 8] = [

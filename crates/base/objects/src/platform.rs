@@ -59,7 +59,7 @@ pub struct Platform {
     pub os: String,
     /// `amd64`, `arm64` and others.
     pub architecture: String,
-    /// `v7` of `arm`, for one.
+    /// For example `v7` for `arm`.
     pub variant: String,
 }
 
@@ -138,8 +138,7 @@ impl Platform {
         }
     }
 
-    /// How well `image` runs where this platform is wanted: 0 is just it, more is older; nothing when it
-    /// does not run.
+    /// How well `image` matches this platform: 0 is exact, higher is older; `None` if it cannot run.
     #[must_use]
     pub fn distance_to(&self, image: &Self) -> Option<u32> {
         if self.os != image.os {

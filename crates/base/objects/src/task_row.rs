@@ -29,7 +29,7 @@ pub struct TaskRow {
     pub why: String,
     pub container: String,
     pub exit: i32,
-    /// Tasks of one version of their service have the same.
+    /// Equal for tasks of the same version of their service.
     pub version: String,
 }
 
@@ -72,7 +72,7 @@ impl TaskRow {
         }
     }
 
-    /// A task as any engine answers it.
+    /// A task from the API response of any engine.
     pub fn of_api(task: &api::Task) -> Self {
         let status = &task.status;
         let container = status.container_status.as_ref();
@@ -115,7 +115,7 @@ impl TaskRow {
     }
 }
 
-/// Answers have the spec in place of its version.
+/// API responses have the spec instead of its version.
 fn version_of(spec: &TaskSpec) -> String {
     let mut hasher = DefaultHasher::new();
     serde_json::to_string(spec)

@@ -10,7 +10,7 @@ use time::{Date, OffsetDateTime};
 #[error("invalid retention policy {0:?}: expected a value like 7d,4w,12m")]
 pub struct InvalidRetentionPolicy(String);
 
-/// For how many of each, the last backup is kept.
+/// For each kind of period, the number of periods whose last backup is kept.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RetentionPolicy(Vec<(Unit, usize)>);
 
@@ -52,11 +52,11 @@ fn read(rule: &str) -> Option<(Unit, usize)> {
 }
 
 impl Unit {
-    /// Something that two times have in common only if they are in the same one.
+    /// A key that two times share only if they are in the same period.
     fn of(self, time: OffsetDateTime, number: usize) -> (i64, i64) {
         let day = |date: Date| i64::from(date.to_julian_day());
         match self {
-            // No two are the same.
+            // Each backup is a period of its own.
             Self::Backup => (i64::try_from(number).unwrap_or(i64::MAX), 0),
             Self::Hour => (day(time.date()), time.hour().into()),
             Self::Day => (day(time.date()), 0),

@@ -45,7 +45,7 @@ impl ExitWatch {
         let (mut idle, has_exited) = (watch.connection.try_clone()?, watch.has_exited.clone());
         let thread = std::thread::Builder::new().name("process watch".to_owned());
         thread.spawn(move || {
-            // The process sends nothing here, so both the end and an error mean that it is gone.
+            // The process sends nothing here, so both EOF and an error mean that it is gone.
             let _ = idle.read_exact(&mut [0]);
             has_exited.store(true, Ordering::Release);
             wake();

@@ -19,7 +19,7 @@ pub enum ServiceState {
     Running,
     /// It runs, and part of its work fails for this cause.
     Degraded(String),
-    /// It keeps ending with this error, and is restarted.
+    /// It keeps exiting with this error, and is restarted.
     Failed(String),
 }
 
@@ -32,7 +32,7 @@ pub struct ServiceStatus {
     pub restarts: u64,
 }
 
-/// A service's end of its status. A cheap clone.
+/// The handle by which a service reports its status. A cheap clone.
 #[derive(Debug, Clone)]
 pub struct StatusHandle(pub(crate) Arc<Entry>);
 

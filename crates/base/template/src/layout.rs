@@ -16,7 +16,7 @@ pub(super) fn written(time: OffsetDateTime) -> String {
     shown(time, "2006-01-02T15:04:05.999999999Z07:00")
 }
 
-/// The parts of a layout. A longer one comes before its own beginning.
+/// The parts of a layout. A longer one comes before any part that is its prefix.
 const PARTS: [&str; 36] = [
     "January",
     "Jan",
@@ -145,7 +145,7 @@ fn zone(offset: UtcOffset, part: &str) -> String {
     out
 }
 
-/// `.000` and `.999`: as many digits of a second, with their last zeros or without; how long that is.
+/// `.000` and `.999`: that many fractional digits, with or without trailing zeros. Also returns the part's length.
 fn fraction(time: OffsetDateTime, text: &str, out: &mut String) -> usize {
     let digits = &text[1..];
     let Some(digit) = digits.chars().next().filter(|c| matches!(c, '0' | '9')) else {

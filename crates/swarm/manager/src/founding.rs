@@ -10,7 +10,7 @@ use time::{Duration, OffsetDateTime};
 /// Why the first certificate cannot be created.
 #[derive(Debug, thiserror::Error)]
 pub enum FoundingError {
-    /// The root cannot be used, or not sign.
+    /// The root CA is unusable or cannot sign.
     #[error(transparent)]
     Root(#[from] RootError),
     /// The key cannot be created.

@@ -29,12 +29,12 @@ pub fn readers(view: &View) -> Settings {
     }
 }
 
-/// Whether the reverse proxies lead to it, so that its tasks have to be reached from all nodes.
+/// Whether the reverse proxies route to the service, so that its tasks must be reachable from all nodes.
 pub fn is_routed_by_domain(service: &Service, readers: &Settings) -> bool {
     labels(service).is_some_and(|labels| skep_routes::is_routed(labels, readers))
 }
 
-/// Whether other labels count since this event. That concerns every service.
+/// Whether this event changes which tools' labels are read. That affects every service.
 pub fn changes_readers(event: &Event) -> bool {
     let Event::Updated {
         old: Object::Cluster(old),

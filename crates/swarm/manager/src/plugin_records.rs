@@ -10,23 +10,23 @@ use skep_objects::swarmkit::{IpamConfig, Network, NetworkSpec, ipam_config::Addr
 use skep_store::View;
 use skep_store::records::{Json, NamedRecord, Record, UnreadableRecord};
 
-/// The IPAM driver of networks whose own plugin gives out the addresses, on each node.
+/// The IPAM driver of networks whose own plugin allocates the addresses, on each node.
 pub const NO_ADDRESSES: &str = "null";
-/// Drivers that know one host only, and need no plugin.
+/// Drivers that are local to one host and need no plugin.
 const LOCAL_DRIVERS: [&str; 4] = ["bridge", "host", "ipvlan", "macvlan"];
 
-/// What plugins hold for one network. It outlives the network until they have it back.
+/// The plugins' allocations for one network. The record outlives the network until they are released.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Grant {
     pub network: String,
     /// The network's plugin, which may have allocated it; empty for none.
     pub driver: String,
-    /// The plugin that gives out the addresses, and where it keeps its pools; empty for none.
+    /// The IPAM plugin that allocates the addresses, and its address space; empty for none.
     pub ipam_driver: String,
     pub address_space: String,
     pub pools: Vec<GrantedPool>,
-    /// The allocator can go on.
+    /// The allocator can continue.
     pub is_ready: bool,
     /// Why the last call has failed.
     pub problem: String,
@@ -35,7 +35,7 @@ pub struct Grant {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct GrantedPool {
-    /// The plugin's.
+    /// The plugin's id for the pool.
     pub id: String,
     pub subnet: String,
     pub range: String,
@@ -43,15 +43,15 @@ pub struct GrantedPool {
     pub reserved: BTreeMap<String, String>,
 }
 
-/// The addresses that a plugin is to give, or has given, to a task, service or node on one network.
+/// The addresses that a plugin is to allocate, or has allocated, to a task, service or node on one network.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Lease {
     pub network: String,
     pub owner: String,
-    /// Addresses that were asked for by name.
+    /// Specific addresses that were requested.
     pub requested: Vec<String>,
-    /// With their prefixes; empty until the plugin has given them.
+    /// The addresses with prefix lengths; empty until the plugin has allocated them.
     pub addresses: Vec<String>,
     /// The owner does not need them any more.
     pub is_over: bool,
@@ -134,13 +134,13 @@ fn driver(spec: &NetworkSpec) -> &str {
     driver.map_or("", |driver| &driver.name)
 }
 
-/// The plugin that makes the network.
+/// The plugin that creates the network.
 pub fn driver_plugin(spec: &NetworkSpec) -> Option<&str> {
     let is_own = |name: &str| matches!(name, "" | "overlay") || LOCAL_DRIVERS.contains(&name);
     Some(driver(spec)).filter(|name| !is_own(name))
 }
 
-/// The plugin that managers ask for the network's addresses. For a network of single hosts each node asks.
+/// The plugin that managers ask for the network's addresses. For a host-local network each node asks it instead.
 pub fn address_plugin(network: &Network) -> Option<&str> {
     let spec = network.spec.as_ref()?;
     let ipam = network.ipam.as_ref().or(spec.ipam.as_ref())?;

@@ -13,7 +13,7 @@ use skep_store::StoreObject as _;
 use skep_store::records::{self, Record, UnreadableRecord};
 use tonic::{Code, Request, Status};
 
-/// How often a record is written again that others write at the same time.
+/// How often a write of a record is retried after a conflict with another writer.
 const MAX_RETRIES: usize = 5;
 
 /// The records of one kind, as the leader has them.
@@ -113,7 +113,7 @@ impl<T: Record> RecordClient<T> {
             .create_resource(Request::new(request.clone()))
             .await
         {
-            // It is the first of its kind.
+            // The kind is not registered yet: this is its first record.
             Err(status) if status.code() == Code::InvalidArgument => {}
             created => return created.map(drop),
         }

@@ -22,7 +22,7 @@ pub fn registry_of(secret: &Secret) -> Option<&str> {
     label(secret, REGISTRY_LABEL).map(domain)
 }
 
-/// An address as users write it, as names of images have it.
+/// Normalises a registry address from a user to the form in image names.
 fn domain(address: &str) -> &str {
     let rest = address
         .split_once("://")
@@ -34,7 +34,7 @@ fn domain(address: &str) -> &str {
     }
 }
 
-/// What the header `X-Registry-Auth` has for an image, if the swarm has credentials for its registry.
+/// The value of the header `X-Registry-Auth` for an image, if the swarm has credentials for its registry.
 pub fn credentials_for(view: &View, image: &str) -> Option<String> {
     let mut known = view
         .secrets()
@@ -42,7 +42,7 @@ pub fn credentials_for(view: &View, image: &str) -> Option<String> {
         .peekable();
     known.peek()?;
     let reference = Reference::parse(image).ok()?;
-    // A new password is a new secret, which is there before the old one goes.
+    // A new password is a new secret, which is created before the old one is removed.
     let (registry, secret) = known
         .filter(|(registry, _)| *registry == reference.domain())
         .max_by_key(|(_, secret)| secret.version())?;
@@ -55,7 +55,7 @@ pub fn credentials_for(view: &View, image: &str) -> Option<String> {
     Some(URL_SAFE.encode(credentials.to_string()))
 }
 
-/// A task as its node gets it: with credentials for its image, if it brings none of its own.
+/// The task as it is sent to its node: with credentials for its image, if it has none of its own.
 pub fn with_credentials(view: &View, task: &Task) -> Task {
     let mut task = task.clone();
     let given = match task.spec.as_ref().and_then(|spec| spec.runtime.as_ref()) {

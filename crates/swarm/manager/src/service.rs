@@ -48,7 +48,7 @@ pub trait LeaderService: Debug + Send + Sync + 'static {
         Ok(())
     }
 
-    /// Adds to a volume that a client gets.
+    /// Adds information to a volume before it is returned to a client.
     fn describe_volume(&self, _volume: &mut Volume) {}
 
     /// What `docker service ps` shows as the error of a task that runs.

@@ -28,7 +28,7 @@ struct Report {
 }
 
 impl UsageBook {
-    /// Creates an empty book.
+    /// Creates an empty set of reports.
     #[must_use]
     pub fn new(clock: Clock) -> Self {
         Self {

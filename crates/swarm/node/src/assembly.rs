@@ -25,7 +25,7 @@ use crate::manager::{Managers, RunningManager, UnlockKey};
 use crate::task_feed::{TaskFeed, feed};
 use crate::{EngineHost, Features, LocalEngine, SwarmConfig, SwarmNode};
 
-/// What a daemon says about its swarm node.
+/// The daemon's settings for its swarm node.
 #[derive(Clone, Debug)]
 pub struct Assembly {
     /// `<data root>/swarm`.
@@ -36,13 +36,13 @@ pub struct Assembly {
     pub prefer_local_images: bool,
     /// `--service-extras`.
     pub extras: skep_objects::extras::AllowedExtras,
-    /// The way into the daemon's API, which is there later than the node.
+    /// The connection to the daemon's API, which starts later than the node.
     pub engine: LocalEngine,
     pub features: Features,
 }
 
 impl Assembly {
-    /// Builds the node, and takes up the membership on disk in the background.
+    /// Builds the node, and resumes the stored membership in the background.
     pub async fn open(self, engine: &Engine) -> SwarmNode {
         let config = EngineExecutorConfig {
             prefer_local_images: self.prefer_local_images,
@@ -74,7 +74,7 @@ impl Assembly {
 /// Managers of skep-manager.
 #[derive(Debug)]
 pub(crate) struct RealManagers {
-    /// Where clients of this daemon hear of changes in the store.
+    /// Publishes changes of the store to this daemon's clients.
     pub(crate) events: Events,
     /// Plugins of this host, for secrets.
     pub(crate) plugins: Plugins,
@@ -83,11 +83,11 @@ pub(crate) struct RealManagers {
 struct RealManager {
     manager: Manager,
     unlock_key: watch::Receiver<UnlockKey>,
-    /// Tells this daemon's clients, and this node, of changes in the store.
+    /// Notifies this daemon's clients, and this node, of changes in the store.
     events: AbortHandle,
 }
 
-/// What a cluster object says about locking.
+/// The autolock state in a cluster object.
 fn unlock_key_of(cluster: &Cluster) -> UnlockKey {
     let kek = unlock_key(cluster).and_then(|key| Kek::from_bytes(key).ok());
     let version = cluster

@@ -84,7 +84,7 @@ impl Attacher for NodeAttacher {
             let node = self.node()?;
             let named = node.request_attachment(request).await?;
             if named != attachment {
-                // A dockerd makes another one each time, and knows no names.
+                // dockerd creates a new attachment for each request, and does not support names.
                 node.detach(&named).await?;
             }
             Ok(())
@@ -113,7 +113,7 @@ impl SwarmNode {
                     .clone();
                 match attachments.given(&id).await {
                     Some(network) => return Ok(Attachment { id, network }),
-                    // One of before, whose end the managers have not heard of yet.
+                    // An earlier attachment, which the managers do not know to have ended yet.
                     None => self.detach(&id).await?,
                 }
             }
@@ -200,8 +200,8 @@ impl SwarmNode {
         Err(refused(&SwarmError::ManagerNotReady))
     }
 
-    /// An attachable network, as a manager knows it; none where none answers soon. A dockerd does not
-    /// know the request.
+    /// Looks up an attachable network on a manager; `None` if none answers in time. dockerd does not support
+    /// the request.
     pub async fn network(&self, reference: &str) -> Option<Network> {
         let asking = async {
             for attempt in 0..LOOKUP_ATTEMPTS {

@@ -1,6 +1,6 @@
 //! The checksum of ICMP and UDP packets.
 
-/// Of RFC 1071.
+/// The Internet checksum of RFC 1071.
 pub(crate) fn checksum(bytes: &[u8]) -> u16 {
     let mut sum: u32 = bytes
         .chunks(2)

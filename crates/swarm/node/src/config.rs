@@ -13,14 +13,14 @@ use crate::{LocalEngine, SwarmHost};
 
 /// How long init and join wait for the node to be active.
 pub(crate) const CONNECT_TIMEOUT: Duration = Duration::from_secs(20);
-/// How often a node whose certificate has expired by its clock looks whether the clock was set right.
+/// How often a node whose certificate has expired by its own clock checks whether the clock was corrected.
 pub(crate) const CLOCK_CHECK: Duration = Duration::from_secs(30);
 
 /// The configuration of a node.
 pub struct SwarmConfig {
     /// `<data root>/swarm`.
     pub state_dir: PathBuf,
-    /// Address or interface to advertise when not told (`--swarm-default-advertise-addr`).
+    /// The address or interface to advertise if none is given (`--swarm-default-advertise-addr`).
     pub default_advertise_addr: Option<String>,
     /// The host's networks.
     pub host: Arc<dyn SwarmHost>,
@@ -28,13 +28,13 @@ pub struct SwarmConfig {
     /// Containers outside services on attachable networks.
     pub attachments: Attachments,
     pub managers: Arc<dyn Managers>,
-    /// How long a task is held at most before its stop signal, to be drained elsewhere.
+    /// The longest delay of a task's stop signal, while other nodes drain its connections.
     pub drain_deadline: Duration,
     /// How long init and join wait for the node to be active.
     pub connect_timeout: Duration,
-    /// How often a node whose certificate has expired looks whether its clock was set right.
+    /// How often a node whose certificate has expired checks whether its clock was corrected.
     pub clock_check: Duration,
-    /// The way into this daemon's own API, for managers.
+    /// The connection to this daemon's own API, for managers.
     pub engine: LocalEngine,
     pub features: Features,
 }

@@ -14,7 +14,7 @@ use crate::swarm_node::{SwarmNode, unshared};
 use crate::{address_change, request};
 
 impl SwarmNode {
-    /// Makes a swarm of this one manager; answers the node's id.
+    /// Creates a swarm with this node as its only manager. Returns the node's id.
     pub async fn init(&self, request: InitRequest) -> Result<String, SwarmError> {
         let _change = self.inner.change.lock().await;
         if request.force_new_cluster {
@@ -52,7 +52,7 @@ impl SwarmNode {
         self.node_id().ok_or(SwarmError::NotMember)
     }
 
-    /// Enters the swarm of the given managers.
+    /// Joins the swarm of the given managers.
     pub async fn join(&self, request: JoinRequest) -> Result<(), SwarmError> {
         let _change = self.inner.change.lock().await;
         let is_expired = self.is_expired();
@@ -79,7 +79,7 @@ impl SwarmNode {
         }
     }
 
-    /// Founds a swarm, new or restored.
+    /// Creates a swarm, new or restored.
     pub(crate) async fn found(&self, asked: request::NewSwarm) -> Result<String, SwarmError> {
         let (credentials, new_cluster) = request::found(asked.new_cluster)?;
         let first = FirstManagerOptions {

@@ -18,7 +18,7 @@ pub enum SwarmError {
          join another one."
     )]
     AlreadyMember,
-    /// The join goes on.
+    /// The join continues in the background.
     #[error(
         "Timeout was reached before node joined. The attempt to join the swarm will continue in \
          the background. Use the \"docker info\" command to see the current swarm status of your \
@@ -38,17 +38,17 @@ pub enum SwarmError {
     LeaveLocked,
     #[error("swarm is not locked")]
     NotLocked,
-    /// The unlock key is another one.
+    /// The unlock key is wrong.
     #[error("swarm could not be unlocked: invalid key provided")]
     InvalidUnlockKey,
-    /// The node was away for longer than its certificate lives.
+    /// The node's certificate expired while the node was offline.
     #[error(
         "Swarm certificates have expired. To replace them, leave the swarm and join again. `docker \
          swarm join` with a token does both at once; where the certificates of all managers have \
          expired, run `docker swarm init --force-new-cluster` on one of them first."
     )]
     CertificatesExpired,
-    /// The host was moved to a network where its interfaces do not tell the new address.
+    /// The host was moved to another network, and its new address cannot be determined from its interfaces.
     #[error(
         "this host has lost the address {addr}, which it {what}, and cannot determine the new one: restore it, \
          or run `skep swarm move {flag} ADDR`"
@@ -59,19 +59,19 @@ pub enum SwarmError {
         what: &'static str,
         flag: &'static str,
     },
-    /// A question for managers, asked of a node outside any swarm.
+    /// A request for a manager was sent to a node outside any swarm.
     #[error(
         "This node is not a swarm manager. Use \"docker swarm init\" or \"docker swarm join\" to \
          connect this node to swarm and try again."
     )]
     NoSwarm,
-    /// A question for managers, asked of a worker.
+    /// A request for a manager was sent to a worker.
     #[error(
         "This node is not a swarm manager. Worker nodes can't be used to view or modify cluster \
          state. Please run this command on a manager node or promote the current node to a manager."
     )]
     Worker,
-    /// A question for managers, asked of one that is not ready.
+    /// A request for a manager was sent to one that is not ready.
     #[error(
         "This node is not a swarm manager. Manager is being prepared or has trouble connecting to \
          the cluster."
@@ -80,7 +80,7 @@ pub enum SwarmError {
     /// Leaving would cost the quorum, or may.
     #[error("{0}")]
     LeaveRefused(String),
-    /// The request can never be right.
+    /// The request is invalid.
     #[error("{0}")]
     Invalid(String),
     /// An address cannot be used.
@@ -109,10 +109,10 @@ pub enum SwarmError {
     /// The backup cannot be read.
     #[error(transparent)]
     Backup(#[from] skep_manager::backup::BackupError),
-    /// The backup can be read, but no swarm be made of it.
+    /// The backup can be read, but a swarm cannot be restored from it.
     #[error(transparent)]
     Restore(#[from] skep_manager::backup::RestoreError),
-    /// An error that several hear of.
+    /// An error that is shared between several callers.
     #[error("{0}")]
     Shared(std::sync::Arc<SwarmError>),
 }

@@ -3,14 +3,14 @@
 use async_trait::async_trait;
 use skep_engine::{Engine, EngineError, SwarmInfo};
 
-/// The host's networks, as far as membership touches them.
+/// The host's networks, as far as swarm membership affects them.
 #[async_trait]
 pub trait SwarmHost: Send + Sync + 'static {
     /// The host is, or no longer is, a member.
     async fn set_swarm(&self, swarm: Option<SwarmInfo>) -> Result<(), EngineError>;
     /// Whether an interface belongs to a network of this engine: other hosts cannot reach it.
     fn is_own_interface(&self, name: &str) -> bool;
-    /// What of the networks works, but not wholly.
+    /// The parts of networking that work only with limitations.
     fn network_warnings(&self) -> Vec<String> {
         Vec::new()
     }
@@ -23,7 +23,7 @@ pub struct EngineHost {
 }
 
 impl EngineHost {
-    /// For the engine that tasks run in.
+    /// Creates it for the engine that runs the tasks.
     pub fn new(engine: Engine) -> Self {
         let bridge = engine.config().default_bridge.name.clone();
         Self { engine, bridge }

@@ -8,7 +8,7 @@ use skep_net::RouteSocket;
 /// Disk and interface of this host.
 #[derive(Debug, Default, Clone)]
 pub(crate) struct HostFacts {
-    /// None when the disk does not tell.
+    /// `None` if the disk does not report it.
     pub(crate) disk_free_bytes: Option<u64>,
     pub(crate) disk_path: String,
     /// The interface with the address asked for, if one has it.

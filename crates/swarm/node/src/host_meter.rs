@@ -6,7 +6,7 @@ use std::time::Instant;
 use parking_lot::Mutex;
 use skep_objects::skep_v1::HostLoad;
 
-/// Reads the host's load. The work of processors is that since the reading before.
+/// Reads the host's load. CPU usage is measured since the previous reading.
 #[derive(Debug, Default)]
 pub struct HostMeter {
     data_root: PathBuf,
@@ -14,7 +14,7 @@ pub struct HostMeter {
 }
 
 impl HostMeter {
-    /// A meter that looks at the disk with `data_root`.
+    /// Creates a meter for the disk that contains `data_root`.
     pub fn new(data_root: &Path) -> Self {
         Self {
             data_root: data_root.to_owned(),
@@ -36,7 +36,7 @@ impl HostMeter {
         let disk = rustix::fs::statvfs(&self.data_root).ok();
         let disk = disk.map_or((0, 0), |disk| {
             let used = disk.f_blocks.saturating_sub(disk.f_bfree);
-            // What only root may use counts as used up, as with df.
+            // Space reserved for root counts as used, as in `df`.
             (used * disk.f_frsize, (used + disk.f_bavail) * disk.f_frsize)
         });
         HostLoad {
@@ -48,12 +48,12 @@ impl HostMeter {
     }
 }
 
-/// Ticks that all processors have worked, out of `/proc/stat`.
+/// The busy ticks of all processors, from `/proc/stat`.
 fn worked(stat: &str) -> u64 {
     let line = stat.lines().next().unwrap_or_default();
     let ticks = line.split_whitespace().skip(1).take(8);
     let ticks = ticks.map(|ticks| ticks.parse::<u64>().unwrap_or(0));
-    // The fourth and fifth are idling and waiting for disks.
+    // The fourth and fifth fields are idle and iowait.
     let busy = ticks.enumerate().filter(|(at, _)| !matches!(at, 3 | 4));
     busy.map(|(_, ticks)| ticks).sum()
 }

@@ -19,7 +19,7 @@ const TWO_MANAGERS: &str = "Running Swarm in a two-manager configuration. This c
      fault-tolerance.";
 
 impl SwarmNode {
-    /// What the manager in this node counts; nothing without one.
+    /// The metrics of this node's manager; nothing without a manager.
     pub fn metrics(&self) -> Vec<MetricFamily> {
         let manager = self.membership().manager();
         manager.map(|manager| manager.metrics()).unwrap_or_default()
@@ -37,7 +37,7 @@ impl SwarmNode {
         manager.tasks().ok_or(SwarmError::ManagerNotReady)
     }
 
-    /// What `X-Registry-Auth` has for an image, if this is a manager of a swarm with credentials for its
+    /// The value of `X-Registry-Auth` for an image, if this is a manager of a swarm with credentials for its
     /// registry.
     pub fn registry_credentials(&self, image: &str) -> Option<String> {
         let manager = self.membership().manager().ok()?;
@@ -60,7 +60,7 @@ impl SwarmNode {
         }
     }
 
-    /// The way in to the manager of this process, or why there is none.
+    /// The connection to the manager of this process, or why there is none.
     pub fn local_dialer(&self) -> Result<LocalDialer, SwarmError> {
         Ok(self.membership().manager()?.local_dialer())
     }
@@ -104,7 +104,7 @@ impl SwarmNode {
     }
 }
 
-/// What this node knows without asking.
+/// The information that this node has without asking a manager.
 fn local_info(membership: &MembershipState) -> Info {
     let mut info = Info {
         local_node_state: membership.name().to_owned(),

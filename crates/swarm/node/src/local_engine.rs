@@ -36,7 +36,7 @@ impl LocalEngine {
 
     /// The API is served from now on, and `dial` connects to it.
     pub fn set_dial(&self, dial: impl Fn() -> DuplexStream + Send + Sync + 'static) {
-        // Once in a daemon.
+        // This is called only once in a daemon.
         let _ = self.dial.set(Box::new(dial));
     }
 }

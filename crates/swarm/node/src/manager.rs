@@ -23,9 +23,9 @@ pub struct UnlockKey {
 /// A manager that runs.
 #[async_trait]
 pub trait RunningManager: Send + Sync {
-    /// The control API; hands on to the leader.
+    /// The control API. It forwards requests to the leader.
     fn control(&self) -> Arc<dyn Control>;
-    /// The way in for this process's own agent.
+    /// The connection for this process's own agent.
     fn local_dialer(&self) -> LocalDialer;
     /// Returns when the manager ended by itself, with the reason.
     async fn ended(&self) -> ManagerExit;
@@ -57,7 +57,7 @@ pub trait RunningManager: Send + Sync {
     fn trouble(&self) -> Option<String> {
         None
     }
-    /// Ends it, giving leadership away first.
+    /// Stops the manager, after it has handed over leadership.
     async fn stop(&self);
     /// Removes this manager from the swarm. The others are asked to remove it from the quorum, if they
     /// can.
@@ -68,7 +68,7 @@ pub trait RunningManager: Send + Sync {
 
 #[async_trait]
 pub trait Managers: Send + Sync + 'static {
-    /// Starts one; answers when it serves.
+    /// Starts a manager. Returns when it serves.
     async fn start(&self, config: ManagerConfig) -> Result<Arc<dyn RunningManager>, ManagerError>;
     /// Removes the quorum's state of a node that is no longer a manager.
     async fn forget(&self, state_dir: PathBuf);

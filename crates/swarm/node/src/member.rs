@@ -26,7 +26,7 @@ pub(super) struct Member {
     pub(super) status: watch::Receiver<MemberStatus>,
     pub(super) manager: watch::Receiver<CurrentManager>,
     stop: CancellationToken,
-    /// It is to leave rather than only to stop.
+    /// The node is to leave the swarm, not only to stop.
     leaves: Arc<AtomicBool>,
     handle: JoinHandle<()>,
 }
@@ -77,7 +77,7 @@ impl Member {
         }
     }
 
-    /// Ends the membership of this process; tasks go on.
+    /// Stops this process's part in the swarm; tasks keep running.
     pub(super) async fn stop(self) {
         self.stop.cancel();
         if let Err(error) = self.handle.await
@@ -87,7 +87,7 @@ impl Member {
         }
     }
 
-    /// Ends it for good: tasks are stopped and removed.
+    /// Ends the membership permanently: tasks are stopped and removed.
     pub(super) async fn leave(self) {
         self.leaves.store(true, Ordering::Relaxed);
         self.stop().await;

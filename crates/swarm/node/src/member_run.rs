@@ -54,7 +54,7 @@ impl MemberRun {
         }
     }
 
-    /// Gets a certificate, or takes the one there is.
+    /// Requests a certificate, or uses the existing one.
     async fn enter(
         mut self,
         entry: MembershipStart,
@@ -172,7 +172,7 @@ impl MemberRun {
         tokio::pin!(managing);
         // A task that has ended must not be polled again.
         let managed = tokio::select! {
-            // At a stop the agent ends before the manager: it has last words about replicated volumes.
+            // On a stop the agent exits before the manager: it sends final messages about replicated volumes.
             biased;
             () = self.stop.cancelled() => None,
             managed = &mut managing => Some(managed),
@@ -187,7 +187,7 @@ impl MemberRun {
         }
         let managed = match managed {
             Some(managed) => managed,
-            // The manager gives leadership away and stops.
+            // The manager hands over leadership and stops.
             None => managing.await,
         };
         managed.map_err(SwarmError::from)
@@ -210,7 +210,7 @@ impl MemberRun {
         }
     }
 
-    /// Keeps status, list of managers and data path as the sessions say.
+    /// Updates the status, the list of managers and the data path from the sessions.
     async fn observe(
         &self,
         agent: &Agent,
@@ -224,7 +224,7 @@ impl MemberRun {
         let mut credentials = identity.watch();
         let mut port = 0;
         loop {
-            // The role may change at any time, also before this node was in touch at all.
+            // The role may change at any time, even before this node's first session.
             let role = credentials.borrow_and_update().certificate().role();
             let seen = session.borrow_and_update().clone();
             peers.borrow_and_update();

@@ -66,7 +66,7 @@ impl MembershipState {
     }
 }
 
-/// Takes up the membership that is on disk.
+/// Resumes the membership that is stored on disk.
 pub(crate) fn resume(
     config: &Arc<SwarmConfig>,
     dir: &StateDir,
@@ -74,7 +74,7 @@ pub(crate) fn resume(
     force_new_cluster: bool,
 ) -> MembershipState {
     let mut settings = match dir.settings() {
-        // The daemon ended while it created a swarm, which no other node knows.
+        // The daemon exited while it created a swarm, which no other node knows.
         Ok(Some(settings)) if settings.is_founding => match dir.clear() {
             Ok(()) => return MembershipState::Inactive,
             Err(error) => return MembershipState::Broken(settings, Arc::new(error.into())),

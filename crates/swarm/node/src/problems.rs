@@ -25,7 +25,7 @@ impl SwarmNode {
     pub async fn problems(&self, loads: &[NodeLoad]) -> Result<Vec<Problem>, SwarmError> {
         let manager = self.membership().manager()?;
         let view = manager.view().ok_or(SwarmError::ManagerNotReady)?;
-        // Only the leader knows which managers can be reached. Without one, the store has to do.
+        // Only the leader knows which managers are reachable. Without a leader, the store's data is used.
         let nodes = info::nodes(&*manager.control()).await;
         let nodes =
             nodes.unwrap_or_else(|_| view.all::<Node>().map(|node| Node::clone(node)).collect());

@@ -16,7 +16,7 @@ use tracing::{debug, info, warn};
 use super::manager::{RunningManager, UnlockKey};
 use super::supervise::CurrentManager;
 
-/// The CA settles a role before it is asked for.
+/// Gives the CA time to process a role change before a certificate is requested.
 const CA_DELAY: Duration = Duration::from_millis(500);
 /// How long one renewal may take; the manager that was asked may be gone.
 const RENEWAL_TIMEOUT: Duration = Duration::from_secs(20);
@@ -30,9 +30,9 @@ pub(super) struct Renewer {
     pub(super) local: watch::Receiver<Option<LocalDialer>>,
     pub(super) manager: watch::Receiver<CurrentManager>,
     pub(super) session: watch::Receiver<SessionState>,
-    /// Asks for a renewal whatever the managers say.
+    /// Forces a renewal, regardless of what the managers report.
     pub(super) forced: Notify,
-    /// Version of the unlock key that was followed last.
+    /// The version of the unlock key that was applied last.
     pub(super) key_version: u64,
 }
 
@@ -79,7 +79,7 @@ impl Renewer {
         }
     }
 
-    /// Waits so long, or until another session with a manager is open.
+    /// Waits for this duration, or until a new session with a manager is open.
     async fn pause(&self, delay: Duration) {
         let mut session = self.session.clone();
         let opened = async {
@@ -104,7 +104,7 @@ impl Renewer {
             let certificate = self.identity.current();
             let due = certificate.certificate().renewal_time(fraction);
             let delay = due - OffsetDateTime::now_utc();
-            // Looked at again each hour at least: clocks jump.
+            // Check again at least every hour, because clocks can jump.
             let delay = Duration::try_from(delay)
                 .unwrap_or_default()
                 .min(Duration::from_secs(3600));
@@ -139,7 +139,7 @@ impl Renewer {
         session.is_ready && (wants_rotation || node.role() != self.identity.role())
     }
 
-    /// Takes over roots and unlock key from the managers.
+    /// Adopts the roots and the unlock key from the managers.
     async fn follow(&mut self) {
         let root = self.session.borrow_and_update().root_ca.clone();
         let current = self.identity.current();
@@ -189,13 +189,13 @@ impl Renewer {
         let kek = self.kek.borrow().clone();
         if let (true, Some(kek)) = (was_open, kek) {
             manager.locked(&kek).await;
-            // The key that was readable is not used any longer.
+            // Replace the key that was stored unencrypted.
             self.forced.notify_one();
         }
         Ok(())
     }
 
-    /// Returns when the managers' unlock key is another than the one followed last.
+    /// Returns when the managers' unlock key differs from the one applied last.
     async fn unlock_key_changed(&self) {
         let mut manager = self.manager.clone();
         let current = manager.borrow_and_update().clone();
@@ -279,7 +279,7 @@ impl Renewer {
         let certificate = credentials.certificate();
         let old = self.kek.borrow().clone();
         let is_worker = certificate.role() == NodeRole::Worker;
-        // Encrypted with the key in use; a new one follows by its version.
+        // Encrypt with the current unlock key. A new one is applied later, based on its version.
         let seal = if is_worker { None } else { old.clone() };
         self.files
             .save(credentials.key(), certificate, seal.as_ref())?;
@@ -287,7 +287,7 @@ impl Renewer {
             role = certificate.role().as_str_name(),
             "certificate is renewed"
         );
-        // A worker's unlock key goes with its log, which may still be in use.
+        // A worker's unlock key is removed together with its raft log, which may still be in use.
         if !is_worker {
             self.set_kek(kek, kek_version)?;
         }

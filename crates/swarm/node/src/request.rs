@@ -28,7 +28,7 @@ fn invalid(text: impl Into<String>) -> SwarmError {
     SwarmError::Invalid(text.into())
 }
 
-/// Refuses an address that is not there, as dockerd does at init and join.
+/// Refuses an address that the host does not have, as dockerd does at init and join.
 pub(super) fn refuse_empty(what: &str, addr: &str) -> Result<(), SwarmError> {
     match addr {
         "" => Err(invalid(format!(
@@ -87,7 +87,7 @@ pub(super) fn init(config: &SwarmConfig, request: &InitRequest) -> Result<NewSwa
     })
 }
 
-/// Makes the root, unless it was given, and this node's certificate.
+/// Creates the root CA, unless it was given, and this node's certificate.
 pub(super) fn found(mut new: NewCluster) -> Result<(Credentials, NewCluster), SwarmError> {
     let now = OffsetDateTime::now_utc();
     let refused = |e: &dyn std::fmt::Display| invalid(format!("invalid CA certificate: {e}"));

@@ -18,7 +18,7 @@ use skep_objects::swarmkit::Peer;
 /// Why settings cannot be read or written.
 #[derive(Debug, thiserror::Error)]
 pub enum StateError {
-    /// The disk said no.
+    /// The disk operation failed.
     #[error("{action} {path}: {source}")]
     Io {
         action: &'static str,
@@ -26,7 +26,7 @@ pub enum StateError {
         #[source]
         source: io::Error,
     },
-    /// The file is not what was written.
+    /// The file is corrupt.
     #[error("read {path}: {source}")]
     Parse {
         path: PathBuf,
@@ -45,7 +45,7 @@ pub struct Settings {
     /// another device translates the address.
     #[serde(default)]
     pub advertise_interface: Option<String>,
-    /// The same of the address that it listens on, where it is one.
+    /// The interface that had the listen address, if that is a specific address.
     #[serde(default)]
     pub listen_interface: Option<String>,
     /// Where overlay traffic goes, if elsewhere.
@@ -53,7 +53,7 @@ pub struct Settings {
     /// The interface that had that address.
     #[serde(default)]
     pub data_path_interface: Option<String>,
-    /// A join that goes on.
+    /// A join that is in progress.
     pub joining: Option<PendingJoin>,
     /// Set until this node's first manager has run: the address at which it joins the quorum.
     #[serde(default)]
@@ -64,7 +64,7 @@ pub struct Settings {
 }
 
 impl Settings {
-    /// Of a node that is not a member yet.
+    /// The settings of a node that is not a member yet.
     pub fn new(listen_addr: SocketAddr, advertise_addr: SocketAddr) -> Self {
         Self {
             listen_addr,
@@ -147,7 +147,7 @@ impl StateDir {
         write(&self.dir.join("state.json"), &saved)
     }
 
-    /// Removes everything: the node is no member any more.
+    /// Removes everything: the node is no longer a member.
     pub fn clear(&self) -> Result<(), StateError> {
         match fs::remove_dir_all(&self.dir) {
             Err(e) if e.kind() != io::ErrorKind::NotFound => Err(io_error("remove", &self.dir)(e)),

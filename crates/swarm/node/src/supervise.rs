@@ -54,7 +54,7 @@ pub(super) struct FirstManagerOptions {
 }
 
 impl Supervisor {
-    /// Runs until `stop`; fails only if a swarm cannot be founded.
+    /// Runs until `stop`; fails only if a swarm cannot be created.
     pub(super) async fn run(self, mut first: FirstManagerOptions) -> Result<(), ManagerError> {
         let mut backoff = Backoff::doubling(Duration::from_millis(200), Duration::from_secs(8));
         // The quorum removed this node, so its log is useless.
@@ -76,7 +76,7 @@ impl Supervisor {
                 }
             }
             let pause = backoff.next_delay();
-            // In vain, or over, when the role changes or the node ends.
+            // The pause ends early when the role changes or the node stops.
             let _ = tokio::time::timeout(pause, self.until_role(NodeRole::Worker)).await;
         }
         Ok(())

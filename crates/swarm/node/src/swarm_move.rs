@@ -11,7 +11,7 @@ use crate::state::Settings;
 use crate::swarm_node::{SwarmNode, unshared};
 
 impl SwarmNode {
-    /// Changes this node's addresses; empty ones stay. Tasks go on, and the other managers are notified.
+    /// Changes this node's addresses; empty ones are unchanged. Tasks keep running, and the other managers are notified.
     pub async fn move_to(&self, asked: InitRequest) -> Result<(), SwarmError> {
         let _change = self.inner.change.lock().await;
         let Some(mut settings) = self.inner.dir.settings()? else {
@@ -47,7 +47,7 @@ impl SwarmNode {
             settings.data_path_addr = addresses.data_path(&asked.data_path_addr)?;
         }
         let told = note_told(&settings, &addresses);
-        // What stays must be there too, before anything is changed.
+        // Before anything is changed, check that the unchanged addresses exist too.
         let told = moved(&told, &addresses, None)?;
         self.replace(MembershipState::Inactive).await;
         self.inner.dir.save_settings(&told)?;
@@ -61,7 +61,7 @@ impl SwarmNode {
         let ready = member::ready(status);
         match tokio::time::timeout(config.connect_timeout, ready).await {
             Ok(ready) => ready.map_err(unshared),
-            // It goes on trying; `info` tells why.
+            // The node keeps trying; `info` shows the reason.
             Err(_) => Err(SwarmError::Ended(
                 "the addresses are changed, and no manager was reached in time: see docker info"
                     .to_owned(),

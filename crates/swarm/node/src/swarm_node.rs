@@ -41,7 +41,7 @@ impl std::fmt::Debug for SwarmNode {
 }
 
 impl SwarmNode {
-    /// Takes up the membership on disk, in the background.
+    /// Resumes the stored membership, in the background.
     pub async fn open(config: SwarmConfig) -> Self {
         let config = Arc::new(config);
         let dir = StateDir::new(config.state_dir.clone());
@@ -135,7 +135,7 @@ impl SwarmNode {
         volumes.drivers().controller(name)
     }
 
-    /// Ends this process's part in the swarm; tasks go on.
+    /// Stops this process's part in the swarm; tasks keep running.
     pub async fn shutdown(&self) {
         let _change = self.inner.change.lock().await;
         self.replace(MembershipState::Inactive).await;

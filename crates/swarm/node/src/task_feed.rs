@@ -11,12 +11,12 @@ use skep_objects::TaskRow;
 use skep_objects::swarmkit::Task;
 use skep_store::{Event, Object, View, Watch};
 
-/// Tasks in one message of the beginning.
+/// The number of tasks in one message of the initial state.
 const TASKS_PER_MESSAGE: usize = 1000;
-/// Changes are gathered for so long, so that a rollout of thousands is sent in a few messages.
+/// Changes are batched for this long, so that a rollout of thousands is sent in a few messages.
 const GATHER_TIME: Duration = Duration::from_millis(50);
 
-/// What is new of the swarm's tasks.
+/// An update about the swarm's tasks.
 #[derive(Debug, Clone, Default, PartialEq, Serialize)]
 pub struct TaskNews {
     /// Tasks that are new or have changed.
@@ -30,7 +30,7 @@ pub struct TaskNews {
     pub whole: bool,
 }
 
-/// The stream of it.
+/// A stream of task updates.
 pub type TaskFeed = BoxStream<'static, TaskNews>;
 
 /// Sends all tasks of `view`, and then the task changes from `watch`.
@@ -54,7 +54,7 @@ pub(crate) fn feed(view: &View, watch: Watch) -> TaskFeed {
     stream::iter(parts).chain(changes).boxed()
 }
 
-/// Waits for a change of a task, and takes along what comes soon after it.
+/// Waits for a change of a task, and batches it with those that follow soon after.
 async fn next(watch: &mut Watch) -> Option<TaskNews> {
     let mut changed: BTreeMap<String, Option<TaskRow>> = BTreeMap::new();
     let mut note = |event: Event| match event {

@@ -50,7 +50,7 @@ pub enum ConnectError {
     },
 }
 
-/// One call of a unary method, for code that has many of them: `method` as the protocol calls it.
+/// Calls a unary method, for code that calls many. `method` is its name in the protocol.
 pub async fn call<M, R>(
     channel: Channel,
     service: &str,
@@ -177,7 +177,7 @@ enum Route {
     Identity(NodeIdentity),
     Config(Arc<ClientConfig>),
     Local(LocalDialer),
-    /// A socket of this host: its owner is who it claims to be.
+    /// A Unix socket of this host. Its owner's claimed identity is trusted.
     Unix(PathBuf, Arc<ClientConfig>),
 }
 

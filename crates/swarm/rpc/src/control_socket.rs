@@ -21,7 +21,7 @@ struct RemoveTaskRequest {
 #[derive(Clone, PartialEq, Message)]
 struct RemoveTaskResponse {}
 
-/// Ends a task, and has the managers make another in its place.
+/// Stops a task, and makes the managers create a replacement.
 ///
 /// # Errors
 /// The socket does not respond, or the request is refused.

@@ -11,8 +11,8 @@ use rustls_pki_types::CertificateDer;
 use crate::identity::Credentials;
 use crate::peer::PeerCertificate;
 
-/// Verifies certificates of nodes, and accepts clients without one. Roots of all swarms have the same name,
-/// so the swarm is asked for by its id.
+/// Verifies certificates of nodes, and accepts clients without one. The roots of all swarms have the same name,
+/// so the swarm is identified by its id.
 pub fn optional_node_verifier(credentials: &Credentials) -> Option<Arc<dyn ClientCertVerifier>> {
     let provider = Arc::new(rustls::crypto::ring::default_provider());
     let swarm = common_name(credentials.certificate().cluster_id());
@@ -24,7 +24,7 @@ pub fn optional_node_verifier(credentials: &Credentials) -> Option<Arc<dyn Clien
     verifier.build().ok()
 }
 
-/// The id of the node that a verified certificate is of, if it is one of this swarm.
+/// The node id in a verified certificate, if the node belongs to this swarm.
 pub fn node_of(certificates: Option<&[CertificateDer<'_>]>, cluster_id: &str) -> Option<String> {
     let names = PeerCertificate::read(certificates?.first()?).ok()?;
     (names.cluster_id == cluster_id).then_some(names.node_id)

@@ -22,7 +22,7 @@ const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 /// A connection that another node has opened.
 pub type NodeStream = TlsStream<TcpStream>;
 
-/// Takes a connection of another node of this swarm; gives that node's id.
+/// Accepts a connection from another node of this swarm. Returns that node's id.
 ///
 /// # Errors
 /// The peer presents no certificate of this swarm, or closes the connection.
@@ -47,7 +47,7 @@ pub async fn accept_node(
     Ok((stream, names.node_id))
 }
 
-/// The settings for HTTP connections to other nodes. A node is the server of its id: that is the name to connect to.
+/// The settings for HTTP connections to other nodes. The server name to connect to is the node's id.
 pub fn node_client_config(identity: &NodeIdentity) -> ClientConfig {
     let mut config = ClientConfig::clone(&identity.current().client_config());
     config.alpn_protocols = vec![HTTP_ALPN.to_vec()];
@@ -57,7 +57,7 @@ pub fn node_client_config(identity: &NodeIdentity) -> ClientConfig {
 /// A connection between two nodes for volume replication.
 pub type ReplicationStream = tokio_rustls::TlsStream<TcpStream>;
 
-/// Whether a node has come for volume replication.
+/// Whether the node connected for volume replication.
 #[must_use]
 pub fn is_for_replication(stream: &NodeStream) -> bool {
     stream.get_ref().1.alpn_protocol() == Some(COPIES_ALPN)
@@ -85,7 +85,7 @@ pub async fn connect_for_replication(
     Ok(connected.map_err(|_| io::ErrorKind::TimedOut)??.into())
 }
 
-/// Lets the other end take nothing for this long: a disk that is busy must not look like a broken link.
+/// Lets the peer stop reading for this long: a busy disk must not look like a broken link.
 ///
 /// # Errors
 /// The connection has ended.

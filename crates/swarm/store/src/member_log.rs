@@ -26,7 +26,7 @@ const SIZES: WriteSizes = WriteSizes {
 pub struct MemberLog {
     pub identity: RaftMember,
     pub hard_state: HardState,
-    /// SwarmKit's snapshot, from which the log goes on.
+    /// SwarmKit's snapshot, from which the log continues.
     pub snapshot: Option<Snapshot>,
     /// The entries after the snapshot.
     pub entries: Vec<Entry>,

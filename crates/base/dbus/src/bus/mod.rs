@@ -80,8 +80,8 @@ impl Bus {
         Ok(bus)
     }
 
-    /// Connects to a program that listens here itself, as systemd does for root. It answers also while
-    /// no bus runs.
+    /// Connects directly to a program that listens here, as systemd does for root. This works even while no bus
+    /// runs.
     pub fn connect_to_peer(path: &Path) -> Result<Bus, BusError> {
         let failed = |source| BusError::Connect {
             path: path.to_owned(),

@@ -17,7 +17,7 @@ const RANDOM: u16 = (1 << COUNTER_BITS) - 1;
 /// Lanes up to this size are created in advance and kept, because every change of chains makes the
 /// kernel check all of them.
 const PREPARED_SIZE: u32 = 8;
-/// How many of these may be idle beside as many as are used.
+/// How many of these may be idle, in addition to one for each that is in use.
 const MAX_SPARE: usize = 16;
 
 /// A chain that chooses one of `size` backends.

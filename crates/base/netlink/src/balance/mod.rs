@@ -62,7 +62,7 @@ pub struct Plan<Id> {
 }
 
 impl<Id: Ord + Clone> Balancer<Id> {
-    /// Nothing is balanced yet. Backends have a port each, or keep the one that was asked for.
+    /// Creates an empty balancer. Backends either have their own port, or keep the packet's destination port.
     pub fn new(key: Key, to_port: bool) -> Self {
         Balancer {
             key,
@@ -72,8 +72,7 @@ impl<Id: Ord + Clone> Balancer<Id> {
         }
     }
 
-    /// Forgets what the table had, and writes what it needs before the first plan: the table is
-    /// empty.
+    /// Resets the state for an empty table, and writes what the table needs before the first plan.
     pub fn write_frame(&mut self, tx: &mut Transaction, table: &Table, v4: bool) {
         self.placed.clear();
         self.lanes = Lanes::default();
@@ -94,7 +93,7 @@ impl<Id: Ord + Clone> Balancer<Id> {
         self.rule_for(table.rule())
     }
 
-    /// The same for what matches already.
+    /// The same, appended to a rule that already has matches.
     pub fn rule_for(&self, matching: Rule) -> Rule {
         matching.key_to_chain(self.key, LANES, CHAINS)
     }
@@ -163,7 +162,7 @@ impl<Id: Ord + Clone> Balancer<Id> {
         }
     }
 
-    /// The kernel has taken the transaction of this plan.
+    /// Records that the kernel has committed this plan's transaction.
     pub fn accept(&mut self, plan: Plan<Id>) {
         self.lanes = plan.lanes;
         for (id, placed) in plan.placed {
@@ -183,7 +182,7 @@ struct Elements {
 }
 
 impl Elements {
-    /// Adds what one has and the other has not.
+    /// Adds the elements that `one` has and `other` lacks.
     fn only_in(&mut self, one: &PlacedShare, other: &PlacedShare) {
         for key in &one.keys {
             let is_kept = other.keys.contains(key);

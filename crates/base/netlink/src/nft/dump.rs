@@ -19,7 +19,7 @@ pub struct BaseChain {
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ExistingElement {
     pub key: Value,
-    /// What it leads to; empty for sets and verdicts.
+    /// The mapped value; empty for sets and verdicts.
     pub value: Value,
 }
 

@@ -18,15 +18,15 @@ pub struct ExistingRule {
     pub verdict: Option<Verdict>,
 }
 
-/// Something that a rule asks of a packet.
+/// A condition that a rule tests on a packet.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Condition {
-    /// That it comes in or goes out by an interface, or by none of this name.
+    /// The packet's input or output interface has, or does not have, this name.
     Interface {
         incoming: bool,
-        /// By this one, not by others.
+        /// Whether the name must match rather than differ.
         equal: bool,
-        /// The name, or what it begins with.
+        /// The name, or its prefix.
         name: String,
         is_whole: bool,
     },
@@ -42,7 +42,7 @@ pub enum Condition {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Verdict {
     Accept,
-    /// It passes nothing any more; rejected ones too.
+    /// The packet is dropped or rejected.
     Drop,
     /// Evaluation continues in the calling chain.
     Return,
@@ -144,7 +144,7 @@ impl ExistingRule {
     }
 }
 
-/// A name is compared whole with its zeros, a beginning without.
+/// A whole name is compared with its trailing zeros, a prefix without.
 fn interface(incoming: bool, equal: bool, value: &[u8]) -> Condition {
     let len = value.iter().position(|b| *b == 0).unwrap_or(value.len());
     Condition::Interface {

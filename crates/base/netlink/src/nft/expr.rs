@@ -104,7 +104,7 @@ pub(super) enum Expr {
     },
     NumGen {
         modulus: u32,
-        /// Or else one after the other.
+        /// If not random, round-robin.
         random: bool,
         reg: u32,
     },

@@ -84,7 +84,7 @@ impl NftSocket {
         }
     }
 
-    /// By what [`NftWatch`] tells this socket's changes from others'.
+    /// The id by which [`NftWatch`] distinguishes this socket's changes from others'.
     pub fn port(&self) -> Result<u32, NetlinkError> {
         self.socket.port()
     }

@@ -141,7 +141,7 @@ pub struct Set {
     pub(super) name: String,
     pub(super) key: Vec<Field>,
     pub(super) target: Target,
-    /// Filled by rules; elements leave after so many milliseconds.
+    /// Filled by rules; elements expire after this many milliseconds.
     pub(super) dynamic: Option<u64>,
     pub(super) size: Option<u32>,
 }
@@ -171,7 +171,7 @@ impl Set {
         }
     }
 
-    /// A set that rules fill; elements leave after `timeout_ms`.
+    /// A set that rules fill; elements expire after `timeout_ms`.
     pub fn dynamic(name: &str, key: &[Field], timeout_ms: u64, size: u32) -> Set {
         Set {
             dynamic: Some(timeout_ms),

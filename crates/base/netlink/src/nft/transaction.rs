@@ -198,7 +198,7 @@ impl Transaction {
         self
     }
 
-    /// The messages with the marks of a batch around them; the last change asks for the verdict.
+    /// The messages between the batch's begin and end markers; the last change requests the acknowledgement.
     pub(super) fn into_messages(mut self) -> Option<Vec<Message>> {
         self.messages.last_mut()?.add_flags(flag::ACK);
         let mark = |kind| Message::new(kind, 0).fixed(&genmsg(0, 10));

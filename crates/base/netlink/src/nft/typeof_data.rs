@@ -17,7 +17,7 @@ const META: u32 = 9;
 const CONCATENATION: u32 = 13;
 const NUMGEN: u32 = 23;
 
-/// The remark for a map.
+/// The user data for a map.
 pub(super) fn remark(key: &[Field], value: &[Field]) -> Vec<u8> {
     let mut out = number(KEY_BYTE_ORDER, UNKNOWN_ORDER);
     out.extend(number(VALUE_BYTE_ORDER, UNKNOWN_ORDER));
@@ -26,7 +26,7 @@ pub(super) fn remark(key: &[Field], value: &[Field]) -> Vec<u8> {
     out
 }
 
-/// The remark for a map by interface, whose names are printed as empty ones without it.
+/// The user data for a map keyed by interface. Without it the names are printed as empty.
 pub(super) fn remark_on_interfaces() -> Vec<u8> {
     number(KEY_BYTE_ORDER, HOST_ORDER)
 }
@@ -67,7 +67,7 @@ fn field_type(field: Field) -> Vec<u8> {
         Field::Port => expression(PAYLOAD, &pair(11, 2)),
         Field::Proto => expression(META, &number(0, 16)),
         Field::Ifname => expression(META, &number(0, 6)),
-        // One after the other, modulus, offset.
+        // Round-robin, modulus, offset.
         Field::Number => expression(NUMGEN, &[pair(0, 2), number(2, 0)].concat()),
     }
 }

@@ -20,11 +20,11 @@ pub enum Event {
     RuleGone { comment: String },
     /// A chain drops by policy what is forwarded.
     ForwardDropped,
-    /// Rules or chains are others than before.
+    /// Rules or chains have changed.
     Changed,
-    /// That was all of a transaction.
+    /// The end of a transaction.
     Committed {
-        /// Name of the program whose it was.
+        /// The name of the program that committed it.
         program: String,
     },
     /// Notifications were lost, so the changes are unknown.
@@ -49,14 +49,13 @@ impl NftWatch {
     /// Listens in the calling thread's network namespace. Must run inside a tokio runtime.
     pub fn open() -> Result<NftWatch, NetlinkError> {
         let socket = Socket::open_in(Subsystem::Netfilter, 1 << (GROUP - 1))?;
-        // Its successor is an unsafe function for the sake of types that change their descriptor,
-        // which a `Socket` does not.
+        // Its replacement is unsafe because some types change their descriptor, which a `Socket` does not.
         #[allow(deprecated, reason = "sound for a Socket")]
         let socket = AsyncFd::new(socket).map_err(NetlinkError::Socket)?;
         Ok(NftWatch { socket })
     }
 
-    /// Waits for something to happen; answers all that has by then.
+    /// Waits for an event. Returns all events that have arrived by then.
     pub async fn next(&mut self) -> Result<Vec<ObservedEvent>, NetlinkError> {
         loop {
             let mut ready = self.socket.readable().await.map_err(NetlinkError::Socket)?;
@@ -84,7 +83,7 @@ fn drain(socket: &Socket) -> Result<Vec<ObservedEvent>, NetlinkError> {
     }
 }
 
-/// What a message tells, if it is of interest.
+/// The event in a message, if it is relevant.
 pub(crate) fn heard(reply: &Reply) -> Option<ObservedEvent> {
     let attrs = reply.attrs(4);
     let event = match reply.kind {

@@ -118,11 +118,11 @@ impl RouteSocket {
             m.nest(10, |m| m.put_u8(ADDR_GEN_MODE, GEN_NONE));
         });
         let up = Message::new(NEWLINK, 0).fixed(&info(index, UP, UP));
-        // A kernel without IPv6 refuses the first, and has no such address either.
+        // A kernel without IPv6 refuses the first request, and assigns no such address either.
         self.socket.requests(vec![m, up]).pop().unwrap_or(Ok(()))
     }
 
-    /// Removes a link; one that is not there is no error.
+    /// Removes a link; a missing link is not an error.
     pub fn delete_link(&mut self, name: &str) -> Result<(), NetlinkError> {
         let mut m = Message::new(DELLINK, 0).fixed(&info(0, 0, 0));
         m.put_str(IFNAME, name);

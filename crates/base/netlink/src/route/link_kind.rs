@@ -46,16 +46,16 @@ pub enum LinkKind<'a> {
     Vxlan(Vxlan),
     /// WireGuard in the kernel; its UDP socket is in the namespace that it is made from.
     WireGuard,
-    /// An interface on another's wire.
+    /// A macvlan interface on a parent interface.
     Macvlan {
-        /// Index of the other.
+        /// Index of the parent interface.
         parent: u32,
         /// `MACVLAN_MODE_…`.
         mode: u32,
     },
-    /// An interface on another's wire, with the other's hardware address.
+    /// An ipvlan interface on a parent interface, with the parent's hardware address.
     Ipvlan {
-        /// Index of the other.
+        /// Index of the parent interface.
         parent: u32,
         /// `IPVLAN_MODE_…`.
         mode: u16,
@@ -63,11 +63,11 @@ pub enum LinkKind<'a> {
         flags: u16,
     },
     Vlan {
-        /// Index of the other.
+        /// Index of the parent interface.
         parent: u32,
         id: u16,
     },
-    /// An interface that leads nowhere.
+    /// A dummy interface.
     Dummy,
     /// An interface that drops all packets which no rule redirects. Without rules it leads nowhere.
     Ifb,

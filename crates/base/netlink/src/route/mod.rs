@@ -47,7 +47,7 @@ const FAMILY_V4: u8 = 2;
 const FAMILY_V6: u8 = 10;
 const FAMILY_BRIDGE: u8 = 7;
 
-/// Reads an answer as whatever it may be, for fuzzing.
+/// Parses a reply as every possible type, for fuzzing.
 pub(super) fn parse_any(reply: &super::Reply) {
     let _ = (link::parse(reply), routes::parse(reply));
 }

@@ -65,7 +65,7 @@ fn port_entry(kind: u16, flags: u16, port: u32, mac: Mac) -> Message {
     m
 }
 
-/// The first failure but for entries that are gone already.
+/// The first failure, ignoring entries that are already gone.
 fn first_failure(results: Vec<Result<(), NetlinkError>>) -> Result<(), NetlinkError> {
     results
         .into_iter()
@@ -129,7 +129,7 @@ impl RouteSocket {
         first_failure(self.socket.requests(entries.iter().map(delete).collect()))
     }
 
-    /// Fixes the port of its bridge that a hardware address is behind, whatever the bridge has learned.
+    /// Pins a hardware address to a port of its bridge, whatever the bridge has learned.
     pub fn pin_to_port(&mut self, port: u32, mac: Mac) -> Result<(), NetlinkError> {
         self.request(port_entry(
             NEWNEIGH,
@@ -139,7 +139,7 @@ impl RouteSocket {
         ))
     }
 
-    /// Forgets that a hardware address is behind a port of a bridge, said or learned.
+    /// Removes a bridge port's entry for a hardware address, whether static or learned.
     pub fn unpin_from_port(&mut self, port: u32, mac: Mac) -> Result<(), NetlinkError> {
         match self.request(port_entry(DELNEIGH, 0, port, mac)) {
             Err(e) if e.missing() => Ok(()),

@@ -28,7 +28,7 @@ pub struct NewLink<'a> {
     pub up: bool,
     /// The namespace it is made in; a VXLAN device's UDP socket stays in the socket's own.
     pub netns: Option<BorrowedFd<'a>>,
-    /// Alias, by which an owner knows its links again.
+    /// The alias, by which an owner recognises its links.
     pub alias: Option<&'a str>,
     /// How the bridge that it joins treats it.
     pub port: BridgePort,
@@ -37,9 +37,9 @@ pub struct NewLink<'a> {
 /// How a bridge treats a port.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct BridgePort {
-    /// It does not talk to other isolated ones.
+    /// The port cannot exchange frames with other isolated ports.
     pub isolated: bool,
-    /// A frame may return to where it came from.
+    /// Hairpin mode: a frame may leave by the port that it came in on.
     pub hairpin: bool,
 }
 

@@ -52,7 +52,7 @@ fn message(kind: u16, flags: u16, v4: bool, source_prefix: u8, table: u32) -> Me
 }
 
 impl RouteSocket {
-    /// Adds a policy rule; one that is there is no error.
+    /// Adds a policy rule; an existing rule is not an error.
     pub fn add_rule(&mut self, rule: &Rule) -> Result<(), NetlinkError> {
         let prefix = match rule.selector {
             Selector::Source(_) => 32,

@@ -43,15 +43,15 @@ pub struct Route {
 }
 
 impl Route {
-    /// `::1` is this host also for packets that come in by this link, once translated: what
-    /// `route_localnet` is in IPv4. Packets that come with it are dropped before any translation.
+    /// Makes `::1` local also for translated packets that arrive on this link, like `route_localnet` in IPv4.
+    /// Packets that already have this address when they arrive are dropped before any translation.
     pub fn loopback_v6_at(index: u32) -> Route {
         Route {
             to: Some(Cidr::host(IpAddr::V6(Ipv6Addr::LOCALHOST))),
             gateway: None,
             index,
             table: TABLE_LOCAL,
-            // The loopback's own comes first.
+            // The loopback's own route takes precedence.
             metric: 1024,
             v4: false,
             local: true,
@@ -146,7 +146,7 @@ impl RouteSocket {
         self.request(route.message(NEWROUTE, flag::CREATE | flag::REPLACE))
     }
 
-    /// Removes a route; one that is not there is no error.
+    /// Removes a route; a missing route is not an error.
     pub fn delete_route(&mut self, route: &Route) -> Result<(), NetlinkError> {
         match self.request(route.message(DELROUTE, 0)) {
             Err(e) if e.missing() => Ok(()),
@@ -164,7 +164,7 @@ impl RouteSocket {
     pub fn routes_of(&mut self, v4: bool) -> Result<Vec<Route>, NetlinkError> {
         let fixed = [family(v4), 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0];
         let replies = self.socket.dump(Message::new(GETROUTE, 0).fixed(&fixed))?;
-        // A kernel without the family gives those of all others.
+        // A kernel without this family returns the routes of all other families.
         let routes = replies.iter().filter_map(parse);
         Ok(routes.filter(|route| route.v4 == v4).collect())
     }

@@ -28,7 +28,7 @@ pub(crate) mod flag {
     pub const DUMP: u16 = 0x300;
     /// Replace an existing object.
     pub const REPLACE: u16 = 0x100;
-    /// Fail to delete an object that others are in.
+    /// Refuse to delete an object that contains others.
     pub const NOT_RECURSIVE: u16 = 0x100;
     /// Fail if the object exists.
     pub const EXCL: u16 = 0x200;

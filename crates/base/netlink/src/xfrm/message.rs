@@ -126,7 +126,7 @@ pub(super) fn all_policies() -> Message {
     Message::new(GET_POLICY, 0)
 }
 
-/// What removes a dumped state, if it has this request id.
+/// The request that removes a dumped state, if it has this request id.
 pub(super) fn removal_of_state(reply: &Reply, request_id: u32) -> Option<Message> {
     let is_own = reply.u32_at(STATE_REQUEST)? == request_id;
     let id = reply.body.get(STATE_ID..STATE_ID + 20)?;
@@ -172,7 +172,7 @@ fn id(destination: IpAddr, spi: u32) -> Vec<u8> {
     out
 }
 
-/// `struct xfrm_lifetime_cfg` and `struct xfrm_lifetime_cur`: no end. Of bytes and packets 0 would be none.
+/// `struct xfrm_lifetime_cfg` and `struct xfrm_lifetime_cur`: no limits. A byte or packet limit of 0 would allow none.
 fn lifetime() -> Vec<u8> {
     let mut out = vec![0xff; 32];
     out.resize(96, 0);

@@ -9,7 +9,7 @@ use std::net::IpAddr;
 
 use super::{NetlinkError, Socket, Subsystem};
 
-/// Documentation's addresses, between which nothing is ever sent.
+/// Addresses reserved for documentation, between which nothing is ever sent.
 const NOBODY: [IpAddr; 2] = [
     IpAddr::V4(std::net::Ipv4Addr::new(192, 0, 2, 1)),
     IpAddr::V4(std::net::Ipv4Addr::new(192, 0, 2, 2)),
@@ -21,7 +21,7 @@ const NOBODY: [IpAddr; 2] = [
 pub struct State {
     pub source: IpAddr,
     pub destination: IpAddr,
-    /// By which the receiver finds the key (RFC 4303).
+    /// The SPI, by which the receiver finds the key (RFC 4303).
     pub spi: u32,
     /// The key, and the salt of four bytes.
     pub secret: [u8; 20],
@@ -34,7 +34,7 @@ impl fmt::Debug for State {
     }
 }
 
-/// That marked UDP packets to a port of another host are encrypted, and with which state.
+/// A policy that encrypts marked UDP packets to a port of another host, with a given state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Policy {
     pub source: IpAddr,
@@ -44,8 +44,8 @@ pub struct Policy {
     pub spi: u32,
 }
 
-/// The kernel's IPsec in the namespace that it was opened in. `request_id` is on all that it makes, so that it finds that
-/// again.
+/// The kernel's IPsec in the namespace that it was opened in. Everything that it creates is tagged with
+/// `request_id`, so that it can be found again.
 #[derive(Debug)]
 pub struct XfrmSocket {
     socket: Socket,
@@ -83,7 +83,7 @@ impl XfrmSocket {
         Ok(Some(xfrm))
     }
 
-    /// Sets a state in the place of the one that has its number.
+    /// Sets a state, replacing the one with the same SPI.
     pub fn set_state(&mut self, state: &State) -> Result<(), NetlinkError> {
         match self
             .socket
@@ -103,7 +103,7 @@ impl XfrmSocket {
         present(self.socket.request(message::state_gone(state)))
     }
 
-    /// Sets a policy in the place of the one for the same packets.
+    /// Sets a policy, replacing the one for the same packets.
     pub fn set_policy(&mut self, policy: &Policy) -> Result<(), NetlinkError> {
         self.socket
             .request(message::new_policy(policy, self.request_id))

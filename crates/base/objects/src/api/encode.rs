@@ -100,7 +100,7 @@ pub mod bytes {
     }
 }
 
-/// `float32`: as many digits as tell it from its neighbours, whole numbers without a point.
+/// `float32`: the fewest digits that identify the value, and whole numbers without a point.
 pub mod float32 {
     use super::*;
 

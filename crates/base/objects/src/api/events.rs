@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use super::container::StringMap;
 use super::omit::empty;
 
-/// One event. `status`, `id` and `from` repeat the rest for clients of old.
+/// One event. `status`, `id` and `from` duplicate other fields for old clients.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Event {

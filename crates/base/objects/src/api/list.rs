@@ -4,7 +4,7 @@ use super::container::ContainerSummary;
 use super::service::Service;
 use super::task::Task;
 
-/// A list as JSON. It is written here and not where it is sent, since this crate is built for speed.
+/// A list as JSON. It is serialised here and not where it is sent, since this crate is optimised for speed.
 pub trait ToJson {
     /// The whole list.
     fn to_json(&self) -> serde_json::Result<Vec<u8>>;

@@ -39,7 +39,7 @@ pub struct Network {
     pub status: Option<NetworkStatus>,
 }
 
-/// How much of a network's subnets is given out.
+/// How much of a network's subnets is allocated.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct NetworkStatus {
@@ -56,7 +56,7 @@ pub struct IpamStatus {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct SubnetStatus {
-    /// With those that no container can have: the gateway's, the broadcast's.
+    /// Includes addresses that no container can have: the gateway and broadcast addresses.
     #[serde(rename = "IPsInUse")]
     pub ips_in_use: u64,
     /// What is left of the range that addresses are chosen from.
@@ -192,7 +192,7 @@ pub struct NetworkPrune {
     pub networks_deleted: Option<Vec<String>>,
 }
 
-/// A container's place on one network: asked for in requests, observed in answers.
+/// A container's endpoint on one network: the desired settings in requests, the observed ones in responses.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 pub struct EndpointSettings {

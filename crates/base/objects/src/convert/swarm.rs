@@ -96,8 +96,8 @@ fn from_spec(spec: &proto::ClusterSpec) -> api::SwarmSpec {
         ca_config: api::CaConfig {
             node_cert_expiry: nanoseconds(ca.node_cert_expiry.as_ref()),
             external_cas: ca.external_cas.iter().map(external).collect(),
-            // They may only go in: the key is secret, and a certificate that clients send back without its
-            // key would ask for another root.
+            // These fields are write-only: the key is secret, and a certificate that clients send back without
+            // its key would request another root.
             signing_ca_cert: String::new(),
             signing_ca_key: String::new(),
             force_rotate: ca.force_rotate,

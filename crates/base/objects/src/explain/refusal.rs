@@ -2,7 +2,7 @@
 
 use super::between;
 
-/// Beginnings that say who refused it, not why.
+/// Prefixes that name the component that refused, not the reason.
 const BEGINNINGS: [&str; 2] = ["Error response from daemon: ", "rpc error: "];
 
 /// The text of a refusal for users; unchanged if there is no clearer wording.

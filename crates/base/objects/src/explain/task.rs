@@ -3,8 +3,8 @@
 use super::{between, placement, size};
 use crate::swarmkit::{Task, task_status::RuntimeStatus};
 
-/// The message of a task whose container the kernel ended because of its limit of memory. Docker has no field
-/// that says so.
+/// The message of a task whose container the kernel killed for exceeding its memory limit. Docker has no field
+/// for this.
 pub const OUT_OF_MEMORY: &str = "out of memory";
 
 /// What is known of a failure.
@@ -15,7 +15,7 @@ pub struct TaskFailure<'a> {
     /// The text beside the state.
     pub message: &'a str,
     pub exit_code: i32,
-    /// Bytes that the task may have.
+    /// The task's memory limit, in bytes.
     pub memory_limit: i64,
     pub reserved_memory: i64,
     pub reserved_nano_cpus: i64,
@@ -63,7 +63,7 @@ impl<'a> TaskFailure<'a> {
         known.unwrap_or_else(|| self.err.to_owned())
     }
 
-    /// Why a container ended, by its exit code.
+    /// Why a container exited, by its exit code.
     fn exit(&self, cause: Option<&str>) -> String {
         if let Some(cause) = cause {
             return known(cause)
@@ -93,7 +93,7 @@ impl<'a> TaskFailure<'a> {
     }
 }
 
-/// Texts of engines, which say more than users want to know and less.
+/// Rewords the engines' error texts, which have needless detail and lack what users want to know.
 fn known(text: &str) -> Option<String> {
     if text.contains("unhealthy container") {
         return Some("was stopped: its health check failed".to_owned());

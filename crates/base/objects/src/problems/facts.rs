@@ -10,9 +10,9 @@ use crate::swarmkit::{Node, Service, service_spec::Mode};
 pub struct ServiceFacts {
     pub id: String,
     pub name: String,
-    /// Tasks that are wanted; nothing where each node has one.
+    /// The desired number of tasks; `None` if each node has one.
     pub replicas: Option<u64>,
-    /// Whether its tasks are to end.
+    /// Whether its tasks run to completion.
     pub is_job: bool,
     /// The state of its last update, in the API's words.
     pub update: String,
@@ -27,9 +27,9 @@ pub struct NodeFacts {
     /// In the API's words: `ready`, `down`.
     pub state: String,
     pub message: String,
-    /// Of managers: whether the others reach it.
+    /// For managers: whether the other managers can reach it.
     pub is_reachable: Option<bool>,
-    /// Of the disk with the engine's data, in per cent, where the node tells it.
+    /// Usage of the disk with the engine's data, in per cent, if the node reports it.
     pub disk_used_percent: u64,
 }
 
@@ -59,7 +59,7 @@ impl ServiceFacts {
         }
     }
 
-    /// A service as any engine answers it.
+    /// A service from the API response of any engine.
     pub fn of_api(service: &ApiService) -> Self {
         let mode = &service.spec.mode;
         let (replicas, is_job) = if let Some(job) = &mode.replicated_job {
@@ -94,7 +94,7 @@ impl NodeFacts {
         Self::of_api(&convert::node::from_node(node))
     }
 
-    /// A node as any engine answers it.
+    /// A node from the API response of any engine.
     pub fn of_api(node: &ApiNode) -> Self {
         let names = [&node.spec.name, &node.description.hostname, &node.id];
         let name = names.into_iter().find(|name| !name.is_empty());

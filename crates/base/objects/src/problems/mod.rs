@@ -22,7 +22,7 @@ pub const FENCED: &str = "the container was killed because its replicated volume
 /// The status message that a node gets with its own object while the ingress network has no address for it.
 pub const NO_INGRESS_ADDRESS: &str = "this node has no address on the ingress network, which is full: it serves no published ports and no domains";
 
-/// Whether a problem is shown in red, and told to the webhook.
+/// Whether a problem is shown in red, and sent to the webhook.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Level {

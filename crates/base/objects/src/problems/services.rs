@@ -4,9 +4,9 @@
 use super::{Level, ServiceFacts};
 use crate::task_row::TaskRow;
 
-/// So long a failure is remembered while all tasks run.
+/// How long a failure is remembered while all tasks run.
 const MEMORY_MS: i64 = 10 * 60_000;
-/// So long a task has to run after a failure before all is well; longer where those before it ran longer.
+/// How long a task must run after a failure to count as recovered; longer if its predecessors ran longer.
 const STEADY_MS: i64 = 30_000;
 /// How long a task may take to start before that is reported.
 const SLOW_MS: i64 = 30_000;
@@ -120,13 +120,13 @@ fn has_failed(task: &TaskRow) -> bool {
         && !task.err.contains(super::FENCED)
 }
 
-/// Tasks in the same place follow each other: a slot, or a node where each node has one.
+/// Tasks replace each other within a slot, or within a node if each node has one.
 fn place(task: &TaskRow) -> (u64, &str) {
     let node = if task.slot == 0 { &task.node } else { "" };
     (task.slot, node)
 }
 
-/// Whether a running task has run long enough for a place where others have failed.
+/// Whether a running task has run long enough, in a slot or on a node where others have failed.
 fn is_steady(task: &TaskRow, failed: &[&TaskRow], now: i64) -> bool {
     let before = failed
         .iter()

@@ -9,8 +9,8 @@ use super::typed_value::TypedValue;
 use super::values::print;
 use super::{Library, TemplateFault};
 
-/// How many bodies of templates and of their `if`, `with` and `range` may be open when another template
-/// is asked for. What one template nests is bounded where it is parsed.
+/// How many bodies of templates and of their `if`, `with` and `range` may be open when another template is
+/// called. The parser limits the nesting within one template.
 const MAX_DEPTH: usize = 256;
 
 /// Renders the tree. Returns the output, and the error that ended it early.

@@ -81,7 +81,7 @@ pub(super) fn single(c: char, other: impl ExactSizeIterator<Item = char>) -> cha
     }
 }
 
-/// A text whose bytes are cut where it is no longer than `most`; no character is split.
+/// Truncates a text to at most `most` bytes, without splitting a character.
 pub(super) fn truncate(text: String, most: i64) -> Result<String, String> {
     let Ok(most) = usize::try_from(most) else {
         return Err(format!(

@@ -6,8 +6,8 @@ mod objects;
 mod plugin;
 mod swarm;
 
-/// A type's name and its fields, or behind `=` what it is made of. `+` marks fields whose own are also the
-/// outer's, `=` in a field what the API calls it.
+/// A type's name and its fields, or after `=` its underlying type. `+` marks embedded fields, and `=` in a
+/// field gives its name in the API.
 type Type = (&'static str, &'static str);
 
 /// The types that templates get as a pointer.

@@ -61,9 +61,9 @@ pub fn task_endpoint(view: &View, task: &Task, network: &str) -> Option<TaskEndp
     });
     let is_dockerd = node.is_some_and(|node| is_dockerd(node));
     let serves = up && task.observed_state() == TaskState::Running && !is_leaving(task);
-    // A dockerd encrypts in a way of its own, which not every kernel has.
+    // dockerd uses its own encryption, which not every kernel supports.
     let needs_ipsec = is_dockerd && view.network(network).is_some_and(is_encrypted);
-    // Its containers have the IPv4 address alone on the mesh, and learn no others' IPv6 addresses.
+    // dockerd's containers have only an IPv4 address on the mesh, and do not learn the IPv6 addresses of others.
     let addresses = attachment.addresses.iter();
     let addresses = addresses.filter(|address| !is_dockerd || !address.contains(':'));
     let (name, aliases) = names_of(task, attachment);
@@ -123,7 +123,7 @@ pub fn service_endpoint(view: &View, service: &Service, network: &str) -> Option
     let is_ingress = view
         .network(network)
         .is_some_and(|network| is_ingress(network));
-    // Scaled to 0, it leaves its ports to others: to the reverse proxy, if it was a proxy.
+    // A service scaled to 0 releases its ports. If it was a proxy, the reverse proxy can take them over.
     let ports = endpoint
         .filter(|_| is_ingress && !is_scaled_to_none(service))
         .map_or(&[][..], |endpoint| &endpoint.ports);

@@ -30,7 +30,7 @@ struct NodeEnd {
     to_node: mpsc::Sender<Result<TunnelPart, Status>>,
 }
 
-/// The nodes that wait for requests, and the tunnels that are awaited.
+/// The nodes that wait for requests, and the tunnels that are pending.
 #[derive(Debug, Default)]
 pub struct Engines(Mutex<State>);
 
@@ -45,7 +45,7 @@ struct State {
 }
 
 impl Engines {
-    /// Knows no node yet.
+    /// Creates the state without any nodes.
     pub fn new() -> Arc<Self> {
         Arc::default()
     }
@@ -91,7 +91,7 @@ impl Engines {
         loads.collect()
     }
 
-    /// Has a node open a tunnel, and waits for it.
+    /// Asks a node to open a tunnel, and waits for it.
     async fn open(&self, node: &str) -> Result<NodeEnd, Status> {
         let (sender, opened) = oneshot::channel();
         let id = {

@@ -95,7 +95,7 @@ impl engines_server::Engines for EnginesServer {
             loop {
                 let part = match wanted.message().await {
                     Ok(Some(part)) => part,
-                    // All is said, but not yet answered: a part without bytes tells the node.
+                    // The request is complete but the response is not: an empty part signals this to the node.
                     Ok(None) => TunnelPart::default(),
                     Err(_) => return,
                 };

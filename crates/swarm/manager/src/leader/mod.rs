@@ -42,9 +42,9 @@ pub struct LeaderParts {
     pub logs: LeaderPart<LogBroker>,
     /// The examination of the nodes' connections.
     pub probes: LeaderPart<Probes>,
-    /// The ways to the nodes' engines.
+    /// The tunnels to the nodes' engines.
     pub engines: LeaderPart<Engines>,
-    /// The features, which hold their own.
+    /// The leader services of features, which hold their own parts.
     pub services: LeaderServices,
 }
 

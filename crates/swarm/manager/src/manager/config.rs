@@ -35,7 +35,7 @@ pub struct ManagerConfig {
     pub new_cluster: Option<NewCluster>,
     /// Whether this node accepts tasks, if it has to be added to the store.
     pub availability: Availability,
-    /// Of the manager's host. Drivers of secrets are among them.
+    /// The plugins of the manager's host, including secret drivers.
     pub plugins: Plugins,
     /// The features.
     pub services: LeaderServices,

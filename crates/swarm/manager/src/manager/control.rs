@@ -112,10 +112,10 @@ type Answer<R> = Result<Response<R>, Status>;
 type AnswerHere<M, R> = for<'a> fn(&'a ControlServer, Request<M>) -> BoxFuture<'a, Answer<R>>;
 
 impl ForwardingControl {
-    /// Has the leader answer a call, wherever it is.
+    /// Sends a call to the leader, whether that is this manager or another.
     ///
-    /// One boxed future for all methods, which return it as it is: the compiler then proves once, and not
-    /// for each of them, that it may go from thread to thread, which takes it a third of a second.
+    /// All methods return this one boxed future unchanged. The compiler then proves that it is `Send` once
+    /// instead of for each method, and each proof takes a third of a second.
     fn forward<'a, M, R>(
         &'a self,
         method: &'static str,

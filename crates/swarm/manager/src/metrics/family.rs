@@ -6,12 +6,12 @@ use prometheus::proto::{Bucket, Counter, Gauge, Histogram, LabelPair, Metric, Me
 /// The labels of a value: names and values.
 pub type Labels<'a> = [(&'a str, &'a str)];
 
-/// How many operations took how long.
+/// The distribution of the durations of operations.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Distribution {
     /// Upper bounds, each with the number of operations that took no longer.
     pub buckets: Vec<(f64, u64)>,
-    /// The number of all.
+    /// The total number of operations.
     pub count: u64,
     pub sum: f64,
 }
@@ -61,7 +61,7 @@ pub fn gauge_by<'a>(
     family(name, help, MetricType::GAUGE, metrics.collect())
 }
 
-/// What something is, told by its labels; nothing where there is no such thing.
+/// An info metric, whose labels carry the data. It has no sample if `labels` is `None`.
 pub fn info(name: &str, help: &str, labels: Option<&Labels<'_>>) -> MetricFamily {
     let metric = labels.map(|labels| gauge_metric(labels, 1.0));
     family(name, help, MetricType::GAUGE, metric.into_iter().collect())

@@ -27,7 +27,7 @@ impl Reconciler {
 
     pub(super) async fn serve_leases(&mut self, grant: &Grant) -> Result<(), CallError> {
         let mut due = self.due();
-        // What is given back may be what another one needs; and a request that is refused says nothing of the others.
+        // Releases come first, since another lease may need the address. A refused request does not affect the others.
         due.sort_by_key(|lease| (!lease.is_over, lease.requested.is_empty()));
         let mut refused = Ok(());
         for lease in due {
@@ -51,7 +51,7 @@ impl Reconciler {
     pub(super) async fn explain_to_all(&mut self, error: &CallError) -> Result<(), CallError> {
         let mut waiting = self.due();
         let problem = error.to_string();
-        // One that asked for an address by name keeps the reason that it was given.
+        // A lease that requested a specific address keeps its existing error.
         let is_recorded = |lease: &Lease| match lease.requested.is_empty() {
             true => lease.problem == problem,
             false => !lease.problem.is_empty(),
@@ -68,7 +68,7 @@ impl Reconciler {
         let driver = IpamDriver::get(&self.plugins, &grant.ipam_driver).await?;
         let addresses = pools::take(&driver, &grant.pools, &lease.requested).await?;
         self.write(|tx| {
-            // It may be over by now.
+            // The lease may have ended meanwhile.
             let Ok(stored) = Lease::get(tx, &lease.name()) else {
                 return Ok(());
             };
@@ -88,7 +88,7 @@ impl Reconciler {
         self.write(|tx| lease.remove(tx)).await
     }
 
-    /// Asks for all addresses that are in use. Those that dockerd was given get their leases.
+    /// Requests all addresses that are in use. Creates leases for those that were allocated to dockerd.
     pub(super) async fn replay_leases(
         &self,
         driver: &IpamDriver,
@@ -124,7 +124,7 @@ fn explain(tx: &mut Tx, lease: &Lease, error: &CallError) -> Result<(), TxError>
     lease.put(tx)
 }
 
-/// The tasks, services and nodes that have addresses on a network, with them.
+/// The tasks, services and nodes that have addresses on a network, each with its addresses.
 fn holders(view: &View, network: &str) -> BTreeMap<String, Vec<String>> {
     let on_it = |attachments: &[NetworkAttachment]| -> Vec<String> {
         let is_on =

@@ -43,11 +43,11 @@ struct Reconciler {
     id: String,
     /// Owners of leases for which a call may be due.
     owners: BTreeSet<String>,
-    /// Whether the plugins of this host know what earlier leaders were given.
+    /// Whether this host's plugins know the allocations of earlier leaders.
     is_replayed: bool,
 }
 
-/// The reconcilers, by network. They hear of the owners whose leases have changed.
+/// The reconcilers, by network. They are notified of the owners whose leases have changed.
 struct Reconcilers {
     store: Store,
     plugins: Plugins,
@@ -55,7 +55,7 @@ struct Reconcilers {
     tasks: JoinSet<()>,
 }
 
-/// Makes all calls that are due, until `stop` is cancelled. The next leader makes those again that are under way then.
+/// Makes all calls that are due, until `stop` is cancelled. The next leader repeats the calls that were in progress.
 pub async fn run(store: Store, plugins: Plugins, stop: CancellationToken) {
     let (view, mut watch) = store.watch();
     let mut reconcilers = Reconcilers {
@@ -114,7 +114,7 @@ impl Reconcilers {
 }
 
 impl Reconciler {
-    /// Ends when the network is gone, and its plugins have all of it back.
+    /// Exits when the network is removed and all its allocations are released to its plugins.
     async fn run(mut self, mut news: UnboundedReceiver<Option<String>>) {
         let mut backoff = Backoff::doubling(FIRST_DELAY, MAX_DELAY);
         let mut plugins = self.plugins.watch();

@@ -89,8 +89,8 @@ impl Reconciler {
         Ok(())
     }
 
-    /// As a new leader of dockerd does, asks for all that the network has: a plugin may keep it in its own memory. One that
-    /// knows it already may refuse. A network that dockerd has allocated gets its records by this.
+    /// Requests all the network's allocations again, as a new dockerd leader does: a plugin may keep them only in memory. A
+    /// plugin that already has them may refuse. This also creates the records of a network that dockerd allocated.
     async fn replay(&self, network: &Network, grant: &mut Grant) -> Result<(), CallError> {
         let mut replayed = grant.clone();
         let driver = network.spec.as_ref().and_then(driver_plugin);
@@ -137,7 +137,7 @@ impl Reconciler {
         .await
     }
 
-    /// Gives the plugins back what they hold for a network that is gone.
+    /// Releases what the plugins have allocated for a removed network.
     pub(super) async fn give_all_back(&mut self) -> Result<(), CallError> {
         let view = self.store.view();
         let grant = Grant::of_network(&view, &self.id)?.unwrap_or_default();

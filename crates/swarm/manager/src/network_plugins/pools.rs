@@ -11,7 +11,7 @@ use crate::plugin_records::{Grant, GrantedPool};
 
 type Result<T> = std::result::Result<T, PluginError>;
 
-/// For calls that may have been made before: a plugin that says no has nothing to do.
+/// For calls that may be repeats: a refusal means that the plugin has nothing to do.
 pub(super) fn unless_refused<T>(answer: Result<T>) -> Result<Option<T>> {
     match answer {
         Err(error) if error.is_refusal() || error.is_unknown_method() => Ok(None),
@@ -23,7 +23,7 @@ fn ip(text: &str) -> Option<IpAddr> {
     text.split('/').next()?.parse().ok()
 }
 
-/// The address with the pool's prefix, if it is one of the pool.
+/// The address with the pool's prefix length, if it is in the pool.
 fn within(pool: &GrantedPool, address: IpAddr) -> Option<Cidr> {
     let subnet: Cidr = pool.subnet.parse().ok()?;
     let address = Cidr::new(address, subnet.prefix())?;
@@ -111,7 +111,7 @@ async fn request_one(
     filled
 }
 
-/// Asks for the pools that a network has. Returns them with the ids that count from now on.
+/// Requests a network's existing pools again. Returns them with the ids that are valid from now on.
 pub(super) async fn request_again(
     driver: &IpamDriver,
     grant: &Grant,
@@ -174,7 +174,7 @@ async fn take_one(
     })
 }
 
-/// Takes this very address. One that is in no pool is for the first to refuse.
+/// Requests exactly this address. If it is in no pool, it is requested from the first one, for the plugin to refuse.
 pub(super) async fn take_named(
     driver: &IpamDriver,
     pools: &[GrantedPool],

@@ -90,8 +90,8 @@ impl Orchestrator {
         }
     }
 
-    /// The cluster's labels set the default for rebalancing, and say whose labels lead to services. So a change marks
-    /// all services.
+    /// The cluster's labels set the default for rebalancing, and select which tools' labels define routes. So a
+    /// change marks all services.
     pub(super) fn observe_cluster(&mut self, event: &Event, cluster: &Cluster, view: &View) {
         if let Event::Updated {
             old: Object::Cluster(old),

@@ -160,8 +160,8 @@ pub fn reconcile_slot(
     Ok(())
 }
 
-/// Whether the tasks of an iteration on a node are at work, have completed or were given up. Tasks
-/// that were stopped because the node was unavailable do not count.
+/// Whether the tasks of an iteration on a node are active, have completed or were given up. Tasks that were
+/// stopped because the node was unavailable do not count.
 fn is_served(tasks: &Tasks) -> bool {
     let does =
         |task: &Arc<Task>| slot::is_live(task) || task.observed_state() == TaskState::Complete;

@@ -13,7 +13,7 @@ use super::unreachable_members::{KnownManager, diagnosis};
 
 /// How long a request waits for a leader. An election takes less.
 const LEADER_WAIT_TIMEOUT: Duration = Duration::from_secs(5);
-/// The same after a request has waited in vain. The quorum is lost, and users should hear so
+/// The timeout after an earlier request has timed out. The quorum is lost, and users should get the error
 /// quickly.
 const REPEATED_WAIT_TIMEOUT: Duration = Duration::from_millis(200);
 /// How long to wait for answers of a leader that was deposed.

@@ -144,9 +144,9 @@ impl PeerSender {
 
 /// Whether the host refuses connections to this address, because no process listens.
 ///
-/// The kernel closes the sockets of a killed process one after the other, in any order. So a new
-/// connection may still succeed without a process that accepts it, and ends a moment later, or
-/// before it is seen to be there.
+/// The kernel closes the sockets of a killed process one after the other, in any order. So a new connection may
+/// still succeed without a process that accepts it. It is closed shortly afterwards, possibly before `connect`
+/// returns.
 async fn is_deserted(addr: &str) -> bool {
     let look = async {
         loop {

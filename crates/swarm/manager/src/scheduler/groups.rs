@@ -208,7 +208,7 @@ pub fn requirements(task: &Task) -> Requirements {
     Requirements::of(task.spec.as_deref().unwrap_or(&default), ports, drivers)
 }
 
-/// The scheduler recurses once for each preference. A spec with more is refused; of a stored one the first count.
+/// The scheduler recurses once for each preference. A spec with more is refused; in a stored spec the rest are ignored.
 pub const MAX_PREFERENCES: usize = 64;
 
 /// The spread preferences of a spec, outermost first.

@@ -29,7 +29,7 @@ impl VolumeGroups {
 }
 
 impl Scheduler {
-    /// What the tasks of a group can have. None if they want no cluster volume.
+    /// The volumes available to the tasks of a group. None if they need no cluster volume.
     pub(super) fn volume_choices(
         &mut self,
         key: &GroupKey,
@@ -67,7 +67,7 @@ impl Scheduler {
             && !self.blocked.contains(key)
     }
 
-    /// Takes up which volumes a task uses. `exists` is false for a task that was deleted.
+    /// Records which volumes a task uses. `exists` is false for a task that was deleted.
     pub(super) fn note_volumes(&mut self, task: &Task, exists: bool) {
         let users = &mut self.volume_groups.users;
         let changed = match exists {
@@ -79,7 +79,7 @@ impl Scheduler {
         }
     }
 
-    /// Has all groups with volumes tried again.
+    /// Schedules a retry of all groups with volumes.
     pub(super) fn wake_volume_groups(&mut self) {
         for key in &self.volume_groups.groups {
             if self.blocked.contains(key) {

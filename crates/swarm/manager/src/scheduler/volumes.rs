@@ -20,20 +20,20 @@ use crate::volumes::{VolumeUse, VolumeUsers};
 /// The source of a mount that may have any volume of a group begins with this.
 const GROUP_PREFIX: &str = "group:";
 
-/// For each mount, the volumes that it can have now.
+/// For each mount, the volumes that it can use now.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct VolumeChoices {
     mounts: Vec<Choice>,
-    /// Why a mount can have none.
+    /// Why no volume is available for a mount.
     problem: Option<String>,
     attached: Attached,
     /// The mounts of replicated volumes.
     replicated: Vec<ReplicatedChoice>,
-    /// The nodes that come into question; none for all.
+    /// The candidate nodes; `None` means all nodes.
     only: Option<BTreeSet<String>>,
 }
 
-/// A part of the swarm, such as `zone=a`.
+/// A topology segment of the swarm, such as `zone=a`.
 type Segments = BTreeMap<String, String>;
 
 /// The volumes that each node has, by the names of node and driver.
@@ -123,7 +123,7 @@ impl VolumeChoices {
         self.problem.as_deref()
     }
 
-    /// The same for the nodes that are to be tried before all others, the best first.
+    /// These choices restricted to each set of preferred nodes, the best set first.
     pub fn preferred(&self) -> impl Iterator<Item = Self> {
         let sets = replicated::preferred(&self.replicated).into_iter();
         sets.map(|only| Self {
@@ -146,7 +146,7 @@ impl VolumeChoices {
                 volume.fits(node, &self.attached)
                     && !(volume.is_for_one_task && taken.contains(&volume.id))
             });
-            // One that the node has already need not be attached.
+            // A volume that is already on the node need not be attached.
             let best = free.min_by_key(|volume| !volume.nodes.contains(&node.id))?;
             taken.insert(best.id.clone());
             Some(VolumeAttachment {
@@ -160,7 +160,7 @@ impl VolumeChoices {
     }
 }
 
-/// The volumes that the source of a mount means.
+/// The volumes that the source of a mount refers to.
 fn meant<'a>(view: &'a View, source: &str) -> Vec<&'a Volume> {
     if let Some(group) = source.strip_prefix(GROUP_PREFIX) {
         let is_meant = |volume: &&Volume| {
@@ -243,8 +243,8 @@ fn is_up(view: &View, node: &str) -> bool {
     status.is_some_and(|status| status.state() != node_status::State::Down)
 }
 
-/// Whether a task on the node may still write to the volume. On a node that is down it may until the storage system has
-/// taken the volume from there.
+/// Whether a task on the node may still write to the volume. On a node that is down it may until the storage
+/// system has detached the volume.
 fn may_write(view: &View, volume: &Volume, node: &str) -> bool {
     let mut entries = volume.publish_status.iter();
     is_up(view, node) || entries.any(|entry| entry.node_id == node && !is_detached(entry))

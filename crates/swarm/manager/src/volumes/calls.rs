@@ -56,7 +56,7 @@ pub fn due(volume: &Volume) -> Vec<VolumeCall> {
     if skep_lease::replica_set::is_replicated(volume) {
         return Vec::new();
     }
-    // A volume that is to be deleted is created again if it may exist: only so its id becomes known.
+    // A volume that is to be deleted is created again if it may exist: that is the only way to learn its id.
     let Some(info) = &volume.volume_info else {
         return vec![VolumeCall::Create];
     };
@@ -89,13 +89,13 @@ pub fn due(volume: &Volume) -> Vec<VolumeCall> {
     calls
 }
 
-/// Whether the volume can be forgotten without asking its driver, which never heard of it.
+/// Whether the volume can be deleted without calling its driver, which was never asked to create it.
 pub fn was_never_asked_for(volume: &Volume) -> bool {
     volume.volume_info.is_none() && volume_notes::read(volume, Note::Creating).is_none()
 }
 
-/// Writes down what is needed to undo a call that is about to be made. `node_name` is what the driver calls the node that
-/// gets the volume. Returns false if the call is not wanted any more.
+/// Records what is needed to undo a call that is about to be made. `node_name` is the driver's name for the
+/// node that gets the volume. Returns false if the call is no longer needed.
 pub fn begin(
     tx: &mut Tx,
     id: &str,
@@ -119,7 +119,8 @@ pub fn begin(
             })?;
         }
         VolumeCall::Attach(node) => {
-            // While the node's driver is away, the name of an earlier call stays: that one may have attached the volume.
+            // While the node's driver is unavailable, keep the name from an earlier call, which may have
+            // attached the volume.
             if node_name.is_some() {
                 tx.edit_volume(id, |volume| {
                     volume_notes::write(volume, Note::NodeName(node), node_name);
@@ -142,7 +143,7 @@ pub fn begin(
     Ok(true)
 }
 
-/// Writes down what the driver has done. Changes nothing where the volume's state has gone on meanwhile.
+/// Records the result of a successful call. Changes nothing if the volume's state has advanced meanwhile.
 pub fn record(tx: &mut Tx, id: &str, answer: Answer) -> Result<(), TxError> {
     if tx.volume(id).is_none() {
         return Ok(());
@@ -214,7 +215,7 @@ fn entry<'a>(
     entries.find(|entry| entry.node_id == node && entry.state() == state)
 }
 
-/// Writes down why the driver has not done what it was asked for. `is_final` says that it has done nothing at all.
+/// Records why a call failed. `is_final` means that the call had no effect at all.
 pub fn record_failure(
     tx: &mut Tx,
     id: &str,

@@ -25,7 +25,7 @@ use std::sync::Arc;
 use skep_objects::swarmkit::Secret;
 use skep_store::View;
 
-/// The secret that a volume's spec means, by id or name.
+/// The secret that a volume's spec refers to, by id or name.
 pub fn find_secret<'a>(view: &'a View, reference: &str) -> Option<&'a Arc<Secret>> {
     let by_id = view.secret(reference);
     by_id.or_else(|| view.by_name::<Secret>(reference).next())

@@ -21,7 +21,7 @@ use skep_objects::swarmkit::{Volume, VolumePublishStatus};
 
 /// The message of an entry whose node is lost, until the driver has detached the volume.
 pub const LOST: &str = "the node is down, and the volume is being detached from it";
-/// The message of an entry whose node is lost, and has the volume no more.
+/// The message of an entry whose node is lost, after the volume was detached from it.
 pub const DETACHED: &str = "the volume was detached from the node while it was down";
 
 /// Whether a node can be told to mount and unmount.
@@ -30,7 +30,7 @@ pub enum NodePresence {
     Here,
     /// The node is down, and may come back at any time.
     Away,
-    /// It has been down for long.
+    /// The node has been down for a long time.
     Lost,
     /// It was removed from the swarm.
     Gone,
@@ -71,7 +71,7 @@ pub fn next_status(
     entries
 }
 
-/// Whether the storage system has taken the volume from a lost node.
+/// Whether the storage system has detached the volume from a lost node.
 pub fn is_detached(entry: &VolumePublishStatus) -> bool {
     entry.state() == State::PendingNodeUnpublish && entry.message == DETACHED
 }
@@ -89,7 +89,7 @@ fn next_entry(
         })
     };
     match (entry.state(), node) {
-        // It is back before the volume was taken from it, and can unmount.
+        // The node came back before the volume was detached, so it can unmount.
         (State::PendingUnpublish, NodePresence::Here) if entry.message == LOST => {
             to(State::PendingNodeUnpublish, "")
         }

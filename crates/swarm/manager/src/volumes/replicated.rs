@@ -13,7 +13,7 @@ pub fn named<'a>(view: &'a View, name: &str) -> Option<&'a Arc<Volume>> {
     found.find(|volume| volume.name() == name && replica_set::is_replicated(volume))
 }
 
-/// Why a node can have none, if so.
+/// Why a node cannot have replicated volumes, if it cannot.
 pub fn blocker(node: &Node) -> Option<&str> {
     let description = node.description.as_ref();
     let Some(engine) = description.and_then(|it| it.engine.as_ref()) else {
@@ -45,12 +45,12 @@ pub fn state(node: &Node) -> node_status::State {
     status.map_or(node_status::State::Unknown, |status| status.state())
 }
 
-/// Whether a node can have a volume that is for this architecture, or for none yet.
+/// Whether a node can have a volume of this architecture, or one whose architecture is not set yet.
 pub fn can_have(node: &Node, wanted: &str) -> bool {
     blocker(node).is_none() && (wanted.is_empty() || architecture(node) == wanted)
 }
 
-/// The architectures with enough nodes for so many replicas, or why there is none.
+/// The architectures with enough nodes for this number of replicas, or why there is none.
 pub fn architectures_for(view: &View, copies: u8) -> Result<Vec<String>, String> {
     let (mut able, mut reasons) = (BTreeMap::<&str, usize>::new(), Vec::new());
     for node in view.nodes() {
@@ -83,7 +83,7 @@ pub mod tests {
 
     use super::*;
 
-    /// The replicated volume `data`, in whose state a field has another type.
+    /// The replicated volume `data`, with a field of the wrong type in its state.
     pub fn undecodable_volume() -> Volume {
         let mut volume = Volume {
             id: "v1".into(),

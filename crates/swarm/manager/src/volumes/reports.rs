@@ -4,7 +4,7 @@ use skep_objects::swarmkit::update_volume_status_request::VolumeStatusUpdate;
 use skep_objects::swarmkit::volume_publish_status::State;
 use skep_store::{Tx, TxError};
 
-/// Takes up a node's reports. One that comes late, after the volume is there again, changes nothing.
+/// Applies a node's reports. A late report, which arrives after the volume was published again, changes nothing.
 pub fn apply(tx: &mut Tx, node: &str, updates: &[VolumeStatusUpdate]) -> Result<(), TxError> {
     for update in updates.iter().filter(|update| update.unpublished) {
         if tx.volume(&update.id).is_none() {

@@ -10,7 +10,7 @@ use skep_objects::swarmkit::{Task, TaskState};
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct VolumeUse {
     pub node: Text,
-    /// The mount is not for reading only.
+    /// The mount is not read-only.
     pub writes: bool,
 }
 

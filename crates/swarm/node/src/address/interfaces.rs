@@ -18,7 +18,7 @@ pub struct HostAddress {
 }
 
 impl HostAddress {
-    /// Whether other hosts may know this one by it.
+    /// Whether the address can be advertised to other hosts.
     pub(super) fn is_candidate(&self) -> bool {
         let is_reachable = match self.ip {
             IpAddr::V4(ip) => !ip.is_link_local(),
@@ -28,7 +28,7 @@ impl HostAddress {
     }
 }
 
-/// All addresses; `is_ours` says which interfaces an engine made.
+/// Lists all addresses; `is_ours` says which interfaces an engine created.
 pub fn host_addresses(is_ours: impl Fn(&str) -> bool) -> io::Result<Vec<HostAddress>> {
     let mut out = Vec::new();
     for entry in getifaddrs().map_err(io::Error::from)? {

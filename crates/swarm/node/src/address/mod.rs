@@ -73,7 +73,7 @@ pub struct Addresses {
 }
 
 impl Addresses {
-    /// From what the kernel says.
+    /// Reads the addresses from the kernel.
     pub fn new(all: Vec<HostAddress>) -> Self {
         Self { all }
     }
@@ -273,7 +273,7 @@ fn split_port(text: &str) -> Option<(&str, Option<u16>)> {
     }
 }
 
-/// An address as some write it, `tcp://host:port`.
+/// Also accepts an address in the form `tcp://host:port`.
 fn without_scheme(text: &str) -> &str {
     text.strip_prefix("tcp://").unwrap_or(text)
 }

@@ -10,18 +10,18 @@ use super::finding::Finding;
 use super::host;
 use crate::address::host_addresses;
 
-/// Unless the swarm was made with others.
+/// The default ports. A swarm may be created with others.
 const DATA_PATH_PORT: u32 = 4789;
 const MANAGERS_PORT: u16 = 2377;
 
-/// What the nodes of this swarm reach each other by.
+/// The ports on which the nodes of this swarm reach each other.
 #[derive(Debug, Default)]
 pub(super) struct SwarmPorts {
     /// Ports of the managers.
     pub(super) managers: BTreeSet<u16>,
     /// The port of overlay networks; 0 if not specified.
     pub(super) data_path: u32,
-    /// Where this host takes their packets.
+    /// The address at which this host receives overlay packets.
     pub(super) addr: Option<IpAddr>,
 }
 
@@ -39,7 +39,7 @@ impl SwarmPorts {
         }
     }
 
-    /// Of plain networks and, the next one, of encrypted networks.
+    /// The port of unencrypted overlay networks, and the next port for encrypted ones.
     fn of_overlays(&self) -> [u32; 2] {
         match self.data_path {
             0 => [DATA_PATH_PORT, DATA_PATH_PORT + 1],
@@ -59,7 +59,7 @@ impl SwarmPorts {
         )
     }
 
-    /// The commands that let them through, where the firewall is one that has such.
+    /// The commands that open the ports, if the firewall has such commands.
     fn commands(&self, is_firewalld: bool, is_ufw: bool) -> Option<String> {
         let mut ports = self.of_managers();
         ports.insert(IMAGE_PORT);
@@ -94,7 +94,7 @@ impl SwarmPorts {
     }
 }
 
-/// What is to be said of this host's firewall; nothing without one.
+/// The finding for this host's firewall; none without a firewall.
 pub(super) fn examine(ports: &SwarmPorts) -> Option<Finding> {
     let chain = skep_net::refusing_chain(&ports.interfaces()).ok()??;
     let text = format!(

@@ -34,7 +34,7 @@ pub(super) fn examine(name: &str, state_dir: &Path, addr: IpAddr) -> Vec<Finding
     found
 }
 
-/// What the asked node's networks cannot do.
+/// The limitations of this node's networks.
 pub(super) fn network(name: &str, text: String) -> Finding {
     Finding::warning(
         "networks",
@@ -44,7 +44,7 @@ pub(super) fn network(name: &str, text: String) -> Finding {
     )
 }
 
-/// Of a worker, which does not know the others'.
+/// Checks a worker's own certificate. A worker does not know those of other nodes.
 pub(super) fn certificate(identity: &NodeIdentity) -> Finding {
     let credentials = identity.current();
     let certificate = credentials.certificate();

@@ -37,7 +37,7 @@ const MANAGER_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long the examination of all nodes may take: the leader ends it well before.
 const EXAMINATION_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// More names are no help.
+/// Listing more names would not help.
 const MAX_SERVICES_NAMED: usize = 5;
 
 /// What is known about this node before other nodes are contacted.
@@ -49,8 +49,8 @@ struct ExaminedNode {
 }
 
 impl SwarmNode {
-    /// What this host's firewall must let through; nothing without one. Asked in no time, also of a node
-    /// outside a swarm.
+    /// What this host's firewall must allow; nothing without a firewall. This is fast, and also works outside a
+    /// swarm.
     pub async fn firewall(&self) -> Vec<Finding> {
         let ports = match &*self.membership() {
             MembershipState::Member(member) => {
@@ -203,7 +203,7 @@ async fn examination(manager: &dyn RunningManager) -> Result<ExamineResponse, Fi
     })
 }
 
-/// What the store tells, and the nodes themselves.
+/// The findings from the store and from the nodes' own reports.
 fn examined(nodes: &[Node], tasks: &[Task], examined: &ExamineResponse) -> Vec<Finding> {
     let reported = examined.nodes.iter().filter(|node| node.report.is_some());
     let reported: BTreeSet<&str> = reported.map(|node| node.node_id.as_str()).collect();
@@ -216,7 +216,7 @@ fn examined(nodes: &[Node], tasks: &[Task], examined: &ExamineResponse) -> Vec<F
     found
 }
 
-/// Nodes that attend no examination: dockerds.
+/// Nodes that do not take part in examinations, because they run dockerd.
 fn unseen<'a>(
     nodes: &'a [Node],
     examined: &ExamineResponse,
@@ -297,7 +297,7 @@ async fn ask(addr: &str, identity: &NodeIdentity) -> Result<(), String> {
     answer.map(|_| ()).map_err(|s| s.message().to_owned())
 }
 
-/// Whether packets get to the other nodes, and back, also full ones.
+/// Whether packets, including full-size ones, reach the other nodes and come back.
 async fn paths(targets: Vec<(String, IpAddr)>) -> Vec<Finding> {
     let mut tried = Vec::new();
     for (name, ip) in targets {

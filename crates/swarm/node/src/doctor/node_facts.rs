@@ -4,12 +4,12 @@ use time::{Duration, OffsetDateTime};
 
 use super::finding::Finding;
 
-/// Managers stop taking writes when nothing is left.
+/// Managers stop accepting writes when no disk space is left.
 const DISK_PROBLEM_BYTES: u64 = 256 << 20;
 const DISK_WARNING_BYTES: u64 = 2 << 30;
-/// A clock that is off by more spoils logs and the order of what happened.
+/// A larger clock skew makes logs and the order of events misleading.
 const CLOCK_WARNING: f64 = 2.0;
-/// One that is off by more makes certificates invalid before or after their time.
+/// With a larger clock skew, certificates are wrongly taken as expired or not yet valid.
 const CLOCK_PROBLEM: f64 = 600.0;
 pub(super) const TRANSLATE: &str = "this is correct if a router forwards that address to this host (NAT), with \
     the ports 2377/tcp, 4789/udp and 4790/udp. Otherwise restore the address, or set another with skep swarm move \
@@ -73,7 +73,7 @@ pub(super) fn no_interface_has(addr: &str) -> String {
     format!("no interface has this node's address {addr}")
 }
 
-/// Of a node that no other has tried to reach.
+/// The warning about the address of a node that no other node has tried to reach.
 pub(super) fn foreign_address(name: &str, addr: &str) -> Finding {
     Finding::warning("ports", name, no_interface_has(addr), TRANSLATE)
 }

@@ -11,7 +11,7 @@ use crate::checksum::checksum;
 
 const ECHO_TIMEOUT: Duration = Duration::from_millis(800);
 const HEADER_BYTES: usize = 8;
-/// Of the frame that an overlay network fills.
+/// The size of a full frame of an overlay network.
 const FULL_FRAME_BYTES: usize = 1500;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -20,7 +20,7 @@ pub(super) struct Answers {
     pub(super) full: Option<Duration>,
 }
 
-/// Tries the way to a host. Blocks up to two deadlines.
+/// Tests the path to a host. Blocks for up to two deadlines.
 pub(super) fn ping(to: IpAddr) -> io::Result<Answers> {
     let ip_header = if to.is_ipv4() { 20 } else { 40 };
     let small = echo(to, 32)?;
@@ -41,13 +41,13 @@ fn echo(to: IpAddr, payload: usize) -> io::Result<Option<Duration>> {
     let mut packet = vec![0; HEADER_BYTES + payload];
     packet[0] = kind;
     packet[4..6].copy_from_slice(&id.to_be_bytes());
-    // The kernel sums up ICMPv6 itself.
+    // The kernel computes the ICMPv6 checksum itself.
     let sum = checksum(&packet);
     packet[2..4].copy_from_slice(&sum.to_be_bytes());
     let start = Instant::now();
     match socket.send_to(&packet, &SocketAddr::new(to, 0).into()) {
         Ok(_) => {}
-        // Larger than the interface or the known path takes.
+        // The packet exceeds the MTU of the interface or the known path MTU.
         Err(error) if error.raw_os_error() == Some(libc::EMSGSIZE) => return Ok(None),
         Err(error) if is_no_way(&error) => return Ok(None),
         Err(error) => return Err(error),

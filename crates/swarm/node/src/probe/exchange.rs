@@ -18,7 +18,7 @@ const ROUNDS: [Duration; 3] = [
     Duration::from_millis(900),
     Duration::from_millis(1500),
 ];
-/// `IPPROTO_RAW`: what is sent has its IP header already.
+/// `IPPROTO_RAW`: packets are sent with their own IP header.
 const RAW: i32 = 255;
 const RECEIVE_BUFFER: usize = 1 << 20;
 
@@ -51,7 +51,7 @@ impl ProbeExchange {
         };
         let receiver = Socket::new(domain, Type::RAW, Some(Protocol::UDP))?;
         receiver.attach_filter(&filter(self.from.is_ipv4()))?;
-        // More than the kernel allows is cut to that.
+        // The kernel caps the value at its own limit.
         let _ = receiver.set_recv_buffer_size(RECEIVE_BUFFER);
         let sender = Socket::new(domain, Type::RAW, Some(Protocol::from(RAW)))?;
         let start = Instant::now();
@@ -98,7 +98,7 @@ impl ProbeExchange {
         failures
     }
 
-    /// Where packets to another node leave from.
+    /// The source address of packets to another node.
     fn source(&self, to: IpAddr) -> IpAddr {
         if self.is_here {
             return self.from;
@@ -106,7 +106,7 @@ impl ProbeExchange {
         skep_net::source_towards(to).unwrap_or(self.from)
     }
 
-    /// Takes one packet, if one comes in time.
+    /// Receives one packet, if one arrives in time.
     fn receive(
         &self,
         mut socket: &Socket,

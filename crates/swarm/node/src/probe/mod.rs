@@ -18,14 +18,14 @@ use tokio::net::TcpStream;
 use crate::host_facts::HostFacts;
 use exchange::{ProbeExchange, ProbeOutcome};
 
-/// Nodes and managers of one request that are tried, at most, and nodes that are heard.
+/// The most nodes and managers that one request may test, and the most nodes whose packets are recorded.
 const MAX_PROBES: usize = 64;
 /// How long connecting to another node may take.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
-/// The longest that a request may have this node listen.
+/// The longest time for which a request may make this node listen.
 const ANSWER_WINDOW: Duration = Duration::from_secs(10);
 const ETHERNET_MTU: u32 = 1500;
-/// What raw sockets are read with holds no more.
+/// The largest MTU to test: the read buffer of the raw sockets holds no more.
 const MAX_MTU: u32 = 9216;
 
 /// Tests paths from this node.

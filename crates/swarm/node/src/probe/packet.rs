@@ -17,7 +17,7 @@ const MAGIC: [u8; 4] = *b"skep";
 const UDP_HEADER: usize = 8;
 const ID: usize = 16;
 const NODE: usize = 64;
-/// Where senders say that they come from: any port does.
+/// The source port of the packets. Any port works.
 const SOURCE_PORT: u16 = 4790;
 /// Do not fragment.
 const DONT_FRAGMENT: u8 = 0x40;
@@ -60,7 +60,7 @@ impl ProbePacket {
         })
     }
 
-    /// The whole packet, IP header included, of so many bytes if that holds it.
+    /// Builds the whole packet, IP header included. It has the given size if its content fits.
     pub(super) fn packet(&self, from: IpAddr, to: IpAddr, port: u16, bytes: usize) -> Vec<u8> {
         let header = ip_header_bytes(to);
         let payload = self.payload(bytes.saturating_sub(header + UDP_HEADER));
@@ -93,14 +93,14 @@ impl ProbePacket {
                 udp[6..8].copy_from_slice(&sum.to_be_bytes());
                 ip
             }
-            // Of two families: there is no way.
+            // The addresses are of different families, so there is no path.
             _ => Vec::new(),
         };
         packet.extend(udp);
         packet
     }
 
-    /// What a raw socket of UDP has received, and on which port.
+    /// Parses a packet from a raw UDP socket. Returns its port and its content.
     pub(super) fn received(bytes: &[u8], is_v4: bool) -> Option<(u16, Self)> {
         // IPv4 packets come with their header, IPv6 packets without.
         let header = if is_v4 {
@@ -130,7 +130,7 @@ fn udp_checksum(addresses: &[u8], udp: &[u8]) -> u16 {
     }
 }
 
-/// Lets through these packets only: the socket would get a copy of every UDP packet of the host.
+/// Accepts only probe packets. Otherwise the socket would get a copy of every UDP packet of the host.
 pub(super) fn filter(is_v4: bool) -> Vec<SockFilter> {
     // linux/filter.h; see https://www.kernel.org/doc/html/latest/networking/filter.html
     const LOAD_HEADER_LENGTH: u16 = 0xb1; // x = 4 * (packet[k] & 15)

@@ -82,7 +82,7 @@ pub(crate) fn encode_request(id: u64, events: &[Event]) -> Vec<u8> {
 }
 
 impl Event {
-    /// Bytes that the change takes in a log entry, about.
+    /// The approximate number of bytes that the change takes in a log entry.
     pub fn encoded_len(&self) -> usize {
         self.object().map_or(0, change_len)
     }
@@ -90,7 +90,7 @@ impl Event {
 
 /// Two keys, two lengths, and the kind of the change.
 pub(crate) fn change_len(object: &Object) -> usize {
-    /// Of the two keys, the two lengths and the kind of the change.
+    /// The size of the two keys, the two lengths and the kind of the change.
     const FRAME: usize = 12;
     FRAME + encoded_len(object)
 }

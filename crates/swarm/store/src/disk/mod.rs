@@ -26,11 +26,11 @@ pub trait Disk: Send + Sync + fmt::Debug + 'static {
     fn create(&self, name: &str) -> io::Result<Box<dyn DiskFile>>;
     /// Makes the bytes of a file durable, regardless of which process wrote them.
     fn sync(&self, name: &str) -> io::Result<()>;
-    /// Cuts a file to a length, durably.
+    /// Truncates a file to a length, durably.
     fn truncate(&self, name: &str, len: u64) -> io::Result<()>;
     /// Gives a file another name; one that has that name is replaced.
     fn rename(&self, from: &str, to: &str) -> io::Result<()>;
-    /// Removes a file; it is no error when there is none.
+    /// Removes a file; a missing file is not an error.
     fn remove(&self, name: &str) -> io::Result<()>;
     /// Makes names durable.
     fn sync_names(&self) -> io::Result<()>;

@@ -75,7 +75,7 @@ impl SimDisk {
         SimDisk::default()
     }
 
-    /// Power loss: unsynced names go back, and of each unsynced write any set of sectors survives.
+    /// Simulates power loss: unsynced names are reverted, and of each unsynced write any set of sectors survives.
     pub fn crash(&self, tear: Tear<'_>) {
         let mut state = lock(&self.0);
         // Whether unsynced names survive depends on the file system.
@@ -99,7 +99,7 @@ impl SimDisk {
         }
     }
 
-    /// Lets so many bytes more be written, then the disk is full; none for no limit.
+    /// Sets how many more bytes can be written before the disk is full; `None` for no limit.
     pub fn set_room(&self, bytes: Option<u64>) {
         lock(&self.0).room = bytes;
     }
@@ -123,7 +123,7 @@ impl SimDisk {
         lock(&self.0).syncs
     }
 
-    /// Changes a byte of a file where it lies, durably.
+    /// Changes a byte of a file in place, durably.
     pub fn flip(&self, name: &str, offset: usize) {
         if let Some(inode) = lock(&self.0).files.get(name) {
             let mut contents = lock(inode);

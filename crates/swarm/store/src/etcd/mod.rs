@@ -100,7 +100,7 @@ pub fn read(dir: &Path, keys: &DekSet) -> Result<Option<MemberLog>, EtcdError> {
     whole.map(Some).map_err(inconsistent)
 }
 
-/// The newest snapshot that was written to its end.
+/// The newest snapshot that was written completely.
 fn newest_snapshot(dir: &Path, keys: &DekSet) -> Result<Option<Snapshot>, EtcdError> {
     for (_, path) in files(dir, ".snap")?.into_iter().rev() {
         let bytes = fs::read(&path).map_err(disk("read", &path))?;
@@ -116,7 +116,7 @@ fn newest_snapshot(dir: &Path, keys: &DekSet) -> Result<Option<Snapshot>, EtcdEr
     Ok(None)
 }
 
-/// Reads the log from the file on that has the entry after `index`.
+/// Reads the log, starting at the file that has the entry after `index`.
 fn replay(dir: &Path, index: u64) -> Result<Replay, EtcdError> {
     let files = files(dir, ".wal")?;
     let is_needed = |(_, first): &(u64, u64)| *first <= index;
@@ -145,7 +145,7 @@ fn replay(dir: &Path, index: u64) -> Result<Replay, EtcdError> {
     Ok(replay)
 }
 
-/// The files whose names are two numbers and this ending, in the order of the numbers.
+/// The files whose names are two numbers and this suffix, in the order of the numbers.
 fn files(dir: &Path, ending: &str) -> Result<Vec<NumberedFile>, EtcdError> {
     let entries = match fs::read_dir(dir) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),

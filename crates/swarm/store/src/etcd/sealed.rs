@@ -7,7 +7,7 @@ use skep_objects::swarmkit::maybe_encrypted_record::Algorithm;
 use crate::member_log::RandomBytes;
 use crate::seal::{Dek, DekSet, NONCE_LEN, TAG_LEN};
 
-/// Why a record cannot be opened.
+/// Why a record cannot be decrypted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum SealError {
     /// No key fits.

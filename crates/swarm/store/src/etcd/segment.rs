@@ -14,7 +14,7 @@ use super::sum::crc32c;
 const LENGTH_BITS: u64 = 56;
 const PADDING_FLAG: u64 = 1 << 63;
 const ALIGNMENT: usize = 8;
-/// Disks write whole sectors. One that was not written is zeros, because the file was made with zeros ahead.
+/// Disks write whole sectors. An unwritten one is all zeros, because the file was preallocated with zeros.
 const SECTOR: usize = 512;
 
 pub(crate) const METADATA: i64 = 1;
@@ -42,14 +42,14 @@ pub(crate) struct Segment {
     pub(crate) torn_at: Option<usize>,
 }
 
-/// Acknowledged data that is not what was written.
+/// Acknowledged data that is corrupt.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Damage {
     pub(crate) offset: usize,
     pub(crate) what: &'static str,
 }
 
-/// Reads a file. `sum` is that of the files before it, none if they are not read.
+/// Reads a file. `sum` is the checksum of the files before it, or `None` if they are not read.
 pub(crate) fn read(bytes: &[u8], sum: &mut Option<u32>) -> Result<Segment, Damage> {
     let mut segment = Segment::default();
     let mut at = 0;

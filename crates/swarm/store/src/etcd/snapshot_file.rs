@@ -16,7 +16,7 @@ struct File {
     body: Option<bytes::Bytes>,
 }
 
-/// Reads a file. `None` if it is damaged or was not written to its end.
+/// Reads a file. `None` if it is damaged or incomplete.
 pub(super) fn read(bytes: &[u8], keys: &DekSet) -> Option<Result<Snapshot, SealError>> {
     let file = File::decode(bytes).ok()?;
     let body = file.body?;

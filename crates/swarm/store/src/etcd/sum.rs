@@ -20,7 +20,7 @@ const TABLE: [u32; 256] = {
     table
 };
 
-/// The sum of what `before` is the sum of, followed by these bytes.
+/// Continues the checksum `before` with these bytes.
 pub(super) fn crc32c(before: u32, bytes: &[u8]) -> u32 {
     let update = |sum: u32, byte: &u8| {
         let [low, ..] = sum.to_le_bytes();

@@ -20,7 +20,7 @@ struct SnapshotMark {
     conf_state: Option<ConfState>,
 }
 
-/// What the records say so far.
+/// The state built from the records so far.
 #[derive(Debug, Default)]
 pub(crate) struct Replay {
     pub(crate) identity: Option<RaftMember>,
@@ -37,20 +37,20 @@ impl Replay {
             HARD_STATE => self.hard_state = HardState::decode(data)?,
             ENTRY => {
                 let entry = Entry::decode(data)?;
-                // An index that comes again replaces it, and all that follow.
+                // An entry with a repeated index replaces the old entry and all that follow it.
                 let kept = self
                     .entries
                     .partition_point(|old| old.index() < entry.index());
                 self.entries.truncate(kept);
                 self.entries.push(entry);
             }
-            // Sums are checked before, and the snapshot's own file says where it belongs.
+            // Checksums were verified earlier, and the snapshot's own file has its position in the log.
             _ => {}
         }
         Ok(())
     }
 
-    /// The entries after an index, opened. On failure, which one.
+    /// The decrypted entries after an index. The error identifies the entry that failed.
     pub(crate) fn entries(self, after: u64, keys: &DekSet) -> Result<Vec<Entry>, (u64, SealError)> {
         let entries = self
             .entries
@@ -82,7 +82,7 @@ pub(crate) fn write(log: &MemberLog, key: &Dek, random: RandomBytes<'_>) -> Vec<
         term: Some(term),
         conf_state,
     };
-    // etcd begins every log so, and looks for the mark of the snapshot that it goes on from.
+    // etcd begins every log with this record, and looks for the marker of the snapshot that it resumes from.
     file.put(SNAPSHOT, Some(mark(0, 0, None).encode_to_vec()));
     if let Some(place) = log.snapshot.as_ref().and_then(|s| s.metadata.as_ref()) {
         let mark = mark(place.index(), place.term(), place.conf_state.clone());

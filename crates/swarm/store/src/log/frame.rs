@@ -106,7 +106,7 @@ impl Seal {
         frame
     }
 
-    /// Opens a frame's payload.
+    /// Decrypts a frame's payload.
     pub(crate) fn open(&self, frame: &Frame<'_>) -> Option<Vec<u8>> {
         self.key.open(&self.nonce(frame.number), frame.payload).ok()
     }

@@ -30,10 +30,10 @@ pub(super) struct Watchdog {
 
 #[derive(Debug, Default)]
 struct State {
-    /// Since when the thread has been working, which includes waiting for the disk. None while it
-    /// waits for begin_work.
+    /// Since when the thread has been working, which includes waiting for the disk. None while it waits for
+    /// work.
     busy: Option<Instant>,
-    /// The longest time that the thread may begin_work. None for a member that leads no other.
+    /// The longest time that the thread may work. None for a member that leads no other.
     disk_timeout: Option<Duration>,
     withdrew_leadership: bool,
     is_over: bool,
@@ -63,12 +63,12 @@ impl Watchdog {
         Ok((watchdog, watcher))
     }
 
-    /// Records that the thread starts to begin_work.
+    /// Records that the thread starts to work.
     pub(super) fn begin_work(&self, now: Instant) {
         self.state().busy = Some(now);
     }
 
-    /// Records that the thread waits for begin_work.
+    /// Records that the thread waits for work.
     pub(super) fn begin_waiting(&self) {
         self.state().busy = None;
     }

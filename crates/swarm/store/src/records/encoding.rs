@@ -17,10 +17,10 @@ pub struct Content {
 
 /// Encodes and decodes records of the type `T`.
 pub trait Encoding<T> {
-    /// Writes the record over the stored content, and keeps what it does not know of that.
+    /// Writes the record over the stored content, and preserves unknown fields.
     fn encode(record: &T, content: &mut Content);
 
-    /// The error is the cause, in words.
+    /// The error is a description of the cause.
     fn decode(content: &Content) -> Result<T, String>;
 }
 
@@ -28,7 +28,7 @@ pub trait Encoding<T> {
 #[derive(Debug)]
 pub struct Json;
 
-/// No content: the record says all by its name.
+/// No content: the record consists of its name only.
 #[derive(Debug)]
 pub struct Empty;
 

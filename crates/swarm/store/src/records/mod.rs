@@ -77,7 +77,7 @@ pub trait Record: Sized {
         resource_in::<Self>(event).map(|it| decode(it))
     }
 
-    /// Stores it under this name, unless it is there as it is.
+    /// Stores the record under this name, unless it is unchanged.
     fn put_as(&self, tx: &mut Tx, name: &str) -> Result<(), TxError> {
         let stored = find::<Self>(tx, name).cloned();
         let resource = encode(self, name, stored.as_deref())?;
@@ -109,7 +109,7 @@ pub trait NamedRecord: Record {
     /// Unique among the records of all kinds.
     fn name(&self) -> String;
 
-    /// Stores it, unless it is there as it is.
+    /// Stores the record, unless it is unchanged.
     fn put(&self, tx: &mut Tx) -> Result<(), TxError> {
         self.put_as(tx, &self.name())
     }
@@ -146,7 +146,7 @@ fn annotations(name: &str) -> Annotations {
     }
 }
 
-/// What registers a kind. For clients of the control API, as are [`decode`] and [`encode`].
+/// The extension that registers a kind. For clients of the control API, as are [`decode`] and [`encode`].
 #[must_use]
 pub fn extension<T: Record>() -> Extension {
     Extension {

@@ -48,7 +48,7 @@ pub(crate) mod sealed {
     use super::{KeyRef, Meta, Table, Tables};
     use crate::tables::task_locations::TaskLocation;
 
-    /// What only this crate may ask of an object.
+    /// The methods of an object that only this crate may call.
     pub trait TableObject: Sized + Send + Sync {
         /// Whether two objects of this kind may not share a name.
         const UNIQUE_NAME: bool;

@@ -57,9 +57,9 @@ impl Rule {
         }
     }
 
-    /// `meta priority set KEY map @LANES meta priority vmap @CHAINS`: a number by the key, a chain
-    /// by the number. A register would do to carry it, but `nft` cannot print such a rule, and
-    /// fails. The chain takes the number away again.
+    /// `meta priority set KEY map @LANES meta priority vmap @CHAINS`: maps the key to a number, and the number
+    /// to a chain. A register could carry the number, but `nft` fails to print such a rule. The chain clears
+    /// the number again.
     #[must_use]
     pub fn key_to_chain(self, key: Key, lanes: &str, chains: &str) -> Rule {
         self.key(key)

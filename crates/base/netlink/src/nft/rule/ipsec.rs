@@ -5,7 +5,7 @@ use crate::nft::expr::{Expr, MARK, REG1, SECPATH, TRANSPORT};
 
 /// `IPPROTO_UDP`.
 const UDP: u8 = 17;
-/// Behind the header of UDP and VXLAN's flags.
+/// The offset after the UDP header and VXLAN's flags.
 const VNI_OFFSET: u32 = 12;
 
 impl Rule {
@@ -34,7 +34,7 @@ impl Rule {
             })
     }
 
-    /// `meta ipsec missing`: the packet came as it is.
+    /// `meta ipsec missing`: the packet arrived unencrypted.
     #[must_use]
     pub fn came_plain(self) -> Rule {
         let load = Expr::Meta {
@@ -44,7 +44,7 @@ impl Rule {
         self.with(load).equals_zero()
     }
 
-    /// `rt ipsec missing`: the packet would leave as it is.
+    /// `rt ipsec missing`: the packet would leave unencrypted.
     #[must_use]
     pub fn leaves_plain(self) -> Rule {
         self.with(Expr::RouteXfrm).equals_zero()

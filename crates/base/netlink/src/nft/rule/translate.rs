@@ -89,7 +89,7 @@ impl Rule {
         })
     }
 
-    /// `reject with icmp port-unreachable`, or its like of IPv6.
+    /// `reject with icmp port-unreachable`, or its IPv6 equivalent.
     #[must_use]
     pub fn unreachable(self) -> Rule {
         let family = self.family;

@@ -8,7 +8,7 @@ use super::{FieldPath, kind_of};
 /// A value whose keys are matched to struct fields regardless of case.
 pub(super) struct CaseFoldedValue<'p>(pub(super) Value, pub(super) &'p FieldPath<'p>);
 
-/// The fields of `object` under the names that the struct expects; the last of equals wins.
+/// The fields of `object` under the names that the struct expects; the last duplicate wins.
 fn fields(
     object: Map<String, Value>,
     fields: &'static [&'static str],
@@ -124,7 +124,7 @@ macro_rules! scalars {
     )*};
 }
 
-/// A number that may not fit what it is for.
+/// A number that may not fit its target type.
 fn number(value: &Value) -> Option<String> {
     value.as_number().map(|number| format!("number {number}"))
 }

@@ -30,7 +30,7 @@ pub fn from_json<T: DeserializeOwned>(body: &[u8]) -> Result<T, DecodeError> {
     if body.iter().all(u8::is_ascii_whitespace) {
         return Err(DecodeError::Empty);
     }
-    // Bytes that are no UTF-8 are replaced within strings, and told of elsewhere.
+    // Invalid UTF-8 is replaced within strings, and reported elsewhere.
     let text = String::from_utf8_lossy(body);
     let mut values = serde_json::Deserializer::from_str(&text).into_iter::<Value>();
     let value = match values.next() {
@@ -46,7 +46,7 @@ pub fn from_json<T: DeserializeOwned>(body: &[u8]) -> Result<T, DecodeError> {
         .unwrap_or_default()
         .iter()
         .filter(|b| !b.is_ascii_whitespace());
-    // Go's decoder takes a closing bracket for the end of something that it is in.
+    // Go's decoder treats a closing bracket as the end of an enclosing value.
     if rest.next().is_some_and(|byte| !matches!(byte, b']' | b'}')) {
         return Err(DecodeError::Trailing);
     }

@@ -35,7 +35,7 @@ pub struct PluginSpec {
     pub env: Vec<String>,
 }
 
-/// A right that the plugin has on every node.
+/// A privilege that the plugin has on every node.
 #[derive(Clone, PartialEq, Eq, Message, Serialize, Deserialize)]
 #[serde(default)]
 pub struct GrantedPrivilege {

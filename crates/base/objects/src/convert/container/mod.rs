@@ -63,8 +63,8 @@ pub fn from_spec(spec: &proto::ContainerSpec) -> api::ContainerSpec {
     }
 }
 
-/// A container's spec as managers keep it. As dockerd does, words that are not known are refused where
-/// they say what is mounted and how, and mean the default elsewhere.
+/// A container's spec as managers store it. As in dockerd, unknown values are refused in fields that say what
+/// is mounted and how, and mean the default elsewhere.
 pub fn to_spec(spec: api::ContainerSpec) -> Result<proto::ContainerSpec, ConvertError> {
     let isolation = Isolation::from_str_name(&proto_name("ISOLATION_", &spec.isolation));
     Ok(proto::ContainerSpec {

@@ -60,7 +60,7 @@ fn from_status(status: proto::TaskStatus) -> TaskStatus {
         .as_ref()
         .map(|p| from_ports(&p.ports))
         .unwrap_or_default();
-    // One that no node publishes is for the reverse proxies.
+    // A port that no node publishes is for the reverse proxies.
     let ports = ports
         .into_iter()
         .filter(|port| port.published_port != 0)
@@ -94,7 +94,7 @@ fn from_volume(volume: &proto::VolumeAttachment) -> VolumeAttachment {
     }
 }
 
-/// The spec of a task as the API shows it. That it is a container only services say.
+/// The spec of a task as the API shows it. Only services state that the runtime is a container.
 pub fn from_spec(spec: &proto::TaskSpec) -> api::TaskSpec {
     let mut converted = api::TaskSpec {
         restart_policy: spec.restart.as_ref().map(from_restart),

@@ -38,7 +38,7 @@ pub(super) struct Stream {
     pub drained: BTreeSet<String>,
     /// Nothing has been sent yet. The first message is complete.
     pub fresh: bool,
-    /// Other nodes run dockerd than those that were told.
+    /// The set of nodes that run dockerd has changed since it was last sent.
     pub tells_dockerds: bool,
     pub sent: u64,
     pub acknowledged: u64,

@@ -197,8 +197,8 @@ fn own_node(founder: &Founder<'_>) -> Node {
     }
 }
 
-/// The subnet of the ingress network. It is chosen before the node has told the managers which subnets
-/// it uses, and the host itself is on that network: its own neighbours would be lost to it.
+/// The subnet of the ingress network. It is chosen before the node has reported which subnets it uses. The host
+/// itself is on that network, so an overlap would make its own neighbours unreachable.
 fn ingress_subnet(cluster: &Cluster, host_subnets: &str) -> IpamConfig {
     let next = |used: &str| {
         let mut pools = Pools::new(&cluster.default_address_pool, cluster.subnet_size);

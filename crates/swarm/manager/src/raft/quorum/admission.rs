@@ -34,8 +34,8 @@ impl Quorum {
         let refused =
             |error: ConfError| Status::new(skep_rpc::code_of(error.kind()), error.to_string());
         if let Some(known) = known {
-            // A leader that was replaced does not know whether the member was removed meanwhile. A commit tells, and
-            // is not needed where none is possible without the member.
+            // A deposed leader does not know whether the member was removed meanwhile. A commit verifies that.
+            // It is unnecessary if nothing can be committed without the member.
             if known.addr == addr && node.membership().borrow().is_needed(known.raft_id) {
                 return Ok(known);
             }

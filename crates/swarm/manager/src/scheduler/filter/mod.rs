@@ -64,12 +64,12 @@ impl Refusal {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Refusals {
     counts: BTreeMap<Refusal, usize>,
-    /// What the image is for, as far as it is known.
+    /// The image's platforms, as far as they are known.
     platforms: Vec<(String, String)>,
 }
 
 impl Refusals {
-    /// Those of tasks that need this.
+    /// Creates empty counts for tasks with these requirements.
     #[must_use]
     pub fn of(requirements: &Requirements) -> Self {
         Self {

@@ -34,7 +34,7 @@ pub(super) fn examine(answer: &ExamineResponse, name: &dyn Fn(&str) -> String) -
                 "its agent does not answer",
                 "its daemon hangs, or it has just lost its connection to the managers: see its log",
             )),
-            // A dockerd: what is seen of it is seen from here.
+            // A node that runs dockerd is only checked from this node.
             (None, false) => {}
         }
     }
@@ -95,7 +95,7 @@ fn managers(name: &str, report: &ProbeReport) -> Finding {
     )
 }
 
-/// The ports on which nodes hand images on.
+/// The ports on which nodes share images.
 fn holders(name: &str, report: &ProbeReport) -> Option<Finding> {
     let lost = report.holders.iter().filter(|way| !way.error.is_empty());
     let lost: Vec<String> = lost

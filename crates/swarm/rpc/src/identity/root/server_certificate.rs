@@ -13,7 +13,7 @@ use super::signing_root::{key_id, random_serial};
 use super::{RootError, SigningRoot, pem_of};
 use crate::identity::keys::NodeKey;
 
-/// Clocks of clients may be slow.
+/// Allows for clients whose clocks are behind.
 const BACKDATE: Duration = Duration::hours(1);
 
 /// A key in memory, and its certificate with those that lead to the root.

@@ -32,7 +32,7 @@ pub(super) struct OpenSegment {
     pub(super) sizes: WriteSizes,
     /// The number of the last frame.
     pub(super) number: u64,
-    /// Whether a write has failed, so that a part of its frame may lie behind the end.
+    /// Whether a write has failed, so that a part of its frame may remain after the end.
     pub(super) is_torn: bool,
 }
 

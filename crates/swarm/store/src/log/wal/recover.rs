@@ -11,7 +11,7 @@ use crate::log::segment::{self, corrupt};
 use crate::seal::DekSet;
 
 impl Log {
-    /// Reads the log and cuts a torn end. The caller must call [`Log::roll`] next.
+    /// Reads the log and truncates a torn tail. The caller must call [`Log::roll`] next.
     pub(crate) fn recover(
         disk: Arc<dyn Disk>,
         keys: DekSet,

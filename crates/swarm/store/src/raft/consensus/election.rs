@@ -14,9 +14,9 @@ pub(super) const HANDOVER: &[u8] = b"CampaignTransfer";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Campaign {
-    /// Its wait for a leader is over.
+    /// The election timeout has expired.
     Usual,
-    /// The leader has asked it to.
+    /// The leader is handing over leadership to this member.
     Handover,
 }
 

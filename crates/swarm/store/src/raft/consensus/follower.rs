@@ -33,7 +33,7 @@ impl Consensus {
         }
         let last = before + message.entries.len() as u64;
         self.log.merge(message.entries);
-        // Behind these entries the logs may differ.
+        // After these entries the logs may differ.
         self.log.commit_to(commit.min(last));
         self.acknowledge(leader, last);
         Ok(())
@@ -95,7 +95,7 @@ impl Consensus {
         if index <= self.log.commit() {
             self.acknowledge(leader, self.log.commit());
         } else if self.log.term_of(index) == Some(term) {
-            // The entries are here. They are only not known to be committed.
+            // This member has the entries, but does not know that they are committed.
             self.log.commit_to(index);
             self.acknowledge(leader, index);
         } else {

@@ -52,7 +52,7 @@ impl Consensus {
         }
     }
 
-    /// Refuses what makes no sense, whatever the state.
+    /// Refuses messages that are invalid in any state.
     fn check(&self, message: &Message) -> Result<(), CoreError> {
         let is_known = self.members.contains(message.from());
         let metadata = message.snapshot.as_ref().and_then(|s| s.metadata.as_ref());

@@ -10,7 +10,7 @@ use skep_objects::raftpb::{Entry, EntryType};
 
 use crate::raft::core::CoreStart;
 
-/// What an entry weighs besides its data: type, term and index.
+/// The size of an entry besides its data: type, term and index.
 const ENTRY_OVERHEAD: u64 = 24;
 
 #[derive(Debug)]
@@ -75,7 +75,7 @@ impl MemoryLog {
         self.applied
     }
 
-    /// The term of an entry. None if the log does not have it, or no more.
+    /// The term of an entry. None if the log does not have it, or no longer has it.
     pub(super) fn term_of(&self, index: u64) -> Option<u64> {
         if index == self.before.0 {
             return Some(self.before.1);
@@ -88,7 +88,7 @@ impl MemoryLog {
         (last_term, last) >= (self.last_term(), self.last())
     }
 
-    /// Appends an entry behind the last one.
+    /// Appends an entry after the last one.
     pub(super) fn push(&mut self, entry: Entry) {
         debug_assert_eq!(entry.index(), self.last() + 1);
         self.entries.push_back(entry);
@@ -200,7 +200,7 @@ impl MemoryLog {
         self.between(self.before.0, self.durable)
     }
 
-    /// The entries behind `from`, up to `to`.
+    /// The entries after `from`, up to `to`.
     fn between(&self, from: u64, to: u64) -> Vec<Entry> {
         match (self.place_of(from + 1), self.place_of(to)) {
             (Some(first), Some(last)) if first <= last => {
@@ -210,7 +210,7 @@ impl MemoryLog {
         }
     }
 
-    /// The position of an index behind `before`.
+    /// The position of an index after `before`.
     fn place_of(&self, index: u64) -> Option<usize> {
         usize::try_from(index.checked_sub(self.before.0 + 1)?).ok()
     }

@@ -22,7 +22,7 @@ pub(super) struct Peer {
 #[derive(Debug, Default)]
 pub(super) struct Members {
     peers: BTreeMap<u64, Peer>,
-    /// The last entries of the voters, sorted again for each answer. Kept for its room.
+    /// The last indices of the voters, sorted again for each response. Kept to reuse the allocation.
     matched: Vec<u64>,
 }
 
@@ -37,7 +37,7 @@ impl Members {
         }
     }
 
-    /// As snapshots name them.
+    /// The members in the form that snapshots store.
     pub(super) fn to_conf_state(&self) -> ConfState {
         let of = |votes: bool| {
             self.peers
@@ -110,7 +110,7 @@ impl Members {
         if self.matched.is_empty() {
             return 0;
         }
-        // In ascending order three of five have the third one, and three of four the second.
+        // In ascending order: three of five voters have the third index, and three of four have the second.
         let place = (self.matched.len() - 1) / 2;
         *self.matched.select_nth_unstable(place).1
     }

@@ -27,7 +27,7 @@ impl Consensus {
             ConfChangeType::AddNode => self.members.add(id, true, next),
             ConfChangeType::AddLearnerNode => self.members.add(id, false, next),
             ConfChangeType::RemoveNode => self.members.remove(id),
-            // An address is nothing to raft.
+            // An address change does not affect raft.
             ConfChangeType::UpdateNode => return,
         }
         if !self.leads() {

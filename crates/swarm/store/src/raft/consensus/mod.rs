@@ -53,7 +53,7 @@ pub(crate) struct Consensus {
     members: Members,
     /// Ticks since this member heard of its leader or gave a vote. On a leader: since its last quorum check.
     elapsed: usize,
-    /// So many ticks without a leader are an election.
+    /// The election timeout, in ticks.
     timeout: usize,
     random: Random,
     /// On a leader: ticks since the last heartbeat.
@@ -131,7 +131,7 @@ impl Consensus {
         self.become_role(Role::Follower, term, leader);
     }
 
-    /// Draws how long to wait for a leader. Members that wait for different times seldom divide the votes.
+    /// Picks a random election timeout. Members with different timeouts seldom split the vote.
     fn draw_timeout(&mut self) {
         let ticks = self.config.election_ticks;
         self.timeout = ticks + self.random.below(ticks);

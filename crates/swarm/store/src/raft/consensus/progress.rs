@@ -94,8 +94,8 @@ impl Progress {
         true
     }
 
-    /// The member lacks the entry `refused`, or has another one there. `hint` is the last entry on which the two
-    /// may agree. Returns false if this is old news.
+    /// The member lacks the entry `refused`, or has another one there. `hint` is the last entry on which the
+    /// two may agree. Returns false if the rejection is stale.
     pub(super) fn refuse(&mut self, refused: u64, hint: u64) -> bool {
         if refused <= self.matched {
             return false;
@@ -121,14 +121,14 @@ impl Progress {
         }
     }
 
-    /// A message did not arrive, so those behind it are of no use.
+    /// A message did not arrive, so those after it are useless.
     pub(super) fn message_lost(&mut self) {
         if self.flow == Flow::Stream {
             self.probe();
         }
     }
 
-    /// Sends one message at a time, behind what the member is known to have.
+    /// Sends one message at a time, starting after the last entry that the member is known to have.
     pub(super) fn probe(&mut self) {
         self.next = self.matched + 1;
         self.begin(Flow::Probe { is_waiting: false });
@@ -139,7 +139,7 @@ impl Progress {
         self.begin(Flow::Snapshot { index });
     }
 
-    /// A snapshot was sent, or not. What follows waits for an answer.
+    /// Sending a snapshot has succeeded or failed. Further messages wait for a response.
     pub(super) fn snapshot_sent(&mut self, was_sent: bool) {
         let Flow::Snapshot { index } = self.flow else {
             return;

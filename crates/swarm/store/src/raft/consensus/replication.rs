@@ -59,7 +59,7 @@ impl Consensus {
         let commit = self.log.commit();
         for (id, peer) in self.members.others_mut(self.id) {
             let heartbeat = Message {
-                // The member may have other entries behind those that it has acknowledged.
+                // The member may have different entries after those that it has acknowledged.
                 commit: Some(commit.min(peer.progress.matched)),
                 ..Message::default()
             };
@@ -111,7 +111,7 @@ impl Consensus {
         (&mut self.members, sender)
     }
 
-    /// A member has taken entries, or refused them.
+    /// Handles a member's response that accepts or rejects entries.
     pub(super) fn take_append_answer(&mut self, message: &Message) {
         let (from, index) = (message.from(), message.index());
         let (mut hint, term) = (message.reject_hint(), message.log_term());
@@ -148,7 +148,7 @@ impl Consensus {
             return;
         };
         progress.unblock(max);
-        // What it lacks may be under way, or lost. A member that lacks the entry before the next one says so.
+        // Its missing entries may be in flight, or lost. A member that lacks the entry before the next one reports that.
         if progress.matched < last {
             self.send_entries_to(message.from(), true);
         }
@@ -216,7 +216,7 @@ impl Sender<'_> {
     }
 
     fn send_snapshot(&mut self, to: u64, progress: &mut Progress) -> bool {
-        // A member that is away would get it again and again.
+        // An unreachable member would be sent the snapshot again and again.
         if !progress.is_active {
             return false;
         }

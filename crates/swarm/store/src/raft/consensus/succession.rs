@@ -3,8 +3,8 @@
 use super::Consensus;
 use crate::raft::core::Role;
 
-/// How often a member campaigns early, the first time included. One try is in vain if the others still heard
-/// the old leader, or have entries that this member lacks.
+/// How often a member campaigns early, the first time included. A try fails if the others still heard from the
+/// old leader, or have entries that this member lacks.
 const QUICK_TRIES: usize = 4;
 
 #[derive(Debug)]
@@ -15,7 +15,7 @@ pub(super) struct Succession {
     left: usize,
     /// Ticks between two campaigns of this member.
     pause: usize,
-    /// After so many more it waits as long as always.
+    /// The remaining early campaigns. After them the normal election timeout applies.
     tries: usize,
 }
 

@@ -7,7 +7,7 @@ use super::Consensus;
 use super::election::Campaign;
 
 impl Consensus {
-    /// On the leader: begins to hand over. After an election timeout it leads on.
+    /// On the leader: starts a leadership transfer. If it takes longer than an election timeout, this member stays leader.
     pub(super) fn hand_over(&mut self, successor: u64) {
         let is_able = successor != self.id && self.members.is_voter(successor);
         if !self.leads() || !is_able || self.successor == Some(successor) {

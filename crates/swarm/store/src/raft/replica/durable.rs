@@ -13,7 +13,7 @@ impl Replica {
     pub(super) fn persist(&mut self, ready: &Ready) -> Result<(), AppendError> {
         // The hard state of this ready, with the current commit index.
         self.hard_state = self.core.hard_state();
-        // With that commit on disk it would end at its next start, perhaps as the only one who knows of it.
+        // With that commit on disk it would exit at its next start, perhaps as the only member that knows of the commit.
         if let Some(removal) = self.own_removal(&ready.committed) {
             self.hard_state.commit = Some(removal - 1);
         }

@@ -9,7 +9,7 @@ impl Replica {
     /// Encrypts everything with another key from now on. The answer follows when no file uses an
     /// older key.
     pub(crate) fn rotate_key(&mut self, key: Dek, reply: oneshot::Sender<()>) {
-        // A leader's snapshot may have replaced the entries in memory and not on disk yet. Their files go below.
+        // A leader's snapshot may have replaced the entries in memory but not yet on disk. Their files are removed below.
         self.advance();
         if !self.is_running() || self.leaving.is_some() {
             return;

@@ -122,8 +122,8 @@ impl Replica {
         }
     }
 
-    /// Reports that a member's process has ended. If that member led, an election starts at once.
-    /// The members start one after the other, so that they do not divide the votes.
+    /// Reports that a member's process has exited. If that member led, an election starts at once. The members
+    /// start one after the other, so that they do not split the vote.
     pub(crate) fn report_gone(&mut self, member: u64) {
         // Without pre-vote a mistake would depose a working leader.
         let is_missed = self.core.status().leader == Some(member) && self.config.pre_vote;

@@ -171,7 +171,7 @@ impl Replica {
         std::mem::take(&mut self.out)
     }
 
-    /// Whether there are messages to carry.
+    /// Whether there are messages to send.
     pub(crate) fn has_messages(&self) -> bool {
         !self.out.messages.is_empty()
     }

@@ -5,7 +5,7 @@
 enum Fault {
     /// The text ends within it.
     End,
-    /// A byte that cannot be there, and where it stands.
+    /// An unexpected byte, and the context in which it occurs.
     Byte(u8, &'static str),
 }
 
@@ -18,7 +18,7 @@ enum Enclosure {
     Array,
 }
 
-/// The fault of the first value in a text; none where Go would find none.
+/// The syntax error in the first value of a text; `None` where Go would find none.
 pub(super) fn fault(text: &[u8]) -> Option<String> {
     let mut scanner = Scanner { text, at: 0 };
     match scanner.value() {
@@ -63,7 +63,7 @@ impl Scanner<'_> {
             if self.begin(&mut within)? {
                 continue;
             }
-            // A value has ended: so may what it is in.
+            // A value has ended, and its enclosing object or array may end too.
             loop {
                 let Some(outer) = within.last() else {
                     return Ok(());

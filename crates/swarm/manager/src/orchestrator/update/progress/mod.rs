@@ -36,7 +36,7 @@ pub struct UpdateProgress {
     /// Slots whose attempt is done, with its end. The update ends when the last one has been
     /// monitored.
     watched: BTreeSet<(MonotonicTime, SlotKey)>,
-    /// Slots at work whose old task has stopped and whose new one finds no node, and since when.
+    /// Slots in progress whose old task has stopped and whose new one finds no node, and since when.
     stranded: BTreeMap<SlotKey, MonotonicTime>,
 }
 
