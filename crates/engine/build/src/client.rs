@@ -15,7 +15,7 @@ pub enum ClientError {
     /// The client does not provide that kind of thing.
     #[error("the client does not provide {0}")]
     NotProvided(&'static str),
-    /// The client refused or broke off.
+    /// The client refused or disconnected.
     #[error("{0}")]
     Refused(String),
     /// The connection or a local file.
@@ -57,8 +57,8 @@ pub trait BuildClient: Debug + Send + Sync {
         None
     }
 
-    /// Brings the folder `into` to the state of the client's. Only files that differ from those there
-    /// travel. Owners are 0:0, as BuildKit has them.
+    /// Syncs the folder `into` with the client's. Only changed files are transferred. Owners are 0:0,
+    /// as BuildKit has them.
     ///
     /// A file that differs is written beside the old one and renamed, never written into: steps have links
     /// to the files.

@@ -1,5 +1,5 @@
-//! What a build leads to, for builds that begin with it: a target of bake or a service of compose that names
-//! another as its context.
+//! The output of a build, for builds that use it as input: a target of bake or a service of compose that
+//! names another as its context.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

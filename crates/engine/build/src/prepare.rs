@@ -29,7 +29,7 @@ pub(crate) struct Prepared {
     pub warnings: Vec<LintWarning>,
     /// What is known of base images, each with the platform that it was asked for.
     pub bases: Vec<(Platform, Arc<BaseImage>)>,
-    /// Steps that find out what is in the images, in their order; none where nobody asks.
+    /// Steps that scan the content of the images, in order; empty if no scan was requested.
     pub scans: Vec<NodeId>,
 }
 

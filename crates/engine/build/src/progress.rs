@@ -22,7 +22,7 @@ pub enum ProgressEvent {
         stream: u8,
         bytes: Vec<u8>,
     },
-    /// Part of a step with an amount of its own: a layer that is pulled, files that are sent.
+    /// Part of a step with its own progress counter: a layer that is pulled, files that are sent.
     Amount {
         step: String,
         /// What it is, as users see it.

@@ -76,7 +76,7 @@ impl Reporter {
         }
     }
 
-    /// The same for a step that stands in no Dockerfile.
+    /// The same for a step that is not in a Dockerfile.
     pub fn internal(&self, phase: &'static str, name: &str) -> StepReport {
         self.begin(self.id(name), phase, name, Vec::new())
     }
@@ -115,7 +115,7 @@ impl StepReport {
         });
     }
 
-    /// A part with an amount of its own.
+    /// A part with its own progress counter.
     pub fn amount(
         &self,
         name: &str,

@@ -1,4 +1,4 @@
-//! Containers of `RUN` that users can look into. The directory of a step names its container, so that the next daemon
+//! Containers of `RUN` that users can inspect. The directory of a step names its container, so that the next daemon
 //! removes what a killed one left.
 
 use std::path::Path;

@@ -1,4 +1,4 @@
-//! gRPC over a connection that is there already: a hijacked one.
+//! gRPC over an existing, hijacked connection.
 //!
 //! Which side answers calls has nothing to do with which side connected: a daemon asks the client of a
 //! build for its files.
@@ -73,12 +73,12 @@ impl Caller {
         Ok(Self { requests, closed })
     }
 
-    /// Waits until the connection is no more.
+    /// Waits until the connection is closed.
     pub async fn closed(&self) {
         self.closed.cancelled().await;
     }
 
-    /// Whether the connection is no more.
+    /// Whether the connection is closed.
     pub fn is_closed(&self) -> bool {
         self.closed.is_cancelled()
     }

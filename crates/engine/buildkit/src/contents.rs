@@ -1,5 +1,5 @@
-//! Messages of containerd's service for contents, by which a client shows folders that are caches. Numbers are
-//! containerd's.
+//! Messages of containerd's content service, through which a client exposes cache directories. Field numbers
+//! are containerd's.
 
 use prost::{Enumeration, Message};
 

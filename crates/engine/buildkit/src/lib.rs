@@ -3,12 +3,12 @@
 //! A client opens two connections: over one it asks for a build ([`control`], [`gateway`]), over the
 //! other it answers for its files, secrets and credentials ([`session`]).
 //!
-//! - [`connection`]: gRPC over a connection that is there already.
+//! - [`connection`]: gRPC over an existing connection.
 //! - [`contents`]: folders of a client that are caches.
-//! - [`files`]: how a folder is brought to the state of another side's.
+//! - [`files`]: syncs a folder with the peer's.
 //! - [`failure`]: errors that name the lines of a Dockerfile.
 //! - [`results`]: what a build sends to its client.
-//! - [`names`]: words that both sides must use alike.
+//! - [`names`]: names that both sides must agree on.
 
 pub mod connection;
 pub mod contents;

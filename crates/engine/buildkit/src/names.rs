@@ -1,4 +1,4 @@
-//! Words that a client and the daemon must use alike. They are BuildKit's.
+//! Names that the client and the daemon must agree on. They are BuildKit's.
 
 /// Header with the id of the session that a connection belongs to.
 pub const SESSION_ID: &str = "x-docker-expose-session-uuid";

@@ -1,4 +1,4 @@
-//! The lines at the top of a Dockerfile that speak to the builder: `# syntax=`, `# escape=`, `# check=`.
+//! Parser directives at the top of a Dockerfile: `# syntax=`, `# escape=`, `# check=`.
 
 use crate::line_range::LineRange;
 use crate::lint::LintRules;

@@ -36,7 +36,7 @@ pub(crate) fn documents_of(line: &str, escape: char) -> Vec<HereDocument> {
 }
 
 impl HereDocument {
-    /// The document that a word begins: a number may stand before the sign, for the shell.
+    /// The document that a word begins: a number may precede the sign, for the shell.
     #[must_use]
     pub fn parse(word: &str) -> Option<Self> {
         let operator = word.trim_start_matches(|letter: char| letter.is_ascii_digit());

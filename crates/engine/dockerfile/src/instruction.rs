@@ -37,7 +37,7 @@ const NAMES: [&str; 18] = [
     "WORKDIR",
 ];
 
-/// One instruction and where it stands.
+/// An instruction and its location.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Instruction {
     pub kind: InstructionKind,
@@ -90,11 +90,11 @@ pub enum NetworkMode {
 }
 
 impl Instruction {
-    /// Reads one instruction that stands in no Dockerfile: a trigger of a base image (`ONBUILD`), or a change of
+    /// Reads one instruction that is not in a Dockerfile: a trigger of a base image (`ONBUILD`), or a change of
     /// `docker commit`.
     ///
     /// # Errors
-    /// The text is no instruction, or several.
+    /// The text is not exactly one instruction.
     pub fn parse(text: &str) -> Result<Self, ParseError> {
         let lines = lines::read(text, '\\')?;
         match &lines[..] {
@@ -214,7 +214,7 @@ fn build_arguments(text: &str, escape: char) -> Result<Vec<(String, Option<Strin
     words(text, escape).into_iter().map(argument).collect()
 }
 
-/// An instruction for those who build upon the image, with its here-documents.
+/// An instruction for builds that are based on the image, with its here-documents.
 fn trigger(text: &str, documents: &[HereDocument]) -> Result<String, String> {
     let word = text.split_whitespace().next().unwrap_or_default();
     match word.to_ascii_uppercase().as_str() {

@@ -1,4 +1,4 @@
-//! Which lines of a file are meant.
+//! Line ranges in a file.
 
 /// Lines of a file, counted from 1. Zeros mean no line.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]

@@ -99,7 +99,7 @@ fn continued(line: &str, escape: char) -> (&str, bool) {
     let line = line.trim_end_matches(['\n', '\r']);
     let cut = line.trim_end_matches([' ', '\t']);
     match cut.strip_suffix(escape) {
-        // An escaped letter is no continuation.
+        // An escaped letter is not a continuation.
         Some(joined) if !joined.ends_with(escape) => (joined, true),
         _ => (line, false),
     }

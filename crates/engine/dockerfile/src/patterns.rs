@@ -118,7 +118,7 @@ impl Patterns {
 
 impl Pattern {
     fn parse(text: &str) -> Result<Self, PatternError> {
-        // In this order Docker does it: `!a/../b` is no exception.
+        // Docker uses this order: `!a/../b` is not an exception.
         let cleaned = clean(text);
         let (is_exception, path) = match cleaned.strip_prefix('!') {
             Some("") => {

@@ -1,4 +1,4 @@
-//! What somebody may have meant.
+//! Suggests corrections for misspelled words.
 
 /// Words that differ by more letters are not taken for mistakes.
 const MAX_DISTANCE: usize = 2;
@@ -29,7 +29,7 @@ pub fn closest<'a>(name: &str, known: impl IntoIterator<Item = &'a str>) -> Opti
 fn distance(word: &str, other: &str) -> usize {
     let other: Vec<char> = other.chars().collect();
     let mut row: Vec<usize> = (0..=other.len()).collect();
-    // Nobody means a word that is much longer.
+    // A much longer word is not a plausible match.
     for (at, letter) in word.chars().take(64).enumerate() {
         let mut before = row[0];
         row[0] = at + 1;

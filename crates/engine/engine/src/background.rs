@@ -1,4 +1,4 @@
-//! Work that goes on beside requests: monitors, health checks, delayed restarts.
+//! Background tasks: monitors, health checks, delayed restarts.
 
 use std::fs::File;
 

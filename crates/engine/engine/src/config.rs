@@ -20,7 +20,7 @@ pub struct AddressPool {
 /// The network `bridge`, which containers are on that name none.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DefaultBridge {
-    /// Its interface; `none` for who wants no such network.
+    /// Its interface; `none` disables this network.
     pub name: String,
     /// Its address and subnet; chosen when not given.
     pub address: Option<String>,
@@ -142,7 +142,7 @@ pub struct EngineConfig {
     pub apparmor_profile: String,
     /// Whether containers have SELinux labels of their own.
     pub selinux: bool,
-    /// The ids that those of containers stand for; none where they are the host's.
+    /// The host ids that container ids map to; none without a user namespace.
     pub remap: Option<OwnerMap>,
     /// `private` or `shareable` for containers that do not say.
     pub default_ipc_mode: String,

@@ -34,7 +34,7 @@ pub struct Metrics {
     pub(crate) checks: AtomicU64,
     pub(crate) failed_checks: AtomicU64,
     pub(crate) check_start: Timings,
-    /// Gathering what `info` shows, which is for whoever shows it to note.
+    /// Time to gather the data for `info`, recorded by the caller that serves it.
     pub system_info: Timings,
 }
 

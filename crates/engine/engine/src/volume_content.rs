@@ -15,7 +15,7 @@ pub struct VolumeContent {
 }
 
 impl Volumes {
-    /// Makes the content of a volume available. `user` is listed as who uses it. Blocks.
+    /// Makes the content of a volume available. `user` is listed as its user. Blocks.
     ///
     /// # Errors
     /// There is no such volume, or it cannot be mounted.

@@ -1,4 +1,4 @@
-//! Takes in images that another engine keeps on this host.
+//! Imports images that another engine keeps on this host.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -31,7 +31,7 @@ pub struct ForeignLayer {
 pub enum ForeignArchive {
     /// All but the content of files, as dockerd notes it in `tar-split.json.gz`.
     Notes(PathBuf),
-    /// The layer as it travelled.
+    /// The layer in its transfer form.
     Blob { digest: String, media_type: String },
 }
 
@@ -139,7 +139,7 @@ impl Adoption {
         Ok(record)
     }
 
-    /// Takes in a layer that is here as it travelled only.
+    /// Imports a layer that exists here only in its transfer form.
     pub fn unpack(
         &mut self,
         diff_id: &str,
@@ -174,7 +174,7 @@ impl Adoption {
         layers.find(|layer| layer.diff_id == diff_id).cloned()
     }
 
-    /// Takes in a manifest, a configuration or a layer as it travels.
+    /// Imports a manifest, a configuration or a layer in its transfer form.
     pub fn blob(&mut self, digest: &str, file: &Path) -> Result<(), ImageError> {
         let blobs = &self.images.0.blobs;
         self.pins.push(self.images.pin([digest.to_owned()]));

@@ -1,4 +1,4 @@
-//! Blobs that are being downloaded: who asks for one meanwhile gets each part as soon as it is here.
+//! Blobs that are being downloaded: concurrent readers get each part as soon as it arrives.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -17,7 +17,8 @@ pub(crate) struct ArrivingBlob {
     pub restricted_to: Option<Arc<str>>,
 }
 
-/// The writer's side; there is one for each blob. When it is dropped, readers who do not have all yet get an error.
+/// The writer's side; there is one for each blob. When it is dropped, readers that have not read everything yet get an
+/// error.
 pub(crate) struct Arrival {
     images: Images,
     digest: String,

@@ -1,8 +1,8 @@
-//! What is said of images: in-toto statements, such as where an image comes from and what is in it. They travel
-//! beside it, as BuildKit stores them: an index leads to the image and to a manifest whose layers are the
-//! statements.
+//! Image attestations: in-toto statements, such as where an image comes from and what is in it. They are
+//! transferred with it, as BuildKit stores them: an index leads to the image and to a manifest whose layers are
+//! the statements.
 //!
-//! Here a statement lies without the digest of what it is about: that is the image's manifest, which a push may
+//! A statement is stored here without the digest of its subject: that is the image's manifest, which a push may
 //! change.
 
 use std::io::BufReader;
@@ -125,7 +125,7 @@ impl Images {
                     "vnd.docker.reference.digest": image.record.manifest,
                     "vnd.docker.reference.type": "attestation-manifest",
                 },
-                // So that nobody takes it for something to run.
+                // So that it is not mistaken for a runnable image.
                 "platform": {"os": "unknown", "architecture": "unknown"},
             }));
             documents.manifests.push(manifest);

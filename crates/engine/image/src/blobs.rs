@@ -11,7 +11,7 @@ use super::ImageError;
 
 /// The age after which a partial download is removed.
 const ABANDONED_AFTER: Duration = Duration::from_secs(24 * 3600);
-/// How names begin that nobody goes on with after a crash.
+/// Name prefix of files that are not resumed after a crash.
 const UNFINISHED_PREFIX: &[u8] = b"new-";
 /// Manifests and configs larger than this are refused.
 pub(super) const MAX_DOCUMENT_BYTES: u64 = 8 << 20;
@@ -56,7 +56,7 @@ impl Blobs {
         }
     }
 
-    /// Removes downloads that nobody has gone on with for a day.
+    /// Removes downloads that have not been resumed for a day.
     pub fn remove_old_partials(&self) {
         for entry in fs::read_dir(&self.partial).into_iter().flatten().flatten() {
             let age = entry.metadata().and_then(|meta| meta.modified());

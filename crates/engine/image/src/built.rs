@@ -1,7 +1,7 @@
 //! Images that a builder makes of directories.
 //!
-//! A layer stays where it was made: `layers/<26 hex>/diff` is a link to it. Its archive is written when
-//! somebody asks for it, by a push or a save.
+//! A layer stays where it was made: `layers/<26 hex>/diff` is a link to it. Its archive is written on
+//! demand, by a push or a save.
 
 use std::collections::BTreeMap;
 use std::io::{self, Read, Write};
@@ -95,7 +95,7 @@ impl std::fmt::Debug for LayerHold {
 pub struct BuiltLayer {
     /// As the image's record will have it.
     pub record: LayerRecord,
-    /// Where it lies, if the store does not have it.
+    /// Its location, if the store does not have it.
     pub dir: Option<PathBuf>,
 }
 
@@ -130,9 +130,9 @@ impl ImagePart {
 }
 
 impl Images {
-    /// Takes in an image whose layers lie in directories that stay: their owner says with
-    /// [`Images::take_over`] when they are to go. Until [`Images::settle`] a loss of power takes the image.
-    /// Blocks.
+    /// Imports an image whose layers are in persistent directories: their owner says with
+    /// [`Images::take_over`] when they are to be removed. Until [`Images::settle`] a power loss drops the
+    /// image. Blocks.
     pub fn keep_built(&self, built: BuiltImage) -> Result<Image, ImageError> {
         let id = digest_of(&built.config);
         if built.annotations.is_empty()
@@ -164,7 +164,7 @@ impl Images {
         self.0.layers.settle()
     }
 
-    /// Takes in a directory as a layer of its own, with no file newer than `newest`, in seconds since 1970.
+    /// Imports a directory as a separate layer, with no file newer than `newest`, in seconds since 1970.
     /// Blocks.
     pub fn keep_rewritten(
         &self,
@@ -227,7 +227,7 @@ impl Images {
         }
     }
 
-    /// Gives a layer's directory to somebody else, who gives it back by [`Images::take_over`].
+    /// Hands a layer's directory to another owner, which returns it with [`Images::take_over`].
     pub fn lend(&self, diff_id: &str, dir: &Path) -> Result<bool, ImageError> {
         let _index = self.index();
         self.0.layers.lend(diff_id, dir)
@@ -245,7 +245,7 @@ impl Images {
         self.0.layers.links()
     }
 
-    /// A layer as it travels: its blob, or its archive where it has none.
+    /// A layer in its transfer form: its blob, or its archive where it has none.
     pub(super) fn layer_stream(
         &self,
         layer: &LayerRecord,

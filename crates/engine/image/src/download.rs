@@ -74,7 +74,7 @@ impl Download {
         Some(time.into())
     }
 
-    /// What comes, as it comes, until nobody wants it any more; for a thread that may block. Must be called
+    /// Yields data as it arrives, until the reader is dropped; for a thread that may block. Must be called
     /// within the runtime.
     pub fn read(self, progress: &Progress, over: CancellationToken) -> impl Read + use<> {
         progress.status(format!("Downloading from {}", self.url));

@@ -70,7 +70,7 @@ pub enum ImageError {
     },
     #[error(transparent)]
     Platform(#[from] PlatformError),
-    /// What was asked for is no image, or one of a form that is no longer read.
+    /// The requested object is not an image, or has a format that is no longer supported.
     #[error("{0}")]
     OtherKind(String),
     /// The registry refuses, and will again.

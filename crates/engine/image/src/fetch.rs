@@ -109,7 +109,7 @@ impl Images {
         let partial = self.0.blobs.partial_path(&digest);
         let mut retries = self.0.registry.retry_budget();
         let (mut is_last, mut failed) = (false, Vec::new());
-        // Before anybody is asked: others may be sent here at once. They go on reading until the blob has its place.
+        // Register before any request, as other nodes may be sent here at once. They keep reading until the blob is stored.
         let mut arrival = self.expect_arrival(&digest, layer.size(), source.restricted_to());
         loop {
             let from = source.of_layer(&digest, &failed).await?;
@@ -213,7 +213,7 @@ impl<'a> Download<'a> {
     ) -> Result<(), ImageError> {
         if self.done < self.total || self.total == 0 {
             let mut layer = from.layer(digest, self.done).await?;
-            // Those who read along already must not be sent away for nothing.
+            // Concurrent readers must not be interrupted needlessly.
             if !layer.goes_on && self.done > 0 {
                 self.restart_download()?;
             }
@@ -247,7 +247,7 @@ impl<'a> Download<'a> {
         synced.map_err(ImageError::io("sync", self.path))
     }
 
-    /// Removes what lies after the place where the download goes on.
+    /// Truncates the file at the offset where the download resumes.
     async fn cut(&mut self) -> Result<(), ImageError> {
         self.file
             .set_len(self.done)

@@ -10,7 +10,7 @@ use super::blobs::Blobs;
 use super::config::ImageConfig;
 use super::index::{Index, Record};
 
-/// An image that lies here, unpacked.
+/// An image that is stored locally, unpacked.
 #[derive(Debug, Clone)]
 pub struct Image {
     /// What the store knows of it; `record.id` is the image's id.

@@ -149,7 +149,7 @@ impl Images {
         }
     }
 
-    /// Writes manifest and record of an image whose layers lie here.
+    /// Writes manifest and record of an image whose layers are stored locally.
     pub(super) fn record(
         &self,
         config: &[u8],

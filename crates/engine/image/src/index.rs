@@ -33,11 +33,11 @@ pub struct Record {
     /// RFC 3339; when a tag was last put on it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_tagged: Option<String>,
-    /// What is said of it, and travels with it.
+    /// Its attestations, which are transferred with it.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub attestations: Vec<AttestationRecord>,
-    /// Indexes that lead to it, and what these name beside it: kept for who asks for them by digest. The last one is
-    /// the newest index.
+    /// Indexes that lead to it, and what these name beside it: kept for requests by digest. The last one is the
+    /// newest index.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub documents: Vec<String>,
     /// Whether its registry gave it for credentials only. Then other nodes get it for their tasks.
@@ -46,7 +46,7 @@ pub struct Record {
 }
 
 impl Record {
-    /// Whether this leads to it, or is a part of it as it travels.
+    /// Whether this refers to it, or is a part of its transfer form.
     pub(super) fn has(&self, digest: &str) -> bool {
         let documents = self.documents.iter().chain([&self.manifest]);
         let layers = self.layers.iter().map(|layer| &layer.blob);
@@ -76,7 +76,7 @@ pub struct FirstManifest {
 pub struct LayerRecord {
     /// Digest of the uncompressed layer.
     pub diff_id: String,
-    /// Digest of the layer as it travels.
+    /// Digest of the layer in its transfer form.
     pub blob: String,
     pub media_type: String,
     pub blob_bytes: u64,
@@ -94,7 +94,7 @@ pub(super) struct Names {
 }
 
 impl Names {
-    /// Where a tag leads, `latest` without one; or a digest, whatever tag stands before it.
+    /// Where a tag leads, `latest` without one; or a digest, whatever tag precedes it.
     pub fn get(&self, reference: &Reference) -> Option<&str> {
         let id = match reference.digest() {
             Some(_) => self.digests.get(&Self::key(reference)),

@@ -21,7 +21,7 @@ pub struct LayeredRoot(Vec<PathBuf>);
 pub struct LayeredEntry {
     /// Its path within the tree: absolute, without links on the way.
     pub path: PathBuf,
-    /// Where it lies, topmost first. Only a directory can have several places.
+    /// Its locations, topmost first. Only a directory can have several.
     pub places: Vec<PathBuf>,
 }
 
@@ -145,7 +145,7 @@ impl LayeredEntry {
         std::fs::symlink_metadata(self.top()).is_ok_and(|meta| meta.is_file())
     }
 
-    /// What lies in a directory, in the order of names.
+    /// The entries of a directory, sorted by name.
     ///
     /// # Errors
     /// One of its places cannot be read.
@@ -226,7 +226,7 @@ pub fn is_opaque(path: &Path) -> bool {
         .is_ok_and(|n| n == 1 && value[0] == b'y')
 }
 
-/// What lies in a directory, in the order of names.
+/// The entries of a directory, sorted by name.
 ///
 /// # Errors
 /// The directory cannot be read.

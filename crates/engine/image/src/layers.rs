@@ -185,8 +185,7 @@ impl Layers {
         path.exists().then(|| Recipe::new(path))
     }
 
-    /// Puts a directory in the place of the link to it, which goes where it was: at no moment is there no
-    /// layer.
+    /// Swaps a directory with the link to it, so that the layer is never missing.
     pub fn take_over(&self, diff_id: &str, dir: &Path) -> Result<bool, ImageError> {
         let link = self.path(diff_id);
         if !fs::read_link(&link).is_ok_and(|target| target == dir) {

@@ -6,7 +6,7 @@
 //! blobs/sha256/<hex>     manifests, configs and layers as they travelled; content-addressed
 //! blobs/partial/upload-* blobs that clients send, likewise
 //! blobs/partial/<hex>    downloads under way; resumed, redone when they do not verify, and removed
-//!                        by a prune or after a day when nobody goes on with them
+//!                        by a prune or after a day if they are not resumed
 //! layers/<26 hex>/diff   an unpacked layer, as an overlayfs lower directory; named by its diff id
 //! layers/<26 hex>/notes  how the archive of a layer from another engine is put together
 //! layers/new-*           layers being unpacked; removed at start

@@ -1,4 +1,5 @@
-//! Images as they travel: layers that were made here are compressed, and what leads to an image is kept beside it.
+//! Images in transfer form: locally built layers are compressed, and the documents that refer to an image are stored with
+//! it.
 
 use std::sync::Arc;
 
@@ -15,7 +16,7 @@ use super::store::Images;
 use super::{ImageError, Progress};
 use crate::growing_file::growing_file;
 
-/// An image that comes by ever new indexes keeps those that somebody may still ask for.
+/// An image that keeps arriving under new indexes keeps those that may still be requested.
 const MAX_DOCUMENTS: usize = 16;
 
 impl Images {
@@ -105,7 +106,7 @@ impl Images {
     }
 }
 
-/// Whether a layer lies here as it was made: no push sends it so.
+/// Whether a layer is still stored as it was built: a push never sends it in that form.
 fn is_plain(layer: &LayerRecord) -> bool {
     layer.media_type == LAYER_TAR
 }

@@ -1,4 +1,4 @@
-//! The same work for many files, by several threads.
+//! Processes many files in parallel on several threads.
 
 use std::sync::LazyLock;
 use std::thread;

@@ -51,14 +51,14 @@ impl Progress {
         Self(Some(sender))
     }
 
-    /// Progress that nobody reads.
+    /// Progress that is discarded.
     pub fn none() -> Self {
         Self(None)
     }
 
     fn send(&self, message: ProgressMessage) {
         if let Some(sender) = &self.0 {
-            // The asker hung up; nothing to tell anybody.
+            // The client disconnected, so there is nothing to report.
             let _ = sender.send(message);
         }
     }

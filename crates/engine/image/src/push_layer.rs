@@ -119,8 +119,8 @@ impl Images {
         Ok((layer, pins))
     }
 
-    /// Compresses a layer that was made here and lies uncompressed, by all processors. A large one is sent at
-    /// the same time, if there is a free upload; gives whether it has arrived. If not, it is to be sent whole.
+    /// Compresses a layer that was made here and is stored uncompressed, on all processors. A large one is sent at the
+    /// same time, if there is a free upload; returns whether it has arrived. If not, it is to be sent whole.
     async fn compress_and_push(
         &self,
         session: &Session,
@@ -200,7 +200,7 @@ impl Images {
         let found = others
             .find(|other| other.diff_id == layer.diff_id && other.media_type != LAYER_TAR)?
             .clone();
-        // Before the index is free again, so that nobody removes it meanwhile.
+        // Before the index is unlocked, so that it cannot be removed meanwhile.
         let pins = self.pin([found.blob.clone()]);
         Some((found, pins))
     }

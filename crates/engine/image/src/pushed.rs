@@ -64,7 +64,7 @@ impl Images {
         Ok(digest)
     }
 
-    /// Changes a repository so that less is in it, and removes what nobody needs any more.
+    /// Applies a change that shrinks a repository, and removes what is no longer needed.
     pub fn remove_pushed<T>(
         &self,
         repository: &str,

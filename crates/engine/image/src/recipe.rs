@@ -1,5 +1,5 @@
-//! Archives of layers that another engine unpacked, to the byte: put together from the files and from what that engine
-//! noted of the rest when it unpacked them.
+//! Byte-exact archives of layers that another engine unpacked, reassembled from the files and from the metadata that
+//! the engine recorded while unpacking.
 //!
 //! The notes are those that dockerd keeps, packed by gzip, with a JSON value for each part of the archive:
 //!

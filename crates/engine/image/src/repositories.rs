@@ -100,8 +100,8 @@ impl Repository {
         true
     }
 
-    /// Brings the tags to what they are on all nodes that have this registry. One that was set here a moment ago may
-    /// not be known yet to whoever says what they are.
+    /// Syncs the tags with those on all nodes that have this registry. A tag that was just set here may not yet be
+    /// known to the source of that list.
     pub fn follow(&mut self, tags: &BTreeMap<String, String>) {
         let now = unix_seconds();
         let is_new = |digest: &String| {
@@ -153,7 +153,7 @@ impl Repository {
         own.chain(named)
     }
 
-    /// Drops what nothing leads to and nobody has gone on with; tells whether that was anything.
+    /// Drops entries that are unreferenced and abandoned; returns whether there were any.
     fn tidy(&mut self, now: u64) -> bool {
         let before = (self.manifests.len(), self.loose_blobs.len());
         let is_young = |since: u64, lifetime: Duration| since + lifetime.as_secs() > now;

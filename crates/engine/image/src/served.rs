@@ -1,4 +1,4 @@
-//! What others read of the images here: manifests and blobs, as a registry has them.
+//! Serves local images to others: manifests and blobs, as a registry does.
 
 use std::fs::File;
 use std::io;

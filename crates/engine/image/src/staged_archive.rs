@@ -1,4 +1,4 @@
-//! The files of an archive of images, under names of our own in a directory that goes with it: they may be in any
+//! The files of an image archive, staged under generated names in a temporary directory: they may come in any
 //! order, and link to each other.
 
 use std::collections::BTreeMap;

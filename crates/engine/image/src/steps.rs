@@ -30,7 +30,7 @@ pub struct ImageStep {
 
 impl Images {
     /// Makes an image from another, or from nothing. It is not removed while the returned guard exists. Until
-    /// [`Images::settle`] a loss of power takes an image whose layer lies in a directory elsewhere. Blocks.
+    /// [`Images::settle`] a power loss drops an image whose layer is in a directory elsewhere. Blocks.
     pub fn add_step(
         &self,
         parent: Option<&Image>,

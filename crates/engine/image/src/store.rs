@@ -136,8 +136,8 @@ impl Images {
         Ok(())
     }
 
-    /// Does what waits for the disk on a thread of its own: a daemon has few others, and they answer the swarm. It is done
-    /// to its end, also if nobody waits for it any more.
+    /// Runs blocking disk I/O on a dedicated thread: the daemon has few others, and they serve the swarm. The work runs to
+    /// completion even if the caller stops waiting.
     pub(super) async fn on_disk<T: Send + 'static>(
         &self,
         work: impl FnOnce(&Self) -> Result<T, ImageError> + Send + 'static,
@@ -152,12 +152,12 @@ impl Images {
         &self.0.times
     }
 
-    /// Names who can tell which images containers use; to be called once.
+    /// Sets the source that reports which images containers use; to be called once.
     pub fn set_users(&self, users: Arc<dyn ImageUsers>) {
         let _ = self.0.users.set(users);
     }
 
-    /// Names who wants to hear of events; to be called once.
+    /// Sets the event listener; to be called once.
     pub fn set_events(&self, sink: impl Fn(ImageEvent) + Send + Sync + 'static) {
         let _ = self.0.events.set(Box::new(sink));
     }
@@ -193,7 +193,7 @@ impl Images {
         Ok(image)
     }
 
-    /// The same for whoever asks about an image: a digest counts only behind a repository that has it.
+    /// The same for image lookups: a digest matches only together with a repository that has it.
     pub fn named_for(&self, name: &str, wanted: Option<&Platform>) -> Result<Image, ImageError> {
         let index = self.index();
         let image = Image::load(&index, &self.0.blobs, &find(&index, name)?.id)?;
@@ -206,7 +206,7 @@ impl Images {
         Image::load(&self.index(), &self.0.blobs, id)
     }
 
-    /// Bytes of a manifest, config or layer as it travels; none where it is not here.
+    /// Bytes of a manifest, config or layer in its transfer form; none if it is not stored here.
     pub fn blob_bytes(&self, digest: &str) -> u64 {
         self.0.blobs.size(digest).unwrap_or(0)
     }
@@ -279,7 +279,7 @@ impl Images {
             .unwrap_or_else(|poisoned| poisoned.into_inner())
     }
 
-    /// Tells those who listen to events that an image was made.
+    /// Notifies event listeners that an image was created.
     pub fn tell_created(&self, id: &str) {
         self.emit("create", id, id, self.labels_of(id));
     }

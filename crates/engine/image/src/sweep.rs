@@ -9,8 +9,8 @@ use super::remove::RemovalStep;
 use super::store::Images;
 
 impl Images {
-    /// Removes an image, and after it those that it was made from, as long as they have no name and nobody
-    /// needs them. Gives the bytes that were won.
+    /// Removes an image and then its parents, as long as they are untagged and unused. Returns the bytes
+    /// freed.
     pub(super) fn delete(
         &self,
         id: &str,

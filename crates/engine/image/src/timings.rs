@@ -58,7 +58,7 @@ impl Timings {
 #[derive(Debug, Default)]
 pub struct ImageTimes {
     pub(crate) delete: Timings,
-    /// Looking at an image's steps, which is for whoever shows them to note.
+    /// Time to read an image's history, recorded by the caller that serves it.
     pub history: Timings,
     pub(crate) pull: Timings,
     pub(crate) push: Timings,

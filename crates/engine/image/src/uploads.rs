@@ -1,7 +1,7 @@
-//! Blobs that clients send in parts. An upload that breaks off can go on where it was, also after a restart.
+//! Blobs that clients send in parts. An interrupted upload can be resumed, even after a restart.
 //!
 //! An upload is a file in `blobs/partial` with the name `upload-<id>`. It has no digest until the client says that it
-//! is whole, so that it is hashed while it comes.
+//! is complete, so it is hashed as it arrives.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -58,8 +58,8 @@ pub(super) struct UploadState {
 pub(super) type OpenUploads = BTreeMap<String, Arc<Mutex<Option<UploadState>>>>;
 
 impl Images {
-    /// Begins an upload; gives its id, and how much of it is there. If the client names the digest, it goes on with
-    /// what an earlier upload of the same blob has left.
+    /// Begins an upload; returns its id, and how much of it is there. If the client names the digest, it resumes
+    /// from what an earlier upload of the same blob has left.
     pub fn begin_upload(&self, digest: Option<&str>) -> Result<(String, u64), UploadError> {
         let named = digest.and_then(|digest| digest.strip_prefix("sha256:"));
         let mut open = self.open_uploads();
@@ -94,7 +94,7 @@ impl Images {
         }
     }
 
-    /// Adds what comes to an upload; gives how much is there then. What came before a connection broke stays.
+    /// Appends incoming data to an upload and returns its new size. Data received before a connection broke is kept.
     pub async fn append_upload<E: std::fmt::Display>(
         &self,
         id: &str,
@@ -111,7 +111,7 @@ impl Images {
         let file = tokio::fs::OpenOptions::new().append(true).open(&path).await;
         let mut file = file.map_err(ImageError::io("open", &path))?;
         let (state, received) = receive(&mut file, state, parts).await;
-        // Without its state the file is read again: after an error nobody knows how much of it was written.
+        // Without its state the file is read again: after an error it is unknown how much of it was written.
         file.flush().await.map_err(ImageError::io("write", &path))?;
         let bytes = state.bytes;
         *guard = Some(state);
@@ -147,7 +147,7 @@ impl Images {
         let (images, id) = (self.clone(), id.to_owned());
         let (digest, repository) = (digest.to_owned(), repository.to_owned());
         let keep = move || {
-            // This goes on if the client breaks off: until its end nobody else may write to the file.
+            // This continues if the client disconnects: nothing else may write to the file until it finishes.
             let _turn = turn;
             let _pins = images.pin([digest.clone()]);
             let path = images.upload_path(&id);
@@ -180,7 +180,7 @@ impl Images {
             .clone();
         let busy = |_| UploadError::Busy(id.to_owned());
         let mut guard = entry.try_lock_owned().map_err(busy)?;
-        // The last write of a request that broke off may have come after its end.
+        // The last write of an aborted request may have landed after the request ended.
         let bytes = self.upload_bytes(id)?;
         let state = match guard.take().filter(|state| state.bytes == bytes) {
             Some(state) => state,

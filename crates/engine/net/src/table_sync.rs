@@ -1,5 +1,5 @@
-//! Brings the kernel and the names to the endpoint tables, in one order: overlay networks, then the routing mesh,
-//! then DNS. So a name leads to addresses that are served already.
+//! Syncs the kernel and DNS with the endpoint tables, in a fixed order: overlay networks, then the routing mesh,
+//! then DNS. So a name resolves to addresses that are served already.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -282,7 +282,7 @@ impl TableSync<'_> {
         }
     }
 
-    /// The networks whose names a namespace sees, in order. Nobody looks names up on the ingress network.
+    /// The networks whose names a namespace sees, in order. Names are never resolved on the ingress network.
     pub fn named_networks(&self, netns: &str) -> Vec<String> {
         let networks = self.containers.networks_of(netns);
         let named = networks.filter(|id| !self.swarm.is_ingress(id));

@@ -1,4 +1,4 @@
-//! What works, but not wholly.
+//! Warnings about features that work only partially.
 
 use std::fmt;
 

@@ -19,9 +19,9 @@ pub enum Address {
 /// TLS as a plugin's `.json` file asks for it.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct TlsSettings {
-    /// Whether anybody may be the server.
+    /// Whether the server's certificate is accepted without verification.
     pub is_unverified: bool,
-    /// Who signed the server's certificate; without it, the system's authorities.
+    /// The CA that signed the server's certificate; without it, the system's CAs.
     pub ca: Option<PathBuf>,
     /// The daemon's own certificate, and its key.
     pub client: Option<(PathBuf, PathBuf)>,

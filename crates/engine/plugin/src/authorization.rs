@@ -42,7 +42,7 @@ pub struct Exchange {
 pub enum Denial {
     #[error("authorization denied by plugin {plugin}: {message}")]
     Denied { plugin: String, message: String },
-    /// Nobody has allowed it.
+    /// The plugin failed, so the request is not allowed.
     #[error("plugin {plugin} failed with error: {reason}")]
     Failed { plugin: String, reason: String },
 }

@@ -23,7 +23,7 @@ const MAX_ANSWER_BYTES: usize = 8 << 20;
 /// Of a text that a server sends in place of an answer.
 const MAX_REASON_CHARS: usize = 1024;
 
-/// Speaks with one plugin. Each call has a connection of its own: many plugins close theirs without a word.
+/// A client for one plugin. Each call has its own connection: many plugins close theirs without notice.
 #[derive(Debug)]
 pub(crate) struct Client {
     plugin: String,
@@ -68,7 +68,7 @@ impl Client {
         })
     }
 
-    /// Calls a method, and returns what it answered, which is no refusal.
+    /// Calls a method and returns its response, unless that is an error.
     pub(crate) async fn call(
         &self,
         method: &str,

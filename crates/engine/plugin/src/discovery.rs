@@ -1,4 +1,4 @@
-//! Finds the plugins that somebody runs on this host, by files that are named after them.
+//! Discovers the unmanaged plugins of this host, by files that are named after them.
 //!
 //! `NAME.sock` is a socket, `NAME.spec` has an address, `NAME.json` an address with its TLS settings. Each may be in
 //! a directory of the same name.
@@ -36,7 +36,7 @@ struct TlsFields {
     key_file: PathBuf,
 }
 
-/// Where the plugin of this name listens, by the first file that tells of it.
+/// Where the plugin of this name listens, by the first file that announces it.
 pub(crate) fn find(directories: &[PathBuf], name: &str) -> Result<Option<Address>, PluginError> {
     if !is_name(name) {
         return Ok(None);
@@ -59,7 +59,7 @@ pub(crate) fn find(directories: &[PathBuf], name: &str) -> Result<Option<Address
     Ok(None)
 }
 
-/// The names of all plugins that files tell of.
+/// The names of all plugins that have a discovery file.
 pub(crate) fn names(directories: &[PathBuf]) -> BTreeSet<String> {
     let mut names = BTreeSet::new();
     for directory in directories {

@@ -16,7 +16,7 @@ pub enum PluginError {
         plugin: String,
         capability: &'static str,
     },
-    /// The file that tells of the plugin cannot be used.
+    /// The plugin's discovery file cannot be used.
     #[error("plugin {plugin:?}: {path}: {reason}")]
     Definition {
         plugin: String,

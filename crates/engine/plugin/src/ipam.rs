@@ -1,4 +1,4 @@
-//! Plugins that give out the addresses of networks: `IpamDriver`.
+//! Plugins that assign the addresses of networks: `IpamDriver`.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -44,7 +44,7 @@ pub struct AddressPool {
     pub id: String,
     /// `192.0.2.0/24`.
     pub pool: String,
-    /// Whatever the plugin tells of it, such as its [`GATEWAY`].
+    /// Whatever the plugin reports about it, such as its [`GATEWAY`].
     pub data: BTreeMap<String, String>,
 }
 
@@ -52,7 +52,7 @@ pub struct AddressPool {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum AddressFor<'a> {
     Gateway,
-    /// Nobody may have it.
+    /// Reserved, so that it is never assigned.
     Reserve,
     /// With the MAC address of the container's interface, for plugins that want to know it.
     Container(&'a str),
@@ -134,7 +134,7 @@ impl IpamDriver {
         self.call("ReleasePool", &request).await.map(|_: Value| ())
     }
 
-    /// Takes an address of a pool, `wanted` if somebody wants that very one. It comes as `192.0.2.7/24`.
+    /// Allocates an address from a pool, `wanted` if a specific one is requested. The form is `192.0.2.7/24`.
     pub async fn request_address(
         &self,
         pool: &str,

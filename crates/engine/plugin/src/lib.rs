@@ -1,11 +1,11 @@
-//! Docker's plugins, as whoever uses them knows them: found by name and capability, and asked over HTTP.
+//! The client side of Docker's plugins: they are found by name and capability, and called over HTTP.
 //!
-//! A plugin is a program that listens on a socket: one that somebody runs on the host and tells of by a file in a
-//! known directory, or a managed one, which is an image that the daemon runs. [`Plugins`] has both. The modules that
-//! are named after a capability have its calls with their types.
+//! A plugin is a program that listens on a socket: an unmanaged one, which runs on the host and is announced by a
+//! file in a known directory, or a managed one, which is an image that the daemon runs. [`Plugins`] has both. The
+//! modules that are named after a capability have its calls with their types.
 //!
-//! **Invariants.** Every call has a deadline, and holds up nothing but itself. Errors name the plugin. What a plugin
-//! answers is bounded.
+//! **Invariants.** Every call has a deadline, and blocks no other call. Errors name the plugin. The size of a
+//! response is bounded.
 
 mod address;
 pub mod authorization;

@@ -21,7 +21,7 @@ pub struct NetworkDriver(Plugin);
 #[derive(Debug, Clone, Default, Serialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct Pool {
-    /// Who has given it out: `LocalDefault`, `GlobalDefault`, or `null` where nobody has.
+    /// The address space that assigned it: `LocalDefault`, `GlobalDefault`, or `null` if none did.
     pub address_space: String,
     /// `192.0.2.0/24`.
     pub pool: String,

@@ -67,7 +67,7 @@ impl PluginPaths {
             .filter_map(|(inside, host)| Some((inside, host, path.strip_prefix(inside).ok()?)));
         let longest = fitting.max_by_key(|(inside, _, _)| inside.as_os_str().len());
         match longest {
-            // A trailing slash would not be the same path for those who compare.
+            // With a trailing slash the paths would not compare equal.
             Some((_, host, rest)) if rest.as_os_str().is_empty() => host.clone(),
             Some((_, host, rest)) => host.join(rest),
             None => path.to_owned(),

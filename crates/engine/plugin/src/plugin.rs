@@ -25,7 +25,7 @@ pub struct Managed {
     pub capabilities: Vec<Capability>,
     /// Directories of the plugin, and where the host has them, in the order in which they are mounted.
     pub paths: Vec<(PathBuf, PathBuf)>,
-    /// The longest that any call may take, where somebody has set it.
+    /// The timeout for every call, if one is configured.
     pub timeout: Option<Duration>,
 }
 
@@ -38,7 +38,7 @@ struct Inner {
     name: String,
     address: Address,
     client: Client,
-    /// Nothing before the first use: plugins that somebody runs are asked then.
+    /// Empty until first use, when unmanaged plugins are queried.
     capabilities: OnceCell<Vec<Capability>>,
     paths: PluginPaths,
     timeout: Option<Duration>,
@@ -56,7 +56,7 @@ struct Activated {
 }
 
 impl Plugin {
-    /// A plugin that somebody runs on this host.
+    /// An unmanaged plugin that runs on this host.
     pub(crate) fn found(
         name: &str,
         address: Address,
@@ -192,7 +192,7 @@ impl Plugin {
         !self.0.paths.is_empty()
     }
 
-    /// What the host calls a path of the plugin. Plugins that somebody runs have the host's paths.
+    /// The host path for a path of the plugin. Unmanaged plugins use host paths.
     ///
     /// # Errors
     /// The path only goes from link to link.

@@ -20,7 +20,7 @@ use crate::plugin::{Managed, Plugin};
 /// Where plugins are looked for, and how long for those that are still starting.
 #[derive(Debug, Clone)]
 pub struct PluginsConfig {
-    /// Directories with files that tell of plugins, the most important first.
+    /// Directories with plugin discovery files, the most important first.
     pub directories: Vec<PathBuf>,
     /// How long a plugin may take to listen.
     pub start_timeout: Duration,
@@ -56,12 +56,12 @@ struct Inner {
 struct Known {
     /// By name with tag; nothing for one that is disabled.
     managed: BTreeMap<String, Option<Plugin>>,
-    /// Those that somebody runs, as they were found last.
+    /// The unmanaged plugins, as last discovered.
     found: BTreeMap<String, Plugin>,
     users: BTreeMap<String, usize>,
 }
 
-/// Counts somebody among the users of a plugin for as long as it exists.
+/// Counts as one user of a plugin until it is dropped.
 #[derive(Debug)]
 pub struct PluginUse {
     plugins: Plugins,
@@ -183,8 +183,8 @@ impl Plugins {
         plugins
     }
 
-    /// Activates all plugins that files tell of, side by side, and forgets those whose files are gone. One that says
-    /// nothing is not waited for long.
+    /// Activates all plugins that have discovery files, concurrently, and forgets those whose files are gone. One
+    /// that does not respond is not waited for long.
     pub async fn survey(&self) {
         let names = discovery::names(&self.0.config.directories);
         self.0
@@ -212,14 +212,14 @@ impl Plugins {
         }
     }
 
-    /// Wakes whoever wants to know that plugins came or went.
+    /// Notifies subscribers that plugins were added or removed.
     #[must_use]
     pub fn watch(&self) -> watch::Receiver<()> {
         self.0.changed.subscribe()
     }
 
-    /// Counts somebody among the users of a plugin, whether or not it is there. A managed plugin with users is neither
-    /// disabled nor removed.
+    /// Registers a user of a plugin, whether or not the plugin exists. A managed plugin with users is neither disabled
+    /// nor removed.
     #[must_use]
     pub fn hold(&self, name: &str) -> PluginUse {
         let name = with_tag(name).unwrap_or_else(|| name.to_owned());
@@ -238,7 +238,7 @@ impl Plugins {
         known.users.get(&name).copied().unwrap_or_default()
     }
 
-    /// A managed plugin, or the one that a file tells of, whether or not it is activated.
+    /// A managed plugin, or one with a discovery file, whether or not it is activated.
     fn find(&self, name: &str) -> Result<Plugin, PluginError> {
         let managed = with_tag(name).and_then(|name| {
             let plugin = self.0.known.lock().managed.get(&name).cloned()?;

@@ -25,7 +25,7 @@ pub struct PluginVolume {
     /// The path on this host; empty while it is mounted nowhere.
     pub mountpoint: PathBuf,
     pub created_at: String,
-    /// Whatever the plugin tells of it.
+    /// Whatever the plugin reports about it.
     pub status: Option<Value>,
 }
 
@@ -132,7 +132,7 @@ impl VolumeDriver {
         self.look_for(name, TIMEOUT).await
     }
 
-    /// The same where the volume may be anybody's: a plugin that hangs is not waited for.
+    /// The same for a volume that may belong to any driver: a plugin that hangs is not waited for.
     pub async fn has(&self, name: &str) -> bool {
         let found = self.look_for(name, self.0.glance()).await;
         found.is_ok_and(|volume| volume.is_some())

@@ -109,7 +109,7 @@ pub fn is_mounted(target: &Path) -> bool {
         .is_ok_and(|stat| stat.stx_attributes.contains(StatxAttributes::MOUNT_ROOT))
 }
 
-/// Takes away what is mounted there. Who has it open, or has a bind of it, keeps it.
+/// Unmounts what is mounted there. Open files and bind mounts of it stay usable.
 ///
 /// # Errors
 /// The kernel refuses.

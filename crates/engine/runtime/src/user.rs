@@ -77,7 +77,7 @@ struct Passwd<'a> {
     home: &'a str,
 }
 
-/// A number is always an id, also where somebody is called so.
+/// A number is always an id, even if an account has that name.
 fn find_user<'a>(user: &str, passwd: &'a str) -> Option<Passwd<'a>> {
     let entries = || {
         passwd.lines().filter_map(|line| {

@@ -1,4 +1,4 @@
-//! Statements about an image that travel beside it: where it comes from (its provenance), and what is in it (an SBOM).
+//! Attestations stored with an image: where it comes from (its provenance), and what it contains (an SBOM).
 //!
 //! BuildKit's names and forms, by its pages on attestations. The image store keeps them with the image.
 
@@ -39,7 +39,7 @@ pub(crate) struct ProvenanceOptions {
     pub is_max_mode: bool,
     /// `version=v1`, not 0.2.
     pub is_slsa_v1: bool,
-    /// Clients ask for it without being told: it goes where it costs nobody a file.
+    /// Clients request it by default, so it is attached only where it adds no file to the output.
     pub is_inline_only: bool,
     pub is_reproducible: bool,
     pub builder: String,

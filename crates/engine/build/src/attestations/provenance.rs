@@ -161,7 +161,7 @@ impl Provenance {
         let given = self.attributes.iter().filter(|(key, value)| {
             is_listed(key) && !(key.as_str() == "filename" && value.as_str() == "Dockerfile")
         });
-        // Their values may be meant for nobody else.
+        // Their values may be confidential.
         let is_private = |key: &str| key.starts_with("build-arg:") || key.starts_with("label:");
         let (private, open): (Vec<_>, Vec<_>) = given.partition(|(key, _)| is_private(key));
         let is_complete = options.is_max_mode || private.is_empty();

@@ -1,4 +1,4 @@
-//! Addresses of packages (purl), as BuildKit writes those of images.
+//! Package URLs (purl), as BuildKit writes them for images.
 
 use skep_objects::platform::Platform;
 use skep_objects::reference::Reference;

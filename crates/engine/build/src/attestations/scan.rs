@@ -1,5 +1,5 @@
-//! What is in an image: a scanner, which is an image too, looks at the files and says it. The protocol is that of
-//! BuildKit's page "SBOM scanning protocol".
+//! Generates an SBOM: a scanner, itself an image, inspects the files and reports what they contain. The protocol
+//! is that of BuildKit's page "SBOM scanning protocol".
 
 use std::fs::File;
 use std::io::Read as _;

@@ -57,7 +57,7 @@ impl<'a> Steps<'a> {
         steps
     }
 
-    /// Where in the Dockerfile each step stands.
+    /// Where in the Dockerfile each step is.
     pub fn source(&self, (file, data): (&str, String)) -> Value {
         let locations = self.numbers.iter().map(|(node, number)| {
             let lines = self.graph.nodes[*node].lines;

@@ -1,5 +1,5 @@
-//! Archives of clients that send them by a request of their own, beside the one for the build: Docker's command
-//! line did so before it had buildx.
+//! Context archives that clients upload in a request separate from the build's, as the Docker CLI did before
+//! buildx.
 
 use std::collections::HashMap;
 use std::time::Duration;

@@ -120,7 +120,7 @@ impl Builds {
                 r#type: kind.into(),
                 record: Some(build.history_record()),
             };
-            // Nobody listens, most of the time.
+            // Usually there is no subscriber.
             let _ = self.events.send(event);
         }
     }

@@ -178,7 +178,7 @@ impl BuildClient for SessionClient {
                 let answers = client.forward_agent(call).await?.into_inner();
                 streams::write_from(answers, writer, |message| message.data).await
             };
-            // Whoever speaks to the agent sees the end.
+            // The agent's client sees the connection close.
             let ((), ended) = tokio::join!(requests, replies);
             if let Err(status) = ended {
                 tracing::debug!(error = %status.message(), "connection to the SSH agent of a build client failed");

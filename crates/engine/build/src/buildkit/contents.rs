@@ -1,4 +1,4 @@
-//! Folders of a client that are caches. They are reached by containerd's service for contents.
+//! Cache directories on the client, accessed through containerd's content service.
 
 use std::io;
 

@@ -1,5 +1,5 @@
 //! A build that its client drives step by step, as buildx does: it asks for the Dockerfile to be built, looks
-//! at the result, and says that this was it.
+//! at the result, and declares the build finished.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! A request of BuildKit's as the builder has it.
+//! Converts a BuildKit request to the builder's own form.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! Folders of clients: kept, so that only what changed travels the next time.
+//! Client directories, cached so that only changes are transferred the next time.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};

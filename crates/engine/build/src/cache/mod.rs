@@ -1,4 +1,4 @@
-//! What builds leave for later ones.
+//! The build cache.
 //!
 //! Below the builder's directory:
 //!
@@ -10,9 +10,9 @@
 //! scratch/                         of builds under way; emptied at start
 //! ```
 //!
-//! **Invariants.** A snapshot is never written to once it has its place. Its record tells whether it is on
-//! the disk for certain; if not, it is gone after a loss of power. Images are made of links to snapshots: one
-//! that goes is given to the image store first.
+//! **Invariants.** A snapshot is never written to once it is stored. Its record tells whether it was synced
+//! to disk; if not, it is gone after a loss of power. Images are made of links to snapshots: one that is
+//! evicted is handed to the image store first.
 
 mod entries;
 mod folders;

@@ -24,7 +24,7 @@ pub(super) struct Mounts {
 #[derive(Debug)]
 pub(crate) struct MountLease {
     pub data: PathBuf,
-    /// Whether nobody had it before.
+    /// Whether the directory was just created.
     pub is_new: bool,
     _lock: MountLock,
 }
@@ -91,7 +91,7 @@ impl Mounts {
         let mut record = known.unwrap_or_else(|| {
             let id = id.split('\0').next().unwrap_or(id);
             let description = format!("cached mount {id} from exec");
-            // What is in it may be lost at any time: nobody waits for the disk.
+            // Its content may be lost at any time, so it is not synced to disk.
             Record {
                 unsynced_since: String::new(),
                 uses: 0,

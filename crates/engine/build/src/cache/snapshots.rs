@@ -8,7 +8,7 @@ use skep_image::LayerMeasure;
 use super::record::{Record, bytes_below};
 use crate::BuildError;
 
-/// The layer that a step wrote. It stays on the disk while somebody has this.
+/// The layer that a step wrote. It stays on disk while this value is held.
 #[derive(Debug)]
 pub(crate) struct Snapshot {
     pub id: String,

@@ -29,7 +29,7 @@ pub(crate) struct Cache {
     pub(super) snapshots: Mutex<Snapshots>,
     pub(super) mounts: Mounts,
     pub(super) folders: Folders,
-    /// Held while the users of snapshots are counted: who counts has them too, and is no user.
+    /// Held while the users of snapshots are counted: the counting code holds them too, but is not a user.
     pub(super) upkeep: Mutex<()>,
     /// Digests of files in the results of steps, by the step's key and the files' names.
     digests: Mutex<HashMap<String, String>>,
@@ -53,7 +53,7 @@ impl Snapshots {
 }
 
 impl Cache {
-    /// Reads what is there, and removes what nobody can use. Blocks.
+    /// Loads the cache from disk and removes unusable entries. Blocks.
     pub fn open(root: &Path, images: Images) -> Result<Self, BuildError> {
         let scratch = root.join("scratch");
         match skep_image::tree::remove_all(&scratch) {
@@ -90,7 +90,7 @@ impl Cache {
             match Snapshot::load(entry.path()) {
                 Some(snapshot) => found.push(Arc::new(snapshot)),
                 None => {
-                    // An image may be all that tells of it.
+                    // An image may be the only reference to it.
                     self.give_to_images(&entry.path().join("diff"), &linked)?;
                     self.remove_files(&entry.path())?;
                 }
@@ -197,7 +197,7 @@ impl Cache {
         self.remove(&id).map(drop)
     }
 
-    /// Forgets a snapshot and deletes its files, unless somebody has it. Blocks.
+    /// Forgets a snapshot and deletes its files, unless it is in use. Blocks.
     pub(super) fn remove(&self, id: &str) -> Result<bool, BuildError> {
         let snapshot = {
             let mut snapshots = self.snapshots.lock();

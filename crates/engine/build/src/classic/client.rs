@@ -1,4 +1,4 @@
-//! A client that sent all it has with its request.
+//! A client that sent all its input with the request.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};

@@ -1,4 +1,4 @@
-//! `RUN`, in a container that users can look into.
+//! `RUN`, in a container that users can inspect.
 
 use futures::StreamExt as _;
 use skep_engine::{AttachOptions, CreateContainer, Engine, StreamKind, WaitCondition};

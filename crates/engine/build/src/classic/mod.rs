@@ -1,4 +1,4 @@
-//! Builds as clients ask for them that know nothing of BuildKit: an archive goes in, lines of JSON come out.
+//! The classic builder, for clients without BuildKit support: the request is an archive, the response is JSON lines.
 //!
 //! Each instruction makes an image from the one before it, with a container for each `RUN`, and the cache is
 //! these images. So users look into any step of a build, by `docker run` and `docker commit`.

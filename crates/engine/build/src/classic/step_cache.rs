@@ -1,4 +1,4 @@
-//! Steps that were done before: images that were made from the same one, in the same way.
+//! The step cache: finds images that were built from the same parent in the same way.
 
 use skep_image::{BuiltLayer, Image, ImageError, ImageHold, ImageStep, Images};
 use skep_objects::api::encode::parse_time;

@@ -200,7 +200,7 @@ fn digest_of(
     }
     match operation {
         Operation::Copy(copy) => {
-            // Files that stand in the Dockerfile itself.
+            // Files that are inlined in the Dockerfile.
             let texts = copy.texts.iter();
             parts.extend(texts.map(|text| hex::encode(Sha256::digest(&text.text))));
         }

@@ -62,7 +62,7 @@ struct Stages<'a> {
 }
 
 impl ClassicWork {
-    /// Builds, names the image, and tells of it.
+    /// Builds and tags the image, and reports it.
     pub async fn finish(self, request: BuildRequest, answer: &Progress) -> Result<(), BuildError> {
         let names = request.exports.iter();
         let names = names.filter_map(|export| export.attributes.get("name"));

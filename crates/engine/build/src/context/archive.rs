@@ -1,4 +1,4 @@
-//! A context that comes as an archive, compressed or not. What is no archive is a Dockerfile.
+//! A context that comes as an archive, compressed or not. Input that is not an archive is treated as a Dockerfile.
 
 use std::io::{Read, Write as _};
 use std::path::Path;

@@ -1,4 +1,4 @@
-//! Contexts that are here whole before a build begins: archives that a client sent, and what an address leads to.
+//! Contexts that are complete before a build begins: archives that a client sent, and downloads from a URL.
 
 mod archive;
 mod remote;

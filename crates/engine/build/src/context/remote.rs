@@ -1,5 +1,5 @@
-//! Contexts that have their Dockerfile in them, and so are fetched before a build can begin: repositories and what web
-//! servers have.
+//! Contexts that have their Dockerfile in them, and so are fetched before a build can begin: repositories and HTTP
+//! downloads.
 
 use std::path::Path;
 use std::sync::Arc;

@@ -48,7 +48,7 @@ impl AgentSocket {
                 let (client, id) = (client.clone(), id.clone());
                 connections.spawn(async move {
                     if let Ok(mut far) = client.ssh_agent(&id).await {
-                        // Whoever hangs up first ends it.
+                        // The connection ends when either side closes it.
                         let _ = tokio::io::copy_bidirectional(&mut near, &mut far).await;
                     }
                 });

@@ -1,4 +1,4 @@
-//! What comes from other machines: files, archives, repositories.
+//! Fetches remote sources: files, archives, repositories.
 
 use std::io::Read;
 use std::path::Path;

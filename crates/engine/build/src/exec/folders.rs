@@ -1,4 +1,4 @@
-//! Folders of the client's.
+//! Directories provided by the client.
 
 use std::sync::atomic::Ordering;
 use std::time::{Duration, SystemTime};

@@ -69,7 +69,7 @@ struct Access {
 impl Access {
     /// Keys of the client's SSH agent, if it has one. `dir` is for the socket.
     async fn by_ssh(dir: &Path, client: Option<&Arc<dyn BuildClient>>) -> Result<Self, BuildError> {
-        // A host that nobody knows is believed, as BuildKit does.
+        // An unknown host's key is accepted, as in BuildKit.
         let ssh = format!(
             "ssh -F /dev/null -o StrictHostKeyChecking=accept-new -o UserKnownHostsFile={}",
             dir.join("known_hosts").display()
@@ -179,7 +179,7 @@ impl Checkout<'_> {
         }
         let (scheme, path) = remote.split_once("://").unwrap_or(("", remote));
         let origin = match path.split_once('@') {
-            // Whoever has the files need not have the password.
+            // Access to the files must not reveal the password.
             Some((_, path)) if scheme.starts_with("http") => format!("{scheme}://{path}"),
             _ => remote.to_owned(),
         };

@@ -1,4 +1,4 @@
-//! Base images that stay while a build needs them.
+//! Base images that are protected from removal while a build needs them.
 
 use std::any::Any;
 use std::path::PathBuf;

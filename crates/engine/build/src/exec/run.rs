@@ -101,7 +101,7 @@ impl Execution {
         let (sender, mut output) = tokio::sync::mpsc::unbounded_channel();
         let take = move |kind: StreamKind, bytes: Vec<u8>| {
             let stream = if kind == StreamKind::Stderr { 2 } else { 1 };
-            // Nobody listens to a build that is over.
+            // A finished build has no receiver.
             let _ = sender.send((stream, bytes));
         };
         let running = self.engine.run_step(step, Box::new(take));

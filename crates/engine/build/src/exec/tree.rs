@@ -1,4 +1,4 @@
-//! The files that a step leads to: layers, and what keeps them on the disk.
+//! The file tree that a step produces: its layers, and the handles that keep them on disk.
 
 use std::any::Any;
 use std::fmt;

@@ -1,4 +1,4 @@
-//! Statements about results: beside an image, or as files among others.
+//! Exports attestations: attached to an image, or as files among the others.
 
 use std::fs;
 use std::path::Path;
@@ -29,7 +29,7 @@ impl Exporter<'_> {
         let provenance = self.attestations.provenance.as_ref();
         let is_default = provenance.is_some_and(|options| options.is_inline_only);
         // Clients ask for the shortest provenance with each build, also of images that never leave this host. It
-        // is made for those that travel.
+        // is made for those that are exported.
         let travels = output.is_pushed || output.kind == OutputKind::OciArchive;
         if is_default && !travels && self.attestations.scanner.is_none() {
             return Ok(None);

@@ -1,4 +1,4 @@
-//! The cache of a build for others: `--cache-to`.
+//! Exports the cache of a build: `--cache-to`.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! What exports may say. All of it is read before the first step: a build that cannot be delivered does not begin.
+//! Export options. All are parsed before the first step, so that a build that cannot be exported does not start.
 //!
 //! Clients may send options that are newer than this. They have no effect but a note in the build's output.
 

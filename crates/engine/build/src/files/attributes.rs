@@ -9,7 +9,7 @@ use rustix::fs::{AtFlags, CWD, FileType, Mode, Timespec, Timestamps, XattrFlags}
 
 use crate::BuildError;
 
-/// Copies what is no directory, without its attributes.
+/// Copies a non-directory, without its attributes.
 pub(super) fn copy_file(source: &Path, place: &Path, meta: &Metadata) -> io::Result<()> {
     let kind = meta.file_type();
     if kind.is_symlink() {

@@ -1,8 +1,8 @@
 //! The digest of files, by which the cache knows them: their times do not count.
 //!
-//! The digest of a file's content is kept as an extended attribute of the file, with size and time of the
-//! change that it belongs to, and the file's number: a copy has the attribute too, and what is written into it
-//! may have the same length and time. So a context of which little changed is only looked at.
+//! The digest of a file's content is kept as an extended attribute of the file, with size and time of the change that
+//! it belongs to, and the inode number: a copy has the attribute too, and what is written into it may have the same
+//! length and time. So a context of which little changed needs little more than `stat` calls.
 
 use std::fs::{File, Metadata};
 use std::io;
@@ -18,7 +18,7 @@ use super::select::{MIN_FILES_PER_THREAD, SelectedFile, Selection};
 use crate::BuildError;
 
 const XATTR: &str = "trusted.skep.digest";
-/// Size, seconds, nanoseconds and the file's number: they stand before the digest in the attribute.
+/// Size, seconds, nanoseconds and the inode number: they precede the digest in the attribute.
 const STATE_BYTES: usize = 32;
 /// Larger files are read by several threads, in parts of this size.
 const PART_BYTES: usize = 4 << 20;
@@ -47,7 +47,7 @@ fn digested_bytes(file: &SelectedFile<'_>) -> Result<Vec<u8>, BuildError> {
     let name = file.place.as_os_str().as_bytes();
     let mut bytes = (name.len() as u64).to_le_bytes().to_vec();
     bytes.extend_from_slice(name);
-    // The mode of a directory whose content is meant does not travel.
+    // If only a directory's content is selected, its mode is not copied.
     if !name.is_empty() || !meta.is_dir() {
         for number in [meta.mode(), meta.uid(), meta.gid()] {
             bytes.extend_from_slice(&number.to_le_bytes());

@@ -76,7 +76,7 @@ impl ModeChange {
     }
 }
 
-/// What stands between commas: classes, then any number of operators with rights.
+/// One comma-separated clause: classes, then any number of operators with permissions.
 fn actions(clause: &str) -> Option<Vec<Action>> {
     let is_operator = |letter: char| "+-=".contains(letter);
     let (class, mut operators) = clause.split_at(clause.find(is_operator)?);

@@ -5,7 +5,7 @@ use skep_image::layered_root::LayeredRoot;
 use crate::BuildError;
 
 /// Owner and group of `user[:group]`. A number stands for a group too; a name has the group of its account.
-/// As with BuildKit, a name that nobody has is root's.
+/// As with BuildKit, an unknown name maps to root.
 pub(crate) fn owner(tree: &LayeredRoot, text: &str) -> Result<(u32, u32), BuildError> {
     let (user, group) = match text.split_once(':') {
         Some((user, group)) => (user, Some(group)),

@@ -1,4 +1,4 @@
-//! Addresses of what `ADD` takes from other machines.
+//! URLs of the remote sources of `ADD`.
 
 use percent_encoding::percent_decode_str;
 

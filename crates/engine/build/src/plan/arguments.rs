@@ -1,4 +1,4 @@
-//! Arguments that are there before the first stage: the user's, and those that say what is built for.
+//! Arguments defined before the first stage: the user's, and those that describe the platform.
 
 use skep_dockerfile::{Dockerfile, InstructionKind};
 use skep_dockerfile::{Expanded, Expander, set_variable};

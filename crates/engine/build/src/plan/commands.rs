@@ -8,7 +8,7 @@ use super::graph::{Node, NodeId, Operation};
 use super::names::{StepNames, step_title};
 use super::stage::{StageState, clean};
 
-/// An instruction, and where it stands.
+/// An instruction and its location.
 #[derive(Clone, Copy)]
 pub(super) struct Position<'a> {
     pub instruction: &'a Instruction,

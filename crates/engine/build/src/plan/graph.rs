@@ -107,7 +107,7 @@ pub enum MountStep {
         is_required: bool,
         access: [u32; 3],
     },
-    /// A program that stands in the Dockerfile.
+    /// A script that is inlined in the Dockerfile.
     Script(String),
 }
 
@@ -115,7 +115,7 @@ pub enum MountStep {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
 pub struct CopyStep {
     pub sources: Vec<SourceFiles>,
-    /// Files whose content stands in the Dockerfile.
+    /// Files whose content is inlined in the Dockerfile.
     pub texts: Vec<CopyText>,
     /// Where to; absolute. With a slash at its end it is a directory.
     pub target: String,
@@ -147,7 +147,7 @@ pub struct SourceFiles {
     pub is_whole: bool,
 }
 
-/// A file that stands in the Dockerfile.
+/// A file that is inlined in the Dockerfile.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct CopyText {
     pub name: String,

@@ -1,4 +1,4 @@
-//! What was asked for beside the Dockerfile: the attributes of BuildKit's front end.
+//! Build options besides the Dockerfile: the attributes of BuildKit's frontend.
 
 use std::collections::BTreeMap;
 

@@ -47,7 +47,7 @@ fn references(instruction: &Instruction) -> Vec<Reference<'_>> {
 }
 
 impl Compiler<'_> {
-    /// Refuses references to stages that are not there yet: nobody means an image of that name.
+    /// Rejects references to later stages: such a name is never meant as an image.
     pub fn check_references(&self, stages: &BTreeSet<usize>) -> Result<(), PlanError> {
         for number in stages {
             let stage = &self.file.stages[*number];

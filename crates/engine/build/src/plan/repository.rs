@@ -48,7 +48,7 @@ impl Repository {
             directory: directory.to_owned(),
             ..Self::default()
         };
-        // What stands before the query does not matter.
+        // The part before the query does not matter.
         let queries = Url::parse(&format!("git://host/?{query}")).map_err(|why| why.to_string())?;
         for (key, value) in queries.query_pairs() {
             repository.set_query(&key, &value)?;

@@ -1,4 +1,4 @@
-//! A folder of the client's that is a cache: the blobs of one image, as OCI's layout has them.
+//! A cache directory on the client: the blobs of one image, in the OCI layout.
 
 use std::collections::BTreeMap;
 use std::io::{self, Read};

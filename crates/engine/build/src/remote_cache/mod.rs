@@ -1,4 +1,4 @@
-//! Caches outside of this host: images whose configuration tells which steps their layers are of.
+//! Remote caches: images whose configuration maps their layers to build steps.
 //!
 //! `--cache-to type=inline` puts that into the built image itself; `type=registry` pushes an image of nothing but
 //! layers, and `type=local` puts that into a folder of the client's.
@@ -138,7 +138,7 @@ pub(crate) struct CacheReader<'a> {
 }
 
 impl CacheReader<'_> {
-    /// Takes the steps of a cache. The build goes on without one that cannot be read.
+    /// Imports the steps of a cache. If a cache is unreadable, the build continues without it.
     pub async fn read(&self, location: &CacheLocation, remote: &RemoteCache) {
         let title = format!("importing cache manifest from {remote}");
         let report = self.reporter.internal("cache import", &title);

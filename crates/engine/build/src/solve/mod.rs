@@ -1,7 +1,7 @@
-//! Solves a graph: each step once, stages side by side, and nothing that the cache has.
+//! Solves a graph: runs each step once and stages in parallel, and skips cached steps.
 //!
 //! A step's key comes from what it does, from the key of the step below, and from the content of the files that
-//! it takes from elsewhere. Steps of other stages run only if nobody knows yet what their files come to.
+//! it takes from elsewhere. Steps of other stages run only if the digest of their files is not known yet.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -68,7 +68,7 @@ struct StepCells<T> {
 
 impl<'a, E: Executor> Solver<'a, E> {
     /// # Errors
-    /// The graph is larger than any that somebody could mean.
+    /// The graph is implausibly large.
     pub fn new(graph: &'a Graph, executor: &'a E) -> Result<Self, BuildError> {
         let mut steps: Vec<StepCells<E::Tree>> = Vec::new();
         let mut depths: Vec<usize> = Vec::new();
@@ -133,7 +133,7 @@ impl<'a, E: Executor> Solver<'a, E> {
     async fn step(&self, id: NodeId, below: Option<E::Tree>) -> Result<E::Tree, BuildError> {
         let make = || async move {
             if self.has_failed.load(Ordering::Relaxed) {
-                // The failure ends the whole build in a moment.
+                // The failure is about to end the whole build.
                 pending::<()>().await;
             }
             let made = self.make(id, below).await;

@@ -1,5 +1,5 @@
-//! What clients ask of a Dockerfile without building it: `docker build --check` and `--call`. The names of
-//! questions and the forms of answers are BuildKit's.
+//! Subrequests, which query a Dockerfile without building it: `docker build --check` and `--call`. The
+//! request names and response formats are BuildKit's.
 
 mod answer;
 mod lint;

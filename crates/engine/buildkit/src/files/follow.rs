@@ -50,7 +50,7 @@ impl Follower<'_> {
         Ok(())
     }
 
-    /// Takes the step to `name`, which is no pattern.
+    /// Takes the step to `name`, which is not a pattern.
     fn enter(&mut self, folder: &str, name: &str, remaining: &str) -> Result<(), PatternError> {
         let here = match name {
             "" | "." => folder.to_owned(),

@@ -1,5 +1,5 @@
-//! How a folder is brought to the state of another side's: the sender lists its entries, in order; the
-//! receiver asks for the files that differ from those it has, and removes what was not listed.
+//! Syncs a folder with the peer's: the sender lists its entries, in order; the receiver asks for the
+//! files that differ from those it has, and removes what was not listed.
 //!
 //! - [`Folder`]: what is sent: a folder and which parts of it.
 //! - [`send`], [`receive`]: the two sides, each on a thread of its own, for they wait for the disk.
@@ -29,7 +29,7 @@ pub enum TransferError {
     /// A file or folder on this side.
     #[error("{0}: {1}")]
     File(PathBuf, #[source] std::io::Error),
-    /// The other side broke the rules.
+    /// The peer violated the protocol.
     #[error("{0}")]
     Protocol(String),
     /// The other side gave up, and said why.

@@ -1,9 +1,9 @@
-//! Modes of files, which travel as Go's `os.FileMode` has them.
+//! File modes, transferred in the format of Go's `os.FileMode`.
 
 use rustix::fs::FileType;
 use skep_files::go_mode;
 
-/// The mode that travels.
+/// The mode in its wire format.
 pub fn to_go(kind: FileType, raw: u32) -> u32 {
     go_mode::to_go(kind.as_raw_mode() | raw & 0o7777)
 }

@@ -129,7 +129,7 @@ fn open(path: &Path) -> std::io::Result<File> {
     Ok(rustix::fs::open(path, flags, Mode::empty())?.into())
 }
 
-/// The extended attributes that travel.
+/// The extended attributes that are transferred.
 pub(super) fn attributes(path: &Path, kind: FileType) -> BTreeMap<String, Vec<u8>> {
     let mut attributes = BTreeMap::new();
     if kind == FileType::RegularFile {

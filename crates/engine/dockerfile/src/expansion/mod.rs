@@ -11,7 +11,7 @@ use std::str::Chars;
 
 use value_pattern::{MAX_BYTES, ValuePattern};
 
-/// Substitutions within each other; nobody writes so many.
+/// Limit for nested substitutions, far above real use.
 const MAX_DEPTH: usize = 32;
 
 /// Replaces variables in the words of instructions, and removes their quotes.
@@ -159,7 +159,7 @@ impl Reader<'_> {
         Err("unexpected end of statement while looking for matching double-quote".to_owned())
     }
 
-    /// What stands after a dollar sign.
+    /// The text after a dollar sign.
     fn variable(&mut self) -> Result<String, String> {
         if self.depth == MAX_DEPTH {
             return Err("substitutions are nested too deeply".to_owned());

@@ -31,7 +31,7 @@ pub enum MountKind {
         from: String,
         /// A path there.
         source: String,
-        /// Who may use it at a time.
+        /// The sharing mode for concurrent builds.
         sharing: CacheSharing,
         is_read_only: bool,
         /// Mode, owner and group, if it says any of them.
@@ -61,7 +61,7 @@ pub enum MountKind {
     },
 }
 
-/// Who may use a cache at a time.
+/// How concurrent builds share a cache.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum CacheSharing {
     #[default]
@@ -75,7 +75,7 @@ impl Mount {
     /// Reads the value of the flag; variables in it are replaced.
     ///
     /// # Errors
-    /// Unknown or missing options, for who wrote them.
+    /// Unknown or missing options, worded for the Dockerfile's author.
     pub fn parse(text: &str, expander: &Expander<'_>) -> Result<Self, String> {
         let mut options = Options::default();
         for field in fields(text) {

@@ -1,4 +1,4 @@
-//! A container that moves in: its record and its state. What it wrote goes into the folder `upper` beside them.
+//! A migrated container: its record and its state. Its writable layer goes into the directory `upper` next to them.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -40,7 +40,7 @@ pub struct AdoptedContainer {
 #[derive(Debug, Clone, Default)]
 pub struct AdoptedMount {
     pub point: MountPoint,
-    /// Whether it is a volume that nobody named, which goes with the container.
+    /// Whether it is an anonymous volume, which is removed with the container.
     pub anonymous: bool,
 }
 

@@ -1,7 +1,7 @@
-//! What another engine had, as this one keeps it: the records of containers, volumes and networks that move in.
+//! Converts another engine's containers, volumes and networks to this engine's records, for a migration.
 //!
-//! Each type takes what the other engine says, and gives [`RecordFile`]s. Whoever moves writes them while no daemon runs,
-//! beside the data that they are about; the next daemon finds everything as if it had made it.
+//! Each type takes the other engine's description and produces [`RecordFile`]s. The migration writes them next to their
+//! data while no daemon runs; the next daemon finds everything as if it had created it.
 
 mod container;
 mod network;

@@ -1,4 +1,4 @@
-//! A network of this host that moves in: its record. The kernel's side is made by the next daemon.
+//! The record of a migrated local network. The next daemon creates the kernel state.
 
 use std::path::Path;
 
@@ -12,7 +12,7 @@ use crate::network::NetworkRecord;
 #[derive(Debug, Clone, Default)]
 pub struct AdoptedNetwork {
     pub network: Network,
-    /// Subnets among them that the other engine chose, since nobody asked for any.
+    /// Subnets among them that the other engine chose, because none were requested.
     pub chosen_subnets: Vec<String>,
 }
 

@@ -1,4 +1,4 @@
-//! A volume that moves in: its record. The content goes into the folder `_data` beside it.
+//! The record of a migrated volume. The content goes into the directory `_data` next to it.
 
 use std::path::{Path, PathBuf};
 
@@ -16,7 +16,7 @@ pub struct AdoptedVolume {
     pub created: String,
     pub labels: Option<StringMap>,
     pub options: Option<StringMap>,
-    /// Whether nobody gave it its name.
+    /// Whether the volume is anonymous.
     pub anonymous: bool,
 }
 

@@ -1,5 +1,5 @@
-//! The health of a container: how its check is to run, and the verdict, which changes after several equal results
-//! in a row.
+//! The health of a container: the settings of its check, and the status, which changes after several equal
+//! results in a row.
 
 use std::collections::VecDeque;
 use std::time::{Duration, SystemTime};

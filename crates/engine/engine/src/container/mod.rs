@@ -108,7 +108,7 @@ pub(crate) struct LiveState {
     pub kept: bool,
     /// A user requested the restart that is under way.
     pub comes_back: bool,
-    /// Its task is over: nobody starts it again.
+    /// Its task has finished, so it is never started again.
     pub retired: bool,
     /// While it runs with one.
     pub log_plugin: Option<PluginUse>,
@@ -173,7 +173,7 @@ impl Container {
         lock(&self.live)
     }
 
-    /// Changes the state, keeps it on disk and tells who watches.
+    /// Changes the state, persists it and notifies watchers.
     pub(crate) fn change_state<T>(&self, change: impl FnOnce(&mut RunState) -> T) -> Result<T> {
         self.change_state_then(change, || {})
     }

@@ -125,7 +125,7 @@ impl Container {
     }
 }
 
-/// Whether an error comes from the kernel, the disk or a shim, and is no refusal.
+/// Whether an error comes from the kernel, the disk or a shim, rather than from a rejected request.
 pub(super) fn is_from_within(error: &EngineError) -> bool {
     error.kind() == ErrorKind::Internal
 }

@@ -15,12 +15,12 @@ pub(super) async fn log_phase<T>(phase: &'static str, work: impl Future<Output =
 }
 
 impl Container {
-    /// Around an operation on the container, within the span of whoever asked for it.
+    /// Span for an operation on the container, inside the caller's span.
     pub(super) fn span(&self) -> Span {
         info_span!("container", container.id = %self.id)
     }
 
-    /// Around what goes on for as long as the container runs. Whoever started it has long had an answer.
+    /// Span for work that lasts as long as the container runs, and so outlives the request that started it.
     pub(super) fn background_span(&self) -> Span {
         info_span!(parent: None, "container", container.id = %self.id)
     }

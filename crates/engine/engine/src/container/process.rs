@@ -47,7 +47,7 @@ impl Container {
         Ok(())
     }
 
-    /// Sends the signal without the shim, and wakes the shim in case somebody has stopped it.
+    /// Sends the signal without the shim, and resumes the shim in case it was stopped.
     pub(crate) async fn signal_without_shim(&self, signal: i32) -> Result<(), ShimConnectionError> {
         let bundle = self.bundle.clone();
         let send = move || {
@@ -142,7 +142,7 @@ impl Container {
     }
 }
 
-/// The end of a container of which nobody can tell.
+/// The exit record for a container whose exit status is unknown.
 pub(super) fn lost(error: &dyn std::fmt::Display) -> ExitRecord {
     let now = crate::timestamp::since_epoch(std::time::SystemTime::now());
     ExitRecord {

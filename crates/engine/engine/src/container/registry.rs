@@ -1,4 +1,4 @@
-//! Finds containers by id, name, or the unique beginning of an id.
+//! Finds containers by id, name, or unique id prefix.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;

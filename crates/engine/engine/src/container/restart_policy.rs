@@ -1,4 +1,4 @@
-//! Decides by the restart policy whether and when an ended container starts again. Pure.
+//! Decides by the restart policy whether and when an exited container starts again. Pure.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Tells of a container: its state to who watches it, and its events.
+//! Publishes a container's state to its watchers, and emits its events.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +13,7 @@ impl Container {
         self.status.subscribe()
     }
 
-    /// Tells who watches of the present state.
+    /// Notifies watchers of the current state.
     pub(crate) fn publish(&self) {
         // The state is read under the watchers' lock, so that of two concurrent changes the later state
         // is published last.
@@ -76,7 +76,7 @@ impl Container {
 
 fn phase(state: &RunState) -> Phase {
     match state.status() {
-        // Who waits for its end waits on while it is being killed.
+        // Callers that wait for its exit keep waiting while it is being killed.
         "removing" if state.running => Phase::Running,
         "removing" => Phase::Removing,
         "dead" => Phase::Dead,

@@ -1,4 +1,4 @@
-//! Takes the directories of a daemon, locked against a second one.
+//! Acquires the directories of a daemon, and locks them against a second daemon.
 
 use std::fs::{File, Permissions};
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
@@ -29,12 +29,12 @@ pub(super) fn take(config: &EngineConfig) -> Result<File> {
             format!("{} is in use by another daemon", config.data_root.display()),
         )
     })?;
-    // Filters are written by whoever starts a container: by nobody yet.
+    // Filters are written when a container starts, and none has started yet.
     skep_files::remove_unfinished(&config.exec_root.join("seccomp"));
     Ok(file)
 }
 
-/// Containers with ids of their own are nobody on the way to their files.
+/// Containers with a user namespace have only the permissions of "others" on the path to their files.
 fn check_way_to(data_root: &Path) -> Result<()> {
     for dir in data_root.ancestors() {
         let meta = std::fs::metadata(dir).map_err(EngineError::io("stat", dir))?;

@@ -96,7 +96,7 @@ impl Engine {
         Ok(engine)
     }
 
-    /// Ends background work; containers go on unless `stop_containers`.
+    /// Stops background work; containers keep running unless `stop_containers`.
     pub async fn shutdown(&self, stop_containers: bool) {
         if stop_containers {
             // They may need their plugins until they have ended.
@@ -106,8 +106,8 @@ impl Engine {
         self.lifecycle.shutdown(stop_containers).await;
     }
 
-    /// Ends all containers, and removes what this host's kernel has of skep: networks, rules, mounts,
-    /// cgroups. What is on disk stays, and the next daemon goes on with it.
+    /// Stops all containers, and removes skep's kernel state: networks, rules, mounts, cgroups. What
+    /// is on disk stays, and the next daemon resumes from it.
     pub async fn tear_down(config: EngineConfig) -> Result<()> {
         let engine = open::open(config).await?;
         engine.shutdown(true).await;
@@ -220,7 +220,7 @@ impl Engine {
         self.lifecycle.pause(reference).await
     }
 
-    /// Lets the processes of a frozen container go on.
+    /// Thaws the processes of a frozen container.
     pub async fn unpause(&self, reference: &str) -> Result<()> {
         self.lifecycle.unpause(reference).await
     }

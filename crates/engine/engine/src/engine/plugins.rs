@@ -6,7 +6,7 @@ use super::Engine;
 use crate::plugin::ManagedPlugins;
 
 impl Engine {
-    /// Plugins for volumes, logs and others: managed ones that are enabled, and those that somebody runs.
+    /// Plugins for volumes, logs and others: managed ones that are enabled, and unmanaged ones.
     #[must_use]
     pub fn plugins(&self) -> &Plugins {
         &self.plugins

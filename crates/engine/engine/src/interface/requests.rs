@@ -113,7 +113,7 @@ pub enum WaitCondition {
 pub struct ListOptions {
     /// Stopped ones too.
     pub all: bool,
-    /// The newest so many, stopped ones too; 0 is no limit.
+    /// Only the newest N, including stopped ones; 0 is no limit.
     pub limit: usize,
     /// Measure sizes.
     pub size: bool,

@@ -1,4 +1,4 @@
-//! Options of `gelf`, which passes output to Graylog and to what speaks as it does.
+//! Options of `gelf`, which passes output to Graylog and compatible servers.
 
 use serde_json::{Map, Value};
 use skep_runtime::shim::{Endpoint, GelfCompression, GelfSink};

@@ -1,7 +1,7 @@
 //! Logs that plugins take: the FIFO between a container's shim and its plugin, and reading back.
 //!
 //! The shim writes to the FIFO, also while no daemon runs. The plugin is notified of the FIFO before the start, and of
-//! the end once the shim has let go of it.
+//! the exit once the shim has closed it.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;

@@ -258,7 +258,7 @@ fn flag(options: &Options, key: &str) -> Result<bool> {
     }
 }
 
-/// Whether the container starts, and goes on, without anybody who takes its output.
+/// Whether the container starts and keeps running while the log service is unreachable.
 fn is_async(options: &Options) -> Result<bool> {
     let (new, old) = ("fluentd-async", "fluentd-async-connect");
     if [new, old].iter().all(|key| options.contains_key(*key)) {

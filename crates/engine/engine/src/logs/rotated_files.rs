@@ -110,7 +110,7 @@ impl RotatedFile {
             let source = std::io::Read::take(self.source()?, MAX_LINE_BYTES);
             BufReader::new(source).read_until(b'\n', &mut line)
         } else {
-            // Somebody may be reading on from where the file stands.
+            // Another reader may depend on the current file offset.
             let from_start = FromStart(&self.file, 0);
             BufReader::new(std::io::Read::take(from_start, MAX_LINE_BYTES))
                 .read_until(b'\n', &mut line)
@@ -177,7 +177,7 @@ fn look(path: &Path) -> Result<(Option<File>, Vec<RotatedFile>)> {
     let mut is_gap = false;
     for n in 1.. {
         let Some(mut file) = open_one(path, n)? else {
-            // In the midst of a rotation one number is nobody's.
+            // During a rotation, one number is missing.
             if std::mem::replace(&mut is_gap, true) {
                 break;
             }
@@ -196,7 +196,7 @@ fn look(path: &Path) -> Result<(Option<File>, Vec<RotatedFile>)> {
 }
 
 /// The log at `path` as it is now, and the files between it and `known`, oldest first. `known` was the
-/// log before and has been read; what is older than that is no news.
+/// log before and has been read; older files are skipped.
 pub(super) fn after(path: &Path, known: &File) -> Result<(Option<File>, Vec<RotatedFile>)> {
     let mut known = RotatedFile::log(known, path)?;
     let began = known.began();

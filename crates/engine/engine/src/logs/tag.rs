@@ -13,7 +13,7 @@ use crate::record::Record;
 /// What names an entry unless told otherwise.
 pub(super) const DEFAULT: &str = "{{.ID}}";
 
-/// Refuses what is no template.
+/// Rejects an invalid template.
 pub(super) fn check(template: &str) -> Result<()> {
     compile(template).map(drop)
 }

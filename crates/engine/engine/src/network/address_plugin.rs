@@ -1,4 +1,4 @@
-//! Networks whose addresses a plugin gives out (`--ipam-driver`).
+//! Networks whose addresses a plugin assigns (`--ipam-driver`).
 //!
 //! `<data root>/networks/<id>.addresses` has those that containers got. So a crash loses none of them to the plugin: it
 //! gets back whatever no container has.
@@ -31,7 +31,7 @@ pub(super) struct GivenAddresses {
 }
 
 impl Networks {
-    /// Asks a plugin for the pools of a new network. It chooses what nobody asked for.
+    /// Asks a plugin for the pools of a new network. It chooses whatever was not specified.
     pub(super) async fn request_pools(&self, record: &mut NetworkRecord) -> Result<()> {
         let driver = IpamDriver::get(&self.0.plugins, &record.ipam.driver).await;
         let driver = driver.map_err(failed("create network", record))?;
@@ -225,7 +225,7 @@ impl Networks {
         Ok(own)
     }
 
-    /// Has the plugin told, behind whoever does not need them any more, which addresses are free.
+    /// Notifies the plugin of freed addresses in the background, so that the caller does not wait.
     pub(super) fn release_behind(&self, network: &NetworkRecord) {
         if network.address_pools.is_empty() {
             return;

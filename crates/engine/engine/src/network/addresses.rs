@@ -31,7 +31,7 @@ impl Addresses {
         Ok(ip)
     }
 
-    /// Refuses an address that nobody can ask for; otherwise returns it.
+    /// Rejects an address that cannot be requested; otherwise returns it.
     pub(crate) fn check_asked(ip: IpAddr, subnets: &[Subnet]) -> Result<IpAddr> {
         asked_subnet(ip, subnets).map(|_| ip)
     }
@@ -77,7 +77,7 @@ impl Addresses {
         subnet_status(subnet.subnet, range, kept.chain(taken).collect())
     }
 
-    /// Whether somebody has an address of this network.
+    /// Whether any address of this network is in use.
     pub(crate) fn is_used(&self, network: &str) -> bool {
         self.0.get(network).is_some_and(|taken| !taken.is_empty())
     }
@@ -108,8 +108,8 @@ fn asked_subnet(ip: IpAddr, subnets: &[Subnet]) -> Result<&Subnet> {
     Ok(subnet)
 }
 
-/// How many addresses of a subnet nobody can have any more, and how many of its range can still be chosen,
-/// where these are taken.
+/// How many addresses of a subnet are unavailable, and how many of its range are still free, given the
+/// ones in use.
 #[must_use]
 pub fn subnet_status(subnet: Cidr, range: Cidr, mut taken: BTreeSet<IpAddr>) -> SubnetStatus {
     if let IpAddr::V4(first) = subnet.network().addr {
@@ -159,7 +159,7 @@ fn hosts(subnet: Cidr, within: Cidr) -> Box<dyn Iterator<Item = IpAddr>> {
     }
 }
 
-/// The first address of a subnet, which the bridge takes when nobody says otherwise.
+/// The first address of a subnet, which the bridge takes by default.
 pub(crate) fn first_host(subnet: Cidr) -> Option<IpAddr> {
     hosts(subnet, subnet).next()
 }

@@ -1,4 +1,4 @@
-//! What networks ask of the containers on them. The networks are below the containers, which implement it.
+//! The container operations that networks need. Networks are the lower layer; containers implement this interface.
 
 use std::fmt::Debug;
 use std::sync::Arc;

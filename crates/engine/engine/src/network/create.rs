@@ -50,7 +50,7 @@ impl Networks {
     pub(super) async fn provide(&self, record: &mut NetworkRecord) -> Result<()> {
         match record.ipam.driver.as_str() {
             "" | "default" | "null" => self.settle_addresses(record)?,
-            // Whoever takes this configuration asks for pools.
+            // Pools are requested by the network that uses this configuration.
             _ if record.config_only => {}
             _ => self.request_pools(record).await?,
         }
@@ -137,7 +137,7 @@ impl Networks {
         self.remove_local(&network).await
     }
 
-    /// Removes a local network that nobody is on; the lock on changes is held.
+    /// Removes a local network without endpoints; the lock on changes is held.
     pub(super) async fn remove_local(&self, network: &NetworkRecord) -> Result<()> {
         if network.config_only
             && let Some(user) = self.user_of(&network.name)
@@ -167,7 +167,7 @@ impl Networks {
     fn take_out(&self, network: &NetworkRecord) -> Result<Option<Arc<NetworkRecord>>> {
         let mut state = self.state();
         let members = state.members.get(&network.id);
-        // Who has an address and is no member yet is about to be one.
+        // A container that has an address but is not a member yet is about to become one.
         if members.is_some_and(|members| !members.is_empty())
             || state.addresses.is_used(&network.id)
         {
@@ -263,7 +263,7 @@ impl Networks {
             .any(|network| network.name == name && !network.swarm)
     }
 
-    /// Takes another interface where somebody else has the one of this name: several engines share
+    /// Uses another interface if the one of this name has a different owner: several engines share
     /// a host.
     async fn ensure_or_rename(&self, network: &NetworkRecord) -> Result<()> {
         match self.ensure_in_kernel(network).await {
@@ -276,7 +276,7 @@ impl Networks {
                 let wanted = &self.0.config.default_bridge;
                 let is_chosen = wanted.address.is_some() || wanted.range.is_some();
                 if other.is_default_bridge() && !is_chosen {
-                    // Whoever has docker0 most likely has its subnet too.
+                    // The owner of docker0 most likely uses its subnet too.
                     let mut taken = self.subnets_taken();
                     taken.retain(|subnet| !other.subnets().iter().any(|own| own.subnet == *subnet));
                     let subnet = self.free_subnet(&taken)?;

@@ -30,7 +30,7 @@ impl Networks {
         let wanted = &self.0.config.default_bridge;
         let mut all = self.state().by_id.clone().into_values();
         let old = all.find(|network| network.is_default_bridge());
-        // `--bridge none` is for who wants no default network.
+        // `--bridge none` disables the default network.
         if wanted.name == "none" {
             if let Some(old) = old {
                 let path = self.0.dir.join(format!("{}.json", old.id));
@@ -79,7 +79,7 @@ impl Networks {
         )))
     }
 
-    /// The bridge that `--bridge` names, where somebody else made it.
+    /// The bridge that `--bridge` names, if it was created outside skep.
     fn found(&self, wanted: &DefaultBridge) -> Result<Option<ExistingBridge>> {
         if wanted.name == DefaultBridge::default().name {
             return Ok(None);
@@ -256,8 +256,8 @@ fn kept(old: Option<&NetworkRecord>, v4: bool) -> Option<api::IpamConfig> {
     })
 }
 
-/// Whether somebody else's bridge is still where the network is: it has none but the network's own
-/// address, or that among its.
+/// Whether an external bridge still matches the network: it has no address, or the network's
+/// address is among its own.
 fn is_at(network: &NetworkRecord, found: Option<&ExistingBridge>) -> bool {
     let Some(found) = found.filter(|found| !found.addresses.is_empty()) else {
         return true;

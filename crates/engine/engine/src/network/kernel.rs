@@ -1,4 +1,4 @@
-//! Puts local networks in the kernel, and removes what nobody needs there.
+//! Creates local networks in the kernel, and removes unneeded kernel state.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -82,7 +82,7 @@ fn sources(record: &NetworkRecord) -> Result<Vec<IpAddr>> {
     Ok(sources)
 }
 
-/// In which families, IPv4 and IPv6, the bridge has an address, which then is nobody else's.
+/// In which families, IPv4 and IPv6, the bridge has an address, which is then reserved for it.
 pub(super) fn has_routers(record: &NetworkRecord) -> Result<[bool; 2]> {
     if record.driver != "bridge" {
         return Ok([true; 2]);

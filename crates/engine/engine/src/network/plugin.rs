@@ -45,7 +45,7 @@ impl Networks {
         }
     }
 
-    /// Connects a container, with addresses of the plugin where nobody else gives them.
+    /// Connects a container, with the plugin's addresses if none are assigned otherwise.
     pub(super) async fn join_by_plugin(
         &self,
         mut lease: Lease,
@@ -131,7 +131,7 @@ impl Networks {
         Ok(settings(lease, Some(&attached)))
     }
 
-    /// Tells a plugin that an endpoint is gone, behind whoever does not need it any more.
+    /// Notifies a plugin in the background that an endpoint is gone, so that the caller does not wait.
     pub(super) fn leave_plugin(&self, network: &NetworkRecord, endpoint: &str) {
         if !network.is_by_plugin() || endpoint.is_empty() {
             return;

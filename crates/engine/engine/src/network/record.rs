@@ -31,7 +31,7 @@ pub(crate) struct NetworkRecord {
     pub config_only: bool,
     pub config_from: String,
     pub ipam: Ipam,
-    /// Those of its subnets that the engine chose, since nobody asked for any.
+    /// The subnets that the engine chose because none were requested.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub chosen_subnets: Vec<String>,
     /// The plugin's ids of the subnets, where it gives out their addresses.
@@ -204,7 +204,7 @@ pub(crate) struct Subnet {
     pub range: Option<Cidr>,
     pub gateway: Option<IpAddr>,
     pub reserved: Vec<IpAddr>,
-    /// Nobody asked for this one: no container can count on an address of it.
+    /// Chosen by the engine, not requested: no container can rely on a fixed address in it.
     pub chosen: bool,
     /// Where containers send what is for the outside, when that is not the gateway.
     pub way_out: Option<IpAddr>,

@@ -1,7 +1,7 @@
 //! Networks of plugins that span the swarm. The plugin has one on this node while a task here needs it.
 //!
-//! The record is on disk before the plugin hears of the network, so that the next daemon knows what to take away. A mark
-//! in the exec root says that the plugin has made it since the host's boot.
+//! The record is on disk before the plugin is notified of the network, so that the next daemon knows what to remove. A
+//! marker file in the exec root says that the plugin has made it since the host's boot.
 
 use std::path::PathBuf;
 
@@ -46,7 +46,7 @@ impl Networks {
         Ok(())
     }
 
-    /// Has the plugin take this node's part away. The record goes in any case: nobody would ask again.
+    /// Asks the plugin to remove this node's part. The record is deleted in any case, because nothing would retry.
     pub(super) async fn withdraw_by_plugin(&self, record: &NetworkRecord) -> Result<()> {
         // Without the mark the network is re-created, whatever a crash leaves of it.
         let _ = std::fs::remove_file(self.mark_of(&record.id));

@@ -22,7 +22,7 @@ pub(super) struct Entry {
     record: Mutex<Record>,
     /// Held by every operation that changes the plugin.
     pub operation: tokio::sync::Mutex<()>,
-    /// Who keeps the program running; none while the plugin is disabled.
+    /// The supervisor that keeps the program running; none while the plugin is disabled.
     pub supervisor: Mutex<Option<Supervisor>>,
 }
 
@@ -79,7 +79,7 @@ impl Entry {
         }
     }
 
-    /// An empty directory for the socket: a program does not listen where an old one lies.
+    /// An empty directory for the socket: a program cannot listen where an old socket file exists.
     pub fn renew_sockets(&self) -> Result<()> {
         self.remove_sockets();
         let dir = &self.sockets;

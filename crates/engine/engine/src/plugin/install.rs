@@ -1,4 +1,4 @@
-//! Plugins on their way to this host and from it: `install`, `create` and `push`.
+//! Transfers plugins to and from this host: `install`, `create` and `push`.
 
 use std::io::Read;
 use std::path::Path;
@@ -26,11 +26,11 @@ const CONFIG: &str = "config.json";
 pub struct PluginRequest {
     pub remote: Reference,
     pub auth: RegistryAuth,
-    /// What somebody has granted: exactly what the plugin asks for.
+    /// The privileges that the user granted: exactly those that the plugin requests.
     pub privileges: Vec<PluginPrivilege>,
     /// `NAME=value` each, over those of the config; for services.
     pub env: Vec<String>,
-    /// The service that installs it; empty when somebody does.
+    /// The service that installs it; empty if a user does.
     pub service_id: String,
 }
 

@@ -1,8 +1,8 @@
 //! Managed plugins: programs that come as images of their own kind, run beside the containers, and do a part of the
 //! daemon's work, such as volumes or logs.
 //!
-//! [`ManagedPlugins`] installs them, enables and disables them. Whoever uses plugins finds those that are enabled in
-//! [`skep_plugin::Plugins`], next to those that somebody runs on the host.
+//! [`ManagedPlugins`] installs them, enables and disables them. Callers find the enabled ones in
+//! [`skep_plugin::Plugins`], next to the host's unmanaged plugins.
 //!
 //! **Invariants.** An enabled plugin runs, or is about to be started again, whatever becomes of the daemon. A record is on
 //! the disk before a plugin is enabled for others, and says that it is disabled before its program ends. Nothing of a
@@ -86,13 +86,13 @@ impl ManagedPlugins {
         }))
     }
 
-    /// Wakes whoever wants to know that other plugins can be used than before.
+    /// Notifies subscribers that the set of usable plugins has changed.
     #[must_use]
     pub fn watch(&self) -> watch::Receiver<()> {
         self.0.enabled.watch()
     }
 
-    /// Runs an operation to its end, whoever waits for it.
+    /// Runs an operation to completion, even if the caller stops waiting.
     async fn uninterrupted<T: Send + 'static>(
         &self,
         operation: impl Future<Output = Result<T>> + Send + 'static,

@@ -1,6 +1,6 @@
 //! Mounts of plugins on the host.
 //!
-//! What a plugin mounts below its propagated mount is often somebody's data on another machine. So nothing of a
+//! What a plugin mounts below its propagated mount is often user data on another machine. So nothing of a
 //! plugin's folder is removed before it is certain that nothing is mounted in it.
 
 use std::path::{Path, PathBuf};
@@ -25,8 +25,7 @@ pub(super) fn share(dir: &Path) -> Result<()> {
     mounted.map_err(|error| EngineError::Start(error.to_string()))
 }
 
-/// Takes away all mounts in a folder; who has files open there keeps them. An error means that something may still be
-/// mounted.
+/// Unmounts everything in a folder; open files stay usable. An error means that something may still be mounted.
 pub(super) fn unmount_below(folder: &Path) -> Result<()> {
     for mount in below(folder)?.iter().rev() {
         // It may have gone with another. What counts is whether anything is left.

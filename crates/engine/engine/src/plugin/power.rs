@@ -12,7 +12,7 @@ use super::{ManagedPlugins, mounts, settings};
 use crate::background::blocking;
 use crate::error::{EngineError, Result};
 
-/// How long a plugin may take to listen where nobody says it.
+/// Default timeout for a plugin to start listening.
 const START_TIMEOUT: Duration = Duration::from_secs(30);
 /// Between the first two looks for its socket, and the longest between any two.
 const POLL_INTERVAL: [Duration; 2] = [Duration::from_millis(10), Duration::from_millis(500)];
@@ -42,7 +42,7 @@ impl ManagedPlugins {
                 record.plugin.enabled = true;
                 record.timeout_seconds = timeout_seconds;
             })?;
-            // It may have ended between the two, when nobody was to start it again.
+            // It may have exited between the two steps, when it would not have been restarted.
             match failure(entry) {
                 Some(why) => Err(failed(format!("plugin {name} ended with {why}"))),
                 None => self.register(entry),
@@ -77,7 +77,7 @@ impl ManagedPlugins {
         enabled.map_err(|error| EngineError::refused(error.kind(), error.to_string()))
     }
 
-    /// Ends a plugin. One that somebody uses is left alone, unless `is_forced`.
+    /// Stops a plugin. A plugin in use is left running, unless `is_forced`.
     pub async fn disable(&self, reference: &str, is_forced: bool) -> Result<()> {
         let (plugins, entry) = (self.clone(), self.find(reference)?);
         let disable = async move {
@@ -112,7 +112,7 @@ impl ManagedPlugins {
         }
     }
 
-    /// Ends the program of a plugin, and takes away what it has mounted.
+    /// Stops the program of a plugin, and unmounts what it has mounted.
     pub(super) async fn halt(&self, entry: &Entry) {
         let supervisor = entry.supervisor.lock().take();
         if let Some(supervisor) = supervisor {

@@ -4,7 +4,7 @@ use skep_objects::api::plugin::{PluginConfig, PluginPrivilege};
 
 use crate::error::{EngineError, Result};
 
-/// What somebody has to grant before the plugin is installed, in Docker's words.
+/// The privileges that the user must grant before the plugin is installed, in Docker's words.
 pub(super) fn of(config: &PluginConfig) -> Vec<PluginPrivilege> {
     let mut all = Vec::new();
     let mut add = |name: &str, description: &str, value: Vec<String>| {

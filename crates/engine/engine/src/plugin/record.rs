@@ -33,7 +33,7 @@ pub(super) struct Record {
     pub manifest: String,
     /// The longest that a call may take; without a limit of the user's it is 0.
     pub timeout_seconds: u64,
-    /// The service that installed it; empty when somebody did.
+    /// The service that installed it; empty if a user did.
     pub service_id: String,
 }
 

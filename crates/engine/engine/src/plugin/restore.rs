@@ -1,4 +1,4 @@
-//! Takes up the plugins that are on the disk when the daemon starts.
+//! Restores the plugins on disk when the daemon starts.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;

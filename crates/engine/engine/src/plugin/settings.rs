@@ -125,7 +125,7 @@ fn set_variable(settings: &mut PluginSettings, name: &str, value: &str) {
     }
 }
 
-/// The settings after an upgrade: what somebody had set stays, as far as the new config lets it be set.
+/// The settings after an upgrade: values that the user set are kept if the new config allows setting them.
 pub(super) fn upgraded(old: &Plugin, config: &PluginConfig) -> PluginSettings {
     let (before, mut settings) = (initial(&old.config), initial(config));
     let mut keep = |name: &str, field: &str, value: &str| {

@@ -25,7 +25,7 @@ pub(super) struct Supervisor {
 }
 
 impl Supervisor {
-    /// Ends the task. The program goes on.
+    /// Stops the task. The program keeps running.
     pub async fn stop(self) {
         self.stop.cancel();
         let _ = self.task.await;
@@ -106,7 +106,7 @@ impl Work {
                 };
                 let why = reason(&exit, &last);
                 if !self.entry.is_enabled() {
-                    // It never listened. Whoever wants to enable it says so.
+                    // It never listened. The caller that is enabling it reports the failure.
                     self.fail.send_replace(Some(why));
                     return;
                 }
@@ -120,7 +120,7 @@ impl Work {
         }
     }
 
-    /// The plugin is disabled, or the daemon ends: then the program goes on.
+    /// The plugin is disabled, or the daemon is shutting down: then the program keeps running.
     async fn is_over(&self) {
         tokio::select! {
             () = self.stop.cancelled() => {}

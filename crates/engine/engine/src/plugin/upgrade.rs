@@ -21,8 +21,8 @@ struct Version {
 }
 
 impl ManagedPlugins {
-    /// Sees to it that a service's plugin is here as its spec has it. What is up to date stays as it is, and so does one
-    /// whose registry cannot be reached.
+    /// Ensures that a service's plugin is installed as its spec requires. A plugin that is up to date, or whose registry
+    /// is unreachable, is left unchanged.
     pub async fn provide(&self, name: &Reference, request: PluginRequest) -> Result<()> {
         let progress = Progress::none();
         let Ok(entry) = self.find(&name.familiar()) else {

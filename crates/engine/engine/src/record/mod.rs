@@ -82,7 +82,7 @@ pub(crate) struct MountRecord {
     /// Options of the kernel's mount beyond ro and propagation; the whole list for tmpfs.
     #[serde(default)]
     pub options: Vec<String>,
-    /// A volume made by nobody's name, removed with `rm -v`.
+    /// An anonymous volume, removed with `rm -v`.
     #[serde(default)]
     pub anonymous: bool,
     /// A volume that is to be filled from the image when it is empty.
@@ -130,7 +130,7 @@ impl Record {
         Ok(record)
     }
 
-    /// What stands for a record that cannot be read, so that its container is seen and removed.
+    /// A placeholder for a record that cannot be read, so that its container is seen and removed.
     pub(crate) fn damaged(id: &str, error: &EngineError) -> Self {
         Self {
             id: id.to_owned(),

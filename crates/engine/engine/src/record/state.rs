@@ -1,4 +1,4 @@
-//! How a container fares: whether it runs, how it ended, and what it has of networks.
+//! The state of a container: whether it runs, how it exited, and its network state.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -112,7 +112,7 @@ impl RunState {
             s if s.restarting => "restarting",
             s if s.paused => "paused",
             s if s.running => "running",
-            // A start that failed is no run.
+            // A failed start does not count as a run.
             s if s.started_at.is_none() => "created",
             _ => "exited",
         }

@@ -27,7 +27,7 @@ impl Volumes {
             .map_err(joined)?
     }
 
-    /// As [`Volumes::create`]; `user` holds it from its first moment. Blocks.
+    /// As [`Volumes::create`]; `user` holds it from its creation. Blocks.
     pub(crate) fn create_now(
         &self,
         mut request: VolumeCreate,

@@ -91,7 +91,7 @@ impl Volumes {
         }
     }
 
-    /// Counts who ran with a volume before this daemon did.
+    /// Counts the users that were running with a volume before this daemon started.
     pub(crate) fn adopt(&self, name: &str, user: &str) {
         if let Ok(Some(mounts)) = self.plugin_mounts(name) {
             return Self::adopt_plugin_mount(&mounts, user);
@@ -105,7 +105,7 @@ impl Volumes {
         }
     }
 
-    /// Unmounts the devices that a crash left, once all who run are counted.
+    /// Unmounts the devices that a crash left, once all running containers are counted.
     pub(crate) fn unmount_unused(&self) {
         let names: Vec<String> = self
             .known()

@@ -79,7 +79,7 @@ pub(super) fn settle(dir: &Path) -> Result<()> {
         match renameat_with(CWD, entry.path(), CWD, &place, RenameFlags::NOREPLACE) {
             // A container has written that meanwhile, and keeps it.
             Err(Errno::EXIST) => {}
-            // Somebody has put the content elsewhere, with a link or a mount.
+            // The content was redirected elsewhere by a link or a mount.
             Err(Errno::XDEV) => copy_tree::copy(&entry.path(), &place).inspect_err(|_| {
                 // Half of it is not to be taken for a container's.
                 let _ =

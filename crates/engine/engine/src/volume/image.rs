@@ -1,8 +1,8 @@
 //! Volumes of the driver `skep`: each is a file system in an image file, which the host mounts at the volume's `_data`
 //! while containers run with it.
 //!
-//! Without `size=` the file system is as large as the host's disk, and its image takes room only for what is written. With
-//! it, the room is reserved, so that a full host does the volume no harm.
+//! Without `size=` the file system is as large as the host's disk, and its image uses space only for what is written. With
+//! it, the space is reserved, so that a full host does not affect the volume.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -29,7 +29,7 @@ impl VolumeRecord {
     }
 }
 
-/// Completes what a crash interrupted, and lets a file system go on that was left standing still.
+/// Completes what a crash interrupted, and thaws a file system that was left frozen.
 pub(super) fn settle(dir: &Path) {
     let (made, image, data) = (dir.join(MADE), dir.join("image"), dir.join("_data"));
     if made.exists() && !image.exists() {
@@ -41,7 +41,7 @@ pub(super) fn settle(dir: &Path) {
     }
 }
 
-/// Removes an image whose volume nobody has seen.
+/// Removes the image of a volume that was never visible to users.
 pub(super) fn forget_made(dir: &Path) {
     let _ = std::fs::remove_file(dir.join(MADE));
 }
@@ -131,7 +131,7 @@ impl Volumes {
     fn grow(&self, name: &str, size: u64) -> Result<()> {
         let (image, data) = (self.image(name), self.data_dir(name));
         let (_, mounted) = self.device(name)?;
-        // Nobody mounts or unmounts it meanwhile.
+        // Prevents concurrent mounts and unmounts.
         let _users = mounted.lock();
         reserve(&image, size)?;
         if is_mounted(&data) {

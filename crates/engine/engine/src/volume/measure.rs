@@ -1,4 +1,4 @@
-//! How much a directory holds.
+//! The disk usage of a directory.
 
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;

@@ -48,7 +48,7 @@ pub(crate) use record::VolumeRecord;
 pub use replicated::{Gate, ReplicatedVolume, SET_ASIDE_LABEL};
 pub(crate) use skep_lease::DRIVER;
 
-/// Marks a volume that nobody named; Docker's own label.
+/// Marks an anonymous volume; Docker's own label.
 pub(crate) const ANONYMOUS: &str = "com.docker.volume.anonymous";
 
 /// The volumes of one host. A cheap clone.
@@ -72,7 +72,7 @@ struct Entry {
     record: VolumeRecord,
     /// Ids of the containers that mount it.
     users: BTreeSet<String>,
-    /// Held by who fills it from an image.
+    /// Held while it is filled from an image.
     filling: Arc<Mutex<()>>,
     mounted: device::VolumeUsers,
     /// Nothing for a volume of the local driver.

@@ -18,7 +18,7 @@ use super::{Volumes, no_such};
 use crate::disk::{load_json, save_json};
 use crate::error::{EngineError, Result};
 
-/// How long the end of a container waits for its volumes to be unmounted. That goes on behind it.
+/// How long the exit of a container waits for its volumes to be unmounted. Unmounting then continues in the background.
 const UNMOUNT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The plugin's side of a volume on this host.
@@ -87,7 +87,7 @@ impl PluginMounts {
         Ok(path)
     }
 
-    /// Has the plugin unmount what nobody uses. What fails is tried again with the next call.
+    /// Asks the plugin to unmount unused mounts. Failures are retried on the next call.
     async fn unmount_unused(&self, plugins: &Plugins, name: &str) {
         let mut paths = self.paths.lock().await;
         let is_unused = |user: &String| !self.users.lock().contains(user);
@@ -156,7 +156,7 @@ impl Volumes {
         mounts.users.lock().insert(user.to_owned());
     }
 
-    /// Unmounts what a crash left mounted, once all who run are counted.
+    /// Unmounts what a crash left mounted, once all running containers are counted.
     pub(crate) async fn unmount_left_by_plugins(self) {
         let left: Vec<_> = self
             .known()

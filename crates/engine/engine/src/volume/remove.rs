@@ -77,7 +77,7 @@ impl Volumes {
     fn delete_by_plugin(&self, name: &str, driver: &str) -> Result<()> {
         let deleted = async {
             let driver = VolumeDriver::get(&self.0.plugins, driver).await?;
-            // Whoever deleted it before has done what is asked.
+            // If it was already deleted, the request is fulfilled.
             match driver.inspect(name).await? {
                 Some(_) => driver.remove(name).await,
                 None => Ok(()),
@@ -111,7 +111,7 @@ impl Volumes {
             self.0.root.join(format!("{DOOMED}{}", new_hex_id())),
         );
         match std::fs::rename(&dir, &doomed) {
-            // Somebody removed it by hand.
+            // It was removed manually.
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => {
                 std::fs::create_dir(&doomed).map_err(EngineError::io("create", &doomed))?;
             }

@@ -1,7 +1,7 @@
 //! This node's part of replicated volumes. The agent mounts and unmounts their images, and opens a [`Gate`] for tasks
 //! while this node may write. The engine keeps the record and counts the users.
 //!
-//! **Invariant.** After a gate was closed, [`ReplicatedVolume::users`] names all who can still have the volume.
+//! **Invariant.** After a gate was closed, [`ReplicatedVolume::users`] lists every user that may still access the volume.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -116,14 +116,14 @@ impl Volumes {
         copied.map(|(name, _)| name.clone()).collect()
     }
 
-    /// Who has a volume mounted now.
+    /// The users that have a volume mounted now.
     #[must_use]
     pub fn users_of(&self, name: &str) -> BTreeSet<String> {
         let mounted = self.device(name).map(|(_, users)| users.lock().clone());
         mounted.unwrap_or_default()
     }
 
-    /// Who has any replicated volume mounted.
+    /// The users that have any replicated volume mounted.
     #[must_use]
     pub fn users_of_replicated(&self) -> BTreeSet<String> {
         let names = self.replicated_names();
@@ -284,7 +284,7 @@ impl ReplicatedVolume {
         all.insert(self.id.clone(), status);
     }
 
-    /// Who has the volume mounted now.
+    /// The users that have the volume mounted now.
     #[must_use]
     pub fn users(&self) -> BTreeSet<String> {
         self.volumes.users_of(&self.name)
@@ -322,7 +322,7 @@ impl ReplicatedVolume {
         Ok(name)
     }
 
-    /// The volumes that [`Self::set_aside`] has made, and nobody has removed.
+    /// The volumes that [`Self::set_aside`] created and that still exist.
     #[must_use]
     pub fn all_set_aside(&self) -> Vec<String> {
         let known = self.volumes.known();

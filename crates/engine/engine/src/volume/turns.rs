@@ -1,4 +1,4 @@
-//! Lets one operation at a time work on what has a name. A plugin that hangs delays only those for the same volume.
+//! Serializes operations by name. A plugin that hangs delays only those for the same volume.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -17,7 +17,7 @@ impl Turns {
             work()
         };
         let mut turns = self.0.lock();
-        // The map's and this one: nobody waits.
+        // Only the map's reference and this one remain, so there are no waiters.
         if Arc::strong_count(&turn) == 2 {
             turns.remove(name);
         }

@@ -37,7 +37,7 @@ impl Volumes {
                 && filters.labels("label", &volume.labels.clone().unwrap_or_default())
         };
         let listed = match filters.exact("driver", "local") && filters.contains("driver") {
-            // Nobody asks for those of plugins.
+            // The filter excludes the volumes of plugins.
             true => Listed::default(),
             false => self.list_by_plugins().await,
         };

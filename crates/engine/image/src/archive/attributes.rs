@@ -126,7 +126,7 @@ fn taken(set: rustix::io::Result<()>) -> io::Result<()> {
     }
 }
 
-/// The extended attributes of a file, links not followed; overlayfs's own marks are nobody's.
+/// The extended attributes of a file, links not followed; overlayfs's own marks are left out.
 pub(super) fn xattrs_of(path: &Path) -> io::Result<Vec<(String, Vec<u8>)>> {
     let length = || rfs::llistxattr_query(path);
     let names = match sized(length, |buffer| rfs::llistxattr(path, buffer)) {

@@ -16,8 +16,8 @@ const FILES_PER_BATCH: usize = 128;
 const MIN_FILES_PER_THREAD: usize = 16;
 
 impl<W: Write> Writer<W> {
-    /// Appends what lies below `root`, in the order of names, but for what `skip` says. Overlayfs's marks
-    /// of what is gone become those of layers.
+    /// Appends everything below `root`, sorted by name, except what `skip` matches. Overlayfs whiteouts
+    /// become layer whiteouts.
     pub fn append_layer(&mut self, root: &Path, skip: &dyn Fn(&Path) -> bool) -> io::Result<()> {
         self.append_below(root, root, skip)
     }

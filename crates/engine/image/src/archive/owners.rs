@@ -1,10 +1,10 @@
-//! Owners of files where a container has ids of its own: what it calls 0 is another user for the host.
+//! File ownership for containers in a user namespace: their id 0 is a different user on the host.
 
 use std::io;
 
 use serde::{Deserialize, Serialize};
 
-/// Ids that go on side by side.
+/// A contiguous range of mapped ids.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct IdRange {
     /// The first one in the container.
@@ -14,7 +14,7 @@ pub struct IdRange {
     pub count: u32,
 }
 
-/// Which ids of the host those of a container stand for.
+/// The mapping from a container's ids to the host's.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OwnerMap {
     /// Of users.
@@ -23,7 +23,7 @@ pub struct OwnerMap {
     pub gids: Vec<IdRange>,
 }
 
-/// Who the kernel shows in the place of an id that has no meaning.
+/// The overflow id, which the kernel shows for an unmapped id.
 const NOBODY: u32 = 65534;
 
 impl OwnerMap {

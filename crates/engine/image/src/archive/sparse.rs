@@ -16,7 +16,7 @@ const BLOCK: usize = 512;
 /// Offset and length.
 pub(super) type DataRange = (u64, u64);
 
-/// Where data lies in a file that has so many bytes.
+/// The data regions of a sparse file of the given size.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct DataMap {
     pub parts: Vec<DataRange>,
@@ -73,7 +73,7 @@ impl DataMap {
         Self::new(parts, gnu.real_size()?, stored_bytes)
     }
 
-    /// The map of PAX forms 0.0 and 0.1, which lies in the records.
+    /// The map of PAX forms 0.0 and 0.1, which is stored in the records.
     pub fn of_records(records: &Records, stored_bytes: u64) -> io::Result<Self> {
         let numbers = |text: &[u8]| -> io::Result<Vec<u64>> {
             let text = std::str::from_utf8(text).map_err(|_| bad("its map is not text"))?;

@@ -1,5 +1,5 @@
-//! Gzip by all processors. A stream is cut into blocks, each compressed by itself with what stands before
-//! it to refer to; put together they are one ordinary stream.
+//! Parallel gzip on all processors. A stream is split into blocks, each compressed separately with the
+//! preceding data as its dictionary; concatenated, they form one ordinary stream.
 
 use std::collections::VecDeque;
 use std::io::{self, Read, Write};
@@ -18,7 +18,7 @@ const GZIP_HEADER: [u8; 10] = [0x1f, 0x8b, 8, 0, 0, 0, 0, 0, 0, 0xff];
 /// An empty block that is the last one.
 const LAST_BLOCK: [u8; 2] = [3, 0];
 
-/// A block on its way to whoever compresses it.
+/// A block queued for a compression thread.
 struct Job {
     /// The block, and before it what it may refer to.
     data: Vec<u8>,
@@ -43,7 +43,7 @@ pub(crate) fn gzip(from: impl Read, to: impl Write) -> io::Result<()> {
         for _ in 0..threads {
             scope.spawn(|| work(&queue));
         }
-        // The threads end when nobody can send them anything.
+        // The threads exit when all senders are dropped.
         distribute(from, to, jobs, 2 * threads)
     })
 }
@@ -106,7 +106,7 @@ fn work(queue: &Mutex<Receiver<Job>>) {
         let mut crc = Crc::new();
         crc.update(&data[begin..]);
         let compressed = deflater.compress(&data, begin);
-        // Whoever does not wait any more has met an error.
+        // If the receiver is gone, it has hit an error.
         let _ = done.send(Done {
             compressed,
             crc,

@@ -52,7 +52,7 @@ impl CompressionFormat {
         }
     }
 
-    /// Whether layers of images travel in this form.
+    /// Whether layers of images are transferred in this form.
     pub(crate) fn is_of_layers(self) -> bool {
         matches!(self, Self::Plain | Self::Gzip | Self::Zstd)
     }

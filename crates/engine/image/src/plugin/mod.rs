@@ -1,5 +1,5 @@
-//! Images of plugins. They travel as other images do, with a configuration of their own kind, and lie in the folder
-//! of their plugin instead of among the images:
+//! Images of plugins. They are transferred like other images, with a configuration of their own kind, and are
+//! stored in the folder of their plugin instead of among the images:
 //!
 //! ```text
 //! blobs/<hex>   the manifest, the configuration and the layers as they travel
@@ -22,7 +22,7 @@ use super::manifest::manifest_from;
 pub const PLUGIN_ROOT: &str = "rootfs";
 const BLOBS: &str = "blobs";
 
-/// The image of a plugin that lies in its folder.
+/// The image of a plugin stored in its folder.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PluginImage {
     /// The digest of its manifest, by which the rest is found.

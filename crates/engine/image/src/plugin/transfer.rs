@@ -1,4 +1,4 @@
-//! Plugins on their way from a registry and to it.
+//! Pulls and pushes plugins.
 
 use std::fs;
 use std::io;
@@ -118,8 +118,8 @@ impl Images {
         }
     }
 
-    /// Downloads a layer to the store of images, where the next try finds what a broken one has brought, and gives
-    /// it to the plugin.
+    /// Downloads a layer to the store of images, where the next try resumes an interrupted one, and gives it to
+    /// the plugin.
     async fn fetch_plugin_layer(
         &self,
         source: &Source,

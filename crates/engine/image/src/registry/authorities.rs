@@ -32,7 +32,7 @@ impl Place {
     }
 }
 
-/// The authorities that this host trusts at the moment.
+/// The CAs that this host currently trusts.
 pub(super) fn of_system() -> Arc<RootCertStore> {
     let found = openssl_probe::probe();
     let paths: Vec<_> = found.cert_file.into_iter().chain(found.cert_dir).collect();

@@ -177,7 +177,7 @@ impl Session {
     }
 }
 
-/// Where a manifest lies in its repository.
+/// The path of a manifest in its repository.
 pub(super) fn named(reference: &Reference) -> String {
     let name = reference.digest().or(reference.tag()).unwrap_or("latest");
     format!("manifests/{name}")

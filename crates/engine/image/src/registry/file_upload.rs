@@ -73,7 +73,7 @@ impl FileUpload {
             if let Ok(part) = &part {
                 let part = part.len() as u64;
                 let done = seen.fetch_add(part, Ordering::Relaxed) + part;
-                // Until then, whoever writes it tells how far that is.
+                // Until the size is known, the file's writer reports the progress.
                 if let Some(total) = file.size() {
                     progress.bytes(&name, "Pushing", done, total);
                 }

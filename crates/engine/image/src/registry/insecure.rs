@@ -1,4 +1,4 @@
-//! Which registries may be spoken to without verified TLS: `--insecure-registry`, as dockerd reads it.
+//! Which registries may be contacted without verified TLS: `--insecure-registry`, as dockerd reads it.
 
 use std::net::IpAddr;
 use std::time::Duration;
@@ -7,8 +7,8 @@ const LOOPBACK_SUBNETS: [&str; 2] = ["127.0.0.0/8", "::1/128"];
 /// For a name's addresses; without them it is in no subnet.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Whether `host[:port]` is listed just so, or lies in a subnet that is; a name lies where its addresses
-/// do.
+/// Whether `host[:port]` is listed literally, or is in a listed subnet; a name is matched by its
+/// addresses.
 pub(super) async fn is_insecure(host: &str, listed: &[String]) -> bool {
     if listed.iter().any(|entry| without_scheme(entry) == host) {
         return true;

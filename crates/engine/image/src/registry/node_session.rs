@@ -44,7 +44,7 @@ pub struct Neighbour {
     pub addr: SocketAddr,
     /// The id of the node that asks: this host's.
     pub asker: String,
-    /// Shows who this host is, and wants to see a node of the same swarm.
+    /// Presents this host's certificate, and requires the peer to be a node of the same swarm.
     pub tls: Arc<ClientConfig>,
 }
 
@@ -72,7 +72,7 @@ pub(crate) struct NodeSession {
 }
 
 impl NodeSession {
-    /// Contacts nobody yet.
+    /// Does not connect yet.
     pub fn new(node: Neighbour) -> Result<Self, ImageError> {
         let tls = ClientConfig::clone(&node.tls);
         let web = WebClient::for_node(tls, &node.id, node.addr)?;

@@ -130,7 +130,7 @@ impl RegistryRoute {
         }
     }
 
-    /// The same for a plugin: those who give tokens tell its repository from one of images.
+    /// The same for a plugin: token servers distinguish its repository from an image repository.
     pub fn of_plugin(mut self) -> Self {
         self.access.class = "repository(plugin)";
         self

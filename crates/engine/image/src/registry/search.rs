@@ -28,7 +28,7 @@ pub struct SearchResult {
     pub name: String,
     /// Whether the registry built it; no longer in use.
     pub is_automated: bool,
-    /// What it is, in the words of who made it.
+    /// The description by its author.
     pub description: String,
 }
 

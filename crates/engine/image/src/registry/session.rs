@@ -188,7 +188,7 @@ impl Session {
             }
         };
         let from = request.from.unwrap_or_default();
-        // Held throughout: who wants the same waits for it.
+        // Held throughout, so that concurrent callers wait for the same result.
         let mut tokens = self.0.tokens.lock().await;
         let known = tokens.get(from);
         if let Some(token) = known.filter(|token| Instant::now() < token.renew_at) {

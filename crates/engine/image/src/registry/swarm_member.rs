@@ -1,5 +1,5 @@
-//! What this host has of its swarm when it contacts a registry of another host of it: the root by which it knows that
-//! one, and the certificate by which it is known there.
+//! The swarm credentials that this host uses for another node's registry: the root CA that verifies that node, and
+//! this host's client certificate.
 
 use std::fmt;
 use std::sync::Arc;

@@ -13,7 +13,7 @@ use super::refusal::Refusal;
 use super::web::{Answer, WebClient, escaped};
 use crate::ImageError;
 
-/// Who asks, for the server's records.
+/// The client id, for the server's records.
 const CLIENT_ID: &str = "docker";
 /// No server may give a token that is good for less.
 const MIN_LIFETIME: Duration = Duration::from_secs(60);
@@ -38,7 +38,7 @@ struct TokenResponse {
 }
 
 /// Asks `realm` for a token, for a password or an identity token as `auth` has it; without a scope it
-/// shows only who one is. The refusal is the server's.
+/// only proves the identity. The refusal is the server's.
 pub(super) async fn fetch(
     web: &WebClient,
     (realm, service): (&str, &str),

@@ -91,7 +91,7 @@ impl Trust {
         let algorithms = ring::default_provider().signature_verification_algorithms;
         let chain = match self.unchecked {
             true => None,
-            // Without any authority none is believed; servers without TLS do as they are.
+            // Without any CA no server is trusted; servers without TLS still work.
             false => WebPkiServerVerifier::builder_with_provider(self.roots(), provider())
                 .build()
                 .ok(),

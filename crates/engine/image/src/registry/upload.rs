@@ -100,7 +100,7 @@ impl Session {
         self.finish_upload(&upload, digest).await
     }
 
-    /// Sends a file whose digest may not be known yet. Gives where the upload goes on, for [`Self::finish_upload`].
+    /// Sends a file whose digest may not be known yet. Returns where the upload continues, for [`Self::finish_upload`].
     pub async fn stream_file(
         &self,
         file: &FileUpload,

@@ -1,5 +1,5 @@
-//! Manifests, indexes and configurations on their way here. Another node that wants one waits for it instead of asking
-//! the registry too, where each counts as a pull.
+//! Manifests, indexes and configurations that are being downloaded. Another node that wants one waits for it instead
+//! of asking the registry too, where each counts as a pull.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! What was pushed to the registry on another node: a client may ask for it here. It is passed on and not kept.
+//! Serves content that was pushed to another node's registry to clients of this one. It is proxied, not stored.
 
 use std::io;
 use std::ops::Range;

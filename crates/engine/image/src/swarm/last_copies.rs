@@ -1,4 +1,4 @@
-//! Images that must not go yet: a service needs them, and no other node of the swarm has them.
+//! Images that must not be removed yet: a service needs them, and no other node of the swarm has them.
 
 use std::collections::{BTreeMap, BTreeSet};
 

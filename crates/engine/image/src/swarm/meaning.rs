@@ -1,7 +1,8 @@
-//! Which image a name means for a service: all its tasks run the one that the name means on the node that is asked.
+//! Resolves a service's image name: all its tasks run the image that the name refers to on the node that receives the
+//! request.
 //!
-//! An image from a registry follows that registry. One that was made or loaded here means itself, and so does any while
-//! its registry does not answer.
+//! An image from a registry follows that registry. A locally built or loaded image resolves to itself, as does any
+//! image whose registry is unreachable.
 
 use std::time::Duration;
 

@@ -1,13 +1,13 @@
-//! Images by way of a swarm: its nodes are asked for each part before a registry is.
+//! Image distribution within a swarm: its nodes are asked for each part before a registry is.
 //!
-//! - `neighbours`: the other nodes, as whoever has a place in the swarm knows them.
+//! - `neighbours`: the other nodes, as a member of the swarm knows them.
 //! - `source`: where one pull gets its parts from.
-//! - `documents`: manifests and configurations on their way here, which other nodes want as well.
-//! - `parts`: what others can have from here, and who may.
-//! - `proof`: who has an image's credentials may have its layers.
+//! - `documents`: manifests and configurations being downloaded, which other nodes want as well.
+//! - `parts`: which parts other nodes can fetch from here, and who is authorized to.
+//! - `proof`: a node with an image's credentials may fetch its layers.
 //! - `elsewhere`: what was pushed to the registry on another node.
-//! - `last_copies`: what must not go yet.
-//! - `meaning`: which image a name means for a service.
+//! - `last_copies`: images that must not be removed yet.
+//! - `meaning`: resolves a service's image name.
 
 mod documents;
 mod elsewhere;

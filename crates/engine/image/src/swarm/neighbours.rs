@@ -27,10 +27,10 @@ pub struct LastCopy {
     pub image: String,
 }
 
-/// Knows who has what.
+/// Knows which node has which part.
 pub trait Neighbours: Send + Sync {
-    /// A node that has a part, by its digest, other than those who failed to give it. With none the part has to come from
-    /// a registry, and others who want it are sent here.
+    /// A node that has a part, by its digest, other than those that failed to serve it. With none the part has to come
+    /// from a registry, and other nodes that want it are sent here.
     fn locate<'a>(
         &'a self,
         digest: &'a str,
@@ -38,7 +38,7 @@ pub trait Neighbours: Send + Sync {
         failed: &'a [String],
     ) -> BoxFuture<'a, Option<Neighbour>>;
 
-    /// The same for a client of this host's registry. The part does not stay here, so that nobody is sent here for it.
+    /// The same for a client of this host's registry. The part is not stored, so no other node is sent here for it.
     fn locate_for_client<'a>(
         &'a self,
         digest: &'a str,
@@ -47,8 +47,8 @@ pub trait Neighbours: Send + Sync {
         self.locate(digest, true, failed)
     }
 
-    /// Those of these images that a service needs and no other node has. None: nobody says. If all nodes that have an
-    /// image remove it at the same time, one is asked to keep it.
+    /// Those of these images that a service needs and no other node has. `None` if there is no answer. If all nodes
+    /// that have an image remove it at the same time, one is asked to keep it.
     fn last_copies(&self, images: Vec<NamedImage>) -> BoxFuture<'_, Option<Vec<LastCopy>>>;
 
     /// Returns when the others can know of all that is here, or cannot be told.
@@ -56,7 +56,7 @@ pub trait Neighbours: Send + Sync {
 }
 
 impl Images {
-    /// Says who else has images, while this host is in a swarm.
+    /// Reports which other nodes have images, while this host is in a swarm.
     pub fn set_neighbours(&self, neighbours: Option<Arc<dyn Neighbours>>) {
         *self.0.neighbours.lock() = neighbours;
     }

@@ -1,4 +1,4 @@
-//! What others can have from here, and who may.
+//! Which parts other nodes can fetch from this one, and who is authorized to.
 
 use std::collections::BTreeSet;
 

@@ -1,5 +1,5 @@
-//! How a node shows that a registry gives it an image, without its credentials: it knows the manifest, which the registry
-//! gives to nobody else. So it may have the layers from another node.
+//! How a node proves that a registry gives it an image, without its credentials: it knows the manifest, which the
+//! registry serves only to authorized clients. So it may fetch the layers from another node.
 
 use crate::Images;
 use crate::registry::proof_of;

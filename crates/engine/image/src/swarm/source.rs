@@ -137,8 +137,8 @@ impl Source {
         })
     }
 
-    /// The digest that the reference leads to now, if anybody says that without more: a registry does not count it as a
-    /// pull. If no registry answers, a node that has the tag says, which is reported as well.
+    /// The digest that the reference currently resolves to, if a simple lookup gives it: a registry does not count that
+    /// as a pull. If no registry answers, a node that has the tag is used, which is reported as well.
     pub async fn digest(&self) -> Result<(Option<String>, Option<String>), ImageError> {
         if let Some(digest) = self.reference.digest() {
             return Ok((Some(digest.to_owned()), None));
@@ -235,7 +235,7 @@ impl Source {
         Ok(config)
     }
 
-    /// Who gives a layer, other than the nodes that failed to.
+    /// The source for a layer, other than the nodes that failed to.
     pub async fn of_layer(
         &self,
         digest: &str,

@@ -1,4 +1,4 @@
-//! Looks at a bridge that may be there already.
+//! Inspects a bridge that may already exist.
 
 use skep_netlink::route::Link;
 

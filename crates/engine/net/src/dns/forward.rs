@@ -1,4 +1,4 @@
-//! Forwards questions to other name servers: to the host's from the host's namespace, and to those configured for
+//! Forwards queries to other name servers: to the host's from the host's namespace, and to those configured for
 //! containers from the container's own.
 
 use std::io;
@@ -158,7 +158,7 @@ impl Question {
     }
 
     async fn by_udp(&self, server: &NameServer) -> io::Result<Vec<u8>> {
-        // Each question uses a port of its own, which makes answers hard to forge.
+        // Each query uses its own port, which makes answers hard to forge.
         let any: IpAddr = match server.address {
             IpAddr::V4(_) => Ipv4Addr::UNSPECIFIED.into(),
             IpAddr::V6(_) => Ipv6Addr::UNSPECIFIED.into(),

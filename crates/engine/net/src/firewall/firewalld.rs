@@ -1,4 +1,4 @@
-//! Has firewalld let containers' packets pass.
+//! Configures firewalld to let containers' packets pass.
 //!
 //! firewalld refuses what comes from interfaces that no zone of its own accepts. So the interfaces of
 //! containers are in its zone `docker`, as other engines have them, which accepts everything: what may

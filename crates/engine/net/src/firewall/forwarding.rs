@@ -5,7 +5,7 @@
 //! `iptables`' FORWARD chain does this. An administrator who wants a router adds rules there, or turns
 //! forwarding on before the daemon starts.
 //!
-//! When skep leaves the host, both are as they were found: [`Forwarding::restore`].
+//! When skep is removed from the host, both are restored: [`Forwarding::restore`].
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -110,7 +110,7 @@ impl Forwarding<'_> {
     /// Drops forwarded packets of all but containers.
     fn close(&mut self) -> Result<(), NetError> {
         use ForwardingChange::{Closed, TurnedOn, WasOpen};
-        // Recorded first, so that a daemon that goes on after a crash between the two steps knows it.
+        // Recorded first, so that a daemon that restarts after a crash between the two steps knows it.
         let was_open = self.rules.has_changed(self.v4, WasOpen) || self.is_open()?;
         let changes: &[ForwardingChange] = match was_open {
             true => &[TurnedOn, Closed, WasOpen],

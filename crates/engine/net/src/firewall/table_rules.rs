@@ -206,7 +206,7 @@ impl<'a> TableRules<'a> {
                 rules.push(trusted.service_at(TRUSTED).ret());
             }
             if spec.gateway_mode(self.v4) == GatewayMode::Routed {
-                // Whoever is reached directly answers to ping too.
+                // Directly routed containers also answer ping.
                 let icmp = if self.v4 { ICMP } else { ICMPV6 };
                 rules.push(self.rule().l4proto(icmp).ret());
             }

@@ -122,7 +122,7 @@ impl Ingress {
             let bind = |any: IpAddr| hold(port.protocol, SocketAddr::new(any, port.published)).ok();
             self.reserved.entry(*port).or_insert_with(|| {
                 let v4 = bind(Ipv4Addr::UNSPECIFIED.into())?;
-                // Without IPv6 here nobody else can have it either.
+                // If this host has no IPv6, no other process can bind the port there either.
                 let v6 = bind(Ipv6Addr::UNSPECIFIED.into())?;
                 Some([v4, v6])
             });

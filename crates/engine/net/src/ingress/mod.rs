@@ -14,7 +14,7 @@
 //!
 //! The host itself is not on the ingress network ([`routing`]).
 //!
-//! dockerd nodes do it another way, and both meet in the middle ([`dockerd`]).
+//! dockerd nodes do it another way, and the two interoperate ([`dockerd`]).
 
 mod device;
 mod dockerd;

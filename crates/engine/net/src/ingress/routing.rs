@@ -13,7 +13,7 @@ use skep_netlink::{Cidr, NetlinkError};
 
 use super::mesh_port::MeshPort;
 
-/// The user and group id of the reverse proxy. Distributions assign it to nobody else.
+/// The user and group id of the reverse proxy. Distributions do not assign it to any other account.
 pub const PROXY_UID: u32 = 65_529;
 /// The user id of the reverse proxy of data format 1.
 const FORMER_PROXY_UID: u32 = 65_534;

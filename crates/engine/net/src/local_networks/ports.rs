@@ -164,7 +164,7 @@ impl LocalNetworks {
         self.commit(host, tx, "open ports of a container")
     }
 
-    /// Removes the ports of an earlier run that nobody has published or opened since.
+    /// Removes the ports of an earlier run that have not been published or opened since.
     pub fn sweep_ports(&mut self, host: &mut HostNamespace) -> Result<(), NetError> {
         let failed = || NetError::netlink("sweep published ports");
         let mut tx = Transaction::new();

@@ -1,4 +1,4 @@
-//! Keeps the host's tables in step with bridges and ports, and lets their packets pass other firewalls.
+//! Keeps the host's tables in sync with bridges and ports, and lets their packets pass other firewalls.
 
 use std::collections::BTreeSet;
 

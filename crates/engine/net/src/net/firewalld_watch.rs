@@ -13,7 +13,7 @@ use tokio::task::{AbortHandle, spawn_blocking};
 use super::Inner;
 use crate::firewall::FIREWALLD;
 
-/// How long until a bus is looked for again that is not there, or that broke.
+/// The retry delay for a bus that is missing or has disconnected.
 const RECONNECT_DELAY: Duration = Duration::from_secs(20);
 
 /// Listens until it is dropped.

@@ -1,4 +1,4 @@
-//! What all clones of [`Net`](super::Net) share: the state behind its lock, and what is done without the lock.
+//! The data that all clones of [`Net`](super::Net) share: the state behind its lock, and what is done without the lock.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;

@@ -128,7 +128,7 @@ impl Net {
         self.0.change(|state| state.attach(spec))
     }
 
-    /// Removes an endpoint. An unknown one is no error.
+    /// Removes an endpoint. An unknown one is not an error.
     pub fn detach(&self, endpoint_id: &str) -> Result<(), NetError> {
         self.0.change(|state| state.detach(endpoint_id))
     }
@@ -242,8 +242,8 @@ impl Net {
         self.0.state().swarm.retire_keys();
     }
 
-    /// Removes what an earlier run of this daemon left and nobody ensured, attached or published
-    /// since [`Net::open`]: namespaces, interfaces, rules. All errors are collected.
+    /// Removes what an earlier run of this daemon left and that was not ensured, attached or
+    /// published since [`Net::open`]: namespaces, interfaces, rules. All errors are collected.
     pub fn sweep(&self) -> Result<(), NetError> {
         self.0.sweep()
     }

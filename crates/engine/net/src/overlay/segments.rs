@@ -1,4 +1,4 @@
-//! The VXLAN devices of one overlay network that lead the same way.
+//! The VXLAN devices of one overlay network that use the same transport.
 
 use std::net::IpAddr;
 

@@ -1,4 +1,4 @@
-//! Sockets that keep published ports from other processes.
+//! Sockets that reserve published ports against other processes.
 
 use std::io;
 use std::net::SocketAddr;

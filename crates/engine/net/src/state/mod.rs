@@ -75,7 +75,7 @@ impl State {
         Ok(endpoint)
     }
 
-    /// Removes an endpoint. An unknown one is no error.
+    /// Removes an endpoint. An unknown one is not an error.
     pub fn detach(&mut self, endpoint_id: &str) -> Result<(), NetError> {
         self.release(endpoint_id, Self::remove_interface)
     }

@@ -1,4 +1,4 @@
-//! Connects this node to the routing mesh, and keeps its rules in step with the endpoint table.
+//! Connects this node to the routing mesh, and keeps its rules in sync with the endpoint table.
 
 use std::collections::BTreeSet;
 

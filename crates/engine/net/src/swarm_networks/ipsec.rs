@@ -18,7 +18,7 @@ use crate::warning::Warning;
 const NO_ESP: &str =
     "the kernel has no ESP (modules esp4 and esp6), which dockerd uses for encryption";
 
-/// The kernel's IPsec, which nobody is asked for before there is need of it.
+/// The kernel's IPsec, which is not accessed until it is needed.
 #[derive(Debug, Default)]
 pub(super) enum KernelIpsec {
     #[default]

@@ -1,4 +1,4 @@
-//! Brings the tunnels of a network, and what leads to its endpoints on other nodes, to the endpoint table.
+//! Syncs a network's tunnels, and the entries for its endpoints on other nodes, with the endpoint table.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;

@@ -79,8 +79,8 @@ impl SwarmNetworks {
         self.node_key.public.as_bytes().to_vec()
     }
 
-    /// Replaces this node's key if an open tunnel can have two. Nodes that have not heard of the new one go on
-    /// with the old until it is retired.
+    /// Replaces this node's key if an open tunnel can have two. Nodes that do not know the new one yet keep
+    /// using the old until it is retired.
     pub fn rotate_key(&mut self) -> Result<(), NetError> {
         let wireguard = self.wireguard.as_ref();
         if let Some(wireguard) = wireguard.filter(|it| it.can_rotate_key()) {

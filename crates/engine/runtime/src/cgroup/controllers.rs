@@ -57,7 +57,7 @@ impl Controllers {
     }
 }
 
-/// The file is in each group that has the controller, which the root has not. `swapaccount=0` takes it away.
+/// The file is in each group that has the controller, which the root does not. `swapaccount=0` removes it.
 fn counts_swap(root: &Path) -> bool {
     let groups = std::fs::read_dir(root).into_iter().flatten().flatten();
     let mut limited = groups

@@ -1,9 +1,8 @@
 //! How a process gets into a container's cgroups.
 //!
 //! Before the kernel moves a process that another one names, it waits until no process on any processor
-//! is in the middle of a fork: 5 ms, and three times that on a busy host. It waits for nobody where a
-//! process is born in its cgroup (version 2), nor where one with a single thread moves itself
-//! (version 1).
+//! is in the middle of a fork: 5 ms, and three times that on a busy host. It does not wait if a process
+//! is created in its cgroup (version 2), or if a single-threaded one moves itself (version 1).
 
 use std::io;
 use std::os::fd::AsFd;
@@ -14,7 +13,7 @@ use rustix::fs::{Mode, OFlags};
 use super::{Cgroup, CgroupError, CgroupPaths, write};
 use crate::sys::clone::{self, Side};
 
-/// A clone, and whether the child was born in the version 2 cgroup.
+/// A clone, and whether the child was created in the version 2 cgroup.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Birth {
     pub side: Side,
@@ -49,7 +48,7 @@ impl Cgroup {
                 });
             }
         }
-        // A limit of processes that is reached refuses births, but nobody who is moved.
+        // A reached process limit blocks forks, but not processes that are moved in.
         // SAFETY: as before.
         let side = unsafe { clone::clone3(flags, None) }?;
         Ok(Birth {
@@ -58,7 +57,7 @@ impl Cgroup {
         })
     }
 
-    /// Moves the child into the version 2 cgroup if it was born elsewhere.
+    /// Moves the child into the version 2 cgroup if it was created elsewhere.
     pub(crate) fn move_child_in(&self, birth: Birth) -> Result<(), CgroupError> {
         match (birth.side, &self.paths.unified) {
             (Side::Parent(pid), Some(dir)) if !birth.is_inside => {

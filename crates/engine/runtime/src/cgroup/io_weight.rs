@@ -1,5 +1,5 @@
-//! Whether this kernel weighs the block I/O of cgroups against each other: many are built without a scheduler
-//! that does, and then have no file for weights.
+//! Whether this kernel supports block I/O weights for cgroups: many are built without a scheduler that does,
+//! and then have no file for weights.
 
 use std::fs;
 use std::path::Path;

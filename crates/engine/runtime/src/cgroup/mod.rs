@@ -154,7 +154,7 @@ impl Cgroup {
         self.make_directories(&layout::Layout::of_host()?)?;
         self.move_child_in(birth)?;
         if let Some(dir) = self.paths.v2() {
-            // systemd has handed down the controllers to the scope. They go on once nobody is in it.
+            // systemd has delegated the controllers to the scope. They can be enabled below it once it has no processes.
             v2::enable_controllers(dir, dir.parent().unwrap_or(dir))?;
         }
         resources.map_or(Ok(()), |resources| self.apply(resources))
@@ -173,7 +173,7 @@ impl Cgroup {
         scope::set_weights_of_scope(&self.paths, resources)
     }
 
-    /// Stops every process, and returns once they stand still. Blocks for milliseconds.
+    /// Freezes every process, and returns once all are frozen. Blocks for milliseconds.
     pub fn freeze(&self) -> Result<(), CgroupError> {
         freezer::freeze(&self.paths)
     }
@@ -222,6 +222,6 @@ impl Cgroup {
 
 /// Finds out which hierarchies this host has, for all that follows in this process and its children.
 pub(crate) fn read_layout() {
-    // Whoever needs it meets the error.
+    // The error surfaces when it is used.
     let _ = layout::Layout::of_host();
 }

@@ -1,4 +1,4 @@
-//! Ends a container's processes and removes its cgroups.
+//! Kills a container's processes and removes its cgroups.
 
 use std::fs;
 use std::path::Path;

@@ -85,7 +85,7 @@ fn set(dir: &Path, file: &str, value: Option<impl ToString>) -> Result<(), Cgrou
 fn apply_memory(dir: &Path, memory: &LinuxMemory) -> Result<(), CgroupError> {
     let limit = memory.limit().filter(|v| *v != 0);
     let swap = memory.swap().filter(|v| *v != 0);
-    // The kernel keeps memory <= memory+swap at every moment, so the order depends on the direction.
+    // The kernel keeps memory <= memory+swap at all times, so the order depends on the direction.
     let current = read(&dir.join("memory.memsw.limit_in_bytes"))
         .ok()
         .and_then(|t| t.parse::<i64>().ok());

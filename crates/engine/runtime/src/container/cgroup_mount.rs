@@ -13,7 +13,7 @@ use super::mounts::{MountContext, attach, clone_tree};
 use super::paths::{PathKind, Root, by_fd, host_path};
 use crate::sys::mount::{attributes, mount, set_attributes};
 
-/// What the container's own cgroups allow nobody.
+/// Restrictions on the mounts of the container's own cgroups.
 const OWN_CGROUP_FLAGS: u64 =
     libc::MOUNT_ATTR_NOSUID | libc::MOUNT_ATTR_NODEV | libc::MOUNT_ATTR_NOEXEC;
 
@@ -55,7 +55,7 @@ pub(super) fn mount_cgroup(
         if !made.insert(mount_name.clone()) {
             continue; // mounted together with one before
         }
-        // Nobody else knows this tmpfs yet: the name leads to what was made.
+        // No other process knows this tmpfs yet, so the name refers to what was just created.
         rustix::fs::mkdirat(&top, &mount_name, Mode::from_raw_mode(0o755))?;
         let handle = OFlags::PATH | OFlags::CLOEXEC;
         let at = rustix::fs::openat(&top, &mount_name, handle, Mode::empty())?;

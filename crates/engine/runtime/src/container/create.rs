@@ -18,11 +18,11 @@ use crate::seccomp::{self, Filter};
 use crate::sys::clone::{self, Side};
 use crate::sys::socket;
 
-/// Who makes a container, and so whose child its init is.
+/// The process that creates a container, and is therefore the parent of its init.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Maker<'a> {
-    /// The shim, which goes on. It has the other end of the report's connection, which the init is not
-    /// to have.
+    /// The shim, which keeps running. It has the other end of the report's connection, which the init
+    /// is not to have.
     Shim(BorrowedFd<'a>),
     /// A fork of the shim for that alone; the init is its sibling.
     Fork,
@@ -41,8 +41,8 @@ impl Maker<'_> {
     }
 }
 
-/// Whether a container can be made by a process that goes on: nothing of this configuration changes
-/// who makes it, and nobody else is waited for.
+/// Whether a long-lived process can create the container: nothing in this configuration changes the
+/// creating process, and no other process is waited for.
 pub(crate) fn can_be_created_by_shim(spec: &Spec) -> bool {
     let linux = spec.linux().as_ref();
     let asks = |linux: &Linux| {
@@ -83,8 +83,8 @@ impl Creation<'_> {
         self.overlay.is_some() && linux.is_some_and(mapped_root::is_wanted)
     }
 
-    /// Whether the init gets the source of a mount from the creator. Where the root is mapped it is
-    /// nobody outside, whom not every path is open to.
+    /// Whether the init gets the source of a mount from the creator. With a mapped root the init is
+    /// unprivileged on the host, and cannot open every path.
     pub(super) fn passes_source(&self, mount: &Mount) -> bool {
         idmap::is_mapped(mount) || (self.has_mapped_root() && idmap::is_bind(mount))
     }
@@ -168,7 +168,7 @@ fn create_in(
         Side::Child => {
             drop(ours);
             if let Maker::Shim(end) = creation.maker {
-                // SAFETY: its owner lives in the other process; in this one nobody uses it.
+                // SAFETY: its owner lives in the other process; it is unused in this one.
                 unsafe { clone::close(end) };
             }
             init::run(&Init {

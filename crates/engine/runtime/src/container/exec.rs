@@ -24,7 +24,7 @@ pub(crate) struct ExecContext<'a> {
     pub process: &'a Process,
     pub seccomp_filter: Option<&'a Path>,
     pub seccomp: Option<&'a LinuxSeccomp>,
-    /// Version and state of the container, for who listens to its filter.
+    /// Version and state of the container, for the listener of its seccomp filter.
     pub state: (&'a str, String),
     pub stdio: [BorrowedFd<'a>; 3],
     pub report: BorrowedFd<'a>,
@@ -55,7 +55,7 @@ pub(crate) fn enter(entry: &ExecContext<'_>) -> Result<i32, CreateError> {
     listener::check(notifies, entry.seccomp)?;
     let affinity = entry.process.exec_cpu_affinity().as_ref();
     if let Some(cpus) = affinity.and_then(|affinity| affinity.initial().as_deref()) {
-        // The process is born with it.
+        // The process inherits it at creation.
         attributes::set_affinity(cpus)?;
     }
     let pid = Pid::from_raw(entry.container_pid)

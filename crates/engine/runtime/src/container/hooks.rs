@@ -1,4 +1,4 @@
-//! Programs which `config.json` wants run at points of a container's life.
+//! Hooks: programs that `config.json` runs at points of a container's lifecycle.
 
 use std::io::{Read, Write};
 use std::os::unix::process::CommandExt;

@@ -94,7 +94,7 @@ pub(super) fn tree(mount: &Mount, spec: &Spec, bundle: &Path) -> Result<OwnedFd,
     attempt().map_err(|source| mount_error(mount, source))
 }
 
-/// A user namespace that nobody is in, for the sake of its mappings.
+/// A user namespace without processes, used only for its mappings.
 pub(super) fn namespace_of(user: &UserNamespace) -> Result<OwnedFd, CreateError> {
     let context = || "create a user namespace for id mappings".into();
     let (ours, theirs) = rustix::pipe::pipe_with(rustix::pipe::PipeFlags::CLOEXEC)

@@ -20,7 +20,7 @@ use rustix::process::{Pid, PidfdFlags, PidfdGetfdFlags};
 use super::error::{Context, CreateError, on};
 use crate::sys::socket;
 
-/// How long who answers may take to take a listener.
+/// Timeout for the seccomp agent to accept a listener.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 /// The name that the specification gives the descriptor.
 const LISTENER_FD_NAME: &str = "seccompFd";
@@ -36,7 +36,7 @@ struct ProcessState<'a> {
     state: serde_json::Value,
 }
 
-/// Refuses a filter that asks when nobody is named who answers.
+/// Rejects a filter that uses notifications if no listener is configured.
 pub(super) fn check(notifies: bool, profile: Option<&LinuxSeccomp>) -> Result<(), CreateError> {
     let has_path = profile
         .and_then(|profile| profile.listener_path().as_ref())
@@ -103,7 +103,7 @@ pub(super) fn pass_on(
     socket::send(process.as_fd(), b"go", None).context(|| "resume the process".into())
 }
 
-/// Connects; who has others wait, or does not read, is waited for no longer than [`CONNECT_TIMEOUT`].
+/// Connects; a peer that does not accept or does not read is waited for no longer than [`CONNECT_TIMEOUT`].
 fn connect(path: &Path) -> rustix::io::Result<OwnedFd> {
     let flags = SocketFlags::CLOEXEC;
     let socket = rustix::net::socket_with(AddressFamily::UNIX, SocketType::STREAM, flags, None)?;

@@ -1,9 +1,9 @@
-//! The root file system of a container that has ids of its own.
+//! The root file system of a container in a user namespace.
 //!
 //! On disk every file has the owner that the container knows. The layers are mounted over themselves with
 //! their owners mapped, in a mount namespace that only the container has, and the overlay is made of
-//! these. So one image serves every mapping, and whoever copies or commits files of a container finds
-//! them as they should be.
+//! these. So one image serves every mapping, and a copy or commit of a container's files sees the right
+//! owners.
 
 use std::io;
 use std::os::fd::{AsFd, BorrowedFd};
@@ -22,7 +22,7 @@ use super::rootfs;
 use crate::sys::mount::{attributes, map_ids, set_attributes};
 use crate::sys::privilege;
 
-/// Whether a configuration has ids of its own.
+/// Whether a configuration maps ids in a user namespace.
 pub(super) fn is_wanted(linux: &Linux) -> bool {
     let maps = linux.uid_mappings().as_ref();
     maps.is_some_and(|maps| !maps.is_empty())
@@ -51,7 +51,7 @@ pub(super) fn mount(
         show_mapped(layer, mapping.as_fd()).context(on("map the owners of", layer))?;
     }
     let (uid, gid) = root_of(linux);
-    // Overlayfs works with the rights of who mounts it, and the host's root is nobody here.
+    // Overlayfs uses the credentials of the mounting process, and the host's root is unprivileged here.
     privilege::make_files_as(uid, gid).context(|| "become root of the container".into())?;
     let mounted = mount_overlay(rootfs, overlay)
         .context(on("mount overlay on", rootfs))

@@ -8,8 +8,8 @@
 //!         └─ init               mounts, pivots, drops rights, reports Ready, waits, executes
 //! ```
 //!
-//! The asker is the creator itself where nothing of that leaves a trace in it ([`can_be_created_by_shim`]), as with
-//! most containers. Else the init is cloned with `CLONE_PARENT`, so that the shim is the one to wait for it.
+//! The requesting process is itself the creator if creation has no side effects on it ([`can_be_created_by_shim`]), as
+//! with most containers. Otherwise the init is cloned with `CLONE_PARENT`, so that the shim is the one to wait for it.
 
 mod attributes;
 mod cgroup_mount;

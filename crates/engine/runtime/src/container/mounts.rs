@@ -154,8 +154,8 @@ fn bind_sysfs(at: &OwnedFd) -> io::Result<()> {
     attach(&tree, at)
 }
 
-/// Mounts a directory or a file of a file system. The whole lies over the container's root for as long
-/// as it takes to get hold of the part.
+/// Mounts a directory or a file of a file system. The whole file system is mounted over the
+/// container's root for as long as it takes to get hold of the part.
 fn mount_subpath(
     root: &Root,
     entry: &Mount,

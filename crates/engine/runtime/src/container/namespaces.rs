@@ -15,7 +15,7 @@ use crate::sys::privilege;
 pub(crate) struct Namespaces {
     /// `CLONE_NEW…` of namespaces that the init process gets as it is cloned.
     pub new: u64,
-    /// Entered by the creating process before it clones, so that the init is born in them.
+    /// Entered by the creating process before it clones, so that the init is created in them.
     join: Vec<(LinuxNamespaceType, PathBuf)>,
     /// Entered by the init itself, in this order. That of mounts is the last: paths of the others, and what
     /// else its creator does, need this side's.
@@ -64,7 +64,7 @@ impl Namespaces {
             ));
         }
         if plan.user.is_none() {
-            // With all rights the init gets there by itself. Into a pid namespace one can only be born.
+            // With full privileges the init enters it by itself. A pid namespace can only be entered at process creation.
             let (born, own) = std::mem::take(&mut plan.join)
                 .into_iter()
                 .partition(|(kind, _)| {
@@ -114,13 +114,13 @@ impl Namespaces {
         Ok(())
     }
 
-    /// Whether [`Namespaces::enter_existing`] has nothing to do, nor anybody else but the init.
+    /// Whether [`Namespaces::enter_existing`] has nothing to do, and only the init has to set up namespaces.
     pub(crate) fn are_of_init(&self) -> bool {
         self.join.is_empty() && self.time.is_none() && self.user.is_none()
     }
 
-    /// Called by the init, before it is somebody of its user namespace. The paths of the root and of
-    /// mounts are then those of the namespace that it is in.
+    /// Called by the init, before it assumes an identity in its user namespace. The paths of the
+    /// root and of mounts are then those of the namespace that it is in.
     pub(crate) fn enter_own(&self) -> Result<(), CreateError> {
         self.own
             .iter()

@@ -24,7 +24,7 @@ pub(super) fn size_of_console(process: &Process) -> Option<(u16, u16)> {
     ))
 }
 
-/// A terminal, its master sent to the asker.
+/// A terminal, its master sent to the requesting process.
 pub(super) fn open_console(
     report_to: BorrowedFd<'_>,
     size: Option<(u16, u16)>,
@@ -234,8 +234,8 @@ pub(super) fn launch(
     end_unexecuted(report_to, gate, &text)
 }
 
-/// Too late for an error of the creation: the container ends, its log says why, and so does whoever
-/// opened the gate, where the gate leads both ways.
+/// Too late to fail the creation: the container exits and its log says why. If the gate is
+/// bidirectional, the process that opened it gets the reason too.
 fn end_unexecuted(report_to: BorrowedFd<'_>, gate: BorrowedFd<'_>, text: &str) -> ! {
     let line = format!("{text}\n");
     // SAFETY: descriptor 2 is the container's standard error.

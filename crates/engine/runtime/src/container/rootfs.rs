@@ -127,7 +127,7 @@ pub(crate) fn pivot(rootfs: &Path) -> Result<(), CreateError> {
     let attempt = || -> Result<(), Errno> {
         rustix::process::fchdir(&new)?;
         rustix::process::pivot_root(".", ".")?;
-        // The old root now lies over the new one; unmounting it must not reach the host.
+        // The old root now is mounted over the new one; unmounting it must not reach the host.
         rustix::process::fchdir(&old)?;
         Ok(())
     };
@@ -186,8 +186,8 @@ pub(crate) fn mask(paths: &[String]) -> Result<(), CreateError> {
     Ok(())
 }
 
-/// The container's `/dev/null`, when it is what it is called: another file that somebody put there
-/// would show itself in the place of what is to be hidden.
+/// The container's `/dev/null`, if it really is the null device: any other file placed there would
+/// be exposed in place of the masked paths.
 fn null_device() -> io::Result<OwnedFd> {
     let null = host_path(Path::new("/dev/null"))?;
     match is_device(&null, 1, 3)? {
@@ -229,7 +229,7 @@ pub(crate) fn protect(paths: &[String]) -> Result<(), CreateError> {
     Ok(())
 }
 
-/// The working directory exists, as every runtime sees to.
+/// Ensure that the working directory exists, as every runtime does.
 pub(crate) fn ensure_directory(path: &Path) -> Result<(), CreateError> {
     // While the container is built the process's umask is 0.
     let made = std::fs::DirBuilder::new()

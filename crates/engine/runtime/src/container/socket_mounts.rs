@@ -1,8 +1,8 @@
 //! Replaces bind mounts of deleted sockets in a running container.
 //!
-//! A bind mount refers to an inode, not to a path. A container outlives the daemon, and the next daemon
-//! creates new socket files, so the container would keep a socket that nobody listens on. The kernel refuses to
-//! mount on top of a deleted file: the old mount is detached first, and the new one takes its mount point.
+//! A bind mount refers to an inode, not to a path. A container outlives the daemon, and the next daemon creates
+//! new socket files, so the container would keep a socket without a listener. The kernel refuses to mount on
+//! top of a deleted file: the old mount is detached first, and the new one takes its mount point.
 
 use std::io;
 use std::os::fd::{AsFd, AsRawFd, OwnedFd};

@@ -1,4 +1,4 @@
-//! What a mounted ext4 file system can be told.
+//! Control operations on a mounted ext4 file system.
 
 use std::fs::File;
 use std::io;
@@ -17,7 +17,7 @@ const EXT4_IOC_SHUTDOWN: u32 = 0x8004_587D;
 const NO_LOG_FLUSH: u32 = 2;
 
 /// The root of an image's file system. Where none is mounted, the folder is one of the host's own file system, which must
-/// never be made to stand still or to end.
+/// never be frozen or shut down.
 pub(super) fn open_mounted(target: &Path) -> io::Result<File> {
     let dir = File::open(target)?;
     let stat = rustix::fs::statx(&dir, "", AtFlags::EMPTY_PATH, StatxFlags::TYPE)?;
@@ -28,8 +28,8 @@ pub(super) fn open_mounted(target: &Path) -> io::Result<File> {
     }
 }
 
-/// A file system that stands still: whoever writes waits. It goes on when this is dropped. After `kill -9` it stands
-/// still until somebody calls [`thaw`].
+/// A frozen file system: writers block. It is thawed when this is dropped. After `kill -9` it stays frozen until
+/// [`thaw`] is called.
 #[derive(Debug)]
 pub struct Frozen(File);
 
@@ -37,7 +37,7 @@ impl Frozen {
     /// Has all that was written go to the disk, and all writers wait.
     ///
     /// # Errors
-    /// The file system has ended, or stands still already.
+    /// The file system was shut down, or is already frozen.
     pub fn new(target: &Path) -> io::Result<Self> {
         let dir = open_mounted(target)?;
         control_by_number(&dir, FIFREEZE, 0)?;
@@ -51,7 +51,7 @@ impl Drop for Frozen {
     }
 }
 
-/// Lets a file system go on that somebody has left standing still. Does nothing to others.
+/// Thaws a file system that was left frozen. Does nothing if it is not frozen.
 ///
 /// # Errors
 /// There is none.
@@ -71,14 +71,14 @@ pub fn sync(target: &Path) -> io::Result<()> {
     Ok(rustix::fs::syncfs(open_mounted(target)?)?)
 }
 
-/// Ends all writing at once, as a power cut does. Whoever has files open gets errors. The next mount is a new beginning.
+/// Stops all writes at once, like a power cut. Processes with open files get errors. The next mount starts afresh.
 ///
 /// # Errors
 /// There is no ext4.
 pub fn end_writing(target: &Path) -> io::Result<()> {
     let dir = open_mounted(target)?;
     let mut how = NO_LOG_FLUSH;
-    // A file system that stands still would let nobody end.
+    // Thaw first: on a frozen file system, blocked processes could not exit.
     let _ = control_by_number(&dir, FITHAW, 0);
     control(&dir, EXT4_IOC_SHUTDOWN, &mut how).map(drop)
 }
@@ -107,7 +107,7 @@ pub fn grow(image: &Path, target: &Path, bytes: u64) -> io::Result<()> {
     control(&open_mounted(target)?, EXT4_IOC_RESIZE_FS, &mut blocks).map(drop)
 }
 
-/// Why images cannot lie in this directory, if so.
+/// Why images cannot be stored in this directory, if so.
 #[must_use]
 pub fn stands_on(dir: &Path) -> Option<&'static str> {
     const NFS: i64 = 0x6969;

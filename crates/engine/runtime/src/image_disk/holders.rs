@@ -1,4 +1,4 @@
-//! Processes that have a file system mounted in a place of their own.
+//! Processes that have a file system mounted in their own mount namespace.
 
 use std::io;
 use std::os::unix::fs::MetadataExt as _;
@@ -6,7 +6,7 @@ use std::path::Path;
 
 use super::ext4::open_mounted;
 
-/// The containers that have the image at `target` mounted, whoever started them.
+/// The containers that have the image at `target` mounted, regardless of what started them.
 #[derive(Debug)]
 pub(super) struct Holders<'a> {
     /// As `mountinfo` writes it.

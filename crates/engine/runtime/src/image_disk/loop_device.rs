@@ -14,7 +14,7 @@ const LOOP_SET_STATUS64: u32 = 0x4C04;
 const LOOP_GET_STATUS64: u32 = 0x4C05;
 const LOOP_SET_CAPACITY: u32 = 0x4C07;
 const LOOP_CONFIGURE: u32 = 0x4C0A;
-/// The device goes when nobody has it mounted or open.
+/// The device is removed once it is neither mounted nor open.
 const LO_FLAGS_AUTOCLEAR: u32 = 4;
 /// Past the host's page cache, which would hold all twice.
 const LO_FLAGS_DIRECT_IO: u32 = 16;

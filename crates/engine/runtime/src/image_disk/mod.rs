@@ -1,7 +1,7 @@
 //! Volumes in image files: a file holds an ext4 file system, which the kernel mounts through a loop device.
 //!
 //! - `loop_device`: the device in front of a file.
-//! - `ext4`: what a mounted file system can be told: to stand still, to end, to grow.
+//! - `ext4`: freezes, shuts down and grows a mounted file system.
 //! - `mounting`: mounts an image so that no second file system of it lives on elsewhere.
 //! - `holders`: processes that have a file system mounted, wherever that is.
 //! - [`watchdog`]: the process that fences an image when its lease expires.

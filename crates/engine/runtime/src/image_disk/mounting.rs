@@ -1,7 +1,7 @@
 //! Makes and mounts images, so that an image never has two file systems that write.
 //!
-//! A mount can live on after `umount`: any mount namespace that was made meanwhile has a copy of it. So what still has the
-//! image is ended before the next mount, which gets a loop device of its own.
+//! A mount can live on after `umount`: any mount namespace that was made meanwhile has a copy of it. So any remaining
+//! mount of the image is shut down before the next mount, which gets its own loop device.
 
 use std::fs::File;
 use std::io;
@@ -65,7 +65,7 @@ fn failed(doing: &'static str, path: &Path) -> impl FnOnce(io::Error) -> ImageEr
 /// # Errors
 /// There is such a file, the host has no room, or no program that makes file systems.
 pub fn make(image: &Path, bytes: u64) -> Result<(), ImageError> {
-    // Who reads the image reads all files in it.
+    // Read access to the image exposes all files in it.
     let mut options = File::options();
     options.write(true).create_new(true).mode(0o600);
     let file = options.open(image).map_err(failed("create", image))?;
@@ -119,7 +119,7 @@ pub fn grow_at_rest(image: &Path, bytes: u64) -> Result<(), ImageError> {
     run("resize2fs", &[], image, 0)
 }
 
-/// The programs lie where the search path of a service may not lead.
+/// The programs may be outside the search path of a service.
 fn place_of(program: &str) -> Option<PathBuf> {
     let path = std::env::var_os("PATH").unwrap_or_default();
     let usual = ["/usr/sbin", "/sbin", "/usr/bin"].map(PathBuf::from);
@@ -176,7 +176,7 @@ pub fn mount(
     mounted.map_err(failed("mount", image))
 }
 
-/// Unmounts. When this returns, nobody writes to the image any more.
+/// Unmounts. When this returns, nothing writes to the image any more.
 ///
 /// # Errors
 /// The kernel refuses, or cannot write what is left.

@@ -1,8 +1,8 @@
 //! The watchdog: a process that fences an image when its lease expires, also if the daemon hangs or was killed.
 //!
 //! It gets a listening socket as its standard input. A daemon connects and sends limits: each is eight bytes,
-//! milliseconds of [`now`], little-endian. The watchdog ends when it has ended the writing, when it is released, or
-//! when there is neither a daemon nor a mount.
+//! milliseconds of [`now`], little-endian. The watchdog exits when it has stopped all writes, when it is released,
+//! or when there is neither a daemon nor a mount.
 
 use std::io::{self, Read as _, Write as _};
 use std::os::fd::{AsFd as _, OwnedFd};
@@ -33,7 +33,7 @@ const FENCE_TIMEOUT: Duration = Duration::from_millis(200);
 /// How often a watchdog without a daemon looks whether anything is mounted still.
 const MOUNT_CHECK_INTERVAL: Duration = Duration::from_secs(2);
 
-/// The time since the host started. It goes on while the host sleeps.
+/// The time since the host started. It keeps counting during suspend.
 #[must_use]
 pub fn now() -> Duration {
     Duration::try_from(clock_gettime(ClockId::Boottime)).unwrap_or_default()
@@ -49,7 +49,7 @@ pub fn fence(target: &Path) -> io::Result<()> {
     holders.kill().and(ended)
 }
 
-/// A daemon's connection to a watchdog. The watchdog goes on when this is dropped.
+/// A daemon's connection to a watchdog. The watchdog keeps running when this is dropped.
 #[derive(Debug)]
 pub struct Watchdog {
     stream: UnixStream,
@@ -92,7 +92,7 @@ impl Watchdog {
             .stdout(Stdio::null())
             .process_group(0)
             .spawn()?;
-        // The kernel keeps its number until somebody has waited.
+        // The kernel keeps its pid until the process is reaped.
         let waiter = std::thread::Builder::new().name("watchdog exit".to_owned());
         waiter.spawn(move || match child.wait() {
             Ok(status) if !status.success() => on_failure(status),
@@ -101,7 +101,7 @@ impl Watchdog {
         Ok(watchdog)
     }
 
-    /// Says until when writing may go on, by [`now`]; none for ever. False if the watchdog does not hear.
+    /// Sets the deadline for writes, by [`now`]; none means no deadline. False if the watchdog is unreachable.
     pub fn limit(&mut self, until: Option<Duration>) -> bool {
         let millis = until.map(|until| u64::try_from(until.as_millis()).unwrap_or(1).max(1));
         let limit = millis.unwrap_or(NO_LIMIT);

@@ -5,8 +5,8 @@ use super::profile::{Action, Compare, Condition, ENOSYS, EPERM, Profile, Rule};
 /// Address families from here on are closed but for [`OPEN_FAMILIES`].
 const FIRST_CLOSED_FAMILY: u64 = 12;
 
-/// Closed are those that the kernel has no more; the kernel's cryptography (AF_ALG, 38), which gave root to
-/// whoever asked it rightly; and the hypervisor's sockets (AF_VSOCK, 40), which know no namespaces. Rules
+/// Blocked are those that the kernel has removed; the kernel's cryptography (AF_ALG, 38), which had
+/// privilege escalation bugs; and the hypervisor's sockets (AF_VSOCK, 40), which are not namespaced. Rules
 /// for one value each: other runtimes join comparisons of one argument by "or".
 const OPEN_FAMILIES: [u64; 25] = [
     13, 14, 15, 16, 17, 18, 21, 22, 24, 26, 27, 28, 29, 30, 31, 32, 33, 35, 36, 39, 41, 42, 43, 44,

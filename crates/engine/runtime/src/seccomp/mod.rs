@@ -95,7 +95,7 @@ pub(crate) struct Filter {
 }
 
 impl Filter {
-    /// Whether it ever asks somebody outside, so that the kernel gives a listener.
+    /// Whether it ever notifies userspace, in which case the kernel returns a listener.
     pub(crate) fn notifies(&self) -> bool {
         self.flags & libc::SECCOMP_FILTER_FLAG_NEW_LISTENER != 0
     }

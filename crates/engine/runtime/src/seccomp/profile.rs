@@ -30,7 +30,7 @@ pub(super) enum Action {
     Trap,
     Trace(u16),
     Log,
-    /// Somebody outside is asked.
+    /// A userspace listener decides.
     Notify,
 }
 

@@ -115,7 +115,7 @@ fn has_shim(dir: &Path) -> bool {
     state.is_some_and(|state| state.has_shim())
 }
 
-/// Lets a shim go on that somebody has stopped.
+/// Resumes a shim that was stopped by a signal.
 pub fn wake(dir: &Path) {
     if let Ok(Some(state)) = ShimState::load(dir)
         && state.has_shim()
@@ -124,8 +124,8 @@ pub fn wake(dir: &Path) {
     }
 }
 
-/// Connects to the shim's socket. Paths longer than a socket address are fine. A queue of clients that
-/// nobody serves makes it wait, not for long: the error is [`ShimError::is_silent`] then.
+/// Connects to the shim's socket. Paths longer than a socket address are fine. If the shim does not
+/// accept its backlog, this waits briefly: the error is [`ShimError::is_silent`] then.
 pub fn connect(dir: &Path) -> Result<UnixStream, ShimError> {
     connect_as(dir, SocketFlags::empty())
 }

@@ -95,7 +95,7 @@ impl Server {
         Ok(())
     }
 
-    /// The asker's connection carries the exec's streams.
+    /// The requester's connection carries the exec's streams.
     fn attach_asker(&mut self, asker: PeerId, exec: &Exec) {
         if let Some(peer) = self.peers.get_mut(&asker) {
             peer.attached = Some(Attach {
@@ -111,7 +111,7 @@ impl Server {
             let _ = report::send(to.as_fd(), &Report::Failed(error.for_exec()), None);
             1
         };
-        // A filter's flags, and who is asked by one that asks somebody, say the configuration.
+        // A filter's flags and its notification listener come from the container's configuration.
         let filter = exec.seccomp_filter.as_deref();
         let config = filter.map(|_| load_json::<Spec>(&self.dir.join(files::CONFIG)));
         let config = match config.transpose() {

@@ -12,8 +12,8 @@ use super::protocol::{self, Attach, Decoder, Event, Frame, FrameError, Kind, Rep
 /// Output waiting for a client; above it the process's streams are no longer read.
 const MAX_PENDING_OUTPUT: usize = 256 * 1024;
 
-/// A client that takes nothing for so long is let go, so that the container can go on; but for those
-/// that are waited for.
+/// A client that reads nothing for this long is disconnected, so that the container can continue;
+/// except for clients that are waited for.
 const STALL_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A client, as the shim sees it.

@@ -22,7 +22,7 @@ pub fn recover(dir: &Path) -> Result<ExitRecord, ShimError> {
     let mut oom_killed = false;
     if let Some(state) = &state {
         if state.has_shim() {
-            // It holds on but answers nobody.
+            // It is still alive but does not respond.
             let _ = clone::kill(state.shim_pid, libc::SIGKILL);
         }
         if state.is_alive() {

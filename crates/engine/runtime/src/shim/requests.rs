@@ -121,7 +121,7 @@ impl Server {
             clone::kill(process.pid, signal).map_err(failed)?;
         }
         if signal == libc::SIGKILL && self.cgroup.is_frozen() {
-            // A frozen process would die only when thawed, and nobody may come to do that.
+            // A frozen process would die only when thawed, and that may never happen.
             let _ = self.cgroup.thaw();
         }
         Ok(Reply::Ok)

@@ -26,7 +26,7 @@ use crate::container::{self, Creation, Maker};
 use crate::sys::clone::{self, Side};
 use crate::sys::{privilege, proc, socket};
 
-/// The role's entry: the starter's, or that of one shim, which forks once to be nobody's child.
+/// The role's entry: the starter's, or that of one shim, which forks once to detach from its parent.
 pub(super) fn main(dir: &Path, open_files: Option<&str>) -> ExitCode {
     if let Some(limit) = open_files.and_then(|limit| limit.parse().ok())
         && let Err(e) = crate::open_files::set(limit)
@@ -51,7 +51,7 @@ pub(super) fn main(dir: &Path, open_files: Option<&str>) -> ExitCode {
     }
 }
 
-/// Everything that a shim does, from its first moment on.
+/// The whole life of a shim.
 pub(super) fn serve(dir: &Path) -> ExitCode {
     match start(dir) {
         Ok(server) => server.run(),
@@ -79,7 +79,7 @@ fn internal(e: &dyn std::fmt::Display) -> Refusal {
 /// The one line to the spawner, which then sees the end of the pipe.
 fn write_ready_line(line: &ReadyLine) {
     let text = serde_json::to_string(line).expect("the line always serialises");
-    // A missing reader is no error, because the daemon finds the shim by its socket.
+    // A missing reader is not an error, because the daemon finds the shim by its socket.
     let _ = rustix::io::write(rustix::stdio::stdout(), text.as_bytes());
     if let Ok(null) = rustix::fs::open("/dev/null", OFlags::RDWR | OFlags::CLOEXEC, Mode::empty()) {
         // SAFETY: descriptor 1 is standard output, which `std` does not close.
@@ -214,7 +214,7 @@ fn create(dir: &Path, spec: &ShimSpec) -> Result<PreparedContainer, Refusal> {
         // SAFETY: the shim has one thread.
         match unsafe { clone::fork() }.map_err(internal)? {
             Side::Child => {
-                // SAFETY: its owner lives in the other process; in this one nobody uses it.
+                // SAFETY: its owner lives in the other process; it is unused in this one.
                 unsafe { clone::close(ours.as_fd()) };
                 clone::exit_now(run_creator(theirs.as_fd(), || make(Maker::Fork)))
             }

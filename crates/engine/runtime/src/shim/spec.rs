@@ -66,11 +66,11 @@ pub enum LogSpec {
     None,
     /// Docker's `json-file`, one JSON object a line. `local` uses the same form.
     JsonFile(LogFile),
-    /// Somebody else keeps it.
+    /// An external service stores it.
     Remote(RemoteLog),
 }
 
-/// Output that goes to somebody else.
+/// Output that is sent to an external service.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RemoteLog {
     pub sink: Sink,
@@ -157,7 +157,7 @@ pub struct FluentdSink {
     pub tag: String,
     /// Added to every entry.
     pub record: BTreeMap<String, String>,
-    /// The container starts although nobody listens yet.
+    /// The container starts even if the service is not listening yet.
     pub is_async: bool,
     /// Times with nanoseconds.
     pub sub_second: bool,

@@ -1,8 +1,8 @@
-//! The starter: one small process of a daemon's, which becomes a shim for each container.
+//! The starter: one small process per daemon, which forks a shim for each container.
 //!
-//! To execute a program of this size costs more than to fork a small process that has done so. The
-//! starter has one thread and next to no memory, and each shim is a fork of it. It ends with its connection
-//! to the daemon, which changes nothing for the shims.
+//! Executing a program of this size costs more than forking a small process that has done so. The starter
+//! has one thread and next to no memory, and each shim is a fork of it. It exits when its connection to the
+//! daemon closes, which does not affect the shims.
 
 use std::ffi::OsStr;
 use std::fs::File;
@@ -62,7 +62,7 @@ impl Starter {
     ) -> Result<(), ShimError> {
         let dir = dir.as_os_str().as_bytes();
         if let Some(running) = &self.running {
-            // Somebody may have stopped it, as he may a shim.
+            // It may have been stopped by a signal, like a shim.
             let _ = clone::kill(running.process.id().cast_signed(), libc::SIGCONT);
             if socket::send(running.requests.as_fd(), dir, Some(ready)).is_ok() {
                 return Ok(());
@@ -95,12 +95,12 @@ impl Starter {
             .stderr(Stdio::null())
             .spawn()
             .map_err(fail)?;
-        // It waits for the first request, so every shim is born where it is now.
+        // It waits for the first request, so every shim is forked where the starter is now.
         leave_service(process.id().cast_signed());
         Ok(StarterProcess { process, requests })
     }
 
-    /// Waits for one that somebody has killed.
+    /// Reaps one that was killed.
     fn end(&mut self) {
         if let Some(mut running) = self.running.take() {
             let _ = running.process.kill();
@@ -109,7 +109,7 @@ impl Starter {
     }
 }
 
-/// Whether this argument is no directory, and the role the starter's.
+/// Whether this argument is not a directory but selects the starter role.
 pub(super) fn is_starter(dir: &Path) -> bool {
     let bytes = dir.as_os_str().as_bytes();
     bytes.len() == TITLE_BYTES && bytes.iter().all(|byte| *byte == b' ')
@@ -123,7 +123,7 @@ pub(super) fn main() -> ExitCode {
     // What reaches a terminal's processes is meant for the daemon.
     let _ = privilege::new_session();
     let _ = rustix::thread::set_name(c"skep-starter");
-    // Nobody waits for shims: their containers' ends are on disk.
+    // Shims are not waited for: the exit status of their containers is on disk.
     clone::ignore_children(true);
     clone::read_ignored_signals();
     crate::cgroup::read_layout();
@@ -169,7 +169,7 @@ fn take_requests() -> io::Result<OwnedFd> {
     Ok(requests)
 }
 
-/// Gives a shim its standard streams: who waits for it, and where it complains.
+/// Gives a shim its standard streams: one to the process that waits for it, and one for errors.
 fn connect(dir: &Path, ready: OwnedFd) -> io::Result<()> {
     // SAFETY: descriptors 1 and 2 are standard streams, which `std` does not close.
     unsafe {

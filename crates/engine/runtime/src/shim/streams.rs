@@ -152,7 +152,7 @@ impl Streams {
                 Ok(n) => drop(self.input.drain(..n)),
                 Err(Errno::INTR) => {}
                 Err(Errno::AGAIN) => return,
-                // Nobody reads any more.
+                // The reader has closed its end.
                 Err(_) => {
                     self.input.clear();
                     if self.terminal.is_none() {

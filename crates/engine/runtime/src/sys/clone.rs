@@ -26,8 +26,8 @@ pub(crate) unsafe fn fork() -> io::Result<Side> {
     }
 }
 
-/// `clone3(2)` without a new stack: a fork with `CLONE_…` flags. With `CLONE_PARENT` the exit signal
-/// is inherited and must be 0. The child is born in the version 2 cgroup whose directory `cgroup` is.
+/// `clone3(2)` without a new stack: a fork with `CLONE_…` flags. With `CLONE_PARENT` the exit signal is inherited and
+/// must be 0. The child is created in the version 2 cgroup whose directory `cgroup` is.
 ///
 /// # Safety
 /// The process has one thread, and `flags` share neither memory nor signal handlers.
@@ -149,7 +149,7 @@ pub(crate) fn ignore_children(ignored: bool) {
 static IGNORED: AtomicU64 = AtomicU64::new(u64::MAX);
 
 /// Finds out which signals are ignored, for this process and those that it forks: [`default_signals`] need
-/// not set all of them. Who ignores more afterwards calls this again.
+/// not set all of them. Call this again after ignoring more signals.
 pub(crate) fn read_ignored_signals() {
     let is_ignored = |signal: &i32| {
         // SAFETY: a valid place for the answer; nothing is changed.
@@ -211,7 +211,7 @@ pub(crate) unsafe fn dup_onto(fd: BorrowedFd<'_>, to: i32) -> io::Result<()> {
 /// `close(2)` of a descriptor that a fork has with a copy of its owner.
 ///
 /// # Safety
-/// Nobody uses the descriptor in this process any more, its owner's copy included.
+/// Nothing uses the descriptor in this process any more, its owner's copy included.
 pub(crate) unsafe fn close(fd: BorrowedFd<'_>) {
     // SAFETY: by our own contract.
     unsafe { libc::close(fd.as_raw_fd()) };

@@ -121,7 +121,7 @@ pub(crate) fn set_ids(uid: u32, gid: u32, groups: Option<&[u32]>) -> io::Result<
     Ok(())
 }
 
-/// Lets this thread make files that belong to somebody else, with all the rights that it has.
+/// Lets this thread create files as another user, while it keeps all its privileges.
 ///
 /// # Errors
 /// The rights cannot be taken up again, which the kernel drops with the change.
@@ -179,7 +179,7 @@ pub(crate) fn install_filter(
         return Ok(None);
     }
     let listener = i32::try_from(answer).map_err(io::Error::other)?;
-    // SAFETY: with this flag the answer is a new descriptor, which is nobody else's.
+    // SAFETY: with this flag the result is a new descriptor with no other owner.
     Ok(Some(unsafe { OwnedFd::from_raw_fd(listener) }))
 }
 

@@ -21,7 +21,7 @@ impl Argument {
         self.0.fill(0);
         let length = text.len().min(self.0.len());
         self.0[..length].copy_from_slice(&text[..length]);
-        // Lists are to end here. Who lacks the right to say so leaves them empty arguments.
+        // Process lists should end here. Without the privilege to set that, they show empty arguments.
         let end = self.0.as_ptr().addr() + length + 1;
         // SAFETY: plain numbers, of which the kernel checks that they are an address of this process.
         unsafe { libc::prctl(libc::PR_SET_MM, libc::PR_SET_MM_ARG_END, end, 0, 0) };
@@ -38,8 +38,8 @@ pub(crate) fn blank_argument(count: usize) -> Option<Argument> {
         return None;
     }
     // SAFETY: the kernel has put the arguments there, on the stack of the first thread, above all that
-    // runs; they are writable and stay as long as the process. By this function's contract nobody else
-    // looks at them.
+    // runs; they are writable and stay as long as the process. By this function's contract nothing
+    // else reads them.
     let all = unsafe {
         std::slice::from_raw_parts_mut(
             std::ptr::with_exposed_provenance_mut::<u8>(start),

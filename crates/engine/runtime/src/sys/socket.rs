@@ -81,7 +81,7 @@ pub(crate) fn next_length(socket: impl AsFd) -> io::Result<usize> {
 /// Bytes that were written to a local socket and that its other end has not read yet.
 ///
 /// # Errors
-/// It is no socket.
+/// It is not a socket.
 pub fn unread_by_peer(socket: BorrowedFd<'_>) -> io::Result<usize> {
     let mut count: libc::c_int = 0;
     // SAFETY: TIOCOUTQ writes one int to the given address.

@@ -1,5 +1,5 @@
-//! What skep asks of systemd, on hosts that it runs: whether the host is going down, and units of their
-//! own for containers and shims.
+//! Requests to systemd, on hosts that use it: whether the host is going down, and separate units for
+//! containers and shims.
 
 mod scope;
 

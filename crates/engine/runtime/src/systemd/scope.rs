@@ -36,7 +36,7 @@ impl Scope {
         slice_directory(&self.slice).join(&self.unit)
     }
 
-    /// Begins it with one process. What lies below its cgroup is ours to arrange.
+    /// Starts it with one process. The subtree below its cgroup is delegated to skep.
     pub fn start(&self, pid: i32) -> Result<(), BusError> {
         let own = fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
         let daemon = unit_of(&own).map(daemon_of);

@@ -1,4 +1,4 @@
-//! Finds the files that a path or a pattern means, and goes through them.
+//! Finds the files that a path or a pattern matches, and walks them.
 
 use std::cell::Cell;
 use std::ffi::{OsStr, OsString};
@@ -23,7 +23,7 @@ pub(crate) struct SelectedFile<'a> {
     pub is_only_parent: bool,
 }
 
-/// Gets the files of a selection. Those of one call are one directory, or files that lie side by side.
+/// Gets the files of a selection. Those of one call are one directory, or files that are in the same directory.
 pub(crate) type FileReceiver<'a> = dyn FnMut(&[SelectedFile<'_>]) -> Result<(), BuildError> + 'a;
 
 /// Fewer files are not worth a thread.
@@ -53,7 +53,7 @@ impl Selection {
     pub fn find(tree: &LayeredRoot, files: &SourceFiles) -> Result<Self, BuildError> {
         let (path, included) = match (files.has_parents, files.path.split_once("/./")) {
             (false, _) => (files.path.as_str(), None),
-            // What stands before the dot does not come along.
+            // The part before the dot is not copied.
             (true, Some((path, inside))) => (path, Some(inside)),
             (true, None) => ("/", Some(files.path.as_str())),
         };

@@ -1,4 +1,4 @@
-//! The check of files that are copied although `.dockerignore` keeps them at the client.
+//! The check of files that are copied although `.dockerignore` excludes them.
 
 use skep_dockerfile::Patterns;
 use skep_dockerfile::lint::LintWarning;

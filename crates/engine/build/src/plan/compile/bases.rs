@@ -58,7 +58,7 @@ impl Compiler<'_> {
         Ok((self.source_for(&base, number, &platform), platform))
     }
 
-    /// The instructions that the base image adds to those who build upon it (`ONBUILD`).
+    /// The instructions that the base image adds to builds that are based on it (`ONBUILD`).
     pub(super) fn triggers(
         &self,
         source: &Source,

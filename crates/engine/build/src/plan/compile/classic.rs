@@ -114,7 +114,7 @@ impl Compiler<'_> {
         let mut names = StepNames::new("", "", &[], true);
         let mut state = self.begin(source, platform, lines, &mut names)?;
         state.config.remove("OnBuild");
-        // Arguments end with their stage, and a working directory is only where somebody named one.
+        // Arguments end with their stage, and a working directory exists only if one was set.
         state.env = state.texts("Env");
         state.arguments.clear();
         if !has_dir && state.text("WorkingDir") == "/" {
@@ -172,7 +172,7 @@ impl Compiler<'_> {
             }
             (InstructionKind::Workdir(_), operation) => {
                 text.clone_into(&mut shown);
-                // It is root's, whoever goes on there.
+                // The directory is owned by root, regardless of the current user.
                 if let Some(Operation::Directory { user, .. }) = operation {
                     user.clear();
                 }

@@ -14,7 +14,7 @@ pub(super) fn comment(state: &StageState, text: &str) -> String {
     state.shell(format!("#(nop) {text}")).join(" ")
 }
 
-/// What stands before the digest of the files.
+/// The prefix before the digest of the files.
 pub(super) fn copied(copy: &Copy, chown: &str) -> String {
     let word = if copy.is_add { "ADD" } else { "COPY" };
     let flags = [("chown", chown), ("chmod", copy.chmod.as_str())];

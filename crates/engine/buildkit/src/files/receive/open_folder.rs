@@ -1,4 +1,4 @@
-//! A folder of the receiver's while the sender lists what it has in there.
+//! A receiver's directory, held open while the sender lists its entries.
 
 use std::ffi::{OsStr, OsString};
 use std::os::fd::OwnedFd;
@@ -125,7 +125,7 @@ impl OpenFolder {
     }
 }
 
-/// Opens a folder that is no link.
+/// Opens a folder that is not a symbolic link.
 pub(super) fn open_folder(at: &OwnedFd, name: &OsStr) -> std::io::Result<OwnedFd> {
     let flags = OFlags::RDONLY | OFlags::DIRECTORY | OFlags::NOFOLLOW | OFlags::CLOEXEC;
     Ok(fs::openat(at, name, flags, Mode::empty())?)

@@ -152,7 +152,7 @@ impl Preparation {
                 )));
             }
             match mounts::propagation::check(&mount.source, &mount.point.propagation) {
-                // Nobody asked for it but the daemon.
+                // The daemon chose this propagation, not the user.
                 Err(_) if mount.own_propagation => {
                     "rprivate".clone_into(&mut mount.point.propagation);
                 }

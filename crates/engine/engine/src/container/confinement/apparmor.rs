@@ -34,7 +34,7 @@ pub(super) fn choose(options: &SecurityOptions, privileged: bool, default: &str)
         None => DEFAULT,
     };
     match chosen {
-        // Without the parser nobody can load it.
+        // Without the parser the profile cannot be loaded.
         DEFAULT if !is_loaded(DEFAULT) && parser().is_none() => UNCONFINED.to_owned(),
         chosen => chosen.to_owned(),
     }
@@ -56,8 +56,8 @@ fn lists(profiles: &str, name: &str) -> bool {
     names.any(|loaded| loaded == name)
 }
 
-/// Loads the default profile when the kernel has none of that name. Whoever reloads AppArmor removes what
-/// is in none of its files, so each start looks. Blocks.
+/// Loads the default profile when the kernel has none of that name. Reloading AppArmor removes profiles
+/// that are not in its files, so each start checks. Blocks.
 pub(crate) fn ensure(profile: &str) -> Result<()> {
     static TURN: Mutex<()> = Mutex::new(());
     let _turn = TURN.lock();

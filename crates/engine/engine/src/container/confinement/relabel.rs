@@ -63,7 +63,7 @@ pub(crate) fn relabel(path: &Path, label: &str) -> Result<()> {
     for entry in std::fs::read_dir(path).map_err(EngineError::io("read", path))? {
         let entry = entry.map_err(EngineError::io("read", path))?.path();
         match relabel(&entry, label) {
-            // What somebody removes meanwhile needs none.
+            // A file that was removed meanwhile needs no label.
             Err(_) if !entry.exists() && !entry.is_symlink() => {}
             done => done?,
         }

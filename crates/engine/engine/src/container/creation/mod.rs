@@ -142,7 +142,7 @@ impl Creation {
             let _ = skep_image::tree::remove_all(&dir);
             return Err(error);
         }
-        // Nobody waits for the disk. A power loss before it has the record takes the container whole.
+        // The record is not synced. A power loss before it reaches the disk loses the whole container.
         let new = dir.clone();
         self.background.tasks.spawn_blocking(move || {
             if let Err(error) = record::sync_new(&new) {

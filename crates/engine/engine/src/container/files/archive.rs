@@ -124,8 +124,8 @@ impl Files {
         Ok(reader)
     }
 
-    /// Who the owners of files are in a view. A running container with ids of its own shows the host's; on
-    /// disk they are as the container knows them.
+    /// How file owners appear in a view. A running container in a user namespace shows the host's; on disk
+    /// they are as the container knows them.
     pub(super) fn owners_in(&self, view: &RootView, container: &Container) -> Option<OwnerMap> {
         match view {
             RootView::Running(_) | RootView::Held(_) => container
@@ -240,8 +240,8 @@ fn write_tree(source: &Path, name: &[u8], owners: Option<OwnerMap>, to: impl Wri
     written.and_then(|()| tar.finish()).map_err(fail)
 }
 
-/// Whether the runtime has mounted there what the kernel tells of itself: no files of the container, and some
-/// that nobody can read. As with Docker it is no part of a whole root; who names it has it.
+/// Whether the runtime has mounted a kernel pseudo file system there. Its files are not the container's, and
+/// some are unreadable. As in Docker, it is left out of a whole root, but included if requested by name.
 fn is_of_kernel(dir: &Path) -> bool {
     let own = ["/dev", "/proc", "/sys"];
     own.iter().any(|own| dir == Path::new(own)) && device_mount::is_mounted(dir)

@@ -28,7 +28,7 @@ pub(crate) struct CommitSource {
     /// The image that the container was made from.
     pub parent: String,
     pub config: Map<String, Value>,
-    /// The layer as a tar stream in the form that images travel in.
+    /// The layer as a tar stream in the form used to transfer images.
     pub layer: Pipe,
     /// The command that the history shows.
     pub created_by: String,

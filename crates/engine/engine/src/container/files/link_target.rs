@@ -1,4 +1,4 @@
-//! Where a symbolic link leads, whether anything is there or not.
+//! Resolves a symbolic link, whether or not its target exists.
 
 use std::collections::VecDeque;
 use std::ffi::OsString;

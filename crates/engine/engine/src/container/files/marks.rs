@@ -1,5 +1,5 @@
-//! What every root has, whatever its image: places for the files that the engine binds, and marks by
-//! which programs know that they are in a container.
+//! Files in every root, regardless of the image: mount points for the files that the engine binds,
+//! and marker files by which programs know that they are in a container.
 //!
 //! One layer below those of all images has them, so that nothing need be made in a new container.
 

@@ -1,8 +1,8 @@
 //! Gives access to a container's root file system without changing the host's mounts.
 //!
-//! A dedicated thread enters a new mount namespace, mounts the root, does its work and ends. The kernel
-//! unmounts everything with the namespace, so nothing appears in the host's mount table and nothing is
-//! left behind.
+//! A dedicated thread enters a new mount namespace, mounts the root, does its work and exits. The
+//! kernel unmounts everything with the namespace, so nothing appears in the host's mount table and
+//! nothing is left behind.
 
 use std::os::fd::{AsRawFd, OwnedFd};
 use std::path::{Path, PathBuf};

@@ -1,5 +1,5 @@
 //! Mounts the shareable `/dev/shm` of a container: a tmpfs of the requested size in its bundle. It is
-//! unmounted when the container has ended.
+//! unmounted when the container has exited.
 
 use std::path::{Path, PathBuf};
 
@@ -29,7 +29,7 @@ pub(in crate::container) fn mount(bundle: &Path, size_bytes: i64) -> Result<Path
 pub(in crate::container) fn unmount(bundle: &Path) {
     let dir = place(bundle);
     match umount2(&dir, MntFlags::MNT_DETACH) {
-        // EINVAL: it is no mount, as in the bundles of an older version.
+        // EINVAL: it is not a mount, as in the bundles of an older version.
         Ok(()) | Err(Errno::EINVAL | Errno::ENOENT) => {
             let _ = std::fs::remove_dir(&dir);
         }

@@ -1,4 +1,4 @@
-//! Handles the end of a container: releases its network, records its exit code, then restarts or
+//! Handles the exit of a container: releases its network, records its exit code, then restarts or
 //! removes it as configured.
 
 use std::cell::Cell;
@@ -63,7 +63,7 @@ impl Lifecycle {
                 seconds_between(before.started_at, finished).to_string(),
             ),
         ]);
-        // Before the end is seen: who restarts it waits for that.
+        // Before the exit becomes visible, because a restart waits for that.
         let (kept, comes_back) = {
             let live = container.live();
             (live.kept, live.comes_back)
@@ -71,7 +71,7 @@ impl Lifecycle {
         let again = Cell::new(false);
         let recorded = container.change_state_then(
             |state| {
-                // By what is so now: somebody may have asked for a stop since.
+                // Use the current state: a stop may have been requested since.
                 let by_user = state.manually_stopped || state.removing;
                 again.set(
                     !is_stopping
@@ -151,7 +151,7 @@ impl Lifecycle {
                     return;
                 }
                 if state.manually_stopped {
-                    // Who asked for that may not know of the restart.
+                    // The caller that requested it may not know of the restart.
                     let _ = crate::container::lifecycle::kill::cancel_restart(&container);
                     return;
                 }

@@ -77,7 +77,7 @@ impl Lifecycle {
                 () = run.cancelled() => return,
                 () = self.background.stopping.cancelled() => return,
             }
-            // Nobody can probe what is frozen, and it is not its fault.
+            // A frozen container cannot be probed, and that does not count as a failure.
             if container.state().paused {
                 continue;
             }

@@ -199,7 +199,7 @@ impl Lifecycle {
             state.pid = pid;
         });
         if let Err(error) = recorded {
-            // A full disk: what no record tells of must not run.
+            // A full disk: a container without a record must not run.
             abandon(&container.bundle).await;
             return Err(error.into());
         }
@@ -227,7 +227,7 @@ fn begin(state: &mut RunState, planned: &RunState) {
     state.attachments.clone_from(&planned.attachments);
 }
 
-/// Connects whoever waits to attach, then lets the program run.
+/// Connects the clients that wait to attach, then lets the program run.
 async fn start_program(container: &Container) -> Result<(ShimConnection, i32), StartFailure> {
     let mut connection = ShimConnection::open(&container.bundle)
         .await

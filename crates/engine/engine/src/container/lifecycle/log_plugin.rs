@@ -1,4 +1,4 @@
-//! What a container's run means for the plugin that takes its log.
+//! Notifies the log plugin when a container starts and exits.
 
 use super::Lifecycle;
 use crate::container::Container;

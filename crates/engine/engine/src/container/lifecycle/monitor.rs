@@ -1,4 +1,4 @@
-//! Listens to one container's shim until the container has ended.
+//! Listens to one container's shim until the container has exited.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -30,7 +30,7 @@ impl Lifecycle {
         let watch = async move {
             let exit = tokio::select! {
                 exit = lifecycle.listen(&container, connection) => exit,
-                // The container goes on; the next daemon finds it.
+                // The container keeps running; the next daemon finds it.
                 () = lifecycle.background.stopping.cancelled() => return,
             };
             lifecycle.ended(&container, exits, &exit).await;
@@ -88,7 +88,7 @@ impl Lifecycle {
             let bundle = container.bundle.clone();
             let find = move || skep_runtime::shim::find(&bundle);
             match blocking(find).await {
-                // The queue before its socket tells nobody when there is room.
+                // The socket's backlog gives no notification when it has space again.
                 Ok(Ok(ShimStatus::Silent)) => tokio::time::sleep(RECONNECT_INTERVAL).await,
                 found => break found,
             }

@@ -126,7 +126,7 @@ impl Lifecycle {
         Ok(RemovalStart::Locked(held))
     }
 
-    /// Waits for a removal that somebody else requested. Returns false if it failed.
+    /// Waits for a removal that another caller requested. Returns false if it failed.
     async fn wait_for_removal(&self, container: &Container) -> Result<bool> {
         let mut status = container.watch();
         let over = status.wait_for(|status| {

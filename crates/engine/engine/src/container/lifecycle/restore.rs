@@ -1,5 +1,5 @@
-//! Restores the containers when the daemon starts: reads them from disk, reconnects to running ones,
-//! records the end of those that ended meanwhile, and starts the ones whose restart policy says so.
+//! Restores the containers when the daemon starts: reads them from disk, reconnects to running ones, records the exit
+//! of those that exited meanwhile, and starts the ones whose restart policy says so.
 
 use std::path::Path;
 use std::sync::Arc;

@@ -1,5 +1,5 @@
-//! Ends the engine's background work when the daemon ends, the containers when they end with it, and
-//! everything when skep leaves the host.
+//! Stops the engine's background work at daemon shutdown, the containers if they stop with the
+//! daemon, and everything when skep is removed from the host.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,7 +14,7 @@ const KILL_AND_RECORD_TIME: Duration = Duration::from_secs(5);
 const UNLIMITED: Duration = Duration::from_secs(u32::MAX as u64);
 
 impl Lifecycle {
-    /// Ends background work; containers go on unless `stop_containers`.
+    /// Stops background work; containers keep running unless `stop_containers`.
     pub async fn shutdown(self: &Arc<Self>, stop_containers: bool) {
         if stop_containers {
             self.stop_all().await;

@@ -1,4 +1,4 @@
-//! Starts containers on request, and again after their end. How is in `launch`.
+//! Starts containers on request, and restarts them after they exit. The steps are in `launch`.
 
 use std::sync::Arc;
 use std::time::Instant;

@@ -1,4 +1,4 @@
-//! Waits until a container ends or is removed.
+//! Waits until a container exits or is removed.
 
 use futures::FutureExt;
 use futures::future::BoxFuture;

@@ -1,5 +1,5 @@
-//! Keeps the way out of a running container when its networks change: the endpoint on the gateway bridge, the
-//! default routes and the published ports.
+//! Maintains the external connectivity of a running container when its networks change: the endpoint on the
+//! gateway bridge, the default routes and the published ports.
 
 use skep_objects::api::network::EndpointSettings;
 

@@ -1,5 +1,5 @@
-//! Chooses the networks that lead outside, separately for IPv4 and IPv6. The container's default routes
-//! use these networks, and its ports are published at its addresses there.
+//! Chooses the networks that provide external connectivity, separately for IPv4 and IPv6. The
+//! container's default routes use these networks, and its ports are published at its addresses there.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -23,7 +23,7 @@ struct Candidate {
 }
 
 impl Candidate {
-    /// The highest priority first, then who leads in both families, then by name.
+    /// The highest priority first, then networks with a route in both families, then by name.
     fn rank(&self) -> (i64, bool, &str) {
         (-self.priority, self.leads != [true; 2], &self.name)
     }

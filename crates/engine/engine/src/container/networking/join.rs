@@ -1,4 +1,4 @@
-//! Connects a container to its networks at its start and disconnects it at its end.
+//! Connects a container to its networks at its start and disconnects it when it exits.
 
 use std::net::IpAddr;
 use std::time::Instant;

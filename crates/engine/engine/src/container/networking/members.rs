@@ -1,4 +1,4 @@
-//! What the networks ask of containers.
+//! The container operations that networks need.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! Which networks go together: `host` and `none` leave no room for others.
+//! Which networks can be combined: `host` and `none` exclude all others.
 
 use crate::container::spec::oci::shared;
 use crate::error::{EngineError, Result};

@@ -1,4 +1,4 @@
-//! Lets networks, links and the swarm know a container by its new name.
+//! Propagates a container's new name to networks, links and the swarm.
 
 use super::Networking;
 use crate::container::Container;

@@ -1,4 +1,4 @@
-//! Starts the program of a plugin, follows it to its end, and ends it.
+//! Starts the program of a plugin, monitors it until it exits, and stops it.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -75,7 +75,7 @@ impl PluginPrograms {
             .await
     }
 
-    /// The run that an earlier daemon began, if it goes on.
+    /// The run that an earlier daemon started, if it is still running.
     pub(crate) async fn find(&self, id: &str, is_on_host_network: bool) -> Option<PluginRun> {
         let bundle = self.bundle(id);
         let dir = bundle.clone();
@@ -154,7 +154,7 @@ impl PluginRun {
                     Some(frame) => Ok(Some(frame)),
                     None => frames.next().await,
                 };
-                // Without a connection it is to be found out who has ended, the program or its shim.
+                // Without a connection, find out whether the program or its shim has exited.
                 let Ok(Some(frame)) = next else { break };
                 match frame.kind {
                     Kind::Stdout | Kind::Stderr => lines.add(&frame.payload, &mut tell),
@@ -193,7 +193,7 @@ async fn reconnect(bundle: &Path) -> Result<ShimConnection, ExitRecord> {
                 }
             }
             Ok(Ok(ShimStatus::Ended(exit))) => return Err(exit),
-            // The queue before its socket tells nobody when there is room.
+            // The socket's backlog gives no notification when it has space again.
             Ok(Ok(ShimStatus::Silent)) => {}
             Ok(Ok(ShimStatus::Lost)) | Ok(Err(_)) | Err(_) => {
                 let dir = bundle.to_owned();

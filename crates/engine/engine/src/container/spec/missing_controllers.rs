@@ -1,4 +1,4 @@
-//! Takes limits out of a request that this kernel does not have, with Docker's warnings.
+//! Drops limits that this kernel does not support from a request, with Docker's warnings.
 
 use skep_objects::api::container::HostConfig;
 use skep_runtime::cgroup::Controllers;

@@ -73,7 +73,7 @@ pub(crate) fn validate(name: &str) -> Result<&str> {
     ))
 }
 
-/// A name nobody asked for.
+/// A generated name.
 pub(crate) fn invent(attempt: usize) -> String {
     let mut rng = rand::rng();
     let mood = MOODS.choose(&mut rng).copied().unwrap_or("busy");

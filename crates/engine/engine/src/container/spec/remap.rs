@@ -1,4 +1,4 @@
-//! Containers that have ids of their own (`userns-remap`).
+//! Containers in a user namespace (`userns-remap`).
 
 use serde_json::{Value, json};
 use skep_image::archive::{IdRange, OwnerMap};
@@ -22,7 +22,7 @@ pub(in crate::container) fn brings_netns(record: &Record, config: &EngineConfig)
     map_of(&record.host_config, config).is_some() && record.task.is_none() && !shares
 }
 
-/// Refuses what the kernel keeps from who is not root of the host.
+/// Rejects what the kernel allows only to the host's root.
 pub(in crate::container) fn validate(host: &HostConfig, config: &EngineConfig) -> Result<()> {
     if map_of(host, config).is_none() {
         return Ok(());

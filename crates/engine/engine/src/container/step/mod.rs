@@ -1,5 +1,5 @@
-//! Steps of image builds: containers that no list shows, that have no record, and of which only the
-//! directory stays that took what they wrote.
+//! Steps of image builds: unlisted containers without a record. Only the directory with their
+//! changes is kept.
 
 mod bundle;
 mod run;
@@ -112,7 +112,7 @@ impl Step {
         "private".clone_into(&mut host_config.ipc_mode);
         // What it writes is an image's, which has the host's ids.
         "host".clone_into(&mut host_config.userns_mode);
-        // Its root lies in directories that only our own runtime knows how to mount.
+        // Its root is in directories that only our own runtime knows how to mount.
         OWN_RUNTIME[0].clone_into(&mut host_config.runtime);
         defaults::fill(&mut host_config, config);
         let network = host_config.network_mode.clone();

@@ -1,4 +1,4 @@
-//! Runs a step to its end, whoever waits for it.
+//! Runs a step to completion, even if the caller stops waiting.
 
 use std::os::unix::fs::symlink;
 use std::path::Path;
@@ -26,7 +26,7 @@ impl Steps {
     /// nothing of it is left.
     ///
     /// # Errors
-    /// It could not be started, or the daemon ends. A program that fails is no error.
+    /// It could not be started, or the daemon is shutting down. A program that fails is not an error.
     pub(crate) async fn run_step(
         self: &Arc<Self>,
         step: Step,
@@ -116,7 +116,7 @@ impl Steps {
                 }
             }
         };
-        // Nobody waits for its interfaces to go.
+        // The removal of its interfaces is not awaited.
         let (networking, id) = (self.networking.clone(), record.id.clone());
         self.background
             .tasks

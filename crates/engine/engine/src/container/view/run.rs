@@ -1,5 +1,5 @@
-//! The little of a container that a swarm receives with each change of its task. `inspect` has to look up
-//! much more.
+//! The small part of a container's state that the swarm receives with each task change. `inspect` has to
+//! look up much more.
 
 use skep_objects::api::container::PortMap;
 

@@ -1,4 +1,4 @@
-//! `Up 2 hours (healthy)` and its like, as Docker says it. Pure.
+//! Status texts such as `Up 2 hours (healthy)`, in Docker's wording. Pure.
 
 use std::time::{Duration, SystemTime};
 

@@ -1,4 +1,4 @@
-//! Reads log files: rotated ones first, from the beginning or the last so many lines. Blocks.
+//! Reads log files: rotated ones first, from the beginning or only the last N lines. Blocks.
 
 mod tail;
 #[cfg(test)]
@@ -43,8 +43,8 @@ pub(super) struct LogReader {
     current: Option<File>,
     /// How much of it to skip, in bytes.
     start: u64,
-    /// Where it ended at first. Who does not follow reads no further, so that an end comes also where
-    /// a container writes faster than its lines are read.
+    /// The initial end of the log. A reader that does not follow stops here, so that it finishes even
+    /// if a container writes faster than its lines are read.
     end: Option<u64>,
     open: Option<Source>,
 }

@@ -1,4 +1,4 @@
-//! Finds places in a log file, reading no more of it than that takes.
+//! Finds offsets in a log file, reading as little of it as possible.
 
 use std::fs::File;
 use std::io::{BufRead as _, BufReader, Read as _, Result, Seek as _, SeekFrom};

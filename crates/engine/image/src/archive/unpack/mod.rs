@@ -1,4 +1,4 @@
-//! Unpacks a tar stream, either as an image layer into a directory of its own, in the form that
+//! Unpacks a tar stream, either as an image layer into its own directory, in the form that
 //! overlayfs expects, or as a copy into an existing file system.
 //!
 //! The kernel resolves every path below one directory (`openat2` with `RESOLVE_IN_ROOT`), so neither
@@ -41,7 +41,7 @@ pub struct CopyRules {
     pub owner: Option<(u32, u32)>,
     /// A directory never replaces something else, and nothing else replaces a directory.
     pub keeps_kinds: bool,
-    /// Who owners are where the container's ids are not the host's.
+    /// The owner mapping, if the container's ids are not the host's.
     pub owners: Option<OwnerMap>,
     /// `..` at the root is the root, as `/../x` is `/x` in a file system. Without it such a name is refused.
     pub has_own_root: bool,

@@ -122,7 +122,7 @@ impl Target {
             }
             _ => {}
         }
-        // Nobody can make them there, and a container has its devices from the engine. Docker leaves them out too.
+        // They cannot be created there, and a container gets its devices from the engine. Docker leaves them out too.
         let is_device = matches!(entry.kind, EntryType::Char | EntryType::Block);
         if is_device && skep_files::in_user_namespace() {
             return Ok(0);

@@ -6,7 +6,7 @@ const STORED_BYTES: usize = 0xffff;
 #[derive(Debug, Default)]
 pub(super) struct BitWriter {
     bytes: Vec<u8>,
-    /// Where the next byte goes; what lies after it is nothing yet.
+    /// Where the next byte goes; the bytes after it are not valid yet.
     length: usize,
     pending: u64,
     count: u32,

@@ -1,4 +1,4 @@
-//! Codes of which the frequent ones are short.
+//! Huffman codes: frequent symbols get short codes.
 
 /// A code as it is written, its first bit lowest, and its length.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]

@@ -4,7 +4,7 @@ use std::net::IpAddr;
 
 use reqwest::Url;
 
-/// What stands in the list, an entry each.
+/// The entries of the list.
 #[derive(Debug, PartialEq, Eq)]
 enum Entry {
     /// `*`

@@ -1,6 +1,6 @@
-//! The host's own firewall where `iptables` is the one whose tables are not in nf_tables
-//! (`iptables-legacy`). Its rules are read and written by the program itself, since that keeps the lock
-//! that its other users wait for. What is wanted is the same as in [`super::iptables`].
+//! The host's own firewall if `iptables` does not use nf_tables (`iptables-legacy`). Its rules are read
+//! and written by the program itself, since that keeps the lock that its other users wait for. The
+//! desired rules are the same as in [`super::iptables`].
 
 mod filter;
 

@@ -1,4 +1,4 @@
-//! The host's rules that have IPsec take the packets of encrypted networks, and that let none pass without it.
+//! The host's rules that route the packets of encrypted networks through IPsec, and block those that bypass it.
 
 use std::collections::BTreeSet;
 

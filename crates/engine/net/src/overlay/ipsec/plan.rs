@@ -1,4 +1,4 @@
-//! The keys and policies that there have to be between this node and dockerd nodes. Pure.
+//! The keys and policies required between this node and dockerd nodes. Pure.
 //!
 //! dockerd makes a key for each direction out of the swarm's keys. Both ends compute its number (SPI) from their addresses
 //! and the key's age, so that they need not agree on anything.

@@ -89,7 +89,7 @@ impl Engine {
         Ok(Engine { shared, tasks })
     }
 
-    /// Exchanges packets with exactly these nodes; sessions with those that remain go on.
+    /// Exchanges packets with exactly these nodes; sessions with those that remain are kept.
     pub fn set_peers(&self, wanted: &WantedPeers) {
         let Some(own) = self.shared.newest() else {
             return;

@@ -199,7 +199,7 @@ impl WireGuard {
         matches!(self.driver, TunnelDriver::Userspace(_))
     }
 
-    /// Begins to use a key. Nodes that do not know it yet go on with those before until they are retired.
+    /// Begins to use a key. Nodes that do not know it yet keep using the earlier keys until those are retired.
     pub fn add_key(&self, key: NodeKey) {
         if let TunnelDriver::Userspace(engine) = &self.driver {
             engine.add_key(key);

@@ -1,4 +1,4 @@
-//! All peers of the tunnel, found by what a packet says of them.
+//! All peers of the tunnel, looked up by the fields of a packet.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{Ipv6Addr, SocketAddr};
@@ -20,7 +20,7 @@ pub(super) struct Peers {
 }
 
 impl Peers {
-    /// Brings the peers to these; sessions with those that remain go on.
+    /// Replaces the peers with these; sessions with those that remain are kept.
     pub fn set(&mut self, wanted: &WantedPeers, own: &NodeKey) {
         self.by_address.retain(|address, peer| {
             let wanted = wanted.get(address);

@@ -7,8 +7,8 @@ use oci_spec::runtime::{LinuxDeviceCgroup, LinuxDeviceType};
 use super::CgroupError;
 pub(super) use program::attach_v2;
 
-/// In a user namespace the kernel takes no rules, and none are needed: nobody can make a node there, so a container has the
-/// devices that are mounted into it.
+/// In a user namespace the kernel takes no rules, and none are needed: device nodes cannot be created there, so a container
+/// has the devices that are mounted into it.
 pub(super) fn can_be_set() -> bool {
     !skep_files::in_user_namespace()
 }

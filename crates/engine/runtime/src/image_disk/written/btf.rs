@@ -1,4 +1,4 @@
-//! The kernel's description of its own types (BTF): where a member of a structure lies, and what a tracepoint passes on.
+//! The kernel's description of its own types (BTF): the offsets of struct members, and the arguments of tracepoints.
 
 use std::collections::BTreeMap;
 

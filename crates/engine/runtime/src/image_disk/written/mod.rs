@@ -1,7 +1,7 @@
-//! Which blocks of a loop device were written since the last look.
+//! Which blocks of a loop device were written since the last poll.
 //!
-//! A mark is set when a write is handed to the device, which is before it lands. So whoever copies takes the marks,
-//! waits until the device has no write under way, and then reads.
+//! A mark is set when a write is handed to the device, which is before it completes. So the copier takes the marks,
+//! waits until the device has no write in flight, and then reads.
 
 mod btf;
 mod program;
@@ -119,7 +119,7 @@ impl Written {
         marked.sum::<u64>() << self.shift
     }
 
-    /// Takes the marks away, and tells what they said.
+    /// Clears the marks, and returns what was marked.
     #[must_use]
     pub fn take(&self) -> Taken {
         let mut taken = Taken {
@@ -194,7 +194,7 @@ fn attach(program: &OwnedFd) -> io::Result<OwnedFd> {
 /// How often the kernel has left out a program.
 fn skips(program: &OwnedFd) -> io::Result<u64> {
     const BPF_OBJ_GET_INFO_BY_FD: libc::c_int = 15;
-    /// Where `recursion_misses` lies in `struct bpf_prog_info`.
+    /// The offset of `recursion_misses` in `struct bpf_prog_info`.
     const MISSES: usize = 208 / 8;
     #[repr(C)]
     struct Attr {
@@ -275,7 +275,7 @@ impl Memory {
 
 impl Drop for Memory {
     fn drop(&mut self) {
-        // SAFETY: nobody has a reference into it any more.
+        // SAFETY: no references into it remain.
         let _ = unsafe { rustix::mm::munmap(self.address.as_ptr().cast(), self.length) };
     }
 }

@@ -86,7 +86,7 @@ pub(super) fn program(offsets: &Offsets, target: Target) -> Vec<Insn> {
         steps.push(Step::Do(insn(0xbf, 0x07, 0, 0)));
         from = 7;
     }
-    // Major and minor number lie side by side.
+    // Major and minor number are adjacent.
     read(&mut steps, 7, offsets.major);
     steps.extend([
         Step::Do(insn(0x18, 0x01, 0, LOOP_MAJOR)),

@@ -25,7 +25,7 @@ const COMPAT: Option<(u32, usize)> = Some((0x4000_0003, 2));
 const COMPAT: Option<(u32, usize)> = Some((0x4000_0028, 4));
 /// 32-bit ARM has a few numbers of its own from here on, far behind all others.
 const ARM_OWN: u32 = 0x000f_0000;
-/// Numbers from here on are x32's, which nobody has.
+/// Numbers from here on belong to the x32 ABI, which is not in use.
 const X32_BIT: u32 = 0x4000_0000;
 
 const LOAD: u16 = 0x20;
@@ -44,7 +44,7 @@ const ARGUMENTS: u32 = 16;
 /// `SECCOMP_RET_USER_NOTIF`.
 const NOTIFY: u32 = 0x7fc0_0000;
 
-/// Whether a program ever asks somebody outside.
+/// Whether a program ever notifies a userspace listener.
 pub(super) fn notifies(program: &[Instruction]) -> bool {
     program.contains(&op(RETURN, NOTIFY))
 }

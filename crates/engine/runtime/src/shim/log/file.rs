@@ -58,7 +58,7 @@ impl FileLog {
         })
     }
 
-    /// Entries follow, of about so many bytes, all of one moment.
+    /// Entries follow, of about this many bytes, all with the same timestamp.
     pub(super) fn begin(&mut self, now_ns: i64, bytes: usize) {
         self.time = self.stamp.at(now_ns);
         self.out = Vec::with_capacity(bytes + bytes / 4 + 128);
@@ -154,7 +154,7 @@ impl FileLog {
     }
 }
 
-/// In a process of its own: the container goes on meanwhile, and the memory is given back.
+/// In a separate process: the container keeps running meanwhile, and the memory is freed afterwards.
 fn compress(path: &Path) -> io::Result<Option<i32>> {
     let (from, to, tmp) = (
         numbered(path, 1, ""),
@@ -171,7 +171,7 @@ fn compress(path: &Path) -> io::Result<Option<i32>> {
                     flate2::Compression::default(),
                 );
                 io::copy(&mut File::open(&from)?, &mut encoder)?;
-                // Whole before it has the name: nobody looks at what it was made of any more then.
+                // Sync before the rename: after it, readers ignore the uncompressed file.
                 encoder.finish()?.sync_all()?;
                 fs::rename(&tmp, &to)?;
                 fs::remove_file(&from)

@@ -23,7 +23,7 @@ pub const VERSION: u32 = 1;
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(tag = "do", rename_all = "kebab-case")]
 pub enum Request {
-    /// Who are you, and how is the container? Answered by [`Reply::Hello`].
+    /// Asks for the shim's identity and the container's state. Answered by [`Reply::Hello`].
     Hello,
     /// Let the created container run its program. [`Reply::Started`], or an error.
     Start,

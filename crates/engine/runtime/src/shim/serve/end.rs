@@ -30,7 +30,7 @@ impl Server {
                 .map(|_| u32::from_ne_bytes([info[0], info[1], info[2], info[3]]));
             let signal = signal.and_then(|s| i32::try_from(s).ok()).unwrap_or(0);
             if signal != libc::SIGCHLD && signal != 0 {
-                // Somebody stops the shim by hand: the container gets the word.
+                // The shim was signalled manually: forward the signal to the container.
                 let _ = clone::kill(self.state.pid, signal);
             }
         }

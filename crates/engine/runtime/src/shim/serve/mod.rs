@@ -63,7 +63,7 @@ pub(in crate::shim) struct Server {
     has_logged_accept_error: bool,
     signals: OwnedFd,
     gate: Option<OwnedFd>,
-    /// Who asked for the start, until the program runs.
+    /// The client that requested the start, until the program runs.
     pub(in crate::shim) starting: Option<PeerId>,
     /// Why the program could not be executed.
     pub(in crate::shim) not_executed: Option<String>,

@@ -1,5 +1,5 @@
-//! What a container that comes from another engine was asked to mount. Nothing is checked that the other engine has
-//! checked, and what has gone since is missed at the start, not here.
+//! The mounts of a container migrated from another engine. That engine's checks are not repeated, and a source that
+//! has since disappeared is reported at start, not here.
 
 use std::collections::BTreeMap;
 

@@ -242,7 +242,7 @@ impl Networking {
             .await
     }
 
-    /// `docker rm --link /web/db`: takes the alias `db` away from `web`.
+    /// `docker rm --link /web/db`: removes the alias `db` from `web`.
     pub(crate) async fn unlink(&self, reference: &str) -> Result<()> {
         let missing =
             || EngineError::not_found(format!("Cannot get parent / for link {reference}"));

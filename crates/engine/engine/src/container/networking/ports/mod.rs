@@ -173,7 +173,7 @@ pub(crate) fn mappings(
     }
     // A family that is routed is not relayed to either.
     let relay = publishing.relay && translated.len() == container_ips.len();
-    // Who asks for an address of a family that is routed gets the port there as it is.
+    // A request for an address of a routed family gets the port there without translation.
     let is_routed = |binding: &PortBinding| {
         let ip: Option<IpAddr> = binding.host_ip.parse().ok();
         ip.is_some_and(|ip| publishing.is_routed(ip))

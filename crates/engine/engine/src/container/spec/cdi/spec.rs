@@ -70,7 +70,7 @@ impl Registry {
             if let Some(other) = self.devices.get(&name)
                 && other.priority == priority
             {
-                // Which of the two is meant, nobody can say.
+                // It is ambiguous which of the two is meant.
                 self.errors
                     .push(format!("device {name} is specified twice"));
                 self.devices.remove(&name);

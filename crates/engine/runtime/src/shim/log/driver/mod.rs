@@ -99,7 +99,7 @@ trait Driver {
     fn starts_unconnected(&self) -> bool {
         false
     }
-    /// Sees to it that what was sent arrives, before this process ends.
+    /// Flushes what was sent before this process exits.
     fn finish(&mut self) {}
     fn retries(&self) -> RetryPolicy {
         RetryPolicy {
@@ -122,7 +122,7 @@ pub(super) fn run(sink: &Sink, records: OwnedFd, refusal: OwnedFd) {
     if let Err(error) = driver.connect()
         && !driver.starts_unconnected()
     {
-        // A failed write is ignored, because then nobody waits for the driver.
+        // A failed write is ignored, because then nothing waits for the driver.
         let _ = File::from(refusal).write_all(error.to_string().as_bytes());
         return;
     }

@@ -84,7 +84,7 @@ impl Driver for Plugin {
         self.write(&frame(record), false)
     }
 
-    /// Waits until the plugin has read everything: what is in a FIFO is lost when nobody has it open.
+    /// Waits until the plugin has read everything: data in a FIFO is lost when no process has it open.
     fn finish(&mut self) {
         let Some(fifo) = &self.fifo else { return };
         let begun = Instant::now();
