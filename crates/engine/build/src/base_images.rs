@@ -125,12 +125,12 @@ impl ImageFinder<'_> {
         let (pulled, ()) = tokio::join!(pull, reported);
         let pulled = match (pulled, &local) {
             (Err(error), _) if self.pull_progress.is_some() => return Err(error.into()),
-            // One for another platform is better than none: files can be taken from it.
+            // An image for another platform is better than none: files can be copied from it.
             (Err(_), Some(local)) if !self.pulls => return Ok(local.clone()),
             (pulled, _) => pulled.map_err(|error| not_found(reference, error))?,
         };
         let image = images.by_id(&pulled.id)?;
-        // The tag stays with what it was for, if that runs on this host.
+        // The tag stays on its current image, if that runs on this host.
         if let Some(local) = local
             && reference.digest().is_none()
             && local.config.platform() != image.config.platform()

@@ -47,7 +47,7 @@ impl Definition {
         );
         let text = synced.and_then(|()| read(scratch.path(), &[&name, &lower]));
         let text = report.finish(text)?;
-        // One that is named after the Dockerfile goes before that of the context.
+        // An ignore file named after the Dockerfile takes precedence over that of the context.
         let ignored = match read_file(scratch.path(), &own_ignore)? {
             Some(text) => parse_ignore_file(&text),
             None => ignored,
@@ -73,7 +73,7 @@ impl Definition {
         })
     }
 
-    /// Adds the lines to an error that led to it.
+    /// Adds the Dockerfile lines that caused an error.
     pub fn locate_error(&self, lines: LineRange, error: BuildError) -> BuildError {
         error.at(location(&self.name, &self.text, lines), &self.step)
     }
@@ -100,7 +100,7 @@ impl Definition {
         }
     }
 
-    /// The error that warnings are, where the Dockerfile or the user says so.
+    /// Turns warnings into an error, if the Dockerfile or the user requests that.
     pub fn violation(&self, warnings: &[LintWarning]) -> Option<BuildError> {
         if warnings.is_empty() || !self.file.lint_rules.is_error {
             return None;

@@ -21,7 +21,7 @@ pub enum BuildError {
     /// skep does not do this.
     #[error("{0} is not supported")]
     NotSupported(String),
-    /// A right that the client did not give.
+    /// An entitlement that the client did not grant.
     #[error("{0} is not allowed")]
     NotAllowed(&'static str),
     /// The program of a step failed.

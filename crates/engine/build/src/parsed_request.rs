@@ -13,7 +13,7 @@ pub(crate) struct ParsedRequest {
     pub outputs: Vec<Output>,
     pub cache_imports: Vec<(CacheLocation, RemoteCache)>,
     pub cache_exports: Vec<(CacheLocation, RemoteCache)>,
-    /// The image tells which steps its layers are of.
+    /// Whether the image records which step produced each layer.
     pub has_inline_cache: bool,
     pub notes: Notes,
     pub attestations: AttestationOptions,

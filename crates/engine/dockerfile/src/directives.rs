@@ -6,7 +6,7 @@ use crate::parse_error::ParseError;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Directives {
-    /// The letter that joins lines and escapes.
+    /// The escape and line continuation character.
     pub escape: char,
     pub lint: LintRules,
 }

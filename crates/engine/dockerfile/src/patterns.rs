@@ -61,7 +61,7 @@ impl Patterns {
             .map(Self)
     }
 
-    /// Adds a path that means itself, whatever letters it has.
+    /// Adds a literal path; none of its characters is a wildcard.
     pub fn push_path(&mut self, path: &str) {
         self.0.push(Pattern {
             is_exception: false,

@@ -1,6 +1,6 @@
 //! Files as users save them: byte order marks, UTF-16, old encodings.
 
-/// The text of a file. What is no UTF-8 is taken for Latin-1, in which every byte is a letter.
+/// The text of a file. Invalid UTF-8 is decoded as Latin-1, in which every byte is a character.
 #[must_use]
 pub fn decode(bytes: &[u8]) -> String {
     let wide = |rest: &[u8], letter: fn([u8; 2]) -> u16| {

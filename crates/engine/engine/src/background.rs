@@ -31,14 +31,14 @@ impl Background {
         }
     }
 
-    /// Does something that may as well be left undone when the daemon ends.
+    /// Spawns a task that may be cancelled when the daemon exits.
     pub(crate) fn spawn(&self, work: impl Future<Output = ()> + Send + 'static) {
         let work = self.stopping.clone().run_until_cancelled_owned(work);
         self.tasks.spawn(work);
     }
 }
 
-/// Runs what blocks off the async threads.
+/// Runs blocking work off the async threads.
 pub(crate) async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T> {

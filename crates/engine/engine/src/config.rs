@@ -17,7 +17,7 @@ pub struct AddressPool {
     pub size: u8,
 }
 
-/// The network `bridge`, which containers are on that name none.
+/// The network `bridge`, used by containers that specify no network.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DefaultBridge {
     /// Its interface; `none` disables this network.
@@ -32,14 +32,14 @@ pub struct DefaultBridge {
     pub range: Option<String>,
     /// The IPv6 subnet, or the part of it that containers' addresses come from.
     pub range_v6: Option<String>,
-    /// Containers' way out, where it is not the bridge.
+    /// The containers' default gateway, if it is not the bridge.
     pub gateway: Option<IpAddr>,
     /// The same in IPv6.
     pub gateway_v6: Option<IpAddr>,
     pub mtu: u32,
     /// Whether its containers reach each other.
     pub icc: bool,
-    /// Whether its containers show the host's address to the outside.
+    /// Whether outgoing traffic of its containers is masqueraded.
     pub masquerade: bool,
     /// The address that ports are published on by default. Without it they are published on every
     /// address.
@@ -70,7 +70,7 @@ impl Default for DefaultBridge {
 pub struct Runtime {
     /// The program; empty for skep's own runtime.
     pub path: PathBuf,
-    /// What it is given before its sub-command.
+    /// Arguments that precede the subcommand.
     pub args: Vec<String>,
 }
 
@@ -81,7 +81,7 @@ pub const OWN_RUNTIME: [&str; 3] = ["runc", "io.containerd.runc.v2", "skep"];
 #[derive(Debug, Clone)]
 pub struct EngineConfig {
     pub data_root: PathBuf,
-    /// What must not: sockets, pids, pinned namespaces.
+    /// State that must not survive a reboot: sockets, pids, pinned namespaces.
     pub exec_root: PathBuf,
     /// The program whose argv role `shim` parents a container: skep itself.
     pub shim_program: PathBuf,
@@ -93,11 +93,11 @@ pub struct EngineConfig {
     pub default_address_pools: Vec<AddressPool>,
     /// The network of containers that name none.
     pub default_bridge: DefaultBridge,
-    /// Options of networks that do not say, by driver.
+    /// Default network options, by driver.
     pub default_network_opts: BTreeMap<String, BTreeMap<String, String>>,
     /// Whether the kernel is configured to forward between networks.
     pub ip_forward: bool,
-    /// Where it did not before, it forwards for containers only.
+    /// If forwarding was disabled before, it is allowed for containers only.
     pub forward_drop: bool,
     /// Whether firewall rules are written in the host's namespace, for IPv4 and for IPv6.
     pub firewall_rules: [bool; 2],
@@ -114,7 +114,7 @@ pub struct EngineConfig {
     /// Search domains for containers that name none.
     pub dns_search: Vec<String>,
     pub registries: RegistryConfig,
-    /// OCI runtimes by name; they go before [`OWN_RUNTIME`].
+    /// OCI runtimes by name; they take precedence over [`OWN_RUNTIME`].
     pub runtimes: BTreeMap<String, Runtime>,
     /// Where CDI specifications are, later directories over earlier.
     pub cdi_spec_dirs: Vec<PathBuf>,
@@ -131,7 +131,7 @@ pub struct EngineConfig {
     pub default_ulimits: BTreeMap<String, (i64, i64)>,
     /// Size of `/dev/shm` in bytes where a container names none.
     pub default_shm_size: i64,
-    /// Whether containers that do not say get an init process.
+    /// Whether containers get an init process by default.
     pub init: bool,
     /// The default of `no-new-privileges`: whether set-user-id programs gain no privileges.
     pub no_new_privileges: bool,
@@ -144,7 +144,7 @@ pub struct EngineConfig {
     pub selinux: bool,
     /// The host ids that container ids map to; none without a user namespace.
     pub remap: Option<OwnerMap>,
-    /// `private` or `shareable` for containers that do not say.
+    /// The default IPC mode, `private` or `shareable`.
     pub default_ipc_mode: String,
     /// The default cgroup namespace mode, `private` or `host`. When empty, the cgroup version decides.
     pub default_cgroupns_mode: String,
@@ -160,8 +160,8 @@ pub struct EngineConfig {
 }
 
 impl EngineConfig {
-    /// This configuration with what `new` changes that may change while the daemon runs: runtimes, defaults of
-    /// new containers, how registries are spoken to, how long containers have to stop.
+    /// This configuration with the reloadable settings of `new`: runtimes, defaults of new containers, registry
+    /// settings and stop timeouts.
     #[must_use]
     pub fn reloadable(&self, new: &Self) -> Self {
         Self {

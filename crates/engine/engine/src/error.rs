@@ -17,7 +17,7 @@ pub enum EngineError {
         /// As the caller wrote it.
         reference: String,
     },
-    /// The request was looked at and turned down; the text is what the user reads.
+    /// The request was rejected; the text is shown to the user.
     #[error("{text}")]
     Refused { kind: ErrorKind, text: String },
     /// skep does not do this.

@@ -50,7 +50,7 @@ pub fn apply_changes(config: &mut Map<String, Value>, changes: &[String]) -> Res
             && !has_command
             && let Some(old) = config.get_mut("Cmd")
         {
-            // It was for the old entry point.
+            // The command belonged to the old entry point.
             *old = Value::Null;
         }
         apply(config, instruction.kind)?;

@@ -33,7 +33,7 @@ pub(crate) fn option(subpath: &str) -> String {
     format!("x-skep.subpath={subpath}")
 }
 
-/// Whether a path stays within where it begins, by its words alone.
+/// Whether a path stays inside its base directory, by lexical analysis only.
 pub(crate) fn is_local(subpath: &str) -> bool {
     let mut depth = 0i32;
     let stays = Path::new(subpath).components().all(|part| {

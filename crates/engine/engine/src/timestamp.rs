@@ -9,7 +9,7 @@ pub(crate) fn text(at: SystemTime) -> String {
     rfc3339_nano(at.into())
 }
 
-/// As [`text`]; Go's zero time for what never was.
+/// As [`text`], but returns Go's zero time for an unset time.
 pub(crate) fn text_or_zero(at: Option<SystemTime>) -> String {
     at.map_or_else(|| ZERO_TIME.to_owned(), text)
 }

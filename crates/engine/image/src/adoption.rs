@@ -52,8 +52,8 @@ pub struct ForeignImage {
     pub attestations: Vec<AttestationRecord>,
 }
 
-/// Images that are being taken in. They are in the store from [`Adoption::settle`] on; what was not settled is
-/// removed by the next start of the store.
+/// An import of images in progress. They are in the store after [`Adoption::settle`]; anything not settled is
+/// removed at the store's next start.
 pub struct Adoption {
     images: Images,
     layers: BTreeMap<String, LayerRecord>,
@@ -203,7 +203,7 @@ impl Adoption {
         self.ready.push(image);
     }
 
-    /// Brings what was taken in to the disk, and then the images into the store.
+    /// Syncs the imported content to disk, then adds the images to the store.
     pub fn settle(&mut self) -> Result<(), ImageError> {
         let store = &self.images.0;
         store.layers.sync()?;

@@ -66,7 +66,7 @@ impl Arrival {
         }
     }
 
-    /// Names the file that it comes into, which has so many bytes of it already.
+    /// Sets the file that the download is written to, and how many bytes it already has.
     pub fn go_on(&self, file: File, bytes: u64) {
         if let Some(sender) = &self.sender {
             sender.begin(file);

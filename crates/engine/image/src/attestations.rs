@@ -30,7 +30,7 @@ pub struct AttestationRecord {
     pub statement: String,
 }
 
-/// All that leads to some images beside their own manifests.
+/// The documents that an index of images needs besides the images' own manifests.
 pub(super) struct IndexDocuments {
     /// Statements and configurations of their manifests.
     pub blobs: Vec<Vec<u8>>,
@@ -65,7 +65,7 @@ impl Images {
         }
         index.put(Record {
             attestations,
-            // They name what was said before.
+            // They refer to the previous attestations.
             documents: Vec::new(),
             ..old.clone()
         })?;
@@ -74,7 +74,7 @@ impl Images {
         statements.try_for_each(|old| self.remove_unnamed(&old.statement))
     }
 
-    /// What is said of an image, as [`Images::attest`] was given it.
+    /// The attestations of an image, as passed to [`Images::attest`].
     ///
     /// # Errors
     /// There is no such image, or a statement cannot be read.
@@ -91,7 +91,7 @@ impl Images {
             .map_err(|error| ImageError::invalid("attestation", error))
     }
 
-    /// Makes what leads to these images and to all that is said of them.
+    /// Builds the index documents for these images and their attestations.
     pub(super) fn index_documents(&self, all: &[Image]) -> Result<IndexDocuments, ImageError> {
         let mut documents = IndexDocuments {
             blobs: Vec::new(),

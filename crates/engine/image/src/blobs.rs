@@ -155,7 +155,7 @@ impl Blobs {
         })
     }
 
-    /// Makes a download a blob that is whole, verified and on the disk. [`Blobs::sync_names`] has to follow.
+    /// Turns a complete, verified and synced download into a blob. [`Blobs::sync_names`] must follow.
     pub fn commit_partial(&self, digest: &str) -> Result<(), ImageError> {
         let from = self.partial_path(digest);
         fs::rename(&from, self.path(digest)).map_err(ImageError::io("rename", from))

@@ -25,7 +25,7 @@ pub struct ImageConfig {
     pub variant: String,
     #[serde(default)]
     pub os: String,
-    /// The comment that import and commit leave.
+    /// The configuration, as the exact bytes that its digest covers.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub comment: String,
     /// The version of the engine that made it.

@@ -76,7 +76,7 @@ pub enum ImageError {
     /// The registry refuses, and will again.
     #[error("{0}")]
     Registry(String),
-    /// The registry may do it another time: when, it has told or not.
+    /// A temporary registry failure, with the retry delay if the registry gave one.
     #[error("{text}")]
     Busy {
         text: String,

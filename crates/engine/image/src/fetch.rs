@@ -56,7 +56,7 @@ impl Images {
                 self.download(source, layer, &name, progress).await?;
                 debug!(layer = name, duration = ?begun.elapsed(), "layer downloaded");
             }
-            // The line need not rest while this one is unpacked.
+            // Other downloads can use the network while this layer is unpacked.
             drop(turn);
             progress.step(&name, "Download complete");
             let turn = self.0.unpacking.acquire().await;
@@ -286,8 +286,8 @@ impl<'a> Download<'a> {
     }
 }
 
-/// Reads the next bytes of a layer in place of those in `part`, and says whether more may come. They come in pieces of some
-/// kilobytes, and each write wakes a thread, and all nodes that read along.
+/// Replaces the content of `part` with the next bytes of a layer, and returns whether more may follow. Data arrives in
+/// chunks of a few kilobytes, and each write wakes a thread and all nodes that are streaming the layer.
 async fn gather(layer: &mut Layer, part: &mut Vec<u8>) -> io::Result<bool> {
     part.clear();
     let mut next = next_part_within(&mut layer.response, layer.idle_timeout).await?;

@@ -186,8 +186,8 @@ impl Images {
     }
 }
 
-/// The manifest document of an image, in OCI's form throughout: other tools refuse one that names layers
-/// in Docker's, which those below it may have come with.
+/// The manifest of an image, with OCI media types throughout: other tools reject one with Docker layer types,
+/// which the base layers may have come with.
 pub(super) fn manifest_of(
     id: &str,
     config_bytes: u64,

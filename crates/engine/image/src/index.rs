@@ -40,7 +40,7 @@ pub struct Record {
     /// newest index.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub documents: Vec<String>,
-    /// Whether its registry gave it for credentials only. Then other nodes get it for their tasks.
+    /// Whether its registry required credentials. Other nodes then get it only for their tasks.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub restricted: bool,
 }
@@ -225,7 +225,7 @@ impl Index {
         })
     }
 
-    /// Writes a record. What an image was made from stays, though it comes once more from elsewhere.
+    /// Writes a record. An image keeps its parent even if it arrives again from elsewhere.
     pub fn put(&mut self, mut record: Record) -> Result<(), ImageError> {
         if let Some(old) = self.records.get(&record.id) {
             record.parent = record.parent.or_else(|| old.parent.clone());
@@ -238,7 +238,7 @@ impl Index {
         Ok(())
     }
 
-    /// Whether an image has a layer that this host has for credentials only.
+    /// Whether an image has a layer that this host could only get with credentials.
     fn is_made_of_restricted(&self, record: &Record) -> bool {
         let others = self.records.values().filter(|it| it.id != record.id);
         let others: Vec<&Record> = others.collect();

@@ -15,7 +15,7 @@ use crate::archive::{self, UnpackError};
 use crate::compression::decompressed;
 
 const NAME_DIGITS: usize = 26;
-/// In a layer's directory: the run of the kernel in which it was made. It goes once the layer is on the disk.
+/// A marker in a layer's directory, with the boot in which it was created. It is removed once the layer is synced.
 const UNSYNCED: &str = "unsynced";
 /// In the directory of a layer from another engine: see [`Recipe`].
 pub(super) const RECIPE: &str = "notes";
@@ -118,7 +118,7 @@ impl Layers {
         self.lost.iter().any(|name| Self::is_named(name, diff_id))
     }
 
-    /// Brings layers to the disk that are links, and what they lead to.
+    /// Syncs the layers that are links, and their targets.
     pub fn settle(&self) -> Result<(), ImageError> {
         let marks = self.list()?.into_iter();
         let marks = marks.map(|name| self.root.join(name).join(UNSYNCED));
@@ -157,8 +157,8 @@ impl Layers {
         made.map(drop)
     }
 
-    /// Makes a layer of what `fill` puts into a new directory: `diff`, and [`RECIPE`] if need be. It gives the bytes
-    /// of file content. Until [`Layers::settle`] a loss of power takes the layer.
+    /// Creates a layer from what `fill` writes to a new directory: `diff`, and [`RECIPE`] if needed. `fill`
+    /// returns the bytes of file content. Until [`Layers::settle`], a power loss drops the layer.
     pub fn make<E: From<ImageError>>(
         &self,
         diff_id: &str,
@@ -179,7 +179,7 @@ impl Layers {
         Ok(size_bytes)
     }
 
-    /// How the archive of a layer is put together that another engine unpacked.
+    /// The recipe for rebuilding the archive of a layer that another engine unpacked.
     pub fn recipe(&self, diff_id: &str) -> Option<Recipe> {
         let path = self.dir(diff_id).join(RECIPE);
         path.exists().then(|| Recipe::new(path))
@@ -252,7 +252,7 @@ impl Layers {
     }
 }
 
-/// Names the run of the kernel.
+/// Identifies the current boot.
 fn this_run() -> String {
     fs::read_to_string("/proc/sys/kernel/random/boot_id").unwrap_or_default()
 }

@@ -26,8 +26,8 @@ pub(super) const INDEX_TYPES: [&str; 2] = [
 /// The media type of a plugin's config.
 pub(super) const PLUGIN_CONFIG_TYPE: &str = "application/vnd.docker.plugin.v1+json";
 
-/// Media types of images' configs. Some builders name none, and registries once told them by a web server's
-/// guess.
+/// Media types of image configs. Some builders set none, and old registries reported the type that a web server
+/// guessed.
 const CONFIG_TYPES: [&str; 6] = [
     "application/vnd.oci.image.config.v1+json",
     "application/vnd.docker.container.image.v1+json",
@@ -106,7 +106,7 @@ pub(super) fn choose(index: &ImageIndex, wanted: Option<&Platform>) -> Result<St
     let fits = wanted.unwrap_or(&host);
     let distance = |entry: &Descriptor| match entry.platform() {
         Some(own) => fits.distance_to(&platform_of(own)),
-        // It may be anything; what says that it fits is better.
+        // An entry without a platform could be anything; an explicit match is preferred.
         None => Some(u32::MAX),
     };
     let fitting = index.manifests().iter();
@@ -120,7 +120,7 @@ pub(super) fn choose(index: &ImageIndex, wanted: Option<&Platform>) -> Result<St
                 .iter()
                 .filter_map(|entry| entry.platform().as_ref());
             let own = own.map(|own| platform_of(own).to_string());
-            // What is said of the images is for no platform.
+            // Attestations have no platform.
             let has: BTreeSet<String> = own.filter(|own| !own.starts_with("unknown")).collect();
             Err(ImageError::NoPlatform {
                 wanted,

@@ -11,7 +11,7 @@ use super::served::ServedManifest;
 use super::store::Images;
 use super::{ImageError, Progress, PullOptions};
 
-/// The domain of the repositories of a node's own registry. It is reached by many names, and this one is no host's.
+/// The domain for the repositories of a node's own registry. The registry has many names; this one is not a real host.
 pub const OWN_REGISTRY: &str = "registry.invalid";
 
 /// Knows what tags of the registry lead to. They may have been set on another node.

@@ -93,7 +93,7 @@ impl Images {
         index.put(record)
     }
 
-    /// Keeps the index that leads to an image and to what is said of it, as a push makes it.
+    /// Stores the index of an image and its attestations, as a push builds it.
     pub(super) fn keep_attestations_index(&self, image: &Image) -> Result<(), ImageError> {
         let IndexDocuments {
             mut blobs,

@@ -14,7 +14,7 @@ use tokio_util::sync::WaitForCancellationFutureOwned;
 /// An asynchronous source of bytes.
 pub type Reader = Box<dyn AsyncRead + Send + Unpin>;
 
-/// A writer that ended without a word.
+/// The error for a writer that exited without a result.
 fn broken() -> io::Error {
     io::Error::other("the archive is truncated")
 }

@@ -134,7 +134,7 @@ pub(super) struct ProgressReader<R> {
 }
 
 impl Progress {
-    /// A reader of so many bytes, of which `action` is said while it is read.
+    /// Wraps a reader of the given size, and reports its progress as `action`.
     pub(super) fn reader<R>(
         &self,
         inner: R,

@@ -28,8 +28,8 @@ fn push_span(reference: &Reference) -> Span {
 }
 
 impl Images {
-    /// Pushes what a tag leads to, with all that is said of it; gives the document that the tag leads to there. Progress goes
-    /// out as Docker's does.
+    /// Pushes a tag's image with its attestations, and returns the document that the tag refers to in the
+    /// registry. Progress is reported as in Docker.
     pub async fn push(
         &self,
         reference: &Reference,
@@ -48,7 +48,7 @@ impl Images {
     ) -> Result<ImagePart, ImageError> {
         let begun = Instant::now();
         let reference = reference.clone().or_latest();
-        // Said first, also of what turns out not to be here: clients look for errors after it.
+        // Reported first, even if the image turns out to be missing: clients look for errors after it.
         progress.status(format!(
             "The push refers to repository [{}]",
             reference.canonical_name()
@@ -165,7 +165,7 @@ impl Images {
         push.instrument(push_span(&reference)).await
     }
 
-    /// Puts the manifests of images whose content is there, what is said of them, and an index under the name.
+    /// Uploads the manifests and attestations of images whose content is already pushed, and an index under the name.
     async fn push_documents(
         &self,
         session: &Session,

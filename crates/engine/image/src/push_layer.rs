@@ -224,7 +224,7 @@ impl Images {
         })?;
         growth.finish();
         debug!(layer = name, duration = ?begun.elapsed(), "layer compressed");
-        // The disk is waited for while the next one is compressed.
+        // The disk sync overlaps with compressing the next layer.
         drop(turn);
         let pins = self.pin([writer.digest()]);
         // Should the push fail, no record will name it.

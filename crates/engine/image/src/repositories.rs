@@ -15,7 +15,7 @@ use super::index::{Index, read, write};
 
 /// How long a blob waits for a manifest that names it.
 const LOOSE_BLOB_LIFETIME: Duration = Duration::from_secs(24 * 3600);
-/// How long a manifest stays that no tag leads to any more: services may still go back to it.
+/// How long an untagged manifest is kept, because services may still roll back to it.
 const UNTAGGED_LIFETIME: Duration = Duration::from_secs(7 * 24 * 3600);
 
 /// How long it may take until all managers know of a tag.
@@ -47,13 +47,13 @@ pub struct PushedManifest {
     /// The manifests that an index names.
     #[serde(default)]
     pub manifests: Vec<String>,
-    /// The manifest that this one says something of.
+    /// The manifest that this one refers to as its subject.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub subject: Option<String>,
     /// When it was pushed, or a tag last led to it until then, in seconds since 1970.
     #[serde(default)]
     pub pushed: u64,
-    /// Whether another node has it from a client, and keeps it here too.
+    /// Whether this is a copy of a manifest that a client pushed to another node.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_copy: bool,
 }
@@ -121,7 +121,7 @@ impl Repository {
         }
     }
 
-    /// What this manifest leads to has had a tag until now: its time without one begins.
+    /// Starts the untagged retention period of what this manifest references.
     fn begin_wait(&mut self, digest: &str) {
         let now = unix_seconds();
         for digest in self.led_to([&digest.to_owned()]) {
@@ -138,7 +138,7 @@ impl Repository {
         self.manifests.remove(digest).is_some()
     }
 
-    /// Manifests that say something of another one.
+    /// The manifests whose subject is the given one.
     pub fn referrers<'a>(
         &'a self,
         digest: &'a str,
@@ -166,7 +166,7 @@ impl Repository {
         before != (self.manifests.len(), self.loose_blobs.len())
     }
 
-    /// These digests, those of the manifests that they lead to as indexes, and of what is said of all of them.
+    /// These digests, the manifests that they list as indexes, and the referrers of all of them.
     fn led_to<'a>(&'a self, digests: impl IntoIterator<Item = &'a String>) -> BTreeSet<String> {
         let mut found = BTreeSet::new();
         let mut todo: Vec<&String> = digests.into_iter().collect();

@@ -50,7 +50,8 @@ impl Images {
         })
     }
 
-    /// Images of several platforms as one, with all that is said of them, in OCI's layout. An incomplete archive ends with an error.
+    /// Saves images of several platforms as one, with their attestations, in the OCI layout. An incomplete archive ends
+    /// with an error.
     pub fn save_index_as(
         &self,
         ids: &[String],

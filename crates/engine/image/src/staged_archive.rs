@@ -43,7 +43,7 @@ impl StagedArchive {
                     let path = staged.dir.path().join(staged.files.len().to_string());
                     let file = File::create(&path).map_err(ImageError::io("create", &path))?;
                     archive.copy_to(&entry, &file).map_err(|error| {
-                        // The system refuses the file; what else there is, is wrong with the archive.
+                        // File system errors are I/O errors; any other error means an invalid archive.
                         match error.raw_os_error() {
                             Some(_) => ImageError::io("write", &path)(error),
                             None => bad(error),
@@ -111,7 +111,7 @@ fn plain_name(path: &Path) -> Option<String> {
     join(Path::new(""), path)
 }
 
-/// `base/path` with `.` and `..` worked off; nothing when it leaves the archive.
+/// `base/path` with `.` and `..` resolved; `None` if it leaves the archive.
 fn join(base: &Path, path: &Path) -> Option<String> {
     let mut parts = Vec::new();
     for part in base.components().chain(path.components()) {

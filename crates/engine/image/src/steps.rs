@@ -85,7 +85,7 @@ impl Images {
         let next = index.records.values().filter(is_next);
         let next: Vec<String> = next.map(|record| record.id.clone()).collect();
         drop(index);
-        // One that went meanwhile is none.
+        // An image that was removed meanwhile is skipped.
         next.iter().filter_map(|id| self.by_id(id).ok()).collect()
     }
 

@@ -56,7 +56,7 @@ pub(super) struct Inner {
     pub owes_sweep: AtomicBool,
     /// One download and one unpacking of a layer at a time.
     pub layer_locks: Mutex<BTreeMap<String, Arc<tokio::sync::Mutex<()>>>>,
-    /// Whose turn it is to unpack a layer that was pulled.
+    /// Limits how many pulled layers are unpacked at once.
     pub unpacking: tokio::sync::Semaphore,
     /// By which `host:port` this node's own registry is known.
     pub own_registry: parking_lot::Mutex<OwnRegistry>,
@@ -320,8 +320,8 @@ impl Images {
     }
 }
 
-/// Layers, topmost first, without those that are there again above: overlayfs refuses them, and they show
-/// nothing. Empty layers are alike, and images have many.
+/// Layers, topmost first, without lower duplicates: overlayfs rejects them, and they add nothing. Empty layers
+/// are identical, and images have many.
 pub fn once_each(layers: impl IntoIterator<Item = PathBuf>) -> Vec<PathBuf> {
     let mut seen = BTreeSet::new();
     let mut layers: Vec<PathBuf> = layers.into_iter().collect();

@@ -54,7 +54,7 @@ pub(super) struct UploadState {
     bytes: u64,
 }
 
-/// None of a state means that the file says.
+/// An upload without a state has it recomputed from its file.
 pub(super) type OpenUploads = BTreeMap<String, Arc<Mutex<Option<UploadState>>>>;
 
 impl Images {

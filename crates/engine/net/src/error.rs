@@ -37,12 +37,12 @@ pub enum NetError {
     /// The interface that a network is to be on. Docker's text.
     #[error("-o parent interface does not exist on the host: {name}")]
     NoParent { name: String },
-    /// A parent that would have to be a VLAN interface, which its name is none of. Docker's text.
+    /// The parent would have to be a VLAN interface, but its name does not denote one. Docker's text.
     #[error(
         "required interface name format is: name.vlan_tag, ex. eth0.10 for vlan 10, instead received {0}"
     )]
     NotAVlan(String),
-    /// A tag that is none. Docker's text.
+    /// An invalid VLAN id. Docker's text.
     #[error("vlan id must be between 1-4094, received: {0}")]
     VlanId(String),
     /// The loopback cannot carry containers' frames. Docker's text.
@@ -51,7 +51,7 @@ pub enum NetError {
     /// One network has, or wants, the parent for itself. Docker's text.
     #[error("cannot use mode passthru, macvlan network {other} is using parent interface {parent}")]
     ParentShared { other: String, parent: String },
-    /// A part of the kernel that is not in this one.
+    /// This kernel lacks a required feature.
     #[error("{attempt}: this kernel has no {part}")]
     NotInKernel { attempt: String, part: &'static str },
     /// The container has an interface of the name that another was to have. Docker's text.
@@ -60,7 +60,7 @@ pub enum NetError {
     /// An interface of this name belongs to another program.
     #[error("interface {name} already exists and is not managed by this daemon")]
     ForeignInterface { name: String },
-    /// What was to be taken over as a bridge is none. Docker's text.
+    /// The interface to take over is not a bridge. Docker's text.
     #[error("existing interface {name} is not a bridge")]
     NotABridge { name: String },
     /// Two networks are to be on one bridge. Docker's text.

@@ -54,7 +54,7 @@ impl TableSync<'_> {
         NetError::collect(overlay.into_iter().chain([ingress]))
     }
 
-    /// The same where the table was in place before this change: it costs what the change does.
+    /// The same for a table that was already applied; the cost is proportional to the change.
     fn change(&mut self, network_id: &str, changed: &TableChange) -> Result<(), NetError> {
         let mut results = Vec::new();
         if changed.nodes || !changed.addresses.is_empty() {

@@ -9,7 +9,7 @@ use crate::capability::Capability;
 use crate::error::PluginError;
 use crate::registry::Plugins;
 
-/// How long a plugin may think about a request, and how long it may take to start listening.
+/// The timeout for a plugin's decision, and for it to start listening.
 const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A request to the Engine API, with its answer once there is one. Bodies are in base64, and empty where they are no

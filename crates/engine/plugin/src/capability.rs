@@ -1,6 +1,6 @@
 //! What plugins can do for the daemon.
 
-/// A part of the daemon that plugins can stand in for.
+/// A function of the daemon that plugins can provide.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Capability {
     Volume,

@@ -122,7 +122,7 @@ impl Client {
                 Err(error) => error,
             };
             let delay = backoff.next_delay();
-            // Only what no plugin has heard is said again.
+            // Only a request that never reached the plugin is retried.
             if !error.is_connect() || Instant::now() + delay >= give_up {
                 return Err(self.silent(method, innermost(&error)));
             }
@@ -182,7 +182,7 @@ fn refusal(answer: &[u8]) -> Option<String> {
     [err, error].into_iter().find(|reason| !reason.is_empty())
 }
 
-/// The cause of a cause, which says most.
+/// The root cause, which is the most informative.
 pub(crate) fn innermost(error: &dyn std::error::Error) -> String {
     let mut cause = error;
     while let Some(next) = cause.source() {

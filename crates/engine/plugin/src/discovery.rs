@@ -117,7 +117,7 @@ pub(crate) fn definition(text: &[u8]) -> Result<Address, String> {
     let definition: Definition = from_json(text).map_err(|error| error.to_string())?;
     let given = |path: PathBuf| (!path.as_os_str().is_empty()).then_some(path);
     let tls = definition.tls.map(|tls| TlsSettings {
-        // As with Docker, only an authority that is named vouches for the server.
+        // As with Docker, the server is verified only if a CA is specified.
         is_unverified: tls.insecure_skip_verify || tls.ca_file.as_os_str().is_empty(),
         ca: given(tls.ca_file),
         client: given(tls.cert_file).zip(given(tls.key_file)),

@@ -36,14 +36,14 @@ pub enum PluginError {
     },
 }
 
-/// Tells a plugin's "no" from its silence.
+/// Distinguishes a plugin's refusal from a missing response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Failure {
-    /// The plugin understood, and said no.
+    /// The plugin understood the request and refused it.
     Refused,
     /// The plugin does not know the method.
     Unknown,
-    /// Nothing was heard, or nothing that makes sense. The plugin may have done it.
+    /// No response, or an invalid one. The plugin may have carried out the request.
     Silent,
 }
 
@@ -64,13 +64,13 @@ impl PluginError {
         matches!(self, Self::Call { failure, .. } if *failure == Failure::Unknown)
     }
 
-    /// Whether the plugin itself said no. Otherwise it could not be asked.
+    /// Whether the plugin itself refused. Otherwise it could not be asked.
     #[must_use]
     pub fn is_refusal(&self) -> bool {
         matches!(self, Self::Call { failure, .. } if *failure == Failure::Refused)
     }
 
-    /// Whether nothing sensible was heard of the plugin.
+    /// Whether the plugin gave no valid response.
     #[must_use]
     pub fn is_silence(&self) -> bool {
         matches!(self, Self::Call { failure, .. } if *failure == Failure::Silent)

@@ -114,7 +114,7 @@ impl IpamDriver {
         Ok(spaces.global_default_address_space)
     }
 
-    /// Whether it has to know the interface that an address is for. Plugins need not say.
+    /// Whether it needs the MAC address of the interface that an address is for. Reporting this is optional.
     pub async fn wants_mac(&self) -> Result<bool, PluginError> {
         let method = "IpamDriver.GetCapabilities";
         let told: Result<Capabilities, _> = self.0.call(method, &(), TIMEOUT).await;

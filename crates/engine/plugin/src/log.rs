@@ -112,7 +112,7 @@ impl LogDriver {
         stopped.await.map(|_: Value| ())
     }
 
-    /// Whether the plugin gives back what it took. It need not say.
+    /// Whether the plugin supports reading logs. Reporting this is optional.
     pub async fn can_read(&self) -> bool {
         let nothing = json!({});
         let asked = self.0.call("LogDriver.Capabilities", &nothing, TIMEOUT);

@@ -88,7 +88,7 @@ struct Allocated {
     options: Option<BTreeMap<String, String>>,
 }
 
-/// The kind of news that is about a node.
+/// The discovery event type for nodes.
 const NODE_DISCOVERY: u8 = 1;
 
 impl Pool {
@@ -110,7 +110,7 @@ impl Pool {
     }
 }
 
-/// The pools of IPv4 and those of IPv6; for a network without any, what Docker calls so.
+/// The IPv4 and the IPv6 pools. A network without any gets Docker's placeholder.
 fn by_family(pools: &[Pool]) -> (Vec<Pool>, Vec<Pool>) {
     if pools.is_empty() {
         let none = Pool::new("null", "0.0.0.0/0", "", BTreeMap::new());
@@ -142,7 +142,7 @@ impl NetworkDriver {
         self.0.name()
     }
 
-    /// Whether its networks span hosts, so that managers allocate them. Plugins need not say.
+    /// Whether its networks span hosts, so that managers allocate them. Reporting this is optional.
     pub async fn is_global(&self) -> Result<bool, PluginError> {
         let method = "NetworkDriver.GetCapabilities";
         match self.0.call::<Capabilities>(method, &(), TIMEOUT).await {
@@ -172,7 +172,7 @@ impl NetworkDriver {
         self.call("FreeNetwork", &request).await.map(|_: Value| ())
     }
 
-    /// Tells the plugin at which address other nodes reach this one. Plugins need not listen.
+    /// Notifies the plugin of the address at which other nodes reach this one. Plugins may ignore this.
     pub async fn discover_own(&self, address: IpAddr) -> Result<(), PluginError> {
         let request = json!({
             "DiscoveryType": NODE_DISCOVERY,

@@ -28,7 +28,7 @@ impl PluginPaths {
         self.0.is_empty()
     }
 
-    /// What the host calls a path of the plugin; none for a path that only goes from link to link.
+    /// The host path for a path of the plugin; `None` for a symbolic link loop.
     pub(crate) fn on_host(&self, path: &Path) -> Option<PathBuf> {
         self.followed(path).map(|path| self.place(&path))
     }

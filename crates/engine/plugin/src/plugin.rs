@@ -121,8 +121,8 @@ impl Plugin {
         Ok(capabilities)
     }
 
-    /// Calls a method such as `VolumeDriver.Create`. It fails when the plugin says so, and after `limit`, to which
-    /// comes as much, up to 30 seconds, for a plugin that is not listening yet.
+    /// Calls a method such as `VolumeDriver.Create`. It fails if the plugin reports an error, or after `limit`.
+    /// A plugin that is not listening yet gets the same time again, up to 30 seconds.
     pub async fn call<Answer: DeserializeOwned>(
         &self,
         method: &str,
@@ -143,7 +143,8 @@ impl Plugin {
         from_json(&answer).map_err(bad)
     }
 
-    /// How long to wait for it among others, as for a list of all volumes: hardly, if it said nothing the last time.
+    /// The timeout when several plugins are queried, as for a list of all volumes. It is very short if the last call got no
+    /// response.
     #[must_use]
     pub fn glance(&self) -> Duration {
         match self.0.is_silent.load(Ordering::Relaxed) {

@@ -167,7 +167,7 @@ impl Plugins {
                 Err(error) if error.is_absent() && Instant::now() < give_up => {}
                 found => return found,
             }
-            // A managed plugin says when it is there; of a file's coming it is enough to know a little later.
+            // A managed plugin announces itself; a new discovery file may be noticed a little later.
             let look_again = (Instant::now() + backoff.next_delay()).min(give_up);
             let _ = timeout_at(look_again, changed.changed()).await;
         }

@@ -157,7 +157,7 @@ impl VolumeDriver {
         volumes.map(|volume| self.placed(volume)).collect()
     }
 
-    /// `global` if every host has the same volumes, else `local`. Plugins need not say.
+    /// `global` if every host has the same volumes, else `local`. Reporting this is optional.
     pub async fn scope(&self) -> &'static str {
         let ask = async || match self.call("Capabilities", &json!({}), self.0.glance()).await {
             Ok(answer) if answer.capabilities.scope.eq_ignore_ascii_case("global") => Ok("global"),

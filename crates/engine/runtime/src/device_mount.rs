@@ -71,7 +71,7 @@ impl DeviceMount {
             }
             let read_only_bind = libc::MS_BIND | libc::MS_RDONLY;
             if call.flags & read_only_bind == read_only_bind {
-                // A bind takes no notice of it at first.
+                // The initial bind mount ignores this flag.
                 mount(nothing, target, "", call.flags | libc::MS_REMOUNT, "")?;
             }
             Ok(())

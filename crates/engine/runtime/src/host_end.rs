@@ -6,8 +6,8 @@ use skep_dbus::BusError;
 
 use crate::systemd;
 
-/// Whether the host shuts down or reboots. Where systemd does not run it, this is the runlevel that a
-/// System V init has written down.
+/// Whether the host is shutting down or rebooting. Without systemd, this checks the runlevel that a System V
+/// init has recorded.
 ///
 /// # Errors
 /// systemd does not answer.

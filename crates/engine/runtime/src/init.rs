@@ -63,7 +63,7 @@ fn watch(main: i32) -> ExitCode {
     loop {
         match clone::wait_signal() {
             Some(libc::SIGCHLD) | None => {}
-            // The terminal's own business.
+            // Job control signals of the terminal are not forwarded.
             Some(libc::SIGTTIN | libc::SIGTTOU) => {}
             Some(signal) => {
                 let _ = clone::kill(main, signal);

@@ -143,7 +143,7 @@ pub(crate) fn statement(
     })
 }
 
-/// Fields of provenance that tell one build of the same from another.
+/// Provenance fields that differ between builds of the same source.
 const FIELDS_OF_ONE_BUILD: [&str; 6] = [
     "buildInvocationID",
     "buildStartedOn",

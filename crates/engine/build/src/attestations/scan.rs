@@ -156,7 +156,7 @@ fn read(path: &Path) -> Result<(String, String, Value), BuildError> {
     }
     let found: Value = serde_json::from_slice(&text)
         .map_err(|error| BuildError::Invalid(format!("result {name} of the scanner: {error}")))?;
-    // Scanners write statements of their own, or what is to be stated.
+    // Scanners write either complete statements or only predicates.
     let (kind, predicate) = match (found["predicateType"].as_str(), &found["predicate"]) {
         (Some(kind), predicate) if !predicate.is_null() => (kind.to_owned(), predicate.clone()),
         _ => (SPDX_TYPE.to_owned(), found),

@@ -10,7 +10,7 @@ use tonic::{Request, Response, Status, Streaming, async_trait};
 use super::run::status;
 use super::{BuildKit, streams, usage, version};
 
-/// What a session that travels as messages may have under way.
+/// The buffer size of a session that is tunneled through messages.
 const SESSION_BYTES: usize = 1 << 20;
 const QUEUED_MESSAGES: usize = 16;
 

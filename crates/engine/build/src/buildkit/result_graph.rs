@@ -37,7 +37,7 @@ fn graph(id: &str) -> pb::Definition {
     }
 }
 
-/// The id of the result that a graph is; none if it is one of the client's own making.
+/// The id of the result that a graph refers to; `None` if the client built the graph itself.
 pub(super) fn result_id(definition: &pb::Definition) -> Option<String> {
     let [source, _] = &definition.def[..] else {
         return None;

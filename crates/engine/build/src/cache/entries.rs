@@ -23,7 +23,7 @@ pub struct CacheEntry {
     pub usage_count: u64,
     /// A build has it now.
     pub is_in_use: bool,
-    /// An image has it too: its removal wins nothing.
+    /// An image shares it, so removing it frees no space.
     pub is_shared: bool,
 }
 
@@ -144,7 +144,7 @@ impl Cache {
     pub fn prune(&self, options: &PruneOptions) -> Result<Pruned, BuildError> {
         let _upkeep = self.upkeep.lock();
         let mut entries = self.list();
-        // Of those used in one build the last made goes first: the others do without it.
+        // Among entries used in one build, the newest is removed first, because the others do not depend on it.
         entries.sort_by_key(|entry| (entry.last_used, std::cmp::Reverse(entry.created)));
         let mut left: u64 = entries.iter().map(|entry| entry.bytes).sum();
         let mut pruned = Pruned::default();

@@ -28,7 +28,7 @@ pub(crate) struct Record {
     pub bytes: Option<u64>,
     /// Digest and size of the layer, once an image needed them.
     pub measure: Option<Measure>,
-    /// The run of the kernel in which it was written; empty once it is on the disk for certain.
+    /// The boot in which it was written; empty once it is known to be synced.
     pub unsynced_since: String,
 }
 
@@ -100,7 +100,7 @@ pub(crate) fn now() -> u64 {
     since.map_or(0, |since| since.as_secs())
 }
 
-/// The kernel has another at each start.
+/// The kernel's boot id, which changes at each boot.
 fn boot_id() -> String {
     let id = std::fs::read_to_string("/proc/sys/kernel/random/boot_id");
     id.map_or_else(|_| "unknown".to_owned(), |id| id.trim().to_owned())

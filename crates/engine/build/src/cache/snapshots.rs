@@ -53,7 +53,7 @@ impl Snapshot {
         self.record.lock().clone()
     }
 
-    /// Changes the record. The disk has it later, if at all: it costs no more than a wrong order of removal.
+    /// Changes the record. It is persisted later, if at all: losing it only affects the order of removal.
     pub fn change(&self, change: impl FnOnce(&mut Record)) {
         let mut record = self.record.lock();
         change(&mut record);

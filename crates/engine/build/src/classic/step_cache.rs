@@ -14,7 +14,7 @@ pub(super) enum StepCache {
 }
 
 impl StepCache {
-    /// With names, only those images count. One that is not here is none.
+    /// If names are given, only those images are used. Missing ones are ignored.
     pub fn new(images: Images, names: &[String], is_off: bool) -> Self {
         match (is_off, names.is_empty()) {
             (true, _) => Self::Off,
@@ -63,7 +63,7 @@ impl StepCache {
 
 fn hold(images: &Images, found: Option<Image>) -> Option<(Image, ImageHold)> {
     let found = found?;
-    // One that was removed meanwhile is none.
+    // An image that was removed meanwhile is skipped.
     let hold = images.hold(found.id()).ok()?;
     Some((found, hold))
 }

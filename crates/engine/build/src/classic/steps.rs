@@ -163,7 +163,7 @@ fn layer_of(written: &Snapshot) -> Result<Option<BuiltLayer>, BuildError> {
     Ok(Some(BuiltLayer { record, dir }))
 }
 
-/// Whether the containers of steps are to have what only a container of its own can have.
+/// Whether steps have settings that require a regular container.
 fn has_limits(host: &HostConfig) -> bool {
     let numbers = [
         host.memory,

@@ -106,7 +106,7 @@ async fn fetch(build: &Execution, address: &str, file: &Path) -> Result<String, 
     let images = build.engine.images();
     let download = images.open_url_as(address, authorization.as_deref());
     let download = download.await?;
-    // Without a time of its own it has always the same.
+    // Without a modification time, a fixed one is used.
     let modified = download.last_modified().unwrap_or(UNIX_EPOCH);
     let cancel = CancellationToken::new();
     let _cancel = cancel.clone().drop_guard();

@@ -263,7 +263,7 @@ impl Checkout<'_> {
         let env = self.access.env.iter().map(|(name, value)| (name, value));
         command.args(args).current_dir(self.dir).envs(env);
         command.env("GIT_TERMINAL_PROMPT", "0");
-        // What root has set for itself says nothing on builds.
+        // Root's own git configuration must not affect builds.
         command.env("GIT_CONFIG_NOSYSTEM", "1");
         command.env("HOME", "/dev/null");
         command.stdin(Stdio::null()).kill_on_drop(true);

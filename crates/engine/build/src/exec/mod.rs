@@ -84,7 +84,7 @@ impl Execution {
         self.reporter.begin(name(&id), phase, &node.name, inputs)
     }
 
-    /// Adds the lines to an error that led to it.
+    /// Adds the Dockerfile lines that caused an error.
     fn locate_error(&self, id: NodeId, error: BuildError) -> BuildError {
         let lines = self.node(id).lines;
         let location = lines.is_some().then(|| SourceLines {

@@ -18,7 +18,7 @@ fn rfc3339(seconds: i64) -> Option<String> {
     time.format(&Rfc3339).ok()
 }
 
-/// The configuration as its digest counts.
+/// The configuration, as the exact bytes that its digest covers.
 pub(crate) fn config(
     target: &Target,
     diff_ids: Vec<String>,
@@ -37,7 +37,7 @@ pub(crate) fn config(
     let mut history = base.map(|base| base.history.clone()).unwrap_or_default();
     if let Some(epoch) = epoch {
         for entry in &mut history {
-            // What is older stays; all texts of this form have the same order as their times.
+            // Older times are kept. Timestamps in this format sort chronologically as strings.
             let is_later = entry
                 .created
                 .as_ref()

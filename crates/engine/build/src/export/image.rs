@@ -170,7 +170,7 @@ fn built_layer(
 ) -> Result<(BuiltLayer, Option<LayerHold>), BuildError> {
     match (layer, newest) {
         (TreeLayer::Image(record, dir), _) => {
-            // Of a result that another build began with the store may know nothing.
+            // The store may not know the layers of a base that is another build's result.
             let (record, dir) = (record.clone(), Some(dir.clone()));
             Ok((BuiltLayer { record, dir }, None))
         }

@@ -32,7 +32,7 @@ pub(crate) struct Target {
 pub(crate) struct Exporter<'a> {
     pub build: &'a Execution,
     pub targets: Vec<Target>,
-    /// The image tells which steps its layers are of.
+    /// Whether the image records which step produced each layer.
     pub has_inline_cache: bool,
     pub provenance: Provenance,
     pub attestations: &'a AttestationOptions,

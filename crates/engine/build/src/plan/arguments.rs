@@ -7,7 +7,7 @@ use skep_objects::platform::Platform;
 use super::compile::PlanError;
 use super::options::BuildOptions;
 
-/// Arguments that every `RUN` has, although none says `ARG`. No cache and no history knows them.
+/// Arguments that every `RUN` gets without an `ARG`. They are excluded from the cache and the history.
 const PROXIES: [&str; 5] = [
     "HTTP_PROXY",
     "HTTPS_PROXY",

@@ -92,7 +92,7 @@ impl Compiler<'_> {
         given: &[String],
         position: Position<'_>,
     ) -> Result<String, PlanError> {
-        // The history has them in the order of what was written, each as often as it was.
+        // The history lists them in source order, including duplicates.
         let mut given = given.to_vec();
         given.sort();
         let given = self.expand_all(state, &given, position)?;

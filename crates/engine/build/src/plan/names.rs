@@ -5,7 +5,7 @@ use skep_dockerfile::{Instruction, InstructionKind, Stage};
 /// Counts the steps of a stage.
 #[derive(Debug, Clone)]
 pub(super) struct StepNames {
-    /// What is built for, if that is several; and the stage's name.
+    /// The platform, if there are several, and the stage's name.
     prefix: String,
     at: usize,
     total: usize,

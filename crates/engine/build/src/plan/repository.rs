@@ -130,7 +130,7 @@ impl Repository {
     }
 }
 
-/// A truth value as Go reads it; nothing is true.
+/// Parses a boolean as Go does; an empty value is true.
 fn switch(key: &str, value: &str) -> Result<bool, String> {
     match value {
         "" | "1" | "t" | "T" | "true" | "True" | "TRUE" => Ok(true),

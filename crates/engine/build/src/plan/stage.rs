@@ -134,7 +134,7 @@ impl StageState {
         Expander { variables, escape }
     }
 
-    /// A path as the working directory has it. A slash at its end stays, and a dot there is one.
+    /// Resolves a path against the working directory. A trailing slash is kept, and a trailing dot counts as one.
     pub fn path(&self, path: &str) -> String {
         let whole = match path.starts_with('/') {
             true => path.to_owned(),

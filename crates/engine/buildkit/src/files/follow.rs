@@ -6,7 +6,7 @@ use skep_dockerfile::{PatternError, Patterns};
 
 use super::folder::{join, names};
 
-/// Links are given up after so many: they may lead in a circle.
+/// The limit for followed links, which may form a loop.
 const MAX_LINKS: usize = 255;
 
 /// The path itself, each link on it, and what those lead to.

@@ -15,7 +15,7 @@ pub struct Dockerfile {
     /// `ARG` instructions before the first stage.
     pub arguments: Vec<Instruction>,
     pub stages: Vec<Stage>,
-    /// The letter that joins lines and takes the meaning from the next one.
+    /// The escape and line continuation character.
     pub escape: char,
     pub lint_rules: LintRules,
     /// Warnings by all rules, also by those that are switched off.

@@ -19,7 +19,7 @@ const MAX_DEPTH: usize = 32;
 pub struct Expander<'a> {
     /// `NAME=value` each. Of two with one name the later counts.
     pub variables: &'a [String],
-    /// The letter that takes the meaning from the next one: a backslash, or as the directive `escape` says.
+    /// The escape character: a backslash, unless the directive `escape` sets another.
     pub escape: char,
 }
 
@@ -223,8 +223,8 @@ impl Reader<'_> {
         }
     }
 
-    /// The value without what a pattern matches at one end: as little as possible, or with the sign
-    /// doubled as much.
+    /// Removes a pattern's match from one end of the value: the shortest, or the longest if the operator is
+    /// doubled.
     fn cut(&mut self, value: &str, end: char) -> Result<String, String> {
         let is_long = self.letters.next_if_eq(&end).is_some();
         let pattern = ValuePattern::parse(&self.read_to(Some('}'), Escapes::Kept)?);
@@ -234,7 +234,7 @@ impl Reader<'_> {
         }
     }
 
-    /// The value with the first match of a pattern, or with the sign doubled each, replaced.
+    /// Replaces the first match of a pattern in the value, or every match if the operator is doubled.
     fn replaced(&mut self, value: &str) -> Result<String, String> {
         let is_each = self.letters.next_if_eq(&'/').is_some();
         let pattern = ValuePattern::parse(&self.read_to(Some('/'), Escapes::Kept)?);

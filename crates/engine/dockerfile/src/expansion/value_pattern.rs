@@ -13,7 +13,7 @@ enum Part {
     Letter(char),
 }
 
-/// A pattern in which a backslash takes the meaning from the next letter.
+/// A pattern in which a backslash escapes the next character.
 pub(super) struct ValuePattern(Vec<Part>);
 
 impl ValuePattern {

@@ -66,7 +66,7 @@ pub enum MountKind {
 pub enum CacheSharing {
     #[default]
     Shared,
-    /// One; others get directories of their own.
+    /// Used by one build at a time; others get their own directories.
     Private,
     Locked,
 }

@@ -44,12 +44,12 @@ pub struct AdoptedMount {
     pub anonymous: bool,
 }
 
-/// How the container fared with the other engine.
+/// The container's state in the other engine.
 #[derive(Debug, Clone, Default)]
 pub struct AdoptedState {
     pub exit_code: i64,
     pub error: String,
-    /// As the API tells it; Go's zero time for what never was.
+    /// In the API's format; Go's zero time if it never started.
     pub started_at: String,
     pub finished_at: String,
     pub oom_killed: bool,

@@ -159,7 +159,7 @@ impl ProbePlan {
 }
 
 impl Container {
-    /// What has ended is not healthy, if its health is looked after at all.
+    /// Marks an exited container as unhealthy, if it has a health check.
     pub(super) fn end_health(&self) {
         if ProbePlan::of_container(self).is_some() {
             let mut live = self.live();

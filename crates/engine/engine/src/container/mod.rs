@@ -163,7 +163,7 @@ impl Container {
         lock(&self.data).state.clone()
     }
 
-    /// A look at both without copying them.
+    /// Borrows the record and the state without copying them.
     pub(crate) fn with<T>(&self, look: impl FnOnce(&Record, &RunState) -> T) -> T {
         let data = lock(&self.data);
         look(&data.record, &data.state)

@@ -55,7 +55,7 @@ impl Container {
         })
     }
 
-    /// Tells who watches that there is no such container any more.
+    /// Notifies watchers that the container was removed.
     pub(crate) fn publish_removed(&self) {
         self.status.send_modify(|now| now.phase = Phase::Removed);
     }

@@ -57,7 +57,7 @@ impl Container {
         }
     }
 
-    /// Nothing will come: the start failed.
+    /// Rejects the waiting clients after a failed start.
     pub(super) fn refuse_waiting(&self) {
         let mut live = self.live();
         live.connected = None;

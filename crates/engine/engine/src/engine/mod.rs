@@ -117,8 +117,8 @@ impl Engine {
         networks.kernel("remove all networks", Net::destroy).await
     }
 
-    /// How long the running containers may take to stop together: as the daemon's setting says, or longer
-    /// when one of them may.
+    /// The total time allowed for stopping the running containers: the daemon's setting, or longer if a
+    /// container has a longer stop timeout.
     #[must_use]
     pub fn time_to_stop(&self) -> Duration {
         self.lifecycle.time_to_stop()
@@ -176,7 +176,7 @@ impl Engine {
         node::describe(&self.settings.current(), labels, &self.plugins)
     }
 
-    /// The part of [`Engine::describe`] that no network is asked for. It is enough for a task's container.
+    /// The part of [`Engine::describe`] that does not query the network. It is enough for a task's container.
     #[must_use]
     pub fn describe_host(&self) -> swarmkit::NodeDescription {
         node::describe(&self.settings.current(), Vec::new(), &self.plugins)
@@ -334,8 +334,8 @@ impl Engine {
         self.files.commit(reference, options).await
     }
 
-    /// Puts what a container that has ended wrote into the new directory `into`, as a layer in overlayfs's form.
-    /// The container has it no longer, unless it is to be kept.
+    /// Moves the writable layer of an exited container into the new directory `into`, in overlayfs format. The
+    /// container loses the layer, unless it is to be kept.
     pub async fn take_layer(&self, reference: &str, into: PathBuf, is_kept: bool) -> Result<()> {
         self.files.take_layer(reference, into, is_kept).await
     }

@@ -215,7 +215,7 @@ fn bundles(
     })
 }
 
-/// The plugins of this host. Those of this daemon alone go before those of all.
+/// The plugins of this host. This daemon's own plugins take precedence over host-wide ones.
 fn plugins(config: &EngineConfig) -> Plugins {
     let mut places = config.plugins.clone();
     places

@@ -151,7 +151,7 @@ pub struct AttachOptions {
     pub stderr: bool,
     /// For example `ctrl-p,ctrl-q`; empty is that.
     pub detach_keys: String,
-    /// The process waits for a slow reader, instead of being read no further.
+    /// A slow reader blocks the process instead of losing the rest of the output.
     pub is_lossless: bool,
 }
 

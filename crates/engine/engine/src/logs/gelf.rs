@@ -86,7 +86,7 @@ fn compression(options: &Options, is_tcp: bool) -> Result<(GelfCompression, Opti
     Ok((kind, level))
 }
 
-/// A number that says how a connection is made again.
+/// A numeric reconnect option.
 fn reconnect(options: &Options, key: &str, is_tcp: bool) -> Result<Option<u64>> {
     let Some(text) = options.get(key) else {
         return Ok(None);

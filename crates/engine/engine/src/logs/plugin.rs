@@ -26,7 +26,7 @@ const DIRECTORY: &str = "/run/docker/logging";
 /// How long the shim may take to pass on the last lines.
 const LAST_LINES_TIMEOUT: Duration = Duration::from_secs(40);
 
-/// Has the container's plugin wait for its output. Tells too whether the plugin will give it back. Blocks.
+/// Asks the container's log plugin to start logging. Also returns whether the plugin can read logs back. Blocks.
 pub(super) fn begin(
     plugins: &Plugins,
     record: &Record,

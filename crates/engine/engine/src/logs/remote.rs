@@ -85,7 +85,7 @@ pub(super) fn sink(driver: &str, options: &Options, record: &Record) -> Result<S
     }
 }
 
-/// Output in bytes and in lines that may wait before some is lost, where the driver itself says so.
+/// The buffer limits in bytes and in lines beyond which output is dropped, if the driver defines them.
 pub(super) fn most_waiting(driver: &str, options: &Options) -> Result<(Option<u64>, Option<u64>)> {
     /// Docker counts lines alone, whatever their length.
     const BYTES: u64 = 64 << 20;
@@ -240,7 +240,7 @@ fn fluentd(options: &Options, record: &Record) -> Result<FluentdSink> {
         request_ack: flag(options, "fluentd-request-ack")?,
         retry_wait_ms: wait("fluentd-retry-wait")?.unwrap_or(1000),
         max_retries,
-        // Without an end where it is 0.
+        // 0 means unlimited.
         write_timeout_ms: wait("fluentd-write-timeout")?.filter(|wait| *wait > 0),
         read_timeout_ms: wait("fluentd-read-timeout")?.filter(|wait| *wait > 0),
         reconnect_ms: reconnect_after(options)?.filter(|_| is_async),

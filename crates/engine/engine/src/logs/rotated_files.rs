@@ -126,7 +126,7 @@ impl RotatedFile {
     }
 }
 
-/// Reads without moving the place from which others read.
+/// Reads without changing the file offset that other readers share.
 struct FromStart<'f>(&'f File, u64);
 
 impl std::io::Read for FromStart<'_> {

@@ -23,7 +23,7 @@ use crate::error::{EngineError, Result};
 
 const JOIN: &str = "failed to set up container networking: join network";
 
-/// What a plugin has given out of one network. Locked while it is asked for more, or gets some back.
+/// The addresses that a plugin has allocated in one network. Locked during allocation and release.
 #[derive(Debug)]
 pub(super) struct GivenAddresses {
     file: PathBuf,
@@ -67,8 +67,8 @@ impl Networks {
         Ok(())
     }
 
-    /// Asks for one pool, and for the addresses in it that are no container's. The record has what the plugin gave, and
-    /// nothing else, also after a failure.
+    /// Requests one pool and its reserved addresses. The record holds exactly what the plugin allocated, even
+    /// after a failure.
     async fn request_pool(
         &self,
         driver: &IpamDriver,
@@ -231,7 +231,7 @@ impl Networks {
             return;
         }
         let (networks, network) = (self.clone(), network.clone());
-        // It ends with the plugin's deadline. What is left then the next one does.
+        // Bounded by the plugin's timeout. The next release handles what is left.
         tokio::spawn(async move { networks.release(&network).await });
     }
 
@@ -283,7 +283,7 @@ impl Networks {
             let pool = network.pool_of(ip).unwrap_or_default();
             if let Err(error) = driver.release_address(pool, ip).await {
                 tracing::warn!(network.name = %network.name, %error, "plugin failed to release the address of a container");
-                // A plugin that says no does not count it as given.
+                // If the plugin refuses, it does not consider the address allocated.
                 if !error.is_refusal() {
                     continue;
                 }

@@ -172,7 +172,7 @@ impl Attachments {
                 Some(AttachmentState::Granted(_)) => !table.asking.contains_key(&container),
                 Some(AttachmentState::Released) | None => true,
             };
-            // It ends with the book, which `all` keeps.
+            // This fails only if the sender is dropped, and `all` keeps it alive.
             let _ = table.wait_for(is_over).await;
             all.set(&attachment, AttachmentState::Released);
         }
@@ -197,7 +197,7 @@ impl Networks {
         &self.0.attachments
     }
 
-    /// Whether this host belongs to a swarm, also while its part in that is not up yet.
+    /// Whether this host belongs to a swarm, even if its node is not running yet.
     pub(crate) fn is_in_swarm(&self) -> bool {
         self.state().swarm.is_some() || self.0.dir.join("swarm").exists()
     }

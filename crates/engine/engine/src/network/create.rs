@@ -93,7 +93,7 @@ impl Networks {
             .collect()
     }
 
-    /// A subnet of the pools that is neither among `taken` nor the host's own affair.
+    /// A subnet from the pools that is neither in `taken` nor used by the host.
     pub(super) fn free_subnet(&self, taken: &[Cidr]) -> Result<Cidr> {
         let used = self.0.net.used_subnets();
         let used = used.map_err(|error| refused("look for the host's subnets", &error))?;

@@ -18,8 +18,8 @@ use crate::record::RunState;
 use crate::timestamp;
 
 impl Networks {
-    /// Makes the default bridge where it is missing, and another of it where the flags are others
-    /// than it was made for. A network that cannot be had costs its containers, not the daemon.
+    /// Creates the default bridge if it is missing, and re-creates it if the flags have changed. A failure
+    /// affects its containers, not the daemon.
     pub(super) fn make_default_bridge(&self) {
         if let Err(error) = self.follow_flags() {
             tracing::error!(%error, "setting up the default bridge as configured failed");
@@ -56,9 +56,9 @@ impl Networks {
         Ok(())
     }
 
-    /// Refuses a name for the default bridge that no bridge has: it is a slip, and containers would be
-    /// on a network that leads nowhere. One that this daemon made itself, as earlier ones did, it makes
-    /// again after a reboot.
+    /// Rejects a default bridge name that matches no bridge: it is a mistake, and would leave containers
+    /// without connectivity. A bridge that this daemon created itself, as earlier releases did, is re-created
+    /// after a reboot.
     pub(super) fn check_bridge_name(&self) -> Result<()> {
         let name = self.0.config.default_bridge.name.as_str();
         if name == "none" || name == DefaultBridge::default().name {
@@ -200,8 +200,7 @@ impl Networks {
     }
 }
 
-/// Endpoints of the containers that live, as a daemon that starts finds them before it has read all
-/// the rest.
+/// Endpoints of the running containers, read at startup before the containers are fully loaded.
 fn live_endpoints(config: &EngineConfig) -> Result<Vec<String>> {
     let root = config.data_root.join("containers");
     let bundles = config.exec_root.join("containers");

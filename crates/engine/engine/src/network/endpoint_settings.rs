@@ -10,7 +10,7 @@ use super::lease::{Lease, Member};
 use super::record::NetworkRecord;
 use crate::error::{EngineError, Result};
 
-/// The name of an interface, and switches of the kernel for it.
+/// The name and the sysctls of an interface.
 type InterfaceSettings = (Option<String>, Vec<(String, String)>);
 
 /// Addresses that mean something on this wire only.
@@ -55,7 +55,7 @@ pub(super) fn endpoint_options(wanted: &EndpointSettings) -> Result<InterfaceSet
     Ok((name, sysctls))
 }
 
-/// Names the interface and sets its switches.
+/// Names the interface and sets its sysctls.
 pub(super) fn shape(
     spec: &mut EndpointSpec,
     network: &NetworkRecord,

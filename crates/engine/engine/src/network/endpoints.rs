@@ -44,7 +44,7 @@ impl Networks {
             .insert(member.id.clone(), resource);
     }
 
-    /// Counts a running container's addresses as taken.
+    /// Link-local addresses.
     pub(crate) fn hold(&self, network: &NetworkRecord, settings: &EndpointSettings) {
         if network.swarm {
             return;

@@ -10,7 +10,8 @@ use crate::error::Result;
 const SUBSYSTEM: &str = "networking:ipsec";
 
 impl Networks {
-    /// Whether the kernel can encrypt as dockerd does.
+    /// The container's DNS names on the network. The default bridge has none, nor does the gateway bridge, where containers
+    /// cannot reach each other.
     pub async fn has_ipsec(&self) -> bool {
         let asked = self.kernel("ask for IPsec", |net| Ok(net.has_ipsec()));
         asked.await.unwrap_or(false)

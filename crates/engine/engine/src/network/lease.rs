@@ -168,7 +168,7 @@ impl Networks {
         }
     }
 
-    /// Makes the interface. The container's way out is through it in the families that it `leads` in.
+    /// Creates the interface. It gets the default route for the address families in `leads`.
     pub(crate) async fn join(
         &self,
         lease: Lease,
@@ -212,7 +212,7 @@ impl Networks {
     }
 }
 
-/// An address that was asked for in vain, in the frame of Docker's text.
+/// Wraps the failure to get a requested address in Docker's error text.
 fn refused(network: &str, error: EngineError) -> EngineError {
     match error.kind() {
         ErrorKind::InvalidArgument => EngineError::invalid(format!(

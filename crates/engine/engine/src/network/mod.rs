@@ -61,7 +61,7 @@ pub use prune::prunable;
 pub(crate) use publishing::Publishing;
 pub(crate) use record::NetworkRecord;
 
-/// The network that gives containers on swarm networks their way out.
+/// The network that connects containers on swarm networks to the outside.
 pub(crate) const GATEWAY_BRIDGE: &str = "docker_gwbridge";
 
 /// The networks of one host. A cheap clone.
@@ -256,7 +256,7 @@ impl Networks {
 }
 
 impl State {
-    /// The one network of which this is so; `asked` is how it was asked for.
+    /// The single network that matches; `asked` is the reference that the user gave.
     fn only(
         &self,
         asked: &str,

@@ -19,7 +19,7 @@ pub(super) struct BridgeOptions {
     pub icc: bool,
     pub masquerade: bool,
     pub gateway_modes: [GatewayMode; 2],
-    /// The host's addresses that containers show to the outside.
+    /// The host's source addresses for outgoing container traffic.
     pub sources: Vec<IpAddr>,
     /// The host's interfaces by which containers are reached at their own addresses.
     pub trusted_interfaces: Vec<String>,
@@ -186,7 +186,7 @@ pub(super) fn wire(record: &NetworkRecord) -> Result<(Option<String>, ParentedLi
     Ok((parent.map(str::to_owned), wire))
 }
 
-/// A word about options that the driver does not know: Docker passes over them in silence.
+/// A warning about unknown driver options, which Docker ignores silently.
 pub(super) fn unknown(driver: &str, options: &BTreeMap<String, String>) -> String {
     let known = |key: &&String| {
         let key = key.as_str();

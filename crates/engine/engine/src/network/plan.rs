@@ -91,7 +91,7 @@ impl Networks {
         Ok(record)
     }
 
-    /// A network of only a configuration has no driver; one that names such a network takes all from it.
+    /// A config-only network has no driver; a network that refers to one inherits all its settings.
     fn configured(&self, mut record: NetworkRecord) -> Result<NetworkRecord> {
         if record.config_only {
             if !record.config_from.is_empty() {

@@ -67,7 +67,7 @@ fn subnets(pool: &AddressPool) -> Vec<Cidr> {
         .collect()
 }
 
-/// The host's name servers: what hides them leaves it without names.
+/// The host's name servers. A subnet that overlaps them would break the host's name resolution.
 pub(crate) fn name_servers() -> Vec<Cidr> {
     let servers = ResolvConf::behind_stub(Path::new("/")).nameservers;
     let servers = servers.into_iter().map(|server| server.address);

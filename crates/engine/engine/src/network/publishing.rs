@@ -35,7 +35,7 @@ impl Publishing {
         })
     }
 
-    /// Takes over what a network says, by which a container goes out in these families.
+    /// Applies the settings of the network that is the container's gateway for these address families.
     pub(crate) fn take(&mut self, network: &Self, leads: [bool; 2]) {
         for family in [0, 1].into_iter().filter(|family| leads[*family]) {
             self.routed[family] = network.routed[family];

@@ -62,7 +62,7 @@ impl NetworkRecord {
         if self.is_of_swarm() { "swarm" } else { "local" }
     }
 
-    /// Whether managers give out the places on it.
+    /// Whether the managers allocate its addresses.
     pub(crate) fn is_of_swarm(&self) -> bool {
         self.swarm || self.of_swarm
     }
@@ -154,7 +154,7 @@ impl NetworkRecord {
         self.name == "bridge" && self.driver == "bridge"
     }
 
-    /// Its containers sit on the wire of an interface of the host.
+    /// Whether its containers are attached directly to a host interface's link.
     pub(crate) fn is_wire(&self) -> bool {
         matches!(self.driver.as_str(), "macvlan" | "ipvlan")
     }
@@ -206,6 +206,6 @@ pub(crate) struct Subnet {
     pub reserved: Vec<IpAddr>,
     /// Chosen by the engine, not requested: no container can rely on a fixed address in it.
     pub chosen: bool,
-    /// Where containers send what is for the outside, when that is not the gateway.
+    /// The next hop for outgoing traffic, if it is not the gateway.
     pub way_out: Option<IpAddr>,
 }

@@ -152,8 +152,8 @@ impl Networks {
             let _changes = self.0.changes.lock().await;
             return self.remove_local(&network).await;
         }
-        // A node serves the mesh's ports with or without tasks of its own.
-        // An address of its own on another network keeps nothing there.
+        // A node serves the routing mesh's ports even without tasks. The node's address on any other network
+        // does not keep that network on the node.
         let is_mesh = self
             .swarm_network(id)
             .is_some_and(|network| network.ingress);
@@ -201,8 +201,8 @@ impl Networks {
         Ok(())
     }
 
-    /// This node's own addresses, all of them. That on the ingress network carries the mesh; on the
-    /// others it is shown, and keeps nothing there.
+    /// Sets all of this node's own addresses. The one on the ingress network serves the routing mesh; the
+    /// others are only displayed and do not keep their networks on the node.
     ///
     /// # Errors
     /// What the kernel refuses.
@@ -250,7 +250,7 @@ impl Networks {
         Ok(())
     }
 
-    /// There is one ingress network, or none: the node is on the one before it no more.
+    /// Leaves the previous ingress network, because there is at most one.
     async fn leave_other_ingress(&self, current: &str) {
         let is_other = |n: &&Arc<NetworkRecord>| n.swarm && n.ingress && n.id != current;
         let others: Vec<String> = {
@@ -291,7 +291,7 @@ impl Networks {
         self.0.net.endpoints_of(network_id)
     }
 
-    /// What works but not wholly, for `info`.
+    /// Warnings about degraded features, for `info`.
     #[must_use]
     pub fn warnings(&self) -> Vec<String> {
         self.0
@@ -332,7 +332,7 @@ impl Networks {
 }
 
 impl super::State {
-    /// The node itself is not on the network any more; whether nothing else is.
+    /// Removes the node itself from the network. Returns whether the network is now unused.
     fn leave(&mut self, network: &str) -> bool {
         self.node_addresses.remove(network);
         self.members

@@ -23,7 +23,7 @@ impl Networks {
         let driver = NetworkDriver::wait_for(&self.0.plugins, &record.driver).await;
         let driver = driver.map_err(fail())?;
         if is_known {
-            // A boot or a crash has left all of it, a part or nothing. If that is in the way, the creation says so.
+            // A reboot or crash may have left all or part of the network. If that conflicts, the creation reports it.
             let _ = driver.delete_network(&record.id).await;
         }
         let own = self.state().swarm.clone();
@@ -34,7 +34,7 @@ impl Networks {
         let (options, pools) = (record.options.clone().unwrap_or_default(), pools(&record));
         let created = driver.create_network(&record.id, &options, &pools).await;
         if let Err(error) = created {
-            // A plugin that says nothing may have made it.
+            // A plugin that did not respond may still have created it.
             if error.is_refusal() {
                 self.state().by_id.remove(&record.id);
                 self.forget_on_host(&record).await?;

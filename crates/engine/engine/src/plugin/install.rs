@@ -86,7 +86,7 @@ impl ManagedPlugins {
         let config = read_config(&images.plugin_config(remote, auth).await?)?;
         privileges::check(&config, &request.privileges)?;
         let image = images.pull_plugin(remote, auth, folder, progress).await?;
-        // The name may lead elsewhere by now.
+        // The name may resolve to another image by now.
         let config = read_config(&image.config)?;
         privileges::check(&config, &request.privileges)?;
         let name = remote.clone().or_latest().familiar();
@@ -216,7 +216,7 @@ fn read_context(folder: &Path, archive: impl Read) -> Result<(PluginConfig, Plug
         let why = format!("failed to read from tar: {error}");
         EngineError::refused(ErrorKind::Internal, why)
     };
-    // Whatever else the client has beside the two must not lie among what is made here.
+    // Other files in the client's archive must not mix with the files created here.
     let context = TempTree::create(folder, "context-");
     let context = context.map_err(EngineError::io("create a folder in", folder))?;
     let archive = decompressed(archive).map_err(|error| unreadable(&error))?;

@@ -172,7 +172,7 @@ impl ManagedPlugins {
         let removed = self.0.root.join(format!("removed-{}", entry.id));
         let remove = move || {
             mounts::unmount_below(&folder)?;
-            // From here on it is gone, though a crash should come.
+            // From here on the plugin is removed, even after a crash.
             std::fs::rename(&folder, &removed).map_err(EngineError::io("rename", &folder))?;
             Ok::<_, EngineError>(removed)
         };

@@ -139,7 +139,7 @@ impl Placed<'_> {
             let source = mount.source.clone();
             let source = source.ok_or_else(|| self.unset(&mount.name))?;
             if source.is_empty() {
-                // Something that may be given, and was not.
+                // An optional setting that was left unset.
                 continue;
             }
             mounts.push(json!({

@@ -130,7 +130,7 @@ pub(super) fn upgraded(old: &Plugin, config: &PluginConfig) -> PluginSettings {
     let (before, mut settings) = (initial(&old.config), initial(config));
     let mut keep = |name: &str, field: &str, value: &str| {
         let set = Setting { name, field, value };
-        // What is gone, or fixed by now, is as the new config has it.
+        // Settings that were removed or are no longer settable follow the new config.
         let _ = apply(config, &mut settings, &set);
     };
     let untouched = before.env.unwrap_or_default();

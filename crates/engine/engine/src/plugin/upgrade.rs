@@ -13,7 +13,7 @@ use super::{ManagedPlugins, mounts, settings};
 use crate::background::blocking;
 use crate::error::{EngineError, Result};
 
-/// Another version of a plugin, downloaded. It is removed unless the plugin becomes it.
+/// A downloaded version of a plugin. It is removed unless the upgrade completes.
 struct Version {
     folder: TempTree,
     config: PluginConfig,
@@ -75,7 +75,7 @@ impl ManagedPlugins {
         self.replace(&entry, next, &request).await
     }
 
-    /// Downloads what a plugin is to become. It runs on meanwhile.
+    /// Downloads the new version of a plugin. The old version keeps running meanwhile.
     async fn version(
         &self,
         entry: &Entry,
@@ -91,7 +91,7 @@ impl ManagedPlugins {
         })
     }
 
-    /// Makes a plugin what was downloaded, and ends the program of the old version. If the disk refuses, that stays.
+    /// Switches a plugin to the downloaded version and stops the old program. If the write fails, the old version stays.
     async fn replace(&self, entry: &Entry, next: Version, request: &PluginRequest) -> Result<()> {
         let old = entry.record();
         let settings = match request.service_id.is_empty() {

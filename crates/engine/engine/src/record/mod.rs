@@ -140,7 +140,7 @@ impl Record {
         }
     }
 
-    /// Writes a record that is new: whole for every process at once, on the disk after [`sync_new`].
+    /// Writes a new record. It is visible atomically, and durable after [`sync_new`].
     pub(crate) fn save_new(&self, dir: &Path) -> Result<()> {
         let record = Self {
             version: VERSION,
@@ -149,8 +149,8 @@ impl Record {
         save_json(&dir.join(FILE), &record, false)
     }
 
-    /// Whether a power loss has come between [`Record::save_new`] and the disk: the container never was. One
-    /// that was started has a state beside its record.
+    /// Whether power was lost before [`Record::save_new`] reached the disk, so that the container counts as
+    /// never created. A container that was started has a state file beside its record.
     pub(crate) fn is_unwritten(dir: &Path) -> bool {
         let is_empty = std::fs::metadata(dir.join(FILE)).is_ok_and(|file| file.len() == 0);
         is_empty && !dir.join("state.json").exists()
@@ -171,7 +171,7 @@ impl Record {
     }
 }
 
-/// Brings a new record to the disk, and its name with it; a container that is gone again has none.
+/// Syncs a new record and its directory entry. A container that was removed meanwhile has none.
 pub(crate) fn sync_new(dir: &Path) -> Result<()> {
     let path = dir.join(FILE);
     let synced = std::fs::File::open(&path).and_then(|file| file.sync_all());

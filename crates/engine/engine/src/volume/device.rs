@@ -145,7 +145,7 @@ impl Volumes {
     }
 }
 
-/// Mounts, and gives up on a server that says nothing: what it mounts later is unmounted.
+/// Mounts with a timeout for unresponsive servers. A mount that completes later is unmounted.
 fn mount_in_time(device: DeviceMount, target: &Path) -> std::result::Result<(), String> {
     let device = with_address(device)?;
     let (done, outcome) = mpsc::channel();

@@ -16,7 +16,7 @@ use super::{Volumes, is_empty, no_such};
 use crate::error::{EngineError, Result};
 use crate::{copy_tree, paths};
 
-/// What is being copied; of no worth until it is whole.
+/// The copy in progress; useless until it is complete.
 const FILLING: &str = "_filling";
 /// What is whole, and is being moved into the volume.
 const FILLED: &str = "_filled";
@@ -38,7 +38,7 @@ impl Volumes {
         };
         let _turn = turn.lock();
         let dir = self.dir(name);
-        // What could not be ended the last time, as on a full disk.
+        // Finish a fill that failed last time, for example on a full disk.
         settle(&dir)?;
         let place = paths::open(&self.data_dir(name), subpath)?;
         if !is_empty(&path_of(&place)) {
@@ -48,7 +48,7 @@ impl Volumes {
         remove(&filling)?;
         std::fs::create_dir(&filling).map_err(EngineError::io("create", &filling))?;
         if let Err(error) = copy(&filling) {
-            // A full disk must get its room back.
+            // Free the space again, in case the disk is full.
             remove(&filling)?;
             return Err(error);
         }
@@ -81,7 +81,7 @@ pub(super) fn settle(dir: &Path) -> Result<()> {
             Err(Errno::EXIST) => {}
             // The content was redirected elsewhere by a link or a mount.
             Err(Errno::XDEV) => copy_tree::copy(&entry.path(), &place).inspect_err(|_| {
-                // Half of it is not to be taken for a container's.
+                // A partial fill must not be mistaken for a container's data.
                 let _ =
                     skep_image::tree::remove_all(&place).or_else(|_| std::fs::remove_file(&place));
             })?,

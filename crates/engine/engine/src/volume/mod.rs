@@ -133,7 +133,7 @@ impl Volumes {
                         && !dir.join("image").exists() =>
                 {
                     image::forget_made(&dir);
-                    // The first is a release's name for the second.
+                    // The first is an earlier release's name for the second.
                     for left in [
                         "volume.json.new",
                         "volume.json.tmp",
@@ -198,7 +198,7 @@ impl Volumes {
         }
     }
 
-    /// Counts a container no more.
+    /// Removes a container from the users of a volume.
     pub(crate) fn release(&self, name: &str, container: &str) {
         if let Some(entry) = self.known().get_mut(name) {
             entry.users.remove(container);

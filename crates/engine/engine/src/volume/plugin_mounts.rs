@@ -103,7 +103,7 @@ impl PluginMounts {
             };
             if let Err(error) = unmounted.await {
                 tracing::warn!(volume.name = %name, container.id = %user, %error, "unmounting a volume by its plugin failed");
-                // A plugin that says no has no such mount, as after a boot.
+                // If the plugin refuses, it has no such mount, as after a reboot.
                 if !error.is_refusal() {
                     continue;
                 }

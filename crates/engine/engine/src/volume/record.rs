@@ -69,8 +69,8 @@ impl VolumeRecord {
         !self.copied.is_empty() || labels.any(|label| label == skep_objects::BACKUP_LABEL)
     }
 
-    /// A record of what lies in a volume's directory, in place of one that cannot be read, which is
-    /// kept as `volume.json.damaged`. Only the name, and what it says, can be told.
+    /// Rebuilds an unreadable record from the volume's directory, and keeps the old one as
+    /// `volume.json.damaged`. Only the name, and what follows from it, can be recovered.
     pub(super) fn rebuilt(dir: &Path) -> Option<Self> {
         let name = dir.file_name()?.to_str()?.to_owned();
         let damaged = dir.join("volume.json");

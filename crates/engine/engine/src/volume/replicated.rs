@@ -331,7 +331,7 @@ impl ReplicatedVolume {
         own.map(|(name, _)| name.clone()).collect()
     }
 
-    /// The agent keeps the volume no more. If there is no image, the record goes as soon as no container names it.
+    /// The agent stops managing the volume. Without an image, the record is removed once no container refers to it.
     pub fn forget(&self) {
         let replication = &self.volumes.0.replication;
         replication

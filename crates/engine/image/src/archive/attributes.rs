@@ -157,8 +157,8 @@ pub(super) fn xattrs_of(path: &Path) -> io::Result<Vec<(String, Vec<u8>)>> {
     Ok(xattrs)
 }
 
-/// Asks with room for what most files have; where that is not enough, for the length first, and again if the
-/// value has grown in between.
+/// Tries a buffer large enough for most files. If it is too small, queries the length, and retries if the value
+/// has grown meanwhile.
 fn sized(
     length: impl Fn() -> rustix::io::Result<usize>,
     ask: impl Fn(&mut [u8]) -> rustix::io::Result<usize>,

@@ -27,7 +27,7 @@ const BLOBS: &str = "blobs";
 pub struct PluginImage {
     /// The digest of its manifest, by which the rest is found.
     pub manifest: String,
-    /// Its configuration, as its digest counts.
+    /// Its configuration, as the exact bytes that its digest covers.
     pub config: Vec<u8>,
 }
 

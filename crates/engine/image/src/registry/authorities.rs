@@ -15,7 +15,7 @@ struct Authorities {
     roots: Arc<RootCertStore>,
 }
 
-/// Where authorities are, and what tells that they have changed.
+/// A location of CA certificates, and the data that shows whether they have changed.
 #[derive(PartialEq, Eq)]
 struct Place {
     path: PathBuf,

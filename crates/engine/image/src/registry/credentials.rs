@@ -64,7 +64,7 @@ impl RegistryAuth {
         .all(|text| text.is_empty())
     }
 
-    /// Whether they were given for this host in so many words.
+    /// Whether they were given explicitly for this host.
     pub(super) fn is_for(&self, host: &str) -> bool {
         let address = self.serveraddress.split_once("://");
         let rest = address.map_or(self.serveraddress.as_str(), |(_, rest)| rest);

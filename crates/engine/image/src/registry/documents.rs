@@ -52,13 +52,13 @@ impl Session {
         }
         let claimed = answer.headers.get(DIGEST_HEADER);
         let claimed = claimed.and_then(|digest| digest.to_str().ok());
-        // Without a claim it is what it is.
+        // If the registry claims no digest, the computed one is used.
         let claimed = claimed.map_or_else(|| digest_of(&answer.body), str::to_owned);
         fetched(reference, answer.body.to_vec(), &claimed)
     }
 
-    /// The digest that the session's reference leads to, where the registry tells it without more: this
-    /// counts against no limit of pulls.
+    /// The digest of the session's reference, if the registry reports it without a download. This does not
+    /// count against pull limits.
     pub async fn top_digest(&self) -> Result<Option<String>, ImageError> {
         let accept: Vec<&str> = MANIFEST_TYPES.iter().chain(&INDEX_TYPES).copied().collect();
         let answer = self

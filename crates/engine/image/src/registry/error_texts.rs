@@ -22,7 +22,7 @@ pub(super) fn quoted(method: &Method, url: &str) -> String {
     format!("{first}{} {url:?}", rest.to_lowercase())
 }
 
-/// The cause of a cause, which says most.
+/// The root cause, which is the most informative.
 pub(super) fn innermost(error: &dyn std::error::Error) -> String {
     let mut cause = error;
     while let Some(next) = cause.source() {
@@ -69,7 +69,7 @@ fn alert_text(name: &str) -> String {
     text
 }
 
-/// What the system says of a connection that did not come about; it does not tell whom it was to.
+/// The system's error for a failed connection, which does not include the address.
 fn dial_text(url: &Url, why: &str) -> String {
     let host = url.host_str().unwrap_or_default();
     if let Some(why) = why.strip_prefix("failed to lookup address information: ") {

@@ -64,7 +64,7 @@ pub struct RegistryConfig {
     pub other_mirrors: BTreeMap<String, Vec<String>>,
     /// A folder for each registry with its certificates: `certs.d`.
     pub certificates: PathBuf,
-    /// The way there.
+    /// The proxies used to reach registries.
     pub proxies: Proxies,
     /// Layers that are brought at a time, by all pulls together.
     pub concurrent_downloads: usize,
@@ -157,12 +157,12 @@ impl Registry {
         *locked(&self.config) = Arc::new(config);
     }
 
-    /// Whose turn it is to bring a layer.
+    /// Limits concurrent layer downloads.
     pub fn downloads(&self) -> Arc<Semaphore> {
         locked(&self.downloads).clone()
     }
 
-    /// Whose turn it is to send one.
+    /// Limits concurrent layer uploads.
     pub fn uploads(&self) -> Arc<Semaphore> {
         locked(&self.uploads).clone()
     }

@@ -26,7 +26,7 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(15);
 /// The header of a request that shows that the node knows the image's manifest.
 pub const PROOF_HEADER: &str = "skep-manifest-proof";
 
-/// What that header has. Others who see it cannot use it, since nodes are known by their certificates.
+/// The value of that header. It is useless to others who see it, since nodes are identified by their certificates.
 pub(crate) fn proof_of(node: &str, manifest: &[u8]) -> String {
     let mut hash = Sha256::new();
     hash.update(node);

@@ -124,7 +124,7 @@ impl Refusal {
     }
 }
 
-/// Code and message; a token that was not enough says more than what comes with it.
+/// Code and message. An insufficient-token error is more informative than the response body.
 fn code_and_message(answer: &Answer) -> (String, String) {
     match complaint(&answer.headers) {
         Some((error, why)) if error == "insufficient_scope" => {

@@ -142,7 +142,7 @@ impl RegistryRoute {
             let (reference, auth) = (&self.reference, &self.auth);
             match Session::open(address, &self.config, reference, auth, self.access).await {
                 Ok(session) => {
-                    // What answers over TLS is not spoken to without.
+                    // A host that answers over TLS is not tried over plain HTTP.
                     let host = session.address().host();
                     self.addresses
                         .retain(|next| next.host() != host || !next.is_plain());

@@ -151,7 +151,7 @@ impl Session {
             }
             let response = match &request.body {
                 Body::Nothing => {
-                    // Where something could come, servers want to be told that nothing does.
+                    // Servers expect an explicit zero length for methods that can have a body.
                     if matches!(request.method, Method::POST | Method::PUT) {
                         built = built.header(header::CONTENT_LENGTH, 0);
                     }

@@ -38,7 +38,7 @@ impl SwarmMember {
         Self(Some(Arc::new(source)))
     }
 
-    /// The identity for a registry at `host[:port]`. Names of the internet are none of the swarm's.
+    /// The identity for a registry at `host[:port]`. Public domain names never belong to the swarm.
     pub(super) fn identity_for(&self, host: &str) -> Option<SwarmIdentity> {
         let source = self.0.as_ref().filter(|_| is_near(host))?;
         source()

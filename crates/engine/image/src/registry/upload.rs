@@ -167,7 +167,7 @@ enum MountOutcome {
     Refused,
 }
 
-/// Whether a registry did not like the form of an upload, rather than what was uploaded by whom.
+/// Whether a registry rejected the upload method, rather than the content or the user.
 fn refuses_single_request(status: StatusCode) -> bool {
     matches!(
         status,

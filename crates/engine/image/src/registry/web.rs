@@ -29,7 +29,7 @@ const USER_AGENT: &str = concat!("skep/", env!("CARGO_PKG_VERSION"));
 pub(crate) struct WebClient(Client);
 
 impl WebClient {
-    /// For servers that the system's authorities vouch for.
+    /// A client for servers with a certificate from one of the system's CAs.
     pub fn for_anybody(proxies: &Proxies) -> Result<Self, ImageError> {
         Self::new(proxies, Trust::default())
     }

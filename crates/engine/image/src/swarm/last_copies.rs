@@ -6,8 +6,8 @@ use super::neighbours::{LastCopy, NamedImage};
 use crate::{Image, ImageError, Images};
 
 impl Images {
-    /// Why images here are to stay, by their ids. Those that are `going` are removed next if they are not among them:
-    /// until then other nodes have to keep theirs. If the managers do not answer, what no registry has stays too.
+    /// The reasons to keep local images, by id. Those in `going` are removed next unless they are in the result; until then
+    /// other nodes must keep their copies. If the managers do not answer, images that no registry has are kept too.
     pub async fn last_copies(&self, going: &BTreeSet<String>) -> BTreeMap<String, String> {
         match self.is_in_swarm() {
             true => self.last_copies_of(&self.list(), going).await,
@@ -60,8 +60,8 @@ impl Images {
         copies.unwrap_or_default()
     }
 
-    /// Returns when the other nodes can know of what is here by now: after a removal, before another node removes its
-    /// copy too.
+    /// Returns once the current local content is visible to other nodes. Called after a removal, so that
+    /// another node does not remove its copy too.
     pub async fn tell_others(&self) {
         if let Some(neighbours) = self.neighbours() {
             neighbours.told().await;

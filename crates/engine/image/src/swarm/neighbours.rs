@@ -51,7 +51,7 @@ pub trait Neighbours: Send + Sync {
     /// that have an image remove it at the same time, one is asked to keep it.
     fn last_copies(&self, images: Vec<NamedImage>) -> BoxFuture<'_, Option<Vec<LastCopy>>>;
 
-    /// Returns when the others can know of all that is here, or cannot be told.
+    /// Returns once all local content is visible to other nodes, or they cannot be notified.
     fn told(&self) -> BoxFuture<'_, ()>;
 }
 

@@ -35,8 +35,8 @@ impl Images {
         self.index().changes.subscribe()
     }
 
-    /// Names and digests of the images that a tag or digest leads to, or is a part of, if this host got all of them for
-    /// credentials only. None: every node of the swarm may have it.
+    /// Names and digests of the images that a tag or digest refers to or is part of, if all of them required
+    /// credentials. `None` means that every node of the swarm may have it.
     pub fn restricted_to(&self, reference: &Reference) -> Option<Vec<String>> {
         // Looked at first: a pull that has ended since has left a record.
         let arriving = reference.digest().and_then(|digest| {

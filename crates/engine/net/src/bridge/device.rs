@@ -88,7 +88,7 @@ fn create(
     route: &mut RouteSocket,
 ) -> Result<(), NetlinkError> {
     let new = NewLink {
-        // From an address that is its own: another could be a container's, which then had the same MAC address.
+        // The MAC address is derived from the bridge's own IP address; any other could collide with a container's.
         mac: own_addresses(spec).first().map(|a| Mac::from_ip(a.addr)),
         mtu: Some(spec.effective_mtu()),
         ..NewLink::new(&spec.bridge, LinkKind::Bridge)

@@ -11,13 +11,13 @@ pub struct BridgeSubnet {
     pub gateway: Cidr,
 }
 
-/// What the bridge is to its containers in one address family (`gateway_mode_ipv4`, `…_ipv6`).
+/// The bridge's role in one address family (`gateway_mode_ipv4`, `…_ipv6`).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum GatewayMode {
-    /// Their router, which hides them and lets in what is published.
+    /// A router that masquerades containers and allows only published ports in.
     #[default]
     Nat,
-    /// Their router, which hides them and lets in everything.
+    /// A router that masquerades containers and allows all traffic in.
     NatUnprotected,
     /// A router without address translation. Published ports are reached at the containers' own
     /// addresses.
@@ -42,12 +42,12 @@ pub struct BridgeSpec {
     pub icc: bool,
     /// `com.docker.network.bridge.enable_ip_masquerade`.
     pub masquerade: bool,
-    /// The host's addresses that hide the containers' (`com.docker.network.host_ipv4`, `…_ipv6`); without
-    /// one it is that of the interface by which a packet leaves.
+    /// The host's source addresses for NAT (`com.docker.network.host_ipv4`, `…_ipv6`). Without one, the
+    /// outgoing interface's address is used.
     pub sources: Vec<IpAddr>,
     /// Interfaces of the host by which published ports are reached at the containers' own addresses.
     pub trusted_interfaces: Vec<String>,
-    /// What the bridge is to its containers, for IPv4 and IPv6.
+    /// The gateway modes for IPv4 and IPv6.
     pub gateway_modes: [GatewayMode; 2],
     /// No way out of the network and none in.
     pub internal: bool,
@@ -76,12 +76,12 @@ impl BridgeSpec {
         }
     }
 
-    /// What the bridge is to its containers in one family.
+    /// The gateway mode of one address family.
     pub fn gateway_mode(&self, v4: bool) -> GatewayMode {
         self.gateway_modes[usize::from(!v4)]
     }
 
-    /// The address that hides the containers' in one family, where one was named.
+    /// The source address for NAT in one family, if configured.
     pub fn source(&self, v4: bool) -> Option<IpAddr> {
         self.sources.iter().copied().find(|ip| ip.is_ipv4() == v4)
     }
@@ -99,7 +99,7 @@ pub struct ExistingBridge {
     pub is_own: bool,
     /// Its addresses but for link-local ones.
     pub addresses: Vec<Cidr>,
-    /// Endpoints of this daemon that are attached to it, by their ids; also of containers that are
-    /// no more: the kernel takes the ports of removed namespaces away in its own time.
+    /// Ids of this daemon's attached endpoints. This includes removed containers, because the kernel deletes
+    /// the ports of removed namespaces asynchronously.
     pub endpoints: Vec<String>,
 }

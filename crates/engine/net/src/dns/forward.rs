@@ -23,7 +23,7 @@ const MAX_SERVERS: usize = 3;
 const NEXT_SERVER_DELAY: Duration = Duration::from_millis(1500);
 /// For all servers together: stub resolvers ask again after five seconds.
 const ANSWER_TIMEOUT: Duration = Duration::from_millis(4800);
-/// Questions that wait for other servers at once, for the whole daemon.
+/// The limit for concurrently forwarded queries, for the whole daemon.
 const MAX_IN_FLIGHT: usize = 1024;
 /// Response codes of a server that has no answer, while the next may have one.
 const SERVFAIL: u8 = 2;
@@ -75,8 +75,7 @@ impl Forwarder {
         timeout(ANSWER_TIMEOUT, answer).await.ok().flatten()
     }
 
-    /// Whether a container's questions go to servers that were chosen, which may be on a network without a way
-    /// out.
+    /// Whether a container's queries go to explicitly configured servers, which may be on an internal network.
     pub fn has_chosen(&self, spec: &DnsSpec) -> bool {
         !spec.upstreams.is_empty() || !self.configured.is_empty()
     }
@@ -91,7 +90,7 @@ impl Forwarder {
             [] => &self.configured,
             own => own,
         };
-        // One that the daemon's settings have on a loopback is on the host's.
+        // A loopback address in the daemon's settings means the host's loopback.
         let is_of_host = spec.upstreams.is_empty() && chosen.iter().any(IpAddr::is_loopback);
         let from = if is_of_host { &self.host } else { own };
         match chosen.is_empty() {
@@ -118,7 +117,7 @@ impl Forwarder {
 }
 
 impl Question {
-    /// Asks one server after the other, and still listens to those before.
+    /// Queries the servers one after the other, while still waiting for the earlier ones.
     async fn ask_each(&self, servers: Vec<NameServer>) -> Option<Vec<u8>> {
         let mut servers = servers.into_iter().take(MAX_SERVERS).peekable();
         let mut asked = JoinSet::new();
@@ -202,7 +201,7 @@ impl Question {
     }
 }
 
-/// Where a server is for a socket, whose namespace has the interface that an address of one link is on.
+/// The socket address of a server. A link-local address is scoped to an interface of the socket's namespace.
 fn address_of(server: &NameServer, socket: &impl std::os::fd::AsFd) -> io::Result<SocketAddr> {
     const PORT: u16 = 53;
     Ok(match (server.address, &server.zone) {

@@ -20,7 +20,7 @@ const GOOGLE_V6: [Ipv6Addr; 2] = [
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NameServer {
     pub address: IpAddr,
-    /// The interface that an address of one link belongs to: `eth0` of `fe80::1%eth0`.
+    /// The interface of a link-local address: `eth0` of `fe80::1%eth0`.
     pub zone: Option<String>,
 }
 

@@ -28,7 +28,7 @@ use crate::error::NetError;
 const IDLE_TIMEOUT: Duration = Duration::from_secs(10);
 /// TCP connections of one container at once.
 const MAX_CONNECTIONS: usize = 64;
-/// Questions of one container that wait for other servers at once.
+/// The limit for concurrently forwarded queries of one container.
 const MAX_FORWARDED: usize = 256;
 
 /// A running name server; it stops when dropped.
@@ -220,7 +220,7 @@ async fn serve_connection(mut stream: TcpStream, shared: &ServerState) -> io::Re
 }
 
 impl ServerState {
-    /// Asks other servers. Too many questions at once are dropped: clients ask again.
+    /// Forwards a query. Queries over the concurrency limit are dropped; clients retry.
     async fn ask_others(
         &self,
         packet: &[u8],

@@ -10,8 +10,8 @@ pub const EMBEDDED: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 11);
 pub struct DnsSpec {
     /// `--dns`: where unknown names go, asked from the container's own network; empty means the daemon's.
     pub upstreams: Vec<IpAddr>,
-    /// Names that only this container knows (`--link`), each with the name that it stands for, both in lower
-    /// case. Of several with one name the first that is there counts.
+    /// Names that only this container knows (`--link`), each with its target name, both in lower case. Among
+    /// duplicates, the first that exists is used.
     pub links: Vec<(String, String)>,
     /// The container may not reach the outside, so the host's servers are not asked for it: unknown names are
     /// answered with NXDOMAIN.

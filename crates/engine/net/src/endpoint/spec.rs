@@ -22,9 +22,9 @@ pub struct EndpointSpec {
     pub ifname_prefix: String,
     /// Addresses with their prefix lengths, one a family at most.
     pub addresses: Vec<Cidr>,
-    /// Addresses beside them that names do not lead to.
+    /// Additional addresses without DNS records.
     pub link_local: Vec<Cidr>,
-    /// Switches below `/proc/sys/net`, in which `IFNAME` is the interface.
+    /// Sysctls below `/proc/sys/net`, in which `IFNAME` is the interface.
     pub sysctls: Vec<(String, String)>,
     /// Hardware address; `None` derives it from the first address.
     pub mac: Option<Mac>,

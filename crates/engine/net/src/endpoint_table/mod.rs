@@ -41,7 +41,7 @@ pub(crate) struct TableChange {
     pub nodes: bool,
 }
 
-/// The parsed addresses; texts that are none are skipped.
+/// The parsed addresses; invalid ones are skipped.
 pub(crate) fn parse_ips(texts: &[String]) -> impl Iterator<Item = IpAddr> + '_ {
     texts
         .iter()

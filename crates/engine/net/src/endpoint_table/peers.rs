@@ -30,7 +30,7 @@ pub(crate) struct PeerChange {
 }
 
 impl Peers {
-    /// What leads from these entries to the wanted ones.
+    /// The change from these entries to the wanted ones.
     pub fn change_to(&self, wanted: &Peers) -> PeerChange {
         let macs: BTreeSet<Mac> = wanted.neighbours.iter().map(|n| n.mac).collect();
         let stale_fdb = self.fdb.difference(&wanted.fdb);
@@ -45,7 +45,7 @@ impl Peers {
         }
     }
 
-    /// What brings these addresses to their locations, and leaves all others.
+    /// The change that moves these addresses to their locations and leaves all others alone.
     pub fn change_at(&self, locations: &AddressLocations) -> PeerChange {
         let mut change = PeerChange::default();
         for (ip, location) in locations {

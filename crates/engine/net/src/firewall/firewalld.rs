@@ -140,8 +140,7 @@ impl Firewalld {
     }
 }
 
-/// firewalld's zone for the interfaces of containers. Its calls take their time: none is to be made with the
-/// state locked.
+/// firewalld's zone for container interfaces. Its calls are slow, so never make them with the state locked.
 #[derive(Debug)]
 pub(crate) struct ContainerZone {
     host: Netns,

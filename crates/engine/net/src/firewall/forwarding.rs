@@ -43,7 +43,7 @@ impl ForwardingChange {
     pub fn among(chains: &[String]) -> BTreeSet<Self> {
         let is_recorded = |change: &Self| chains.iter().any(|chain| chain == change.chain());
         let recorded: BTreeSet<Self> = Self::ALL.into_iter().filter(is_recorded).collect();
-        // Skep 0.1.0 recorded this one alone, which it never did without the others.
+        // Skep 0.1.0 recorded only this change, but always made the others with it.
         if recorded.contains(&Self::Closed) && recorded.len() == 1 {
             return Self::ALL.into();
         }
@@ -72,7 +72,7 @@ impl Forwarding<'_> {
         if self.v4 { Family::Ip } else { Family::Ip6 }
     }
 
-    /// Turns forwarding on if it is off: for containers only, or for everybody.
+    /// Enables forwarding if it is off: for containers only, or for all traffic.
     pub fn turn_on(&mut self, for_containers_only: bool) -> Result<(), NetError> {
         let (v4, switch) = (self.v4, self.switch());
         let path = Path::new("/proc/sys/net").join(switch);
@@ -81,7 +81,7 @@ impl Forwarding<'_> {
             return Ok(());
         }
         if for_containers_only && self.rules.is_on(v4) {
-            // Before the switch: not one packet of others is to pass.
+            // Done before forwarding is enabled, so that no other packet passes.
             self.close()?;
         } else {
             self.record(&[ForwardingChange::TurnedOn])?;
@@ -98,7 +98,7 @@ impl Forwarding<'_> {
         Ok(self.host.netns.run(turn_on)??)
     }
 
-    /// Opens forwarding for everybody if an earlier run closed it.
+    /// Allows forwarding of all traffic if an earlier run restricted it.
     pub fn open(&mut self) -> Result<(), NetError> {
         if !self.rules.has_changed(self.v4, ForwardingChange::Closed) {
             return Ok(());

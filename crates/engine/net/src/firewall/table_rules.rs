@@ -120,7 +120,7 @@ impl<'a> TableRules<'a> {
         let mut rules = Vec::new();
         for spec in self.bridges {
             let bridge = spec.bridge.as_str();
-            // The host's own loopback is no source that a container could answer to.
+            // A container could not reply to the host's loopback address.
             rules.push(
                 self.rule()
                     .oifname(true, bridge)

@@ -12,10 +12,10 @@ use crate::host_namespace::HostNamespace;
 use crate::interface_names::alias;
 use crate::overlay::OverlayNamespace;
 
-/// Name of the end inside the network's namenamespace.
+/// Name of the end inside the network's namespace.
 const INNER: &str = "host";
 
-/// Name of the end in the host's namenamespace.
+/// Name of the end in the host's namespace.
 pub(crate) fn name(instance: &str) -> String {
     format!("ing-{instance}")
 }
@@ -65,7 +65,7 @@ fn configure(name: &str, spec: &IngressSpec, host: &mut HostNamespace) -> Result
     host.netns.run(|| {
         if v6 {
             sysctl(&format!("ipv6/conf/{name}/disable_ipv6"), "0")?;
-            // Nothing is forwarded while the link-local address waits to be found unique.
+            // Nothing is forwarded during duplicate address detection of the link-local address.
             sysctl(&format!("ipv6/conf/{name}/accept_dad"), "0")?;
         }
         // Answers of tasks come from a subnet that the main table does not route here.

@@ -39,7 +39,7 @@ pub(crate) struct TaskRules {
     forwarded: ForwardedPorts,
 }
 
-/// Bits by which a mark is a node's address.
+/// The value and mask bits that map a packet mark to a node's address.
 #[derive(Debug, Clone, Copy)]
 struct Marks {
     value: u32,
@@ -84,7 +84,7 @@ pub(crate) fn prepare_task(
         .find_map(|a| Marks::for_network(*a))
         .ok_or_else(invalid)?;
     netns.run(|| {
-        // Clients' addresses are not routed where their packets come from.
+        // The route to a client's address does not use the interface that its packets arrive on.
         sysctl("ipv4/conf/all/rp_filter", "0")?;
         sysctl(&format!("ipv4/conf/{ifname}/rp_filter"), "0")
     })??;
@@ -159,7 +159,7 @@ impl TaskRules {
         }
         let outcome = nft.commit(self.change(ifname, addresses, &wanted, true));
         if self.ports.is_none() && outcome.is_err() {
-            // A kernel without zones: two connections that look alike are one, as anywhere.
+            // Without conntrack zones, two identical-looking connections are treated as one, as usual.
             nft.commit(self.change(ifname, addresses, &wanted, false))?;
         } else {
             outcome?;
@@ -228,7 +228,7 @@ fn write_frame(tx: &mut Transaction, t: &Table, ifname: &str, own: Cidr) {
             FLOW_COUNT,
         ),
     );
-    // A client's next connection may come by another node: each packet says by which.
+    // A client's next connection may arrive through another node; each packet identifies its node.
     let arrival = [
         t.rule().ct_reply(false).ct_mark_from_source_mac(),
         t.rule().mark_from_ct(),
@@ -251,7 +251,7 @@ fn write_frame(tx: &mut Transaction, t: &Table, ifname: &str, own: Cidr) {
     );
     let marked = t.rule().ct_reply(true).ct_marked().mark_from_ct();
     tx.set_chain(t, &Chain::base("out", Hook::ROUTE_OUTPUT), [marked]);
-    // The network is everybody's: only published ports are reached over it.
+    // The ingress network is shared by all services, so only published ports are reachable over it.
     let from = || t.rule().iifname(true, ifname);
     let mut input = vec![from().ct_known().ret(), from().service_in(PORTS).ret()];
     if !own.is_ipv4() {

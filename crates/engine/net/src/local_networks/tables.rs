@@ -27,8 +27,8 @@ impl LocalNetworks {
         self.pass_other_firewalls(host, true)
     }
 
-    /// Commits a change of the host's tables that `self` has already. Where another program removed the tables
-    /// they are written whole, with the change.
+    /// Commits a change of the host's tables that is already applied to `self`. If another program removed the
+    /// tables, they are rewritten in full, with the change.
     pub(super) fn commit(
         &mut self,
         host: &mut HostNamespace,

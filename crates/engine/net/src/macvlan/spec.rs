@@ -2,7 +2,8 @@
 
 use skep_netlink::route::LinkKind;
 
-/// Who may talk to whom over one parent. The numbers are the kernel's (`MACVLAN_MODE_…`).
+/// The macvlan mode, which decides which interfaces on one parent can communicate. The numbers are the kernel's
+/// (`MACVLAN_MODE_…`).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum MacvlanMode {
     /// Containers do not reach each other.
@@ -70,10 +71,10 @@ impl IpvlanMode {
     }
 }
 
-/// Who may talk to whom on an ipvlan network. The numbers are the kernel's (`IPVLAN_F_…`).
+/// Decides which containers on an ipvlan network can communicate. The numbers are the kernel's (`IPVLAN_F_…`).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum IpvlanFlag {
-    /// Everybody to everybody.
+    /// Containers reach each other directly.
     #[default]
     Bridge,
     /// Containers do not reach each other.

@@ -36,7 +36,7 @@ pub(super) struct Inner {
     /// The directory where namespaces are pinned.
     pins: PathBuf,
     instance: String,
-    /// firewalld takes its time: it is never told with the state locked.
+    /// firewalld is slow, so it is never called with the state locked.
     zone: ContainerZone,
     state: Mutex<State>,
     _firewall_watch: FirewallWatch,

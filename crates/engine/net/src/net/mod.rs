@@ -80,7 +80,7 @@ impl Net {
         self.0.remove_bridge(network_id)
     }
 
-    /// What there is of a bridge of this name, if there is one: its specification may leave that open.
+    /// Describes the bridge of this name, if it exists, for settings that a specification leaves open.
     pub fn existing_bridge(&self, name: &str) -> Result<Option<ExistingBridge>, NetError> {
         self.0
             .change(|state| existing_bridge(&mut state.host, name))
@@ -105,7 +105,7 @@ impl Net {
         self.0.change(|state| state.remove_macvlan(network_id))
     }
 
-    /// Has containers on a network find each other by name, where another program makes their interfaces.
+    /// Enables name resolution between containers on a network whose interfaces another program creates.
     pub fn add_foreign_network(&self, network_id: &str, name: &str) -> Result<(), NetError> {
         self.0.change(|state| {
             state.swarm.foreign.insert(network_id.to_owned());
@@ -221,7 +221,7 @@ impl Net {
         self.0.state().swarm.endpoints_of(network_id)
     }
 
-    /// What works but not wholly, now.
+    /// The current warnings about degraded features.
     pub fn warnings(&self) -> BTreeSet<Warning> {
         self.0.state().warnings()
     }

@@ -29,7 +29,7 @@ impl OverlayNamespace {
     /// Opens the namespace, or makes it with its bridges.
     pub fn open(pin: &Path, spec: &OverlaySpec, mtu: u32) -> Result<OverlayNamespace, NetError> {
         let prepare = || -> Result<RouteSocket, NetError> {
-            // Frames between containers are no business of a firewall.
+            // Frames between containers bypass the firewall.
             for name in ["iptables", "ip6tables", "arptables"] {
                 sysctl(&format!("bridge/bridge-nf-call-{name}"), "0")?;
             }
@@ -124,7 +124,7 @@ impl OverlayNamespace {
         }
     }
 
-    /// Whether all devices of the main way are there, and what they have is known.
+    /// Whether all devices of the main path exist and their entries are known.
     pub fn is_settled(&self) -> bool {
         self.main.is_settled()
     }

@@ -105,7 +105,7 @@ impl Segment {
         Ok(())
     }
 
-    /// Whether the device is there, and what it has is known.
+    /// Whether the device exists and its entries are known.
     pub fn is_settled(&self) -> bool {
         self.vxlan.is_some() && self.known.is_some()
     }

@@ -110,7 +110,7 @@ impl Segments {
         NetError::collect(segments.map(|segment| segment.disconnect(route)))
     }
 
-    /// Whether all devices are there, and what they have is known.
+    /// Whether all devices exist and their entries are known.
     pub fn is_settled(&self) -> bool {
         !self.is_incomplete && self.list.iter().all(Segment::is_settled)
     }

@@ -18,7 +18,7 @@ pub struct OpenPort {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Reach {
-    /// Everybody outside the container's network.
+    /// Any client outside the container's network.
     Anybody,
     /// Clients whose packets arrive by an interface that the network trusts.
     Trusted,

@@ -28,7 +28,7 @@ pub(crate) struct Ports {
 #[derive(Debug)]
 pub(crate) struct Entry {
     pub port: PublishedPort,
-    // Before the socket: it uses it.
+    // Declared before the socket, which it uses.
     relay: Option<Relay>,
     held: HeldPort,
     may_relay: bool,

@@ -39,7 +39,7 @@ impl State {
         }
     }
 
-    /// What works but not wholly, now.
+    /// The current warnings about degraded features.
     pub fn warnings(&self) -> BTreeSet<Warning> {
         &self.local.warnings | &self.swarm.warnings
     }

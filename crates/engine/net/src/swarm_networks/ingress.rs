@@ -95,7 +95,7 @@ impl SwarmNetworks {
         let service = task.and_then(|task| table.service(&task.service_id));
         let ports = service.map(|it| it.ports.as_slice()).unwrap_or_default();
         let targets = ingress_ports(ports).map(|(port, target)| (port.protocol, target));
-        // The reverse proxies of all nodes reach what no node publishes.
+        // The reverse proxies of all nodes may reach ports that are not published.
         let named = ports.iter().filter(|port| port.published_port == 0);
         let named = named.map(|port| port.target_port);
         let named = named.chain(task.map(|task| task.exposed_port));

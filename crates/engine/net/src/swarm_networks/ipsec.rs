@@ -80,7 +80,7 @@ impl SwarmNetworks {
         encrypted.map(|(id, _)| id.clone()).collect()
     }
 
-    /// A message as it is for this node: with IPsec, tasks are in rotation that are out of it for others.
+    /// Adapts a message to this node: with IPsec, it can use tasks that are out of rotation for other nodes.
     pub(super) fn for_this_node(
         &mut self,
         host: &HostNamespace,
@@ -97,7 +97,7 @@ impl SwarmNetworks {
         Some(message)
     }
 
-    /// Brings what leads from an encrypted network to nodes without WireGuard to the endpoint table.
+    /// Syncs an encrypted network's paths to nodes without WireGuard with the endpoint table.
     pub(super) fn sync_ipsec(
         &mut self,
         host: &mut HostNamespace,
@@ -124,7 +124,7 @@ impl SwarmNetworks {
                 reason: reason.to_owned(),
             });
             self.warnings.extend(warning);
-            // Before the keys come, what an earlier run of the daemon left serves on: its rules are there too.
+            // Until the keys arrive, the state of the daemon's earlier run stays in use, including its rules.
             return match self.ipsec_keys.is_empty() {
                 true => Ok(()),
                 false => self.cut_ipsec(network_id),

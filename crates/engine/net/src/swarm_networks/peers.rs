@@ -83,8 +83,8 @@ impl SwarmNetworks {
         namespace.set_peers(Way::Main, &table.peers(&node.node_id, local, outer_address))
     }
 
-    /// The same where only these addresses may have moved, appeared or disappeared: it costs what they do,
-    /// however large the network is.
+    /// The same if only these addresses may have moved, appeared or disappeared. The cost depends on them, not
+    /// on the size of the network.
     pub fn sync_peers_at(
         &mut self,
         host: &mut HostNamespace,

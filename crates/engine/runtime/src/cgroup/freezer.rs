@@ -27,7 +27,7 @@ pub(super) fn freeze(paths: &CgroupPaths) -> Result<(), CgroupError> {
     if done? {
         return Ok(());
     }
-    // Half frozen is neither; give it back.
+    // Thaw, so that the cgroup is not left partially frozen.
     thaw(paths)?;
     let path = match freezer_dir(paths)? {
         FreezerDir::V1(dir) | FreezerDir::V2(dir) => dir.to_owned(),

@@ -53,7 +53,7 @@ pub enum CgroupError {
         unit: String,
         source: skep_dbus::BusError,
     },
-    /// The freezer did not come to rest.
+    /// The cgroup did not finish freezing.
     #[error("freeze {}: still {state:?}", path.display())]
     NotFrozen { path: PathBuf, state: String },
 }
@@ -136,8 +136,8 @@ impl Cgroup {
         Ok(())
     }
 
-    /// Takes the first process in, which has not begun its work. A scope begins with it, and then has
-    /// its limits.
+    /// Adds the first process, before it begins its work. For a scope, this creates the unit and applies its
+    /// limits.
     pub(crate) fn admit(
         &self,
         birth: Birth,
@@ -190,12 +190,12 @@ impl Cgroup {
         stats::read(&self.paths)
     }
 
-    /// How often the out-of-memory killer has struck here; 0 where the kernel does not tell.
+    /// The number of OOM kills in this cgroup; 0 if the kernel does not report it.
     pub fn oom_kills(&self) -> u64 {
         stats::oom_kills(&self.paths)
     }
 
-    /// Word of the out-of-memory killer as it strikes, where the kernel tells.
+    /// Subscribes to OOM kill notifications, if the kernel supports them.
     pub(crate) fn watch_oom(&self) -> Option<OomWatch> {
         oom::watch(&self.paths)
     }

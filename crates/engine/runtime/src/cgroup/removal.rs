@@ -48,7 +48,7 @@ impl Cgroup {
             return;
         }
         for pid in self.pids().unwrap_or_default() {
-            // Gone meanwhile is what was wanted.
+            // A process that has already exited is not an error.
             let _ = crate::sys::clone::kill(pid, libc::SIGKILL);
         }
         // A frozen version 1 process dies only when thawed.

@@ -80,8 +80,8 @@ pub(super) fn set_weights_of_scope(
     })
 }
 
-/// Removes what a scope left in hierarchies of version 1, of which systemd knows but its own. There, and
-/// on version 2, it removes the scope when the last process is gone.
+/// Removes a scope's leftovers from the version 1 hierarchies, of which systemd manages only its own. There,
+/// and on version 2, systemd removes the scope when the last process exits.
 pub(super) fn remove_leftovers(paths: &CgroupPaths) {
     for (controller, dir) in &paths.v1 {
         if let Some(scope) = scope_above(dir).filter(|_| !controller.starts_with("name=")) {

@@ -217,7 +217,7 @@ pub(super) fn fill_cpuset(dir: &Path, root: &Path) -> Result<(), CgroupError> {
     Ok(())
 }
 
-/// What a directory has in a file, where that is empty taken over from the one above.
+/// Reads a cgroup file; if it is empty, fills it from the parent cgroup first.
 fn inherit(dir: &Path, root: &Path, file: &str) -> Result<String, CgroupError> {
     let own = read(&dir.join(file))?;
     let above = dir.parent().filter(|_| own.is_empty() && dir != root);

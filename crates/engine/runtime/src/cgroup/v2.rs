@@ -210,7 +210,7 @@ fn apply_io_weights(dir: &Path, io: &LinuxBlockIo) -> Result<(), CgroupError> {
         let (major, minor) = (device.major(), device.minor());
         let weight = match device.weight() {
             None => continue,
-            // Its own is taken away.
+            // Removes the device's own weight.
             Some(0) => "default".to_owned(),
             Some(weight) => scale(weight).to_string(),
         };

@@ -25,7 +25,7 @@ pub(super) fn refuse_unsupported(process: &Process, linux: &Linux) -> Result<(),
     if labelled && !std::path::Path::new("/sys/fs/selinux/enforce").exists() {
         return refuse("linux.mountLabel on a kernel without SELinux");
     }
-    // Of no concern to a container's init, but not to be kept for later when it makes no sense.
+    // A container's init does not use it, but an invalid value is rejected now rather than later.
     let affinity = process.exec_cpu_affinity().as_ref();
     for cpus in affinity
         .iter()
@@ -112,7 +112,7 @@ pub(super) fn set_io_priority(process: &Process) -> Result<(), CreateError> {
     }
 }
 
-/// How the kernel gives the process its turns: `sched_setattr(2)`.
+/// Sets the scheduling policy with `sched_setattr(2)`.
 pub(super) fn set_scheduler(process: &Process) -> Result<(), CreateError> {
     /// The kernel's `struct sched_attr`.
     #[repr(C)]
@@ -165,7 +165,7 @@ pub(super) fn set_scheduler(process: &Process) -> Result<(), CreateError> {
     }
 }
 
-/// Linux or its 32-bit face.
+/// Sets the execution domain: Linux or 32-bit Linux.
 pub(super) fn set_personality(linux: &Linux) -> Result<(), CreateError> {
     const PER_LINUX: libc::c_ulong = 0;
     const PER_LINUX32: libc::c_ulong = 8;

@@ -10,7 +10,7 @@ use crate::sys::privilege::{self, CapSets};
 /// Capability sets as bits, cut down to what this process may give away.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct Capabilities {
-    /// What the bounding set has and is not to have.
+    /// Capabilities to drop from the bounding set.
     surplus: u64,
     sets: CapSets,
     ambient: u64,
@@ -254,8 +254,8 @@ fn resource(kind: PosixRlimitType) -> libc::__rlimit_resource_t {
     }
 }
 
-/// How eager the out-of-memory killer is to take this process. Below what we have ourselves needs a
-/// right that we may lack; then it stays.
+/// Sets the OOM score adjustment. Lowering it below our own needs a capability that we may lack; then it stays
+/// unchanged.
 pub(crate) fn set_oom_score(score: i32) -> Result<(), CreateError> {
     match std::fs::write("/proc/self/oom_score_adj", score.to_string()) {
         Err(e) if matches!(e.raw_os_error(), Some(libc::EACCES | libc::EPERM)) => Ok(()),

@@ -199,9 +199,9 @@ fn check_existing(
     Err(io::Error::from_raw_os_error(libc::EEXIST))
 }
 
-/// `/dev/console` of a container with a terminal: the terminal itself, over a file made for it or the
-/// console device of the image. Nothing else is covered, and what was looked at is what is covered: the
-/// name may have been given to something else meanwhile.
+/// Bind-mounts the terminal at `/dev/console`, over a file created for it or the image's console device, and
+/// over nothing else. The mount targets the file that was checked, because the path may have been replaced
+/// meanwhile.
 pub(crate) fn bind_console(slave: &impl AsFd) -> io::Result<()> {
     let root = Root::open(Path::new("/"))?;
     let made = rustix::fs::open(

@@ -126,17 +126,17 @@ fn set_up<'a>(
 ) -> Result<PreparedProcess<'a>, CreateError> {
     // From here on the container's processes see this one, which is still ours.
     privilege::prctl(libc::PR_SET_DUMPABLE, 0).context(|| "prctl".into())?;
-    // By the host's paths and with its rights.
+    // Uses the host's paths and privileges.
     entry.cgroup.paths().enter()?;
     let affinity = entry.process.exec_cpu_affinity().as_ref();
     if let Some(cpus) = affinity.and_then(|affinity| affinity.cpu_affinity_final().as_deref()) {
-        // A cgroup that is entered sets its own.
+        // Entering a cgroup resets the CPU affinity.
         attributes::set_affinity(cpus)?;
     }
     let has_user_namespace = !same_user_namespace(entry.container_pid);
     let root = mapped_root::root_of_process(entry.container_pid);
-    // Some may be the host's own, which the container's root has no right to enter. Who made the container
-    // without rights has them only as its root.
+    // Some namespaces may be the host's, which the container's root may not enter. An unprivileged creator of
+    // the container has privileges only as the container's root.
     let joined = privilege::enter_namespaces(container, JOINED_NAMESPACES);
     if has_user_namespace {
         mapped_root::give_streams(&entry.stdio, root);

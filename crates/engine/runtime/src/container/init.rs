@@ -56,7 +56,7 @@ fn set_up<'a>(init: &Init<'a>) -> Result<PreparedProcess<'a>, CreateError> {
     // access to the host.
     privilege::prctl(libc::PR_SET_DUMPABLE, 0).context(|| "prctl".into())?;
     rustix::process::umask(Mode::empty());
-    // By the host's paths and with its rights.
+    // Uses the host's paths and privileges.
     init.cgroup.enter()?;
     init.namespaces.enter_own()?;
     enter_user_namespace(init)?;

@@ -57,7 +57,7 @@ pub(super) fn check(notifies: bool, profile: Option<&LinuxSeccomp>) -> Result<()
     Ok(())
 }
 
-/// In the process that has the filter: returns when the listener is where it belongs.
+/// Called in the filtered process: returns once the listener has been delivered.
 pub(super) fn hand_over(creator: BorrowedFd<'_>, listener: OwnedFd) -> Result<(), CreateError> {
     let context = || "hand over the seccomp listener".to_owned();
     let number = listener.as_raw_fd().to_ne_bytes();
@@ -107,7 +107,7 @@ pub(super) fn pass_on(
 fn connect(path: &Path) -> rustix::io::Result<OwnedFd> {
     let flags = SocketFlags::CLOEXEC;
     let socket = rustix::net::socket_with(AddressFamily::UNIX, SocketType::STREAM, flags, None)?;
-    // The kernel's time to send is that to connect, too: unix(7), socket(7).
+    // The send timeout also applies to `connect`: unix(7), socket(7).
     sockopt::set_socket_timeout(&socket, Timeout::Send, Some(CONNECT_TIMEOUT))?;
     rustix::net::connect(&socket, &SocketAddrUnix::new(path)?)?;
     Ok(socket)

@@ -88,8 +88,8 @@ pub(super) fn root_of_process(pid: i32) -> (u32, u32) {
     (root("uid_map"), root("gid_map"))
 }
 
-/// Gives the container the pipes that are its streams, so that it can open `/dev/stdout` again. Other
-/// streams are devices, and the host's.
+/// Changes the owner of the container's stdio pipes, so that it can reopen `/dev/stdout`. Other streams are
+/// devices and belong to the host.
 pub(super) fn give_streams(streams: &[BorrowedFd<'_>; 3], (uid, gid): (u32, u32)) {
     for stream in streams {
         let stat = rustix::fs::fstat(stream);

@@ -11,7 +11,7 @@ pub(crate) struct MountOptions {
     pub flags: u64,
     /// Attributes named, as `mount_setattr` takes them; for binds.
     pub set: u64,
-    /// Attributes named in the negative.
+    /// Attributes to clear.
     pub clear: u64,
     /// Attributes for the whole tree (`rro` and its kin).
     pub recursive_set: u64,
@@ -23,13 +23,13 @@ pub(crate) struct MountOptions {
     pub is_recursive: bool,
     /// `tmpcopyup`: a tmpfs starts with what it covers.
     pub copies_up: bool,
-    /// Only what is there of the source, looked up within it: a link cannot lead out of it.
+    /// Mounts only this path of the source. It is resolved inside the source, so a link cannot escape.
     pub subpath: Option<PathBuf>,
     /// What the file system itself reads.
     pub data: Vec<String>,
 }
 
-/// A word of ours, as `tmpcopyup` is one of runc's; the path follows.
+/// A skep-specific mount option, as `tmpcopyup` is specific to runc. The path follows it.
 pub(crate) const SUBPATH: &str = "x-skep.subpath=";
 
 impl MountOptions {

@@ -15,7 +15,7 @@ use super::paths::{PathKind, Root, by_fd, host_path, is_directory};
 use crate::cgroup::CgroupPaths;
 use crate::sys::mount::{attributes, mount, set_attributes};
 
-/// What mounts depend on beside their own words.
+/// The context that mounts need besides their own options.
 #[derive(Debug)]
 pub(crate) struct MountContext<'a> {
     /// Relative sources of binds count from here.

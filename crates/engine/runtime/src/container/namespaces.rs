@@ -17,8 +17,8 @@ pub(crate) struct Namespaces {
     pub new: u64,
     /// Entered by the creating process before it clones, so that the init is created in them.
     join: Vec<(LinuxNamespaceType, PathBuf)>,
-    /// Entered by the init itself, in this order. That of mounts is the last: paths of the others, and what
-    /// else its creator does, need this side's.
+    /// Entered by the init itself, in this order. The mount namespace comes last, because the paths of the
+    /// others and the creator's remaining work need the current one.
     own: Vec<(LinuxNamespaceType, PathBuf)>,
     /// A new cgroup namespace, made once the process is in its cgroups.
     pub new_cgroup: bool,

@@ -44,8 +44,8 @@ pub(super) fn mount_overlay(target: &Path, overlay: &OverlaySpec) -> io::Result<
     })
 }
 
-/// Whether a kernel of this release takes layers one by one, as Linux does since 6.5. Others say no, and
-/// write it to their log each time.
+/// Whether this kernel release accepts layers one by one, as Linux does since 6.5. Older kernels refuse, and
+/// log each attempt.
 fn supports_layer_mounts(release: &str) -> bool {
     let mut numbers = release
         .split(|c: char| !c.is_ascii_digit())
@@ -80,7 +80,7 @@ fn mount_overlay_by_layers(target: &Path, overlay: &OverlaySpec) -> io::Result<(
     attach(&tree, &host_path(target)?)
 }
 
-/// The options as one text. Colons part layers, so they are escaped.
+/// The options as one string. Colons separate layers, so they are escaped.
 fn overlay_data(overlay: &OverlaySpec) -> String {
     let escape = |p: &Path| {
         p.display()

@@ -48,8 +48,8 @@ impl Root {
         )
     }
 
-    /// A part of what is below the root, for a user who names it: a link that leads out is refused, not
-    /// followed to something else within.
+    /// Finds a user-specified subpath below the root. A link that escapes is rejected, not resolved inside the
+    /// root.
     pub(crate) fn find_part(&self, path: &Path) -> io::Result<OwnedFd> {
         match self.open_with(path, PATH_HANDLE, ResolveFlags::BENEATH) {
             Err(Errno::XDEV) => Err(io::Error::other(format!(

@@ -82,7 +82,7 @@ pub(super) fn prepare_process<'a>(
     id: &str,
 ) -> Result<PreparedProcess<'a>, CreateError> {
     connect_stdio(&stdio, process.user().uid())?;
-    // Without keyrings in the kernel there is nothing to part from.
+    // If the kernel has no keyrings, there is nothing to isolate.
     match privilege::join_session_keyring(&format!("_ses.{id}")) {
         Err(e)
             if !matches!(

@@ -30,7 +30,7 @@ pub(crate) fn find(program: &str, env: &[String]) -> Result<PathBuf, CreateError
             Err(_) => {}
         }
     }
-    // A program that is there but not ours to run is distinguished from none at all.
+    // A program that exists but is not executable is distinguished from a missing one.
     let _ = denied;
     Err(CreateError::ProgramNotFound {
         program: program.into(),

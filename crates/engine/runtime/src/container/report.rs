@@ -14,7 +14,7 @@ use crate::sys::socket;
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Report {
-    /// The process exists (and will wait before it does anything of weight).
+    /// The process exists, and waits before it does anything significant.
     Pid {
         /// As seen by the receiver.
         pid: i32,

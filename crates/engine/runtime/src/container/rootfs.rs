@@ -30,7 +30,7 @@ pub(crate) fn prepare(
         })?,
         None => libc::MS_SLAVE | libc::MS_REC,
     };
-    // What is unbindable could not become the container's root; it is made so once it is.
+    // An unbindable mount cannot become the container's root, so that flag is applied afterwards.
     let kind = match kind & libc::MS_UNBINDABLE {
         0 => kind,
         _ => libc::MS_PRIVATE | (kind & libc::MS_REC),

@@ -34,7 +34,7 @@ pub(super) fn open_mounted(target: &Path) -> io::Result<File> {
 pub struct Frozen(File);
 
 impl Frozen {
-    /// Has all that was written go to the disk, and all writers wait.
+    /// Flushes all written data to disk and blocks all writers.
     ///
     /// # Errors
     /// The file system was shut down, or is already frozen.

@@ -41,8 +41,8 @@ impl<'a> Holders<'a> {
         Ok(())
     }
 
-    /// Whether the device is mounted at a place that the host has not. Host services with a mount namespace of their own
-    /// have it where the host has, and containers that watch the host have it below the data root: none of them writes.
+    /// Whether the device is mounted at a path where the host does not have it. Host services with their own mount
+    /// namespace see it at the host's path, and monitoring containers see it below the data root; neither writes to it.
     fn has_elsewhere(&self, mounts: &str, own: &str) -> bool {
         let folder = self.target.parent().and_then(Path::file_name);
         let folder = Path::new("volumes").join(folder.unwrap_or_default());

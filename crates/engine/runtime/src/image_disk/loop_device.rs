@@ -16,7 +16,7 @@ const LOOP_SET_CAPACITY: u32 = 0x4C07;
 const LOOP_CONFIGURE: u32 = 0x4C0A;
 /// The device is removed once it is neither mounted nor open.
 const LO_FLAGS_AUTOCLEAR: u32 = 4;
-/// Past the host's page cache, which would hold all twice.
+/// Bypasses the host's page cache, which would cache everything twice.
 const LO_FLAGS_DIRECT_IO: u32 = 16;
 /// How often another process may have taken the device that was free.
 const TRIES: usize = 64;

@@ -42,7 +42,7 @@ pub enum ImageError {
 }
 
 impl ImageError {
-    /// Whether [`unmount`] has done its work, though not all could be written: the image is as after a power cut.
+    /// Whether [`unmount`] succeeded but lost some writes, which leaves the image as after a power cut.
     #[must_use]
     pub fn is_of_last_writes(&self) -> bool {
         matches!(self, Self::Io { doing, .. } if *doing == LAST_WRITES)
@@ -79,8 +79,8 @@ pub fn make(image: &Path, bytes: u64) -> Result<(), ImageError> {
         })
 }
 
-/// Removes the folder that the program puts into each file system: databases refuse a folder that is not empty, and such
-/// a volume gets nothing from its image.
+/// Removes the `lost+found` directory of a new file system: databases reject a non-empty directory, and a
+/// non-empty volume is not populated from its image.
 fn empty(image: &Path) -> Result<(), ImageError> {
     let place = image.with_extension("emptying");
     std::fs::create_dir_all(&place).map_err(failed("create", &place))?;
@@ -108,7 +108,7 @@ fn format(image: &Path, bytes: u64) -> Result<(), ImageError> {
 /// # Errors
 /// The host has no room, or the programs find the file system damaged.
 pub fn grow_at_rest(image: &Path, bytes: u64) -> Result<(), ImageError> {
-    // It says 1 where it has put something in order.
+    // Exit code 1 means that errors were corrected.
     run("e2fsck", &["-f", "-p"], image, 1)?;
     let file = File::options().write(true).open(image);
     let grown = file.and_then(|file| match file.metadata()?.len() < bytes {
@@ -196,7 +196,7 @@ pub fn unmount(image: &Path, target: &Path) -> Result<(), ImageError> {
     synced
 }
 
-/// Ends file systems of the image that live on in a mount namespace. All that they had was synced.
+/// Shuts down the image's file systems that are still mounted in another mount namespace. Their data was synced.
 ///
 /// # Errors
 /// The kernel refuses.

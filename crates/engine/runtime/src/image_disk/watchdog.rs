@@ -146,7 +146,7 @@ impl Watchdog {
 pub fn main(target: &Path) -> ExitCode {
     let ended = match watch(target) {
         Ok(true) => Ok(()),
-        // A watchdog that cannot watch the time has to take it for over.
+        // A watchdog that cannot track the time must assume that the deadline has passed.
         Ok(false) | Err(_) => fence(target),
     };
     match ended {
@@ -188,7 +188,7 @@ fn watch(target: &Path) -> io::Result<bool> {
             polled => polled?,
         };
         let has_news = !waits[1].revents().is_empty();
-        // A limit that waits to be read was given in time.
+        // A deadline update that is still unread was sent in time.
         if let Some(stream) = daemon.as_mut().filter(|_| has_news) {
             let mut word = [0; 8];
             match stream

@@ -166,7 +166,7 @@ fn create_in_dir(
     let fifo = directory.fifo();
     rustix::fs::mkfifoat(rustix::fs::CWD, &fifo, Mode::from_raw_mode(0o600))
         .map_err(FileError::on("create", &fifo))?;
-    // Open for both ways, so that it neither blocks nor ends before `start` comes.
+    // Opened read-write, so that it neither blocks nor reports end of file before `start`.
     let gate = rustix::fs::open(&fifo, OFlags::RDWR | OFlags::CLOEXEC, Mode::empty())
         .map_err(FileError::on("open", &fifo))?;
     let (ours, theirs) = socket::pair().map_err(system("socketpair"))?;

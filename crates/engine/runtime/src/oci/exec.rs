@@ -116,7 +116,7 @@ pub(super) fn exec(global: &GlobalOptions, args: &[String]) -> Result<ExitCode, 
     socket::send(ours.as_fd(), b"s", None).map_err(system("resume the process"))?;
     write_pid_file(args.value("pid-file").map(Path::new), pid)?;
     if is_detached {
-        // Until it executes it needs this end; then the end comes by itself.
+        // The process needs this end of the socket until it executes; then the read returns end of file.
         let _ = crate::container::report::receive(&ours);
         return Ok(ExitCode::SUCCESS);
     }

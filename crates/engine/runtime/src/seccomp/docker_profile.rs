@@ -2,7 +2,7 @@
 
 use super::profile::{Action, Compare, Condition, ENOSYS, EPERM, Profile, Rule};
 
-/// Address families from here on are closed but for [`OPEN_FAMILIES`].
+/// Address families from here on are blocked, except for [`OPEN_FAMILIES`].
 const FIRST_CLOSED_FAMILY: u64 = 12;
 
 /// Blocked are those that the kernel has removed; the kernel's cryptography (AF_ALG, 38), which had

@@ -76,7 +76,7 @@ pub fn oci_profile<'a>(
     serde_json::from_value(json).map_err(bad)
 }
 
-/// Whose system calls a filter tells apart; those of others end the process.
+/// The architectures whose system calls a filter distinguishes. Calls of any other kill the process.
 pub(crate) const ARCHITECTURES: [&str; 2] = [profile::NATIVE.1, profile::NATIVE.2];
 
 fn sorted<'a>(capabilities: impl IntoIterator<Item = &'a str>) -> Vec<&'a str> {

@@ -79,11 +79,11 @@ impl SpawnedShim {
 pub enum ShimStatus {
     /// The shim lives: the connection.
     Running(UnixStream),
-    /// The shim lives, and takes no connection: it is stopped, and too many wait for it.
+    /// The shim is alive but accepts no connection: it is stopped and its backlog is full.
     Silent,
     /// The container has ended.
     Ended(ExitRecord),
-    /// Neither: the shim was killed, or never began. [`super::recover`] puts it in order.
+    /// The shim was killed or never started. [`super::recover`] cleans up.
     Lost,
 }
 

@@ -61,7 +61,7 @@ pub enum ShimError {
     /// Talking to the shim.
     #[error("talk to the shim: {0}")]
     Ready(#[source] std::io::Error),
-    /// The shim ended without a word.
+    /// The shim exited without a message.
     #[error("the shim ended early: {said:?}")]
     Died { said: String },
     /// A frame made no sense.

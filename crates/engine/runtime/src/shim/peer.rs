@@ -112,7 +112,7 @@ impl Peer {
             self.out.extend_from_slice(bytes);
             return;
         }
-        // Nothing waits: past the buffer, most often all of it.
+        // Nothing is queued, so bypass the buffer. Usually all of it is written.
         let n = self.send(bytes);
         if n < bytes.len() && !self.is_gone {
             self.out.extend_from_slice(&bytes[n..]);

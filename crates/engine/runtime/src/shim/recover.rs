@@ -12,8 +12,8 @@ use super::time::now_ns;
 use crate::cgroup::Cgroup;
 use crate::sys::clone;
 
-/// Puts in order what a killed shim left: ends the container's processes, removes its cgroups and
-/// writes `exit.json`. Idempotent. Blocks until the processes are gone.
+/// Cleans up after a killed shim: kills the container's processes, removes its cgroups and writes `exit.json`.
+/// Idempotent. Blocks until the processes are gone.
 pub fn recover(dir: &Path) -> Result<ExitRecord, ShimError> {
     if let Some(exit) = ExitRecord::load(dir)? {
         return Ok(exit);

@@ -114,7 +114,7 @@ impl Server {
         };
         if all {
             for pid in self.cgroup.pids().unwrap_or_default() {
-                // Gone meanwhile is as good.
+                // A process that has already exited is not an error.
                 let _ = clone::kill(pid, signal);
             }
         } else if let Some(process) = self.processes.get(exec) {
@@ -130,7 +130,7 @@ impl Server {
     fn resize(&mut self, exec: &ProcessId, rows: u16, columns: u16) -> Result<Reply, Refusal> {
         self.check_process(exec)?;
         let terminal = self.processes.get(exec).and_then(|p| p.streams.terminal());
-        // As with runc, a process without one has nothing to be told.
+        // As with runc, resizing a process without a terminal does nothing.
         let Some(terminal) = terminal else {
             return Ok(Reply::Ok);
         };

@@ -96,7 +96,7 @@ pub(super) struct PreparedContainer {
 }
 
 fn start(dir: &Path) -> Result<Server, Refusal> {
-    // It was executed by a number, which is what lists of processes would show.
+    // It was executed by descriptor number, which process lists would show as its name.
     let _ = rustix::thread::set_name(c"skep-shim");
     let setup = || -> Result<_, ShimError> {
         privilege::new_session().map_err(FileError::on("setsid", dir))?;
@@ -111,7 +111,7 @@ fn start(dir: &Path) -> Result<Server, Refusal> {
         Ok(spec)
     };
     let spec = setup().map_err(|e| internal(&e))?;
-    // A driver is forked off before there is anything that it should not have.
+    // The log driver is forked early, so that it inherits nothing that it should not have.
     let log = Log::open(&spec.log).map_err(|e| match e {
         LogError::File(_) => internal(&e),
         LogError::Driver(_) => Refusal {
@@ -243,7 +243,7 @@ pub(super) fn own_pid() -> i32 {
     i32::try_from(std::process::id()).expect("pids are positive numbers of 31 bits")
 }
 
-/// A process for the making alone: its namespaces are gone with it.
+/// A process used only for the creation, so that its namespaces disappear with it.
 fn run_creator(report_to: BorrowedFd<'_>, make: impl FnOnce() -> Result<(), Refusal>) -> i32 {
     let limit = crate::open_files::restore_original().map_err(|e| Refusal {
         kind: RefusalKind::Create,

@@ -21,7 +21,7 @@ pub mod files {
     pub const STATE: &str = "state.json";
     /// [`super::super::state::ExitRecord`], there once the container has ended.
     pub const EXIT: &str = "exit.json";
-    /// What the shim itself had to say; empty in health.
+    /// The shim's own log; normally empty.
     pub const LOG: &str = "shim.log";
 }
 
@@ -196,7 +196,7 @@ pub struct GelfSink {
     pub max_retries: u64,
 }
 
-/// A log plugin. The shim needs the FIFO alone; the rest tells the daemon whom the end concerns.
+/// A log plugin. The shim needs only the FIFO; the daemon uses the rest to notify the plugin at the exit.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PluginSink {
     pub fifo: PathBuf,

@@ -25,8 +25,8 @@ use crate::sys::clone::{self, Side};
 use crate::sys::{privilege, proc, socket};
 use crate::systemd::leave_service;
 
-/// Stands for the directory that a shim has among its arguments. A fork puts its own there, so that
-/// lists of processes tell whose shim it is.
+/// The space reserved for a shim's directory argument. Each fork writes its directory there, so that process
+/// lists show which container the shim belongs to.
 const TITLE_BYTES: usize = 512;
 
 /// The daemon's side: the program, and the process that was made of it.
@@ -54,7 +54,7 @@ impl Starter {
         }
     }
 
-    /// Has a shim started for `dir`, whose first words go to `ready`.
+    /// Requests a shim for `dir`. Its first output goes to `ready`.
     pub(super) fn start_shim(
         &mut self,
         dir: &Path,
@@ -120,7 +120,7 @@ pub(super) fn main() -> ExitCode {
     let Ok(requests) = take_requests() else {
         return ExitCode::FAILURE;
     };
-    // What reaches a terminal's processes is meant for the daemon.
+    // Terminal signals are meant for the daemon.
     let _ = privilege::new_session();
     let _ = rustix::thread::set_name(c"skep-starter");
     // Shims are not waited for: the exit status of their containers is on disk.

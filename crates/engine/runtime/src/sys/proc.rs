@@ -28,7 +28,7 @@ impl Argument {
     }
 }
 
-/// The argument that is so many blanks. To be called once, by a process that reads its arguments no more.
+/// Finds the argument that consists of this many blanks. Call it once, in a process that no longer reads its arguments.
 pub(crate) fn blank_argument(count: usize) -> Option<Argument> {
     let stat = std::fs::read_to_string("/proc/self/stat").ok()?;
     let mut fields = stat.get(stat.rfind(')')? + 2..)?.split(' ');

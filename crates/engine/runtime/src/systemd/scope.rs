@@ -66,7 +66,7 @@ impl Scope {
             if !is_taken || Instant::now() > deadline {
                 return Err(error);
             }
-            // That of the last run is about to go, unless it failed.
+            // The previous run's scope is about to disappear, unless it failed.
             let _ = bus.call(&MANAGER, "ResetFailedUnit", &[self.unit.as_str().into()]);
             std::thread::sleep(Duration::from_millis(5));
         }
@@ -87,8 +87,8 @@ impl Scope {
     }
 }
 
-/// Sets weights of a unit that runs. They hold among the units of its slice, where a cgroup below it has
-/// no say.
+/// Sets the weights of a running unit. They apply among the units of its slice, which a child cgroup cannot
+/// influence.
 pub(crate) fn set_weights(unit: &str, weights: &[(&str, u64)]) -> Result<(), BusError> {
     let weights = weights
         .iter()

@@ -129,8 +129,8 @@ impl Execution {
         Ok(ready)
     }
 
-    /// The directory of a cache. Those of one name are several where they begin with other files or have other
-    /// owners, as BuildKit has it.
+    /// The directory of a cache mount. As in BuildKit, caches of one name are separate if their initial files
+    /// or owners differ.
     async fn cache_mount(
         &self,
         ready: &mut StepMounts,

@@ -193,8 +193,8 @@ fn follow(tree: &LayeredRoot, path: &Path) -> Option<LayeredEntry> {
     is_whole.then_some(followed.found)
 }
 
-/// What a clean path means: one entry, or as many as fit its pattern. Links lead on before the first sign of a
-/// pattern and at the end, not between.
+/// Resolves a clean path to one entry, or to all that match its pattern. Links are followed before the first
+/// wildcard and at the end, not in between.
 fn find(tree: &LayeredRoot, path: &str) -> Result<Vec<Found>, BuildError> {
     let found = |name: &OsStr, path: &Path| {
         let entry = follow(tree, path).ok_or_else(|| missing(&path.to_string_lossy()))?;

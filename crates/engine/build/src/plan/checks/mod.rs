@@ -26,7 +26,7 @@ pub(super) struct StageChecks {
     has_workdir: bool,
 }
 
-/// Words in names that hold secrets, and those that say that it holds none.
+/// Words that mark a name as secret, and words that mark it as not secret.
 const SECRETS: [&str; 11] = [
     "apikey",
     "auth",

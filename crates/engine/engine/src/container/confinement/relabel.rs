@@ -43,7 +43,7 @@ pub(crate) fn mounts(record: &Record, files: &[BindFile], label: &str) -> Result
             relabel(&mount.source, &label)?;
         }
     }
-    // Its own program is everybody's.
+    // The daemon's own executable is shared by all containers.
     let mut own = files.iter().filter(|file| file.target != init::PATH);
     own.try_for_each(|file| relabel(&file.source, label))
 }

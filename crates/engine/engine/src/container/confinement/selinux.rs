@@ -157,7 +157,7 @@ pub(super) fn categories(id: &str) -> String {
         u32::from_str_radix(part, 16).unwrap_or_default()
     };
     let first = digits(0) % 1024;
-    // Never the same again.
+    // The two categories must differ.
     let second = (first + 1 + digits(8) % 1023) % 1024;
     format!("c{},c{}", first.min(second), first.max(second))
 }

@@ -56,7 +56,7 @@ pub(super) fn wanted_endpoints(
             ))
         };
     }
-    // Whose networks are named is on these and on no other.
+    // A container with explicit networks joins only those.
     if wanted.is_empty() || mode == "host" {
         wanted.entry(mode.to_owned()).or_default();
     }

@@ -197,7 +197,7 @@ impl Creation {
                 *mode = format!("container:{}", other.id);
             }
         }
-        // Whose network is shared need not be there before the start.
+        // The container whose network is shared need not exist before the start.
         if let Some(other) = shared_namespace(&host.network_mode)
             && let Ok(other) = self.containers.find(other)
         {

@@ -135,7 +135,7 @@ impl Files {
     }
 }
 
-/// What is said of a path that leads nowhere, or through a file.
+/// The error for a path that does not exist, or that has a file as a parent.
 pub(super) fn missing(error: std::io::Error, path: &str, reference: &str) -> EngineError {
     match error.kind() {
         std::io::ErrorKind::NotADirectory => {
@@ -184,7 +184,7 @@ fn stat(path: &str, reference: &str) -> Result<PathStat> {
 /// What `meta` says of the file at `at`, in Docker's words.
 pub(super) fn described(at: &Path, meta: &Metadata, name: &str) -> Result<PathStat> {
     let link_target = if meta.file_type().is_symlink() {
-        // Where it leads, a file may be about to be made.
+        // The link's target may not exist yet.
         let target = link_target::resolve(at).map_err(EngineError::io("follow", at))?;
         target.display().to_string()
     } else {
@@ -199,7 +199,7 @@ pub(super) fn described(at: &Path, meta: &Metadata, name: &str) -> Result<PathSt
     })
 }
 
-/// Go's `os.FileMode`, whose bits of kind are its own.
+/// Go's `os.FileMode`, which has its own file type bits.
 fn go_mode(meta: &Metadata) -> u32 {
     skep_files::go_mode::to_go(meta.mode())
 }

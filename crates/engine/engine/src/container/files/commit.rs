@@ -114,7 +114,7 @@ impl Files {
         } else {
             merge::merge(&mut config, &record.config)?;
         }
-        // What was of the container only.
+        // Settings that apply only to the container, not to the image.
         config.hostname.clear();
         config.domainname.clear();
         (
@@ -156,8 +156,8 @@ impl Files {
         })
     }
 
-    /// Puts what a container that has ended wrote into the new directory `into`, as a layer in overlayfs's form.
-    /// The container has it no longer, unless it is to be kept.
+    /// Moves the writable layer of an exited container into the new directory `into`, in overlayfs format. The
+    /// container loses the layer, unless it is to be kept.
     ///
     /// # Errors
     /// No such container, or the file system refuses it.

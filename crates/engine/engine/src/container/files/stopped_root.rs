@@ -98,7 +98,7 @@ impl Files {
         }
     }
 
-    /// The files about names that the last run had.
+    /// The name resolution files of the last run.
     fn own_files(&self, container: &Container) -> Vec<BoundPath> {
         let (donor, is_read_only) = container.with(|record, _| {
             let host = &record.host_config;
@@ -148,7 +148,7 @@ pub(in crate::container) struct DetachedMount<'a> {
     bound: &'a BoundPath,
 }
 
-/// Takes hold of the sources, while they are still to be seen.
+/// Opens the mount sources while they are still visible.
 pub(in crate::container) fn detach<'a>(
     sources: &[OpenSource<'a>],
 ) -> Result<Vec<DetachedMount<'a>>> {

@@ -246,8 +246,8 @@ impl Drop for RestartMark<'_> {
     }
 }
 
-/// Ends the restarts of a container that waits for the next, if the signal means its end: there is no process to
-/// take it. Returns whether it runs again all the same.
+/// Cancels a pending restart if the signal would terminate the container, which has no process to receive it.
+/// Returns whether the container is running again nevertheless.
 async fn end_restarts(container: &Container, signal: i32) -> Result<bool> {
     let own = container.with(|record, _| record.config.stop_signal.clone());
     if signal != signal::KILL && !own.is_empty() && signal::parse(&own)? != signal {

@@ -211,7 +211,7 @@ impl Lifecycle {
     }
 }
 
-/// What a start makes of a state.
+/// Updates the state for a start.
 fn begin(state: &mut RunState, planned: &RunState) {
     state.running = true;
     state.restarting = false;

@@ -98,7 +98,7 @@ impl Lifecycle {
             return Err(EngineError::no_container(&container.id));
         }
         let mut marked = Ok(true);
-        // A full disk must not keep what would free it.
+        // A full disk must not block a removal, which would free space.
         container.note_state(|state| {
             marked = if state.removing {
                 Ok(false)
@@ -146,7 +146,7 @@ impl Lifecycle {
             return;
         }
         if let Err(error) = self.end_at_once(container, state.exits).await {
-            // It goes all the same; what cannot be deleted is reported.
+            // The removal continues; files that cannot be deleted are reported.
             tracing::warn!(container.id = %container.id, %error, "container removed although its process has not exited");
             self.end_with_shim(container, state.exits).await;
         }

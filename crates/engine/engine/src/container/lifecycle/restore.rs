@@ -20,7 +20,7 @@ use crate::interface::RemoveOptions;
 use crate::logs;
 use crate::record::{Record, RunState};
 
-/// How many containers are taken up at once.
+/// How many containers are restored concurrently.
 const MAX_CONCURRENT: usize = 16;
 
 impl Lifecycle {
@@ -92,7 +92,7 @@ impl Lifecycle {
         self.containers.insert(container);
     }
 
-    /// Shims of containers that are no more.
+    /// Cleans up the shims of containers that no longer exist.
     fn sweep_bundles(&self, bundles: &Path) {
         let Ok(entries) = std::fs::read_dir(bundles) else {
             return;

@@ -8,9 +8,9 @@ use crate::container::Container;
 use crate::container::lifecycle::Lifecycle;
 use crate::container::spec::cgroup_parent;
 
-/// What the last container has beyond its own time, to be killed and recorded.
+/// Extra time after the last container's stop timeout, to kill it and record its exit.
 const KILL_AND_RECORD_TIME: Duration = Duration::from_secs(5);
-/// The time of a container that has no limit to it.
+/// The stop timeout used for a container whose timeout is unlimited.
 const UNLIMITED: Duration = Duration::from_secs(u32::MAX as u64);
 
 impl Lifecycle {
@@ -26,8 +26,8 @@ impl Lifecycle {
         self.remove_cgroup_parents();
     }
 
-    /// How long the running containers may take to stop together: as the daemon's setting says, or longer
-    /// when one of them may.
+    /// The total time allowed for stopping the running containers: the daemon's setting, or longer if a
+    /// container has a longer stop timeout.
     #[must_use]
     pub fn time_to_stop(&self) -> Duration {
         let settings = self.settings.current();
@@ -78,7 +78,7 @@ impl Lifecycle {
             return;
         }
         for path in cgroup_parent::made(parent) {
-            // Containers that run on keep it, which is as it should be.
+            // The cgroup correctly stays if containers are still running in it.
             if let Err(error) = skep_runtime::cgroup::remove_empty(&path) {
                 tracing::debug!(%error, "parent cgroup of the containers cannot be removed");
             }

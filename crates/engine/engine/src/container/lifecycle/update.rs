@@ -99,7 +99,7 @@ fn conflict(host: &HostConfig, request: &UpdateConfig) -> Option<&'static str> {
     Some(text)
 }
 
-/// What is zero or absent stays.
+/// Fields that are zero or absent keep their old value.
 fn merge(host: &mut HostConfig, request: &UpdateConfig) {
     let set = |field: &mut i64, value: i64| {
         if value != 0 {

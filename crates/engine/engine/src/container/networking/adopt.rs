@@ -56,7 +56,7 @@ impl Networking {
                 ips.extend(published);
             }
             let joined = self.networks.adopt(network, &member, settings, leads).await;
-            // One that cannot be taken up costs the others nothing.
+            // A failure to restore one endpoint does not affect the others.
             adopted = adopted.and(joined);
         }
         if embedded {

@@ -65,7 +65,7 @@ pub(in crate::container) fn published_at(
     leads: [bool; 2],
     addresses: impl Iterator<Item = IpAddr>,
 ) -> Vec<IpAddr> {
-    // Ports are published of bridges only: elsewhere containers are reached as they are.
+    // Ports are published only on bridge networks; on others, containers are reached directly.
     let is_bridge = network.driver == "bridge";
     let leads = |ip: &IpAddr| is_bridge && leads[usize::from(ip.is_ipv6())];
     addresses.filter(leads).collect()

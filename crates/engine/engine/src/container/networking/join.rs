@@ -37,7 +37,7 @@ impl Networking {
                 self.networks.give_back(&lease);
                 continue;
             }
-            // Where there is no way out there is none in.
+            // Ports cannot be published without a route to the outside.
             let leads = gateways.by(&name);
             let own = lease.addresses.iter().map(|cidr| cidr.addr);
             let published = published_at(&lease.network, leads, own);

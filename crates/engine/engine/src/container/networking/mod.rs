@@ -42,8 +42,7 @@ pub(crate) struct Networking {
 }
 
 impl Networking {
-    /// The network of an endpoint: the one that it was, else what has its name. Its name is never taken for
-    /// the beginning of an id.
+    /// Finds an endpoint's network by its recorded id, else by name. The name is never treated as an id prefix.
     pub(in crate::container) fn network_of(
         &self,
         name: &str,

@@ -92,7 +92,7 @@ impl PluginPrograms {
         Some(PluginRun { bundle, shim: None })
     }
 
-    /// Ends a program if it runs, in its own time and then by force, and removes what is left of the run.
+    /// Stops a running program, gracefully and then by force, and removes the leftovers of the run.
     pub(crate) async fn end(&self, id: &str) {
         let bundle = self.bundle(id);
         if bundle.exists() {

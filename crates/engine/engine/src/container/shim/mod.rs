@@ -58,7 +58,7 @@ impl ShimConnection {
             Err(error) if error.is_silent() => {}
             other => return Self::over(other.map_err(ShimConnectionError::gone)?),
         }
-        // Others wait before us.
+        // The socket's backlog is full.
         let dir = dir.to_owned();
         let connect = move || skep_runtime::shim::connect(&dir);
         match tokio::task::spawn_blocking(connect).await {
@@ -107,9 +107,9 @@ impl ShimConnection {
         self.answer().await
     }
 
-    /// Listens to what happens, and lets the created container run: its pid, when it does.
+    /// Subscribes to events and starts the created container. Returns its pid if it runs.
     pub(crate) async fn start(&mut self) -> Result<Reply, ShimConnectionError> {
-        // In one piece, for which the shim wakes once.
+        // Sent in a single write, so that the shim wakes only once.
         let requests = [Request::Subscribe.to_bytes(), Request::Start.to_bytes()];
         self.send(&requests.concat()).await?;
         let mut answer = Err(ShimConnectionError::Silent);

@@ -6,7 +6,7 @@ use skep_objects::api::container::{Config, HostConfig};
 use crate::container::shared_namespace;
 use crate::error::{EngineError, Result};
 
-/// Refuses what the namespaces asked for leave no room for.
+/// Rejects settings that conflict with the requested namespace modes.
 pub(in crate::container) fn check(config: &Config, host: &HostConfig) -> Result<()> {
     let found = uts(config, host).or_else(|| network_of_another(config, host));
     match found {

@@ -200,7 +200,7 @@ fn shares(shares: i64) -> Result<()> {
     let text = match shares {
         0 => return Ok(()),
         ..0 => format!("invalid CPU shares ({shares}): value must be a positive integer"),
-        // Weights, which version 2 has in their place, are reckoned from any share.
+        // Cgroup v2 uses weights instead, which can be computed from any number of shares.
         1 if !crate::container::spec::defaults::cgroup_v2() => {
             format!("the minimum allowed cpu-shares is {LEAST}")
         }

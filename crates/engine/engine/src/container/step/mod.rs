@@ -42,7 +42,7 @@ pub struct Step {
     pub args: Vec<String>,
     /// `NAME=value` each.
     pub env: Vec<String>,
-    /// More of them, which no disk sees.
+    /// Additional variables, which are never written to disk.
     pub secret_env: Vec<String>,
     pub working_dir: String,
     /// `user[:group]` by name or number.
@@ -51,7 +51,7 @@ pub struct Step {
     /// Network, limits, extra hosts, rights.
     pub host_config: HostConfig,
     pub mounts: Vec<StepMount>,
-    /// Secrets, which no disk sees.
+    /// Secrets, which are never written to disk.
     pub files: Vec<InMemoryFile>,
     /// Dropped once nothing of the container is left.
     pub held: Box<dyn Any + Send>,
@@ -80,7 +80,7 @@ pub enum StepSource {
         /// Whether the step may write to it.
         is_writable: bool,
     },
-    /// A directory that several layers have, as they make it together.
+    /// A directory merged from several layers.
     Layers {
         /// Topmost first.
         lower: Vec<PathBuf>,

@@ -164,7 +164,7 @@ impl Streams {
         })
     }
 
-    /// An end that the shim told of.
+    /// Records an exit that the shim reported.
     pub(in crate::container) fn exec_ended(&self, id: &str, exit: &ExitRecord) {
         let Ok(exec) = self.execs.get(id) else { return };
         if self.execs.ended(id, i64::from(exit.code))

@@ -94,7 +94,7 @@ impl Execs {
         found.ok_or_else(|| no_such(id))
     }
 
-    /// Takes the one run that an exec has.
+    /// Marks an exec as started. It can run only once.
     pub(super) fn begin(&self, id: &str) -> Result<()> {
         let mut execs = self.lock();
         let exec = execs.get_mut(id).ok_or_else(|| no_such(id))?;

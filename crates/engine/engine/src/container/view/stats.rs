@@ -34,7 +34,7 @@ impl Views {
         let container = self.containers.find(reference)?;
         let views = self.clone();
         let once = !stream;
-        // A single answer has a predecessor a second before it, unless that is not wanted.
+        // A single response needs a previous sample from a second earlier, unless the client opted out.
         let first = if once && !one_shot && container.state().running {
             let before = views.sample(&container).await;
             tokio::time::sleep(PERIOD).await;

@@ -180,7 +180,7 @@ fn by_ps(args: &str, pids: &[i32]) -> Result<TopResponse> {
                 ))
             })
     };
-    // Asked for by number they are there whatever else was chosen; some options do not go with that.
+    // Selecting by pid includes the processes whatever the other options select, but some options conflict with it.
     let numbers: Vec<String> = pids.iter().map(ToString::to_string).collect();
     let mut output = ps(Some(format!("-q{}", numbers.join(","))))?;
     if !output.status.success() {

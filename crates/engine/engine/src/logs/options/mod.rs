@@ -27,7 +27,7 @@ pub(crate) const DRIVERS: [&str; 7] = [
     "syslog",
 ];
 
-/// Docker's that speak to one provider's service.
+/// Docker's log drivers for vendor-specific services.
 const PROVIDERS: [&str; 4] = ["awslogs", "etwlogs", "gcplogs", "splunk"];
 
 /// What every driver that names or describes its container takes.

@@ -29,8 +29,8 @@ pub(super) fn offset(file: &mut File, mut end: u64, tail: usize) -> Result<(u64,
     Ok((0, tail - lines))
 }
 
-/// Where the first line begins that is late enough, in the first `length` bytes of a file whose lines are in
-/// order. Where none is, that is behind the last whole line.
+/// The offset of the first line that is late enough, in the first `length` bytes of a file sorted by time. If
+/// there is none, the offset after the last complete line.
 pub(super) fn first_late(
     file: &mut File,
     length: u64,

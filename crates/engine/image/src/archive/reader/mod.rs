@@ -84,7 +84,7 @@ impl<R: Read> Reader<R> {
                 EntryType::XHeader => {
                     extensions.records = Records::parse(&self.extension(size)?)?;
                 }
-                // Of all that follows: git tells its commit so.
+                // A global header for all following entries; git stores its commit id there.
                 EntryType::XGlobalHeader => drop(self.extension(size)?),
                 // The label of a tape.
                 kind if kind.as_byte() == b'V' => self.expect(size),

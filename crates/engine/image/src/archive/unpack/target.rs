@@ -132,7 +132,7 @@ impl Target {
         Ok(0)
     }
 
-    /// Works off `/`, `.` and `..`; refuses what leads out, unless there is no way out.
+    /// Resolves `/`, `.` and `..`. Rejects a path that escapes, unless `..` is clamped to the root.
     fn clean(&self, path: &Path) -> Result<PathBuf, EntryError> {
         let has_own_root = match &self.style {
             UnpackMode::Layer => false,

@@ -4,12 +4,12 @@ use super::bits::BitWriter;
 use super::huffman::{Code, codes, lengths};
 use super::symbols::{DISTANCES, END_OF_BLOCK, LITERALS, of_distance, of_length};
 
-/// In this order lengths of codes of lengths are written: those that are seldom needed come last.
+/// The order in which the lengths of the code length codes are written; rarely used ones come last.
 const CODE_LENGTH_ORDER: [usize; 19] = [
     16, 17, 18, 0, 8, 7, 9, 6, 10, 5, 11, 4, 12, 3, 13, 2, 14, 1, 15,
 ];
 
-/// Bytes as they are, and a match after them.
+/// Literal bytes, followed by a match.
 #[derive(Debug, Clone, Copy)]
 struct Sequence {
     literals: u32,

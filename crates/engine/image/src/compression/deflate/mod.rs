@@ -21,7 +21,7 @@ const INDEXED_IN_MATCH: usize = 3;
 /// After so many bytes (a power of two) without a match, one more is passed over at a time.
 const SKIP_BITS: u32 = 7;
 
-/// Where bytes with a certain hash were last seen: the lower half of the place, which is enough for the
+/// The last position of each hash. Only the low half of the position is stored, which is enough for the
 /// distance.
 type Table = [u16; 1 << HASH_BITS];
 
@@ -99,7 +99,7 @@ fn four_bytes(data: &[u8], at: usize) -> u32 {
     u32::from_le_bytes(bytes.unwrap_or_default())
 }
 
-/// How far back the same bytes may have been last, by their hash alone; from then on, they were here.
+/// Returns the distance to the last position with the same hash, and records the current position.
 #[inline(always)]
 fn look_up(table: &mut Table, four: u32, at: usize) -> usize {
     let hash = four.wrapping_mul(0x9e37_79b1) >> (32 - HASH_BITS);

@@ -30,7 +30,7 @@ struct NameTargets {
     addresses: BTreeMap<IpAddr, usize>,
 }
 
-/// What one network's names lead to, and back. A change costs what its owner's names do.
+/// The forward and reverse records of one network. The cost of a change is proportional to its owner's names.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct NetworkNames {
     /// The network's own name: `<container>.<network>` is found too.

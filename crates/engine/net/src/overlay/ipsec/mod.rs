@@ -23,7 +23,7 @@ use super::SwarmSpec;
 use crate::error::NetError;
 use crate::host_namespace::HostNamespace;
 
-/// `skep`, on what this program makes: a dockerd on the same host has another.
+/// The request id of this program's IPsec entries, `skep`. A dockerd on the same host uses another.
 const REQUEST_ID: u32 = 0x736b_6570;
 
 /// The nodes on encrypted networks that need IPsec, and these networks' VXLAN numbers.
@@ -55,7 +55,7 @@ impl Ipsec {
         }))
     }
 
-    /// Brings the kernel to what there is need of. Rules come first: what they let pass is encrypted.
+    /// Syncs the kernel with what is needed. Rules come first, so that only encrypted traffic passes.
     pub fn apply(
         &mut self,
         host: &mut HostNamespace,
@@ -99,7 +99,7 @@ impl Ipsec {
         }
     }
 
-    /// A new state is there before a policy names it, and an old one until none does.
+    /// Adds a new state before a policy refers to it, and keeps an old one until no policy does.
     fn follow(&mut self, wanted: Plan) -> Result<(), NetError> {
         let failed = || NetError::netlink("set IPsec towards dockerd nodes");
         let known = std::mem::take(&mut self.plan);
@@ -124,7 +124,7 @@ impl Ipsec {
         Ok(())
     }
 
-    /// Whether an earlier run left anything. Its rules were the first that came and the last that went.
+    /// Whether an earlier run left anything. Its rules were added first and removed last.
     pub fn has_left(host: &mut HostNamespace) -> Result<bool, NetError> {
         for table in guard::tables(&host.instance) {
             let found = host.nft.tables(table.family);

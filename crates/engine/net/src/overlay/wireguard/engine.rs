@@ -69,8 +69,7 @@ impl Engine {
         socket: std::net::UdpSocket,
     ) -> io::Result<Engine> {
         let _guard = runtime.enter();
-        // Its successor is an unsafe function for the sake of types that change their descriptor,
-        // which an `OwnedFd` does not.
+        // Its replacement is unsafe because of types that change their descriptor, which an `OwnedFd` does not.
         #[allow(deprecated, reason = "sound for an OwnedFd")]
         let device = AsyncFd::new(device)?;
         let socket = UdpSocket::from_std(socket)?;
@@ -253,7 +252,7 @@ impl TunnelState {
         match peer.decapsulate(index, from.ip(), input, out) {
             TunnResult::WriteToNetwork(bytes) => Some(bytes.to_vec()),
             TunnResult::WriteToTunnelV6(bytes, source) => {
-                // A node speaks for its own address only. A device that is full drops.
+                // A node may only send from its own address. A full device drops the packet.
                 if source == peer.address {
                     let _ = rustix::io::write(self.device.get_ref(), bytes);
                 }

@@ -20,8 +20,8 @@ pub(super) struct KernelTunnel {
 }
 
 impl KernelTunnel {
-    /// Makes the device; none where the kernel has no WireGuard, or another program has the port on
-    /// another address, which it cannot leave out.
+    /// Creates the device. Returns `None` if the kernel has no WireGuard, or if another program uses the port
+    /// on another address, which the device cannot exclude.
     pub fn open(
         place: &TunnelPlace<'_>,
         key: &NodeKey,
@@ -38,7 +38,7 @@ impl KernelTunnel {
         };
         // One that a daemon before this left behind.
         route.delete_link(interface).map_err(failed())?;
-        // Its socket is where it is made, which need not be where it is.
+        // Its socket stays in the namespace where it is created, even if the device is in another.
         let new = NewLink {
             netns: Some(place.netns.as_fd()),
             ..NewLink::new(interface, LinkKind::WireGuard)

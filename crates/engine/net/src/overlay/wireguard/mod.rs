@@ -187,7 +187,7 @@ impl WireGuard {
         let removed = match self.driver {
             // Its device goes with it.
             TunnelDriver::Userspace(_) => Ok(()),
-            // The port is free at once: the kernel takes a namespace apart in its own time.
+            // This frees the port at once; the kernel destroys a namespace asynchronously.
             TunnelDriver::Kernel(_) => remove_device(&self.interface, &mut self.route),
         };
         let unpinned = Netns::unpin(&self.pin);

@@ -33,7 +33,7 @@ pub(super) fn number_of(receiver: u32) -> u32 {
 pub(super) struct Peer {
     /// The part of a session's index that names the node.
     pub number: u32,
-    /// The only address that it may speak for in the tunnel.
+    /// The only source address that it may use in the tunnel.
     pub address: Ipv6Addr,
     pub endpoint: SocketAddr,
     sessions: Mutex<Sessions>,
@@ -63,7 +63,7 @@ impl Session {
         self.tunnel.time_since_last_handshake()
     }
 
-    /// Whether the other side sends by it, and so needs none before it.
+    /// Whether the peer sends with this session, and so needs no earlier one.
     fn is_settled(&self) -> bool {
         let (age, _, received, ..) = self.tunnel.stats();
         received > 0 && age.is_some_and(|age| age > SESSION_SETTLED_AGE && age < SESSION_MAX_AGE)

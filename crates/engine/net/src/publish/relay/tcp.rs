@@ -16,7 +16,7 @@ use super::{RelayTarget, ServingGuard};
 
 /// How long a container may take to accept a connection.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
-/// How long a connection is silent before its ends are asked, and between two questions: as Go has it.
+/// The TCP keepalive idle time and probe interval, as in Go.
 const KEEPALIVE: Duration = Duration::from_secs(15);
 /// Connections of one port at once; more wait in the kernel's queue.
 const MAX_CONNECTIONS: usize = 4096;
@@ -24,7 +24,7 @@ const MAX_CONNECTIONS: usize = 4096;
 pub(super) struct Relay {
     listener: TcpListener,
     target: RelayTarget,
-    // After the listener: its end means that the port is free.
+    // Declared after the listener, because dropping it signals that the port is free.
     _serving: ServingGuard,
 }
 
@@ -73,7 +73,7 @@ async fn carry(mut client: TcpStream, to: SocketAddr, host: NetnsSockets) {
     match timeout(CONNECT_TIMEOUT, connect(to, &host)).await {
         Ok(Ok(mut server)) => {
             let _ = client.set_nodelay(true);
-            // An end that has vanished without a word is noticed.
+            // Detects a peer that disappeared without closing the connection.
             let alive = TcpKeepalive::new()
                 .with_time(KEEPALIVE)
                 .with_interval(KEEPALIVE);

@@ -26,7 +26,7 @@ const SESSION_TIMEOUT: Duration = Duration::from_secs(90);
 /// Clients of one port at once.
 const MAX_CLIENTS: usize = 1024;
 
-/// A client, and the address of the host that it asked: it is to answer.
+/// A client, and the host address that it sent to, which must be the source of replies.
 type Client = (SocketAddr, Option<AskedAddress>);
 type AskedAddress = libc::in6_pktinfo;
 
@@ -34,7 +34,7 @@ pub(super) struct Relay {
     socket: Arc<UdpSocket>,
     v6: bool,
     target: RelayTarget,
-    // After the socket: its end means that the port is free.
+    // Declared after the socket, because dropping it signals that the port is free.
     serving: ServingGuard,
 }
 

@@ -27,14 +27,14 @@ const PROGRAMS: usize = 3;
 /// The longest range that is reported in one piece, in bytes.
 const LONGEST: u64 = 1024 * 1024;
 
-/// The marks of one device. They end with this.
+/// The dirty block marks of one device. Tracking stops when this is dropped.
 #[derive(Debug)]
 pub struct Written {
     memory: Memory,
     marks: usize,
     shift: u8,
     programs: Vec<OwnedFd>,
-    /// How often each program had been left out at the last look.
+    /// How often each program had been skipped at the last check.
     skipped: [AtomicU64; PROGRAMS],
     _links: Vec<OwnedFd>,
 }
@@ -54,7 +54,7 @@ pub struct Taken {
     pub is_incomplete: bool,
 }
 
-/// Why this host cannot note what is written, as far as that can be told without trying.
+/// Why this host cannot track writes, as far as is known without trying.
 #[must_use]
 pub fn obstacle() -> Option<&'static str> {
     (!std::path::Path::new(BTF).exists()).then_some("its kernel has no BTF")
@@ -86,7 +86,7 @@ impl Written {
             shift,
         };
         let code = program::program(offsets, target);
-        // The kernel lends its memory to programs under the GPL only.
+        // The kernel lets only GPL-licensed programs read its memory.
         let load = |_| bpf::load(BPF_RAW_TRACEPOINT, &code, c"Dual MIT/GPL");
         let programs = (0..PROGRAMS).map(load).collect::<io::Result<Vec<_>>>()?;
         let links = programs

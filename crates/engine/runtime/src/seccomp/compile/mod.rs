@@ -131,8 +131,8 @@ fn section(profile: &Profile, numbers: &Numbers) -> Vec<Instruction> {
             by_number.entry(*number).or_default().push(rule);
         }
     }
-    // A call that this profile has never heard of does not exist, rather than being forbidden: C
-    // libraries try new calls and fall back only when told so.
+    // A system call unknown to the profile is reported as nonexistent rather than forbidden: C libraries try
+    // new calls and fall back only on that error.
     let beyond = match profile.default {
         Action::Errno(errno) if errno != ENOSYS => Action::Errno(ENOSYS),
         other => other,

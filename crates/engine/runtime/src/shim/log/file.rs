@@ -96,7 +96,7 @@ impl FileLog {
         out.extend_from_slice(b"\"}\n");
     }
 
-    /// A full disk costs log entries, never the container.
+    /// A full disk loses log entries, but never stops the container.
     fn write(&mut self, bytes: &[u8]) {
         if bytes.is_empty() {
             return;
@@ -117,8 +117,8 @@ impl FileLog {
         }
     }
 
-    /// Begins a new file in any case: where something keeps the old ones from moving, or has taken the
-    /// log away, entries must not go to a file without a name for ever.
+    /// Always starts a new file, even if the old ones cannot be renamed or the log was deleted: entries must
+    /// not go to an unlinked file forever.
     fn rotate(&mut self) -> io::Result<()> {
         let moved = self.rename_rotated();
         let path = &self.spec.path;
@@ -130,7 +130,7 @@ impl FileLog {
     /// Gives the files their next names.
     fn rename_rotated(&mut self) -> io::Result<()> {
         if let Some(pid) = self.compressor.take() {
-            // It names its file by the number it had. Gone already is as well.
+            // The compressor refers to its file by the old number. It may have exited already.
             let _ = clone::wait_for(pid);
         }
         let path = &self.spec.path;
@@ -177,7 +177,7 @@ fn compress(path: &Path) -> io::Result<Option<i32>> {
                 fs::remove_file(&from)
             };
             if let Err(e) = attempt() {
-                // Uncompressed it is as good a log.
+                // If compression fails, the uncompressed log is still usable.
                 eprintln!("compress {}: {e}", from.display());
                 let _ = fs::remove_file(&tmp);
             }

@@ -77,7 +77,7 @@ impl LogForwarder {
             Side::Child => {
                 drop((ours, refusal_reader));
                 let _ = rustix::thread::set_name(c"skep-log");
-                // The shim's own standard output is what its spawner waits for the end of.
+                // The spawner waits for end of file on the shim's standard output.
                 if let Ok(null) = rustix::fs::open("/dev/null", OFlags::RDWR, Mode::empty()) {
                     // SAFETY: descriptor 1 is standard output, which `std` does not close.
                     let _ = unsafe { clone::dup_onto(null.as_fd(), 1) };

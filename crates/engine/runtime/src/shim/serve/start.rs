@@ -43,7 +43,7 @@ impl Server {
         }
     }
 
-    /// Waiting clients are notified last: a daemon that starts at that moment goes by the file.
+    /// Waiting clients are notified last, because a daemon that starts just then relies on the file.
     fn has_started(&mut self, asker: Option<PeerId>) {
         self.state.started_at = Some(now_ns());
         if let Err(e) = self.state.save(&self.dir) {
@@ -54,7 +54,7 @@ impl Server {
         }
     }
 
-    /// What the init said before its end, if that was all that it could do. It may not have been heard yet.
+    /// The error that the init reported before it exited without executing. It may not have been read yet.
     pub(super) fn why_not_executed(&mut self, code: i32) -> Option<String> {
         if let Some(gate) = self.gate.as_ref().filter(|_| code == NOT_EXECUTED)
             && let Ok(Some((Report::NotExecuted(why), _))) = report::receive(gate)

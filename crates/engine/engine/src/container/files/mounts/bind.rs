@@ -101,7 +101,7 @@ impl Mode {
             text: text.to_owned(),
             ..Self::default()
         };
-        // Each kind of word may be there once.
+        // Each kind of option may appear only once.
         let mut kinds = std::collections::BTreeSet::new();
         for word in text.split(',').filter(|_| !text.is_empty()) {
             let kind = match word {

@@ -82,7 +82,7 @@ pub(super) fn explicit_mount(mount: &Mount, images: &ContainerImages) -> Result<
     }
 }
 
-/// Options of another type of mount, which would be passed over.
+/// Options that belong to another mount type and would be ignored.
 fn foreign_options(mount: &Mount) -> Option<&'static str> {
     fn says<T: Default + PartialEq>(options: &Option<T>) -> bool {
         options.as_ref().is_some_and(|o| *o != T::default())

@@ -6,9 +6,9 @@ use std::path::{Path, PathBuf};
 use crate::error::{EngineError, Result};
 use crate::record::MountRecord;
 
-/// Decides on the propagation of a bind where the request does not. A source that shows the daemon's own
-/// directories gets what goes away on the host too: otherwise the container would hold the file systems
-/// of all others, and these could not be removed.
+/// Chooses the propagation of a bind mount if the request specifies none. A source that contains the daemon's
+/// own directories receives the host's unmounts: otherwise the container would keep the file systems of all
+/// other containers mounted, and these could not be removed.
 pub(super) fn settle(mount: &mut MountRecord, data_root: &Path) -> Result<()> {
     if mount.point.kind != "bind" {
         return Ok(());

@@ -35,7 +35,7 @@ const FLAGS: [&str; 24] = [
     "bind",
 ];
 
-/// How mounts in it spread; with an `r` before it for those below too.
+/// Propagation modes; an `r` prefix makes one recursive.
 const PROPAGATION: [&str; 4] = ["private", "shared", "slave", "unbindable"];
 
 /// Options of the file system itself, which have values.

@@ -86,7 +86,7 @@ impl<'a> VolumeFill<'a> {
             mount,
             device: None,
         };
-        // The start will tell what is wrong with a part.
+        // An invalid subpath is reported at the start.
         let Ok(part) = paths::open(&whole, &mount.subpath) else {
             return Ok(None);
         };

@@ -33,7 +33,7 @@ pub(in crate::container) struct Link {
     ports: Vec<(u16, Protocol)>,
 }
 
-/// Who has the ports that a container's links open.
+/// The owner id for the ports that a container's links open.
 pub(in crate::container) fn links_of(id: &str) -> String {
     format!("{id}/links")
 }

@@ -70,7 +70,7 @@ fn range(text: &str) -> Result<(u16, u16)> {
     }
 }
 
-/// Refuses ports that are none.
+/// Rejects invalid ports.
 pub(crate) fn validate(config: &Config, host: &HostConfig) -> Result<()> {
     for port in config.exposed_ports.iter().flat_map(BTreeMap::keys) {
         each(port)?;
@@ -179,7 +179,7 @@ pub(crate) fn mappings(
         ip.is_some_and(|ip| publishing.is_routed(ip))
     };
     let mut wanted = wanted(config, host);
-    // Ports of the host that are named go before those that are chosen, which could take them.
+    // Explicit host ports are bound first, because automatically chosen ones could take them.
     wanted.sort_by_key(|(_, binding)| match range(&binding.host_port) {
         Ok((0, _)) | Err(_) => u16::MAX,
         Ok((first, last)) => last - first,

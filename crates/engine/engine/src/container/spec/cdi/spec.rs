@@ -30,7 +30,7 @@ struct Device {
 /// All devices that the host has specifications of.
 #[derive(Debug, Default)]
 pub(crate) struct Registry {
-    /// By qualified name: which directory, what all of its kind need, what it needs itself.
+    /// By qualified name: the directory, the edits common to its kind, and the device's own edits.
     devices: BTreeMap<String, Entry>,
     errors: Vec<String>,
 }
@@ -86,7 +86,7 @@ impl Registry {
         }
     }
 
-    /// A device's kind, what all of its kind need and what it needs itself.
+    /// A device's kind, the edits common to that kind, and the device's own edits.
     pub(super) fn device(&self, name: &str) -> Option<(&str, &Edits, &Edits)> {
         let entry = self.devices.get(name)?;
         Some((&entry.kind, &entry.common, &entry.own))
@@ -127,7 +127,7 @@ fn read(path: &Path) -> Result<Option<Spec>, String> {
         return Ok(None);
     }
     let text = std::fs::read_to_string(path).map_err(|error| error.to_string())?;
-    // Every JSON text is YAML too, but numbers and errors are better read as what they are.
+    // JSON is valid YAML, but the JSON parser handles numbers and errors better.
     let value: Value = if extension == "json" {
         serde_json::from_str(&text).map_err(|error| error.to_string())?
     } else {

@@ -33,7 +33,7 @@ pub(super) fn list(inputs: &SpecInputs<'_>) -> Vec<Value> {
         _ => list.push(json!({"type": kind})),
     };
     let network = if inputs.netns.is_none() { "host" } else { "" };
-    // Only one that is made with the container's user namespace is its root's.
+    // The container's root owns a network namespace only if it is created with the user namespace.
     let joined = inputs.netns.as_ref().filter(|_| !inputs.brings_netns);
     add("network", network, joined);
     if inputs.ids.is_some() {
@@ -84,7 +84,7 @@ pub(crate) fn of_network(host: &HostConfig) -> BTreeMap<String, String> {
     usual.into_iter().chain(wanted).collect()
 }
 
-/// Refuses what is not of the container's own namespaces.
+/// Rejects sysctls that do not belong to the container's own namespaces.
 pub(crate) fn validate(host: &HostConfig, wanted: &BTreeMap<String, String>) -> Result<()> {
     for key in wanted.keys() {
         let ipc = is_ipc_sysctl(key);

@@ -109,7 +109,7 @@ pub(crate) fn exec_process(
     if let Some([height, width]) = size.filter(|size| tty && *size != [0, 0]) {
         process["consoleSize"] = json!({"height": height, "width": width});
     }
-    // Also a privileged exec stays where its container is.
+    // A privileged exec is confined like its container.
     confine(&mut process, confinement);
     Ok(process)
 }

@@ -75,7 +75,7 @@ impl SecurityOptions {
     }
 }
 
-/// What options ask for that this kernel has not. dockerd takes them in silence.
+/// Warnings for options that this kernel does not support. dockerd accepts them silently.
 pub(crate) fn warnings(host: &HostConfig) -> Vec<String> {
     let mut warnings = Vec::new();
     for option in host.security_opt.iter().flatten() {

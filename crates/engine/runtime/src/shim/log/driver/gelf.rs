@@ -17,7 +17,7 @@ use super::{CONNECT_TIMEOUT, Driver, Record, RetryPolicy};
 use crate::shim::log::Stream;
 use crate::shim::spec::{Endpoint, GelfCompression, GelfSink};
 
-/// The longest datagram that every network takes, and what of it is not the head of a part.
+/// The largest datagram that every network accepts, and its payload size without the chunk header.
 const MAX_DATAGRAM_BYTES: usize = 1420;
 const MAX_PART_BYTES: usize = MAX_DATAGRAM_BYTES - 12;
 /// Graylog puts together no more.

@@ -68,7 +68,7 @@ impl Plugin {
 impl Driver for Plugin {
     fn connect(&mut self) -> io::Result<()> {
         if self.fifo.is_none() {
-            // Open for reading too, it is there before the plugin opens it, and when that restarts.
+            // Opened for reading too, so that the FIFO is usable before the plugin opens it and while the plugin restarts.
             let flags = OFlags::RDWR | OFlags::NONBLOCK | OFlags::CLOEXEC;
             let fifo = rustix::fs::open(&self.sink.fifo, flags, Mode::empty())?;
             // The daemon tells the plugin of the end when this lock is gone.
