@@ -11,7 +11,7 @@ const LOG: &[u8] = include!(concat!(env!("OUT_DIR"), "/commit_log.rs"));
 
 const FOUND: Option<[u8; SHORT_LENGTH]> = newest(LOG);
 
-/// The first letters of the commit. Who packages sources without a repository sets `SKEP_COMMIT`.
+/// The abbreviated commit hash. Packagers who build without a repository set `SKEP_COMMIT`.
 pub const SHORT: &str = match (option_env!("SKEP_COMMIT"), &FOUND) {
     (Some(commit), _) => commit,
     (None, Some(commit)) => match std::str::from_utf8(commit) {
@@ -51,7 +51,7 @@ pub fn time() -> Option<i64> {
     }
 }
 
-/// The seconds stand behind the address, in the last line.
+/// The timestamp follows the email address in the last line.
 fn time_in(log: &[u8]) -> Option<i64> {
     let text = std::str::from_utf8(log).ok()?;
     let (who, _) = text.lines().next_back()?.split_once('\t')?;

@@ -29,7 +29,7 @@ pub enum Role {
     ReverseProxy,
     /// `skep backup-worker`: the process that makes or restores one backup. Daemons start it.
     BackupWorker,
-    /// `skep volume-guard DIR`: the process that ends the writing to a replicated volume in time. Daemons start it.
+    /// `skep volume-guard DIR`: the process that fences a replicated volume in time. Daemons start it.
     VolumeWatchdog,
     /// `skep oci …`: the OCI runtime's command line.
     Oci,
@@ -76,7 +76,7 @@ impl Role {
     }
 }
 
-/// Serves until the daemon says that it is over. Whatever goes wrong is for the daemon's log.
+/// Serves until the daemon tells it to exit. Errors go to the daemon's log.
 pub fn reverse_proxy() -> std::process::ExitCode {
     observe::log::init_in_child();
     match skep_proxy::run(skep_objects::commit()) {

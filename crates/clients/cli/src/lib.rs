@@ -1,7 +1,7 @@
 //! Docker's command line over the Engine API: the grammar, and what each command prints. It knows HTTP and nouns only, so that Docker's own command line stays an equal client.
 //!
 //! - `root`: finds the command that the words name, with the help of `grammar`.
-//! - `cmd`: the commands, a file a verb or a noun.
+//! - `cmd`: the commands, one file per verb or noun.
 //! - `opts`: values of flags with a grammar of their own: mounts, ports, networks.
 //! - `compose`: stack files.
 //! - `output`: tables, templates, durations and sizes as Docker prints them.

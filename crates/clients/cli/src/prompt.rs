@@ -6,7 +6,7 @@ use rustix::termios::{LocalModes, OptionalActions, tcgetattr, tcsetattr};
 
 use crate::error::CliError;
 
-/// Whether the terminal shows what is typed.
+/// Whether the terminal echoes the input.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Echo {
     On,

@@ -24,7 +24,7 @@ pub struct Ping {
     pub version: Option<String>,
     /// `linux` or `windows`.
     pub os: String,
-    /// Whether it has features that are no promise yet.
+    /// Whether the daemon has experimental features.
     pub experimental: bool,
     /// Its part in a swarm: `inactive`, `active/manager`, ...
     pub swarm: Option<String>,
@@ -73,7 +73,7 @@ impl Client {
         self.pinned.as_deref().unwrap_or(NEWEST)
     }
 
-    /// Asks the daemon how it is.
+    /// Pings the daemon.
     pub async fn ping(&self) -> Result<Ping, CliError> {
         let answer = self.raw(Method::HEAD, "/_ping", &[], empty()).await?;
         let header = |name: &str| {
@@ -235,7 +235,7 @@ impl Client {
     }
 }
 
-/// An answer that is no error; errors carry the daemon's message.
+/// A successful response; errors carry the daemon's message.
 async fn checked(answer: Response<Incoming>) -> Result<Response<Incoming>, CliError> {
     let status = answer.status();
     if status.is_success()

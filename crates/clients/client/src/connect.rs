@@ -194,7 +194,7 @@ impl fmt::Display for Endpoint {
     }
 }
 
-/// What stands where a port should, and is none.
+/// The text in the port's position, if it is not a valid port.
 fn bad_port(address: &str) -> Option<&str> {
     let (host, port) = address.rsplit_once(':')?;
     let is_port = port.is_empty() || port.parse::<u16>().is_ok();

@@ -85,7 +85,7 @@ impl Connection {
             sender.send_request(request).await
         };
         sent.await.map_err(|error| {
-            // A daemon with TLS answers plain words with words of TLS.
+            // A daemon with TLS answers a plain HTTP request with a TLS record.
             let is_tls = error.is_parse() && matches!(endpoint, Endpoint::Tcp { tls: None, .. });
             let hint = match is_tls {
                 true => ".\n* Are you trying to connect to a TLS-enabled daemon without TLS?",
@@ -96,7 +96,7 @@ impl Connection {
     }
 }
 
-/// The error text for when a connection broke, or none came about.
+/// The error text for when a connection broke, or could not be established.
 fn lost(endpoint: &Endpoint, method: &Method, path: &str, why: &str) -> CliError {
     let (first, rest) = method.as_str().split_at(1);
     let verb = format!("{first}{}", rest.to_ascii_lowercase());

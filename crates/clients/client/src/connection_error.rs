@@ -29,13 +29,13 @@ impl From<NoConnection> for CliError {
     }
 }
 
-/// The cause that lies deepest, and says something.
+/// The deepest cause that has a useful message.
 pub(super) fn cause(error: &(dyn Error + 'static)) -> String {
     if let Some(tls) = error.downcast_ref::<rustls::Error>() {
         return of_tls(tls);
     }
     if let Some(io) = error.downcast_ref::<std::io::Error>() {
-        // What it wraps is no source of its own.
+        // The wrapped error is not reported as a separate source.
         return match (io.get_ref(), io.kind()) {
             (Some(inner), _) => cause(inner),
             (None, ErrorKind::ConnectionReset) => "read: connection reset by peer".to_owned(),

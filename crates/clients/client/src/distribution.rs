@@ -1,5 +1,5 @@
-//! Sends images to a daemon by the distribution API that skep's daemons serve beside the Engine API. Blobs that are there
-//! are not sent, and one that broke off goes on.
+//! Sends images to a daemon by the distribution API that skep's daemons serve beside the Engine API. Existing blobs are
+//! skipped, and interrupted uploads are resumed.
 
 use bytes::Bytes;
 use http::{HeaderMap, HeaderName, Method, StatusCode, header};
@@ -41,7 +41,7 @@ impl WholeAnswer {
         value.unwrap_or_default()
     }
 
-    /// The answer, or a refusal in the words of whoever refused.
+    /// The response, or an error with the message of the server that refused the request.
     pub fn checked(self) -> Result<Self, CliError> {
         if self.status.is_success() {
             return Ok(self);
@@ -122,7 +122,7 @@ impl ImageSender {
         Ok(self.manifest_digest(tag_or_digest).await?.is_some())
     }
 
-    /// The digest of what a tag or a digest leads to there; none where it leads nowhere.
+    /// The digest of what a tag or a digest resolves to there; none if it does not exist.
     pub async fn manifest_digest(
         &mut self,
         tag_or_digest: &str,
@@ -148,7 +148,7 @@ impl ImageSender {
         Ok(digest.to_owned())
     }
 
-    /// Removes a tag, or a manifest with its tags. One that is not there is no error.
+    /// Removes a tag, or a manifest with its tags. A missing one is not an error.
     pub async fn delete_manifest(&mut self, tag_or_digest: &str) -> Result<(), CliError> {
         let path = self.path(&format!("manifests/{tag_or_digest}"), "");
         let answer = self.ask(Method::DELETE, &path, &[], empty()).await?;
@@ -158,8 +158,8 @@ impl ImageSender {
         }
     }
 
-    /// Sends a blob if it is missing; tells whether it was. `read` gives its content from a byte on, perhaps several
-    /// times: after a broken connection the rest is sent.
+    /// Sends a blob if it is missing; returns whether it was. `read` gives its content from an offset on, perhaps
+    /// several times: after a broken connection the rest is sent.
     pub async fn send_blob<F>(
         &mut self,
         blob: &Blob,
@@ -219,13 +219,14 @@ impl ImageSender {
     }
 }
 
-/// Whether trying again is in vain. Another upload of the same blob, and a busy daemon, pass.
+/// Whether a retry is pointless. A concurrent upload of the same blob and a busy daemon are transient.
 fn is_final(error: &CliError) -> bool {
     let passes = |status: u16| matches!(status, 409 | 429 | 500..);
     error.status.is_some_and(|status| !passes(status))
 }
 
-/// Where an upload goes on whose answer says `0-9`. Nothing and one byte look alike: then it starts over.
+/// The offset at which an upload resumes, from a range such as `0-9`. Zero bytes and one byte look alike: then it
+/// starts over.
 fn next_byte(range: &str) -> u64 {
     let last = range.split_once('-').map(|(_, last)| last.trim());
     match last.and_then(|last| last.parse::<u64>().ok()) {

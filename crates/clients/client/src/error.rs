@@ -1,4 +1,4 @@
-//! Errors as command lines tell them, with their exit codes.
+//! Errors as the CLI prints them, with their exit codes.
 
 /// Exit code of a program that SIGPIPE ended.
 pub const BROKEN_PIPE: u8 = 141;

@@ -27,7 +27,7 @@ pub struct OutputChunk {
     pub bytes: Bytes,
 }
 
-/// Frames larger than this are no frames.
+/// Larger frames are invalid.
 const MAX_FRAME_BYTES: usize = 64 << 20;
 
 /// A connection that carries a raw stream after its request.

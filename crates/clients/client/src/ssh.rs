@@ -110,7 +110,7 @@ pub(super) struct Streams {
     /// Until there is nothing more to write: the program sees the end only when it is closed.
     stdin: Option<ChildStdin>,
     stdout: ChildStdout,
-    /// Waits for the program's end; why it was none that was wanted.
+    /// Waits for the program to exit, and returns the reason if it failed.
     end: Option<End>,
 }
 

@@ -14,7 +14,7 @@ use crate::error::{CliError, io_text};
 /// Files of a TLS client.
 #[derive(Debug, Clone)]
 pub struct TlsFiles {
-    /// Who may have signed the server's certificate; without it, the server is not checked.
+    /// The CAs that may have signed the server's certificate; without it, the server is not checked.
     pub ca: Option<PathBuf>,
     /// The client's certificate, where the file exists.
     pub cert: PathBuf,
@@ -47,7 +47,7 @@ impl TlsFiles {
         Ok(())
     }
 
-    /// Whether the client's key is one, and belongs to its certificate.
+    /// Whether the client's key is valid, and matches its certificate.
     fn check_pair(&self) -> Result<(), CliError> {
         let Ok(key) = PrivateKeyDer::from_pem_file(&self.key) else {
             let text = std::fs::read_to_string(&self.key).unwrap_or_default();

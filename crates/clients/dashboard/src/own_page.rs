@@ -16,7 +16,7 @@ use tokio::signal::unix::{SignalKind, signal};
 use crate::dashboard::Dashboard;
 use crate::keys::LinkKeys;
 
-/// ApiAuth that open a page in the browser.
+/// Programs that open a page in the browser.
 const OPENERS: [&str; 3] = ["xdg-open", "wslview", "open"];
 
 /// A single-user dashboard on a loopback address.
@@ -108,7 +108,7 @@ fn print_line(line: &str) {
     let _ = writeln!(std::io::stdout(), "{line}");
 }
 
-/// Whether a browser could show itself.
+/// Whether a display is available for a browser.
 fn has_screen() -> bool {
     let is_set = |name: &str| std::env::var_os(name).is_some_and(|value| !value.is_empty());
     cfg!(target_os = "macos")

@@ -129,7 +129,7 @@ async fn begin_at_provider(dashboard: &Dashboard, request: &Parts) -> Response {
                     "invalid authorization URL from the OpenID provider",
                 );
             };
-            // The way back begins at the provider's site, where strict cookies stay behind.
+            // The redirect back starts at the provider's site, so strict cookies would not be sent.
             let cookie = login.cookie(PROVIDER_COOKIE, &kept, PROVIDER_COOKIE_SECONDS, "Lax");
             let headers = [(header::LOCATION, address), (header::SET_COOKIE, cookie)];
             (StatusCode::SEE_OTHER, headers).into_response()

@@ -1,4 +1,4 @@
-//! Stack files that are written in the page, by the command line's own loader.
+//! Stack files that are edited in the page, processed by the command line's own loader.
 
 use std::path::PathBuf;
 
@@ -134,7 +134,7 @@ fn answer(result: Result<serde_json::Value, CliError>) -> Response {
 pub(crate) fn deploy(client: Client, request: StackRequest, config: CallerConfig) -> Response {
     let (sender, receiver) = unbounded_channel();
     let text = request.text(&config);
-    // It is done to its end, also when the page is closed meanwhile.
+    // It runs to completion, even if the page is closed meanwhile.
     let work = tokio::spawn(async move {
         text.deploy(client.another(), sender).await?;
         save_file(&client, &request).await

@@ -230,7 +230,7 @@ async fn begin(
 async fn resize(client: &Client, exec: &str, size: &Size) {
     let path = format!("{exec}/resize?h={}&w={}", size.h, size.w);
     if let Err(error) = client.post_empty(&path).await {
-        // The command may have ended at this very moment.
+        // The command may have just exited.
         tracing::debug!(%error, "resizing the terminal failed");
     }
 }

@@ -1,5 +1,5 @@
-//! Sockets that systemd opened for the daemon (`LISTEN_FDS`). Clients that come while the daemon starts, or
-//! is upgraded, wait there instead of being turned away.
+//! Sockets that systemd opened for the daemon (`LISTEN_FDS`). Clients that connect while the daemon starts, or is
+//! upgraded, wait there instead of being refused.
 
 use std::os::fd::OwnedFd;
 use std::path::Path;
@@ -76,7 +76,7 @@ fn own_descriptor(number: i32) -> rustix::io::Result<OwnedFd> {
     Ok(fd)
 }
 
-/// Whether somebody listens at a path, by what `/proc/net/unix` says.
+/// Whether a process listens at a path, according to `/proc/net/unix`.
 pub fn listens(sockets: &str, path: &Path) -> bool {
     /// The flag of sockets that accept connections.
     const ACCEPTS: &str = "00010000";

@@ -21,7 +21,7 @@ use super::tls::TlsError;
 use crate::http::{Api, server};
 use crate::settings::config::{Config, DashboardConfig, ProviderConfig};
 
-/// How often a node looks whether it has become a manager, or has users.
+/// How often a node checks whether it has become a manager, or has users.
 const ROLE_CHECK_PERIOD: Duration = Duration::from_secs(2);
 
 /// Why there can be no dashboard.

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use rustix::time::{ClockId, clock_gettime};
 
-/// How often the daemon looks whether it has worked.
+/// How often the daemon checks whether it has been busy.
 const CHECK_PERIOD: Duration = Duration::from_secs(10);
 /// CPU time in such a period that counts as work: more than idle connections and heartbeats need.
 const BUSY_CPU_TIME: Duration = Duration::from_millis(300);

@@ -1,5 +1,4 @@
-//! Ports for browsers and registry clients: with TLS by given files or by the swarm's own
-//! authority, or plain where that is asked for.
+//! HTTP ports for browsers and registry clients: TLS with configured files or the swarm's CA, or plain HTTP on request.
 
 use std::io;
 use std::net::{IpAddr, SocketAddr};
@@ -164,8 +163,8 @@ pub fn shown_to_registries(node: &SwarmNode) -> Option<SwarmIdentity> {
     })
 }
 
-/// TLS with a certificate of today: it is renewed when the node's own is, also after a change of the root. Where
-/// another authority signs, it is the node's own.
+/// TLS with a current certificate: it is renewed when the node's own is, also after a change of the root. Where an
+/// external CA signs, it is the node's own.
 fn acceptor_of(
     node: &SwarmNode,
     address: SocketAddr,

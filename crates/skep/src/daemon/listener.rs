@@ -164,8 +164,8 @@ async fn bind_defaults(
     Ok(())
 }
 
-/// Whether somebody listens at a path. Asked without a connection first, which would make systemd start
-/// who belongs to the socket.
+/// Whether a process listens at a path. It first checks without connecting, because a connection would make systemd
+/// start the socket's service.
 async fn is_served(path: &Path) -> bool {
     let real = std::fs::canonicalize(path).unwrap_or_else(|_| path.to_owned());
     let sockets = std::fs::read_to_string("/proc/net/unix").unwrap_or_default();

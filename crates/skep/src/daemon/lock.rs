@@ -12,7 +12,7 @@ use rustix::fs::FlockOperation;
 const LOCK_TIMEOUT: Duration = Duration::from_secs(2);
 const LOCK_INTERVAL: Duration = Duration::from_millis(20);
 
-/// Why the daemon cannot have its directories.
+/// Why the daemon cannot lock its directories.
 #[derive(Debug, thiserror::Error)]
 pub enum LockError {
     /// A file or directory cannot be made.
@@ -59,7 +59,7 @@ fn lock(file: &File) -> bool {
 }
 
 impl DirLock {
-    /// Makes the directory if need be, and takes it.
+    /// Creates the directory if needed, and locks it.
     pub fn take(dir: &Path) -> Result<Self, LockError> {
         // Where containers are looked for, its would be taken for halves of ours, and removed.
         if dir.join("network/files").exists() {
@@ -77,7 +77,7 @@ impl DirLock {
         let mut file = file.map_err(io("open", &path))?;
         if !lock(&file) {
             let mut pid = String::new();
-            // Only for the text; without it the refusal stands all the same.
+            // Only for the error message; the daemon refuses to start either way.
             let _ = file.read_to_string(&mut pid);
             return Err(LockError::Taken {
                 path: dir.to_owned(),
@@ -115,8 +115,7 @@ impl PidFile {
     }
 }
 
-/// Whether a living process is what we are. Numbers are used again, so a stranger does not count;
-/// nor does one that has ended and that nobody has asked about yet.
+/// Whether a live process is this same program. Pids are reused, so another program does not count; nor does a zombie.
 fn is_daemon(pid: u32) -> bool {
     let name = |of: &str| std::fs::read_to_string(format!("/proc/{of}/comm")).ok();
     let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
@@ -130,7 +129,7 @@ fn is_daemon(pid: u32) -> bool {
 
 impl Drop for PidFile {
     fn drop(&mut self) {
-        // Nothing depends on it: a stale one is seen through by the next daemon.
+        // Nothing depends on it: a stale one is detected by the next daemon.
         let _ = std::fs::remove_file(&self.0);
     }
 }

@@ -1,8 +1,7 @@
 //! `skep daemon`: reads flags and daemon.json, then builds and runs engine, swarm node and HTTP API.
 //!
-//! This module assembles the daemon: it opens every part in order, and closes them in the opposite
-//! order within a bounded time. Containers continue to run after the daemon ends, unless
-//! `--stop-containers` is set.
+//! This module assembles the daemon: it opens every part in order, and closes them in the opposite order within a
+//! bounded time. Containers continue to run after the daemon exits, unless `--stop-containers` is set.
 
 mod activation;
 pub mod builder;
@@ -43,7 +42,7 @@ use listener::ListenError;
 use lock::{DirLock, LockError, PidFile};
 use signals::{Signal, Signals};
 
-/// How long what is left of requests may take when the daemon ends.
+/// How long remaining requests may take when the daemon shuts down.
 const OPEN_REQUESTS_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long the threads may take that still read or write a disk.
 const BLOCKING_THREADS_TIMEOUT: Duration = Duration::from_secs(1);
@@ -153,7 +152,7 @@ fn run(flags: &FlagValues) -> Result<(), StartError> {
     ended
 }
 
-/// Takes away all that the host has of skep, but for its data.
+/// Removes everything that skep set up on the host, except its data.
 async fn leave(config: EngineConfig) -> Result<(), StartError> {
     let root = config.data_root.clone();
     let socket = config.exec_root.join(skep_proxy::SOCKET);
@@ -167,7 +166,7 @@ async fn leave(config: EngineConfig) -> Result<(), StartError> {
     Ok(skep_adopt::prepare_package_removal(&root)?)
 }
 
-/// Opens everything, serves until told to end, closes everything.
+/// Opens everything, serves until shutdown, closes everything.
 async fn daemon(config: Config, flags: &FlagValues, logging: &LogHandle) -> Result<(), StartError> {
     let mut signals =
         Signals::listen().map_err(|err| StartError::System("listen for signals", err))?;
@@ -227,7 +226,7 @@ async fn daemon(config: Config, flags: &FlagValues, logging: &LogHandle) -> Resu
     let stop_containers = shutdown::stops_containers(&api).await;
     watchdog.abort();
     heap.abort();
-    // A second signal means at once.
+    // A second signal forces an immediate exit.
     let close = async {
         stop.cancel();
         api.build.shutdown().await;

@@ -1,4 +1,4 @@
-//! Tells systemd how the daemon does, when it asked (`Type=notify`, `WatchdogSec`).
+//! Reports the daemon's state to systemd, if it asks for that (`Type=notify`, `WatchdogSec`).
 
 use std::os::linux::net::SocketAddrExt;
 use std::os::unix::net::{SocketAddr, UnixDatagram};
@@ -11,14 +11,14 @@ pub fn ready() {
     send("READY=1");
 }
 
-/// The daemon is on its way out, and needs so long for it, whatever its unit says.
+/// Reports that the daemon is stopping and needs this long, regardless of its unit's timeout.
 pub fn stopping(within: Duration) {
     let within = within.as_micros();
     send(&format!("STOPPING=1\nEXTEND_TIMEOUT_USEC={within}"));
 }
 
-/// Says that the daemon lives, three times in the time that systemd waits for it. A daemon whose engine
-/// does not answer says nothing, and is started again; its containers go on.
+/// Sends a keep-alive three times per watchdog interval. If the engine does not respond, none is sent and systemd
+/// restarts the daemon; its containers keep running.
 pub fn spawn_watchdog(engine: Engine) -> JoinHandle<()> {
     tokio::spawn(async move {
         let Some(period) = watchdog_period() else {
@@ -37,7 +37,7 @@ pub fn spawn_watchdog(engine: Engine) -> JoinHandle<()> {
     })
 }
 
-/// How long systemd waits for a word of this process.
+/// The interval within which systemd expects a keep-alive.
 fn watchdog_period() -> Option<Duration> {
     let number = |name| std::env::var(name).ok()?.parse::<u64>().ok();
     let is_ours = number("WATCHDOG_PID").is_none_or(|pid| pid == u64::from(std::process::id()));

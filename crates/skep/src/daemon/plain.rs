@@ -1,4 +1,4 @@
-//! Who asks a port with TLS for plain HTTP, as browsers do without `https://`, is led to the right address.
+//! Redirects plain HTTP requests on a TLS port to HTTPS. Browsers send them when `https://` is omitted.
 
 use std::io;
 

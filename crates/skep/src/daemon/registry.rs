@@ -22,7 +22,7 @@ use crate::http::upload::Upload;
 use crate::http::{Api, server};
 use crate::settings::config::{Config, OwnRegistryConfig};
 
-/// How often a node looks whether it has become a manager, and whether a port is free again.
+/// How often a node checks whether it has become a manager, and whether a port is free again.
 const RETRY_PAUSE: Duration = Duration::from_secs(2);
 /// How long a client may take to send the head of a request.
 const REQUEST_HEAD_TIMEOUT: Duration = Duration::from_secs(20);

@@ -1,4 +1,4 @@
-//! `userns-remap`: ids of the host for those of containers, from the ranges that the host has set aside.
+//! `userns-remap`: maps container ids to host ids, from the host's subordinate id ranges.
 
 use std::fs;
 use std::process::Command;

@@ -16,9 +16,9 @@ use crate::http::{Api, server};
 
 /// How long a TLS handshake may take.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
-/// How long a client far away may be silent before it is asked whether it is there; as with Go's servers.
+/// How long a remote client may be idle before keep-alive probes are sent, as with Go's servers.
 const KEEP_ALIVE_PERIOD: Duration = Duration::from_secs(15);
-/// The pause when no more descriptors are to be had: accepting again at once would spin.
+/// The delay after running out of file descriptors: accepting again at once would spin.
 const ACCEPT_RETRY_PAUSE: Duration = Duration::from_millis(100);
 
 #[derive(Debug)]

@@ -1,15 +1,15 @@
-//! Whether containers end with the daemon, and how long systemd is to wait for that.
+//! Whether containers stop with the daemon, and how long systemd is to wait for that.
 
 use std::time::Duration;
 
 use super::notify;
 use crate::http::Api;
 
-/// How long everything else may take that a daemon does at its end.
+/// How long the rest of the daemon's shutdown may take.
 const SHUTDOWN_TIME: Duration = Duration::from_secs(60);
 
-/// Whether the containers stop with the daemon: where the settings say so, and when the host goes down.
-/// Then nobody but the daemon would stop each in its own way.
+/// Whether the containers stop with the daemon: where the settings say so, and when the host goes down. In that case
+/// only the daemon would stop each one gracefully.
 pub async fn stops_containers(api: &Api) -> bool {
     let stops = host_ends().await || api.facts.config().stop_containers;
     notify::stopping(match stops {
@@ -22,7 +22,7 @@ pub async fn stops_containers(api: &Api) -> bool {
 /// Stops the containers that have replicated volumes, while their last changes can still reach other nodes.
 pub async fn stop_users_of_replicated(engine: &skep_engine::Engine) {
     let users = engine.volumes().users_of_replicated();
-    // A user that is no container, or has ended, needs no stop.
+    // A volume user that is not a container, or has exited, need not be stopped.
     let stops = users.iter().map(|user| engine.stop(user, None, None));
     futures::future::join_all(stops).await;
 }

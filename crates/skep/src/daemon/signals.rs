@@ -1,4 +1,4 @@
-//! The signals that a daemon answers to.
+//! The signals that the daemon handles.
 
 use tokio::signal::unix::{Signal as Stream, SignalKind, signal};
 
@@ -6,7 +6,7 @@ use tokio::signal::unix::{Signal as Stream, SignalKind, signal};
 pub enum Signal {
     /// SIGHUP: read the configuration again.
     Reload,
-    /// SIGTERM, SIGINT or SIGQUIT: end.
+    /// SIGTERM, SIGINT or SIGQUIT: shut down.
     End,
 }
 
@@ -39,7 +39,7 @@ impl Signals {
         }
     }
 
-    /// Waits for another signal to end.
+    /// Waits for another termination signal.
     pub async fn wait_for_second_end(&mut self) {
         while self.next().await != Signal::End {}
     }

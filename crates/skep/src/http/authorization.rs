@@ -1,5 +1,5 @@
-//! Shows requests and their answers to authorisation plugins, in the order of the settings. What no plugin could be
-//! asked about is refused.
+//! Passes requests and their responses to authorisation plugins, in the configured order. If a plugin cannot be asked,
+//! the request is refused.
 
 use std::collections::BTreeMap;
 
@@ -20,7 +20,7 @@ use super::upload::Upload;
 
 /// Larger texts are refused: a plugin that saw only a part could be deceived.
 const MAX_BODY_BYTES: usize = 4 << 20;
-/// Credentials, which are nobody's business.
+/// Credentials, which plugins must not see.
 const SECRET_HEADERS: [&str; 4] = [
     "authorization",
     "x-registry-config",

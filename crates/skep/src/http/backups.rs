@@ -31,7 +31,7 @@ fn target(call: &Call, volume: Option<&str>, destination: &str) -> Result<Target
     Ok(call.api.backups.target(volume, destination, credentials)?)
 }
 
-/// Does `work` until the client goes. What it leaves then is taken away by the time that it returns.
+/// Runs `work` until the client disconnects. In that case it has cleaned up by the time this returns.
 async fn answer<F>(work: impl FnOnce(Progress, CancellationToken) -> F) -> Result<Response>
 where
     F: Future<Output = std::result::Result<(), BackupFailure>> + Send + 'static,

@@ -21,12 +21,12 @@ use super::query::Query;
 use super::upload::Upload;
 use crate::settings::ApiVersion;
 
-/// The body of an answer: bytes at hand or a stream.
+/// The body of an answer: in-memory bytes or a stream.
 pub type Body = UnsyncBoxBody<Bytes, std::io::Error>;
 pub type Response = http::Response<Body>;
 
-/// The largest JSON body that is read. Docker reads on until memory ends: this is for who sends an archive to
-/// the wrong route, and far above anything that is meant to be JSON.
+/// The largest JSON body that is read. Docker reads on until memory runs out: this limit is for clients that send an
+/// archive to the wrong route, and far above anything that is meant to be JSON.
 const MAX_JSON_BYTES: usize = 64 << 20;
 
 /// A request within a route.
@@ -82,7 +82,7 @@ impl Call {
         Ok(decode::from_json(&body)?)
     }
 
-    /// A body is JSON and says so. What is no body needs no name.
+    /// A body must be declared as JSON. An empty body needs no content type.
     pub fn check_content_type(&self, body: &[u8]) -> Result<()> {
         let given = self.header("content-type");
         let kind = given.split(';').next().unwrap_or_default().trim();

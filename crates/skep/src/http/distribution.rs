@@ -1,6 +1,6 @@
-//! `/v2/*`: this engine's images by the distribution API, for whoever may use the Engine API anyway. `skep image push`
-//! sends images here, and other nodes what was pushed to their registries. Docker has no path that begins so: its
-//! versions have two numbers.
+//! `/v2/*`: this engine's images by the distribution API, for clients that may use the Engine API anyway.
+//! `skep image push` sends images here, and other nodes what was pushed to their registries. Docker has no path that
+//! begins this way: its versions have two numbers.
 
 use http::uri::PathAndQuery;
 use skep_image::OWN_REGISTRY;

@@ -26,7 +26,7 @@ impl ApiError {
         }
     }
 
-    /// The request can never be right.
+    /// The request is invalid.
     pub fn invalid(message: impl Into<String>) -> Self {
         Self::new(ErrorKind::InvalidArgument, message)
     }
@@ -40,7 +40,7 @@ impl ApiError {
         Self::not_found("page not found")
     }
 
-    /// What is not there now, and may be later.
+    /// Temporarily unavailable.
     pub fn unavailable(message: impl Into<String>) -> Self {
         Self::new(ErrorKind::Unavailable, message)
     }

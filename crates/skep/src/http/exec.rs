@@ -1,4 +1,4 @@
-//! `/exec/*`, and the making of one.
+//! `/exec/*`, and exec creation.
 
 use http::StatusCode;
 use skep_objects::api::exec::{ExecCreate, ExecCreateResponse, ExecStart};

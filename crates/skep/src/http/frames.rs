@@ -52,7 +52,7 @@ impl Framing {
         )
     }
 
-    /// The last piece of an output that breaks off. Where there are no frames a human is reading.
+    /// The last chunk of an interrupted output. Without frames, the reader is a human.
     pub fn broken(self, text: &str) -> Bytes {
         match self {
             Self::Raw => Bytes::from(format!("\r\n{text}\r\n")),

@@ -1,9 +1,9 @@
 //! Supports old clients that hijack a connection without asking for an upgrade.
 //!
-//! They send `POST /containers/x/attach` and expect `HTTP/1.1 200 OK` followed by the raw stream. This
-//! is no valid HTTP, so hyper refuses it. Therefore the missing upgrade headers are added to the first
-//! request of a connection, and the answer `101` is sent as the expected `200`. Such clients open a new
-//! connection for each hijack, so only the first request is inspected.
+//! They send `POST /containers/x/attach` and expect `HTTP/1.1 200 OK` followed by the raw stream. This is not valid
+//! HTTP, so hyper refuses it. Therefore the missing upgrade headers are added to the first request of a connection, and
+//! the answer `101` is sent as the expected `200`. Such clients open a new connection for each hijack, so only the
+//! first request is inspected.
 
 use std::io::Result;
 use std::pin::Pin;

@@ -118,7 +118,7 @@ pub fn options(query: &Query) -> Result<LogOptions> {
         stderr,
         since: time_parameter("since", query.get("since"))?,
         until: time_parameter("until", query.get("until"))?,
-        // What is no number means all, as in Docker; so does a negative one.
+        // As in Docker, a non-numeric or negative value means all.
         tail: query.number("tail"),
         follow: query.flag("follow"),
     })

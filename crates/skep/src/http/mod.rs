@@ -113,7 +113,7 @@ async fn answer(api: Arc<Api>, request: Request<upload::Upload>) -> Response {
     response
 }
 
-/// Answers a request if the plugins for that allow it, and have nothing against the answer.
+/// Answers a request if the authorisation plugins allow both it and its response.
 async fn answer_allowed(
     api: Arc<Api>,
     version: ApiVersion,
@@ -160,7 +160,7 @@ fn finish(answered: error::Result<Response>, start: Instant) -> Response {
     }
 }
 
-/// Picks the file that answers.
+/// Routes a request to the module that handles it.
 async fn route(call: Call, path: &str) -> error::Result<Response> {
     if distribution::is_asked(path) {
         return distribution::answer(call, path).await;

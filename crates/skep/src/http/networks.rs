@@ -88,7 +88,7 @@ async fn list(api: &Api, filters: &Filters) -> Result<Vec<Network>> {
         // One of the swarm's that is removed lasts here until its last task has ended.
         let is_removed = knows_swarm && local.scope == "swarm";
         if !is_removed && rows.iter().all(|row| row.id != local.id) {
-            // Lists do not show who is on a network.
+            // Lists do not show a network's containers.
             local.containers = Some(std::collections::BTreeMap::new());
             rows.push(local);
         }
@@ -96,13 +96,13 @@ async fn list(api: &Api, filters: &Filters) -> Result<Vec<Network>> {
     Ok(rows)
 }
 
-/// How much of a swarm network is given out, where there is a manager who knows.
+/// The address usage of a swarm network, if a manager is available to report it.
 async fn status(api: &Api, network: &Network) -> Option<NetworkStatus> {
     let manager = api.manager().ok()?;
     addresses::status(&manager, network).await.ok()
 }
 
-/// Who is on each of these networks, as far as this host knows.
+/// The containers on each of these networks, as far as this host knows.
 async fn add_members(api: &Api, rows: &mut [Network]) {
     for row in rows {
         if let Ok(network) = api.engine.networks().inspect(&row.id, false).await {

@@ -67,7 +67,7 @@ async fn privileges(call: &Call) -> Result<Response> {
     call::ok(&Some(asked).filter(|asked| !asked.is_empty()))
 }
 
-/// What the client wants to have, with the rights that its user has granted.
+/// The plugin that the client requests, with the privileges that its user has granted.
 async fn request(call: &mut Call) -> Result<PluginRequest> {
     let remote = Reference::parse(call.query.get("remote"))?.or_latest();
     let privileges: Option<Vec<PluginPrivilege>> = call.json_or_default().await?;

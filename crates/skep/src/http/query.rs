@@ -60,7 +60,7 @@ impl Query {
         }
     }
 
-    /// A number; what is none is none.
+    /// A number; `None` if the value is not one.
     pub fn number<T: std::str::FromStr>(&self, name: &str) -> Option<T> {
         self.get(name).parse().ok()
     }
@@ -91,7 +91,7 @@ impl Query {
     }
 }
 
-/// Decodes `%41`, and `+` as a space where `plus` says so. What is no escape stays.
+/// Decodes `%41`, and `+` as a space where `plus` says so. Invalid escapes are kept.
 pub fn percent_decode(text: &str, plus: bool) -> String {
     let bytes = text.as_bytes();
     let mut decoded = Vec::with_capacity(bytes.len());

@@ -20,7 +20,7 @@ use super::targets::Targets;
 use super::upload::Upload;
 use super::{Api, legacy};
 
-/// How long an answer under way may take once the daemon ends. Streams have no end of their own.
+/// How long a response in progress may take once the daemon shuts down. Streams have no end of their own.
 const LAST_ANSWER_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// Answers the requests of one connection. Ends when the client has, or soon after `stop`.
@@ -34,7 +34,7 @@ pub async fn connection<I>(
 {
     let io = match legacy::Client::accept(Targets::new(io)).await {
         Ok(Some(io)) => io,
-        // The client hung up without a word.
+        // The client disconnected without sending anything.
         Ok(None) | Err(_) => return,
     };
     let half_close = io.hijacks();
@@ -49,9 +49,8 @@ pub async fn connection<I>(
         async move { Ok::<_, Infallible>(answer_to_the_end(api, request).await) }
     });
     let mut builder = auto::Builder::new(TokioExecutor::new());
-    // Half close: standard input of a hijacked stream may end before the answer is there. On other
-    // connections the client's end of sending means that it is gone, and that nobody reads the
-    // events, logs and stats that would go on for ever.
+    // Half close: standard input of a hijacked stream may end before the answer is there. On other connections end of
+    // input means that it is gone, and that nothing reads the events, logs and stats that would go on for ever.
     builder
         .http1()
         .half_close(half_close)

@@ -60,9 +60,8 @@ impl ClientSocket {
         }
     }
 
-    /// Waits until the client is gone for good. One that has only ended its own sending, as
-    /// `docker run -i < file` does, goes on reading and is not gone; over TCP a client that closed looks
-    /// the same until something is sent to it.
+    /// Waits until the client has fully disconnected. One that has only closed its sending side, as `docker run -i < file`
+    /// does, goes on reading and is not gone; over TCP a client that closed looks the same until something is sent to it.
     pub async fn hung_up(&self) {
         let heard = match self.watch() {
             Ok(watched) => watched.readable().await,
@@ -73,8 +72,8 @@ impl ClientSocket {
         }
     }
 
-    /// Becomes readable once both directions are shut, or the connection broke: of those the kernel
-    /// tells who asks for nothing. Input, which is somebody else's to read, and its end wake nobody.
+    /// Becomes readable once both directions are shut, or the connection broke: epoll reports these even with an empty
+    /// event mask. Input, which is read elsewhere, and end of input cause no wakeup.
     fn watch(&self) -> std::io::Result<pipe::Receiver> {
         let own = epoll::create(epoll::CreateFlags::CLOEXEC)?;
         let (data, nothing) = (epoll::EventData::new_u64(0), epoll::EventFlags::empty());

@@ -17,7 +17,7 @@ use super::legacy::{END, MAX_HEAD_BYTES, find, hijacks_without_upgrade};
 /// How much of a head is read at a time.
 const READ_BYTES: usize = 4096;
 
-/// A connection whose request targets are made clean.
+/// A connection whose request targets are escaped.
 #[derive(Debug)]
 pub struct Targets<I> {
     io: I,

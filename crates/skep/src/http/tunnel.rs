@@ -65,7 +65,7 @@ pub(super) async fn open(dialer: &LocalDialer, node: &str) -> Result<DuplexStrea
                 return;
             }
         }
-        // All is said. The node is notified by the end of the parts, and answers what it was asked.
+        // All input is sent. The end of the stream tells the node so, and it still sends its response.
         drop(parts);
         std::future::pending::<()>().await;
     };

@@ -10,7 +10,7 @@ use http::{HeaderMap, header};
 use hyper::body::{Body, Frame, Incoming, SizeHint};
 use tokio::runtime::Handle;
 
-/// The most that is read of a body that nobody wants.
+/// The maximum that is read from a discarded body.
 const MAX_DRAINED_BYTES: usize = 512 << 20;
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -37,7 +37,7 @@ impl Upload {
         }
     }
 
-    /// A body that somebody has read to its end. Within a runtime only.
+    /// A body that has been read completely. Needs a runtime.
     pub fn read_before(bytes: Bytes) -> Self {
         Self {
             incoming: None,

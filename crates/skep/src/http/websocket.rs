@@ -14,7 +14,7 @@ use super::containers::attach_options;
 use super::error::{ApiError, Result};
 use super::version::requests;
 
-/// What a client reads whose output breaks off; a reason is short.
+/// The close reason for a client whose output is interrupted. A reason has to be short.
 const BROKEN: &str = "reading the container's output failed";
 
 /// Upgrades the connection and carries the container's streams.
@@ -31,8 +31,8 @@ pub async fn attach(call: Call, id: &str) -> Result<Response> {
     Ok(response.map(|body| body.map_err(std::io::Error::other).boxed_unsync()))
 }
 
-/// Carries messages both ways until the output ends or the client closes. There is no half of a
-/// closing here, so a client without input is listened to as well.
+/// Carries messages both ways until the output ends or the client closes. Websockets have no half-close, so the socket
+/// is read even for a client without input.
 async fn pump(socket: WebSocket, attached: AttachedStreams) {
     let (mut to_client, mut from_client) = socket.split();
     let AttachedStreams {

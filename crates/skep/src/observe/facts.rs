@@ -94,7 +94,7 @@ impl Facts {
         self.config.load_full()
     }
 
-    /// Takes over settings read again; returns what the `reload` event says of them.
+    /// Applies reloaded settings, and returns the attributes of the `reload` event.
     pub fn reload(&self, config: &Config) -> BTreeMap<String, String> {
         let mut next = Config::clone(&self.config());
         next.debug = config.debug;

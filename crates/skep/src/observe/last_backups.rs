@@ -3,7 +3,7 @@
 use parking_lot::Mutex;
 use skep_backup::LastBackup;
 
-/// Written by whoever makes backups.
+/// Written by the backup feature.
 #[derive(Debug, Default)]
 pub struct LastBackups(Mutex<Vec<LastBackup>>);
 

@@ -69,7 +69,7 @@ pub fn is_secret(name: &str) -> bool {
         let end = start.and_then(|start| name.as_bytes().get(start..));
         end.is_some_and(|end| end.eq_ignore_ascii_case(part.as_bytes()))
     };
-    // Names and ids of secrets are no secrets, nor are public keys.
+    // Names and ids of secrets are not secret, nor are public keys.
     SECRET.into_iter().any(ends_with) && !name.to_ascii_lowercase().contains("public")
 }
 

@@ -1,4 +1,4 @@
-//! The dashboard of the playground's swarm, for the one who started it.
+//! The dashboard of the playground's swarm, for the user who started it.
 
 use std::path::PathBuf;
 

@@ -34,7 +34,7 @@ async fn serve() -> std::io::Result<()> {
     let pages = Router::new()
         .fallback(page)
         .into_make_service_with_connect_info::<SocketAddr>();
-    // What is being answered is answered to the end.
+    // Requests in progress are completed.
     axum::serve(listener, pages)
         .with_graceful_shutdown(async move {
             terminate.recv().await;

@@ -38,7 +38,7 @@ fn lines(cluster: &Cluster) -> Vec<String> {
     let [first, others @ ..] = cluster.hosts.as_slice() else {
         return Vec::new();
     };
-    // Who needed it for the playground needs it for its hosts.
+    // A user who needed it for the playground also needs it for its hosts.
     let sudo = match std::env::var_os("SUDO_UID") {
         Some(_) => "sudo ",
         None => "",

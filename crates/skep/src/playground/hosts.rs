@@ -17,7 +17,7 @@ use super::{demo, image, names};
 const PAGE_TIMEOUT: Duration = Duration::from_secs(180);
 
 pub(super) fn run(options: &Options, dir: &Path) -> Result<()> {
-    // Without the parent process nobody would remove what is made here.
+    // Without the parent process nothing would remove what is created here.
     nix::sys::prctl::set_pdeathsig(nix::sys::signal::Signal::SIGKILL)?;
     let program = std::env::current_exe().context("find this program's file")?;
     let cluster = Cluster::managers(options.managers)

@@ -1,5 +1,5 @@
-//! Brings a name of this machine to the playground's first host, which answers for its service over HTTPS. Browsers know
-//! that names below `localhost` mean this machine.
+//! Forwards a local domain to the playground's first host, which serves its service over HTTPS. Browsers know that
+//! names below `localhost` mean this machine.
 
 use std::io;
 use std::net::{Ipv4Addr, Shutdown, SocketAddr, TcpListener, TcpStream};
@@ -16,7 +16,7 @@ const CONNECT: Duration = Duration::from_secs(5);
 
 /// Listens until this process ends, and returns the address for a browser.
 pub(super) fn open(host: &Host) -> Result<String> {
-    // The usual port may belong to somebody, or need a right.
+    // The default port may be in use, or need privileges.
     let ports = [HTTPS, 8443, 0].into_iter();
     let mut bound = ports.map(|port| TcpListener::bind((Ipv4Addr::LOCALHOST, port)));
     let listener = bound.find_map(Result::ok);
@@ -25,7 +25,7 @@ pub(super) fn open(host: &Host) -> Result<String> {
     let to = SocketAddr::from((host.address, HTTPS));
     std::thread::spawn(move || {
         for client in listener.incoming().flatten() {
-            // A connection that breaks is the browser's affair.
+            // A broken connection is left to the browser to handle.
             std::thread::spawn(move || pass_on(&client, to));
         }
     });

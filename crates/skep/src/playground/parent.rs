@@ -1,5 +1,5 @@
-//! The process that the user starts. It reserves a name and a directory for the lab and starts a child
-//! that creates the hosts. When the child ends for any reason, or on a signal, it removes everything.
+//! The process that the user starts. It reserves a name and a directory for the lab and starts a child that creates the
+//! hosts. When the child exits for any reason, or on a signal, it removes everything.
 
 use std::io::{Write, stderr, stdout};
 use std::path::Path;
@@ -27,7 +27,7 @@ pub(super) fn run(args: &[String]) -> Result<ExitCode> {
     runtime.block_on(keep(args))
 }
 
-/// Refuses before anything is made what could not work.
+/// Checks the prerequisites before anything is created.
 fn check() -> Result<()> {
     if !rustix::process::geteuid().is_root() {
         bail!(

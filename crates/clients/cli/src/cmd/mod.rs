@@ -1,4 +1,4 @@
-//! The commands: a file a noun, a function a verb.
+//! The commands: one file per noun, one function per verb.
 
 mod backup;
 mod build;

@@ -1,9 +1,9 @@
 //! Completion of words in a shell: `completion bash|zsh|fish` prints a script, and the script asks
 //! `__complete WORDS…`, whose last word is the one being typed.
 //!
-//! The answer has Docker's form: a candidate a line, a tab and what it is for behind it; then `:` and
-//! what the shell is to do besides. What a command's arguments are is read from its usage line, and
-//! what a flag may say from its description, so that nothing is written down twice.
+//! The answer has Docker's form: one candidate per line, followed by a tab and its description; then `:` and a
+//! directive for the shell. What a command's arguments are is read from its usage line, and a flag's values from its
+//! description, so that nothing is written down twice.
 
 mod objects;
 

@@ -108,7 +108,7 @@ async fn names_of_kind(kind: &str, partial: &str, context: Option<&Context>) -> 
             let lines = names.into_iter().map(|name| (name, String::new()));
             Answer::words(with_prefix(lines.collect(), partial))
         }
-        // The argument is no object: the shell completes files.
+        // The argument is not an object: the shell completes files.
         Ok(Ok(None)) => Answer::default(),
         _ => Answer {
             lines: Vec::new(),
@@ -117,7 +117,7 @@ async fn names_of_kind(kind: &str, partial: &str, context: Option<&Context>) -> 
     }
 }
 
-/// The names of all objects of a kind. `None` if it is no kind of object.
+/// The names of all objects of a kind. `None` if it is not a kind of object.
 async fn fetch_names(kind: &str, context: &Context) -> Result<Option<Vec<String>>, CliError> {
     let (path, pointers): (&str, &[&str]) = match kind {
         "CONTAINER" => ("/containers/json?all=1", &["/Names"]),

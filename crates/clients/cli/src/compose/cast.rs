@@ -12,7 +12,7 @@ enum Kind {
     Flag,
 }
 
-/// The places of values that are no texts. `*` stands for any name, `[]` for an item of a list.
+/// The paths of values that are not strings. `*` stands for any name, `[]` for an item of a list.
 const PLACES: [(Kind, &str); 29] = [
     (Kind::Whole, "services.*.configs.[].mode"),
     (Kind::Whole, "services.*.secrets.[].mode"),

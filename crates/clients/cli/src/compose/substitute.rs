@@ -171,8 +171,7 @@ impl SubstitutionRules<'_> {
         }
     }
 
-    /// Docker looks for the marks one after the other, wherever they stand: `${A?not-set}` has the
-    /// default `set`.
+    /// Docker looks for the operators one after the other, wherever they appear: `${A?not-set}` has the default `set`.
     fn as_docker(&self, inner: &str, rest: &str) -> Result<String, Problem> {
         let mark = rest.strip_prefix(':').unwrap_or(rest);
         if !mark.starts_with(['-', '?']) {

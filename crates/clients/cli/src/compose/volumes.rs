@@ -46,8 +46,8 @@ pub(super) fn has_drive(path: &str) -> bool {
     matches!(path.as_bytes(), [drive, b':', ..] if drive.is_ascii_alphabetic())
 }
 
-/// What stands between colons, but for that of a drive: `c:\x:/y`. Docker takes each single letter for a
-/// drive; here `a:/b` is a volume `a`.
+/// Splits at colons, except after a drive letter: `c:\x:/y`. Docker takes each single letter for a drive; here `a:/b`
+/// is a volume `a`.
 fn split_colons(text: &str) -> Vec<&str> {
     let mut all = Vec::new();
     let mut rest = text;

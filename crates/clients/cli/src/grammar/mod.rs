@@ -83,7 +83,7 @@ pub(crate) fn find<'a>(all: &'a [Command], words: &[String]) -> Option<(&'a Comm
         .or_else(|| named(1).map(|command| (command, 1)))
 }
 
-/// A command whose flags may stand anywhere.
+/// A command whose flags may appear anywhere.
 pub(crate) const fn command(
     path: &'static str,
     aliases: &'static [&'static str],

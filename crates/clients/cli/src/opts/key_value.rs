@@ -25,7 +25,7 @@ pub fn pairs_to_object<'a>(pairs: impl IntoIterator<Item = &'a String>) -> Map<S
 pub fn labels(files: &[String], given: &[String]) -> Result<Map<String, Value>, CliError> {
     let mut all = Vec::new();
     for file in files {
-        // A name without a value is no label.
+        // A name without a value is not a label.
         let lines = file_lines(file, &variable)?;
         all.extend(lines.into_iter().filter(|line| line.contains('=')));
     }

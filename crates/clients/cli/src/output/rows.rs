@@ -49,7 +49,7 @@ fn unescape(text: &str) -> String {
     text.replace("\\t", "\t").replace("\\n", "\n")
 }
 
-/// An object of a list: the fields of its [`Row`], and others that are no texts.
+/// An object of a list: the fields of its [`Row`], and others that are not strings.
 #[derive(Debug, Clone, Default)]
 pub struct Item {
     fields: Map<String, Value>,

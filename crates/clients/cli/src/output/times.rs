@@ -85,7 +85,7 @@ pub fn unix_query(name: &str, text: &str) -> Result<String, String> {
     }
 }
 
-/// A moment in the past as RFC 3339: a time, or a duration that counts back from now. `None` for other texts.
+/// A past time as RFC 3339: a time, or a duration that counts back from now. `None` for other texts.
 pub fn moment(text: &str) -> Option<String> {
     let then = match go_duration::parse(text) {
         Ok(nanos) => OffsetDateTime::now_utc() - time::Duration::nanoseconds(nanos),

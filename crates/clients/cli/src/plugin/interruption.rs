@@ -1,8 +1,7 @@
-//! Waits for a plugin, and passes on the user's signals to end.
+//! Waits for a plugin, and passes on the user's termination signals.
 //!
-//! Ctrl-C reaches the plugin from the terminal itself. A signal that was sent to this process alone is
-//! passed on: Docker's plugins connect to `DOCKER_CLI_PLUGIN_SOCKET` and end when it is closed, others get
-//! the signal.
+//! Ctrl-C reaches the plugin from the terminal itself. A signal that was sent to this process alone is passed on:
+//! Docker's plugins connect to `DOCKER_CLI_PLUGIN_SOCKET` and exit when it is closed, others get the signal.
 
 use std::io;
 use std::os::linux::net::SocketAddrExt as _;

@@ -161,7 +161,7 @@ impl Daemon {
         PathBuf::from(format!("/proc/{}/root", self.pid))
     }
 
-    /// Stops it, and waits for its end.
+    /// Stops the daemon and waits for it to exit.
     pub fn stop(&self) -> Result<()> {
         if self.has_unit() {
             return self.systemctl("stop");
@@ -169,7 +169,7 @@ impl Daemon {
         let Some(pid) = Pid::from_raw(self.pid) else {
             return Ok(());
         };
-        // It may have ended already.
+        // It may have exited already.
         let Ok(handle) = pidfd_open(pid, PidfdFlags::empty()) else {
             return Ok(());
         };
@@ -200,7 +200,7 @@ impl Daemon {
         let other = file.try_clone().map_err(FileError::on("open", log))?;
         let mut command = self.as_command()?;
         command.stdin(Stdio::null()).stdout(file).stderr(other);
-        // Ctrl-C at this terminal is not for it.
+        // Ctrl-C in this terminal must not reach the daemon.
         command.process_group(0);
         let child = command.spawn();
         let child = child.map_err(FileError::on("start", &self.command[0]))?;
@@ -208,7 +208,7 @@ impl Daemon {
         Ok(())
     }
 
-    /// Runs the program with the daemon's settings and one more flag, and waits for its end.
+    /// Runs the program with the daemon's settings and one more flag, and waits for it to exit.
     pub fn run_with(&self, flag: &str) -> Result<()> {
         self.output_with(flag).map(drop)
     }

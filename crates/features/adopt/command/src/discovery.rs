@@ -148,7 +148,7 @@ pub(crate) fn settings(command: &[String]) -> Vec<Finding> {
     found
 }
 
-/// A dockerd that is no service of systemd's cannot be kept from starting.
+/// A dockerd that is not a systemd service cannot be prevented from starting.
 pub(crate) fn start_by_others(dockerd: &Daemon) -> Option<Finding> {
     (!dockerd.has_unit()).then(|| {
         Finding::warning(

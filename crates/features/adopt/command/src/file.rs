@@ -102,7 +102,7 @@ pub(crate) fn take_attributes(
     )
 }
 
-/// Takes extended attributes from `to` that `from` does not have.
+/// Removes from `to` the extended attributes that `from` does not have.
 pub(crate) fn drop_attributes(from: &Path, to: &Path) -> Result<()> {
     let wanted = attributes(from);
     for name in attributes(to).iter().filter(|name| !wanted.contains(name)) {

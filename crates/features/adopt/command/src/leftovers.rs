@@ -125,7 +125,7 @@ fn rules(table: &str) -> impl Iterator<Item = Vec<&str>> {
     rules.map(|rule| rule.split(' ').collect())
 }
 
-/// What takes dockerd's rules for these addresses out of tables, in the notation of `iptables-restore`.
+/// The commands that remove dockerd's rules for these addresses, in the notation of `iptables-restore`.
 fn stale(saved: &str, addresses: &[IpAddr]) -> String {
     let names = |word: &str| {
         let host = word.split_once('/').map(|(host, _)| host);
@@ -182,7 +182,7 @@ fn is_dockers(chain: &str) -> bool {
     chain.starts_with("DOCKER") && chain != USER
 }
 
-/// What removes rules that are known by their table's name and their words, in the notation of `iptables-restore`.
+/// The commands that remove rules, given by their table's name and their words, in the notation of `iptables-restore`.
 fn without(saved: &str, goes: impl Fn(&str, &[&str]) -> bool) -> String {
     let mut out = String::new();
     for table in tables(saved) {
@@ -196,7 +196,7 @@ fn without(saved: &str, goes: impl Fn(&str, &[&str]) -> bool) -> String {
     out
 }
 
-/// What takes dockerd's rules out of tables, in the notation of `iptables-restore`.
+/// The commands that remove dockerd's rules, in the notation of `iptables-restore`.
 fn removal(saved: &str, bridges: &[String]) -> String {
     let mut out = String::new();
     for table in tables(saved) {

@@ -5,7 +5,7 @@
 //! - [`error`], [`finding`], [`host`]: errors, dry-run findings, data roots.
 //! - `layout`, `binds`, `purge`: what dockerd creates, what containers mount, what Docker's packages delete.
 //! - [`bolt`]: reads the databases of dockerd and containerd.
-//! - `owners`, `file`: one file with all that belongs to it, for the other engine's users.
+//! - `owners`, `file`: copy one file with its metadata, and map its owner for the other engine.
 //! - `mounts`, `tree`: folders, which are linked, and removed without what is mounted in them.
 //! - `copies`: what cannot be renamed; `meter` reports copy progress.
 //! - [`journal`]: what was changed, on disk before it happens, to resume or roll back after a crash. `step` does and

@@ -41,7 +41,7 @@ impl Parts {
         [&mut self.images, &mut self.swarm, &mut self.containers]
     }
 
-    /// What is migrated and what does not.
+    /// Reports what is migrated and what is not.
     pub fn survey(&mut self, host: &Host) -> Result<Vec<Finding>> {
         let mut findings = Vec::new();
         for part in self.all() {

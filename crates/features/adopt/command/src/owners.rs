@@ -70,7 +70,7 @@ impl Owners<'_> {
         changed.into()
     }
 
-    /// A version, and entries of a tag, rights and an id.
+    /// A version, and entries of a tag, permissions and an id.
     fn access_list(self, value: &[u8]) -> Vec<u8> {
         let mut list = value.to_vec();
         for entry in list.get_mut(4..).unwrap_or_default().chunks_exact_mut(8) {

@@ -15,7 +15,7 @@ use crate::{copies, tree};
 /// Where a directory is kept while a link replaces it. No volume can have this name.
 const ASIDE: &str = ".skep-adopt";
 
-/// A change, as it stands in the journal. Folders above its target are made when they are missing.
+/// A change, as recorded in the journal. Missing parent folders of its target are created.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Step {
@@ -29,7 +29,7 @@ pub enum Step {
         mode: u32,
         before: Option<String>,
     },
-    /// Gives a file or folder its new place, on the same file system.
+    /// Moves a file or folder within one file system.
     Rename { from: PathBuf, to: PathBuf },
     /// Puts a copy of Docker's files (`copies`) in place. Undoing it writes the changes made since to Docker's files.
     Place { copy: PathBuf, to: PathBuf },
@@ -45,7 +45,7 @@ pub enum Step {
 }
 
 impl Step {
-    /// A [`Step::Write`] that can be undone to what the file holds at this moment.
+    /// A [`Step::Write`] whose undo restores the file's current content.
     pub fn write(path: impl Into<PathBuf>, text: impl Into<String>, mode: u32) -> Result<Self> {
         let path = path.into();
         let before = match fs::read_to_string(&path) {

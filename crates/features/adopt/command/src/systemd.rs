@@ -64,7 +64,7 @@ fn service_in(groups: &str) -> Option<&str> {
     groups.find(|group| group.ends_with(".service"))
 }
 
-/// The number of a service's first process; 0 where none runs.
+/// The pid of a service's main process; 0 if it is not running.
 pub(crate) fn main_process(service: &str) -> Result<i32> {
     Ok(show("MainPID", service)?.parse().unwrap_or(0))
 }
@@ -74,7 +74,7 @@ pub(crate) fn is_loaded(unit: &str) -> Result<bool> {
     Ok(show("LoadState", unit)? == "loaded")
 }
 
-/// Running services that need one of these units, themselves or by others: they stop with it, or give up without it.
+/// Running services that need one of these units, directly or indirectly: they stop with it, or fail without it.
 pub(crate) fn dependents(units: &[String]) -> Result<Vec<String>> {
     let mut all = units.to_vec();
     let mut next = 0;

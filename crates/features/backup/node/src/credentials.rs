@@ -1,4 +1,4 @@
-//! The file with passwords and keys for backups that nobody starts by hand.
+//! The file with the passwords and keys for scheduled backups.
 
 use std::fs::File;
 use std::io::Read as _;
@@ -9,7 +9,7 @@ use skep_restic::Credentials;
 
 use super::{BackupFailure, Result};
 
-/// Reads it each time, so that a change counts at once. Others than root must not be able to read it.
+/// Reads the file on each call, so that changes apply at once. Only root may have read access to it.
 pub(super) fn read(path: &Path) -> Result<Credentials> {
     let shown = path.display();
     let failed = |error: &dyn ToString| {

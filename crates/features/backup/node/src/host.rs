@@ -1,4 +1,4 @@
-//! What backups need of the daemon.
+//! The interface that backups need from the daemon.
 
 use std::path::PathBuf;
 

@@ -1,5 +1,4 @@
-//! Backups of this host's volumes. A process of its own does each one ([`skep_restic`]); here is what the engine has to
-//! do with it.
+//! Backups of this host's volumes. Each runs in a separate process ([`skep_restic`]); this crate is the engine's side.
 
 mod command;
 mod credentials;
@@ -35,15 +34,15 @@ pub use host::{BackupConfig, BackupHost, LastBackup};
 pub use process::{ROLE, main};
 pub use restore::RestoreRequest;
 
-/// Who is named as the user of a volume meanwhile.
+/// The name that is listed as the volume's user during the operation.
 const USER: &str = "backup";
 
-/// Why there is no backup, or no volume out of one.
+/// An error of a backup or restore.
 #[derive(Debug, thiserror::Error)]
 pub enum BackupFailure {
     #[error(transparent)]
     Engine(#[from] EngineError),
-    /// The process for the backup gave up.
+    /// The backup worker failed.
     #[error("{message}")]
     Job { kind: FailureKind, message: String },
     #[error("start a process for the backup: {0}")]
@@ -94,7 +93,7 @@ impl BackupFailure {
     }
 }
 
-/// Where backups are, and what opens them.
+/// A backup destination and its credentials.
 #[derive(Debug, Clone)]
 pub struct Target {
     pub destination: String,
@@ -130,14 +129,14 @@ struct Inner {
     failures: Mutex<Vec<Degradation>>,
     /// Volumes that are backed up or restored.
     busy: Mutex<BTreeMap<String, Timestamp>>,
-    /// What labels ask for, by volume.
+    /// The backup policies from labels, by volume.
     policies: Mutex<BTreeMap<String, BackupPolicy>>,
     /// The volumes whose labels have been read, also those without a policy.
     volumes_read: Mutex<BTreeSet<String>>,
     records: Records,
 }
 
-/// Has a volume for itself until it is dropped.
+/// Holds exclusive access to a volume until it is dropped.
 #[derive(Debug)]
 struct VolumeLock(Backups, String);
 
@@ -186,11 +185,11 @@ impl Backups {
         Ok(VolumeLock(self.clone(), volume.to_owned()))
     }
 
-    /// Where a backup goes or comes from: as somebody says, or as labels and daemon.json do. What opens it is what they
-    /// bring, and of the daemon's own file what is missing.
+    /// Resolves the destination: the caller's, or else that of the labels or daemon.json. Credentials that the caller
+    /// does not pass are taken from the daemon's file.
     ///
     /// # Errors
-    /// Nobody says it, or the daemon's file cannot be used.
+    /// No destination is configured, or the daemon's file cannot be used.
     pub fn target(
         &self,
         volume: Option<&str>,

@@ -16,14 +16,14 @@ const PRUNE_SECONDS: i64 = 20 * 60 * 60;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum By {
-    /// A user, who may mean a new destination.
+    /// A user, who may intend to use a new destination.
     User,
     /// The destination has to be as it was.
     Schedule,
 }
 
 impl Backups {
-    /// Makes a backup of a volume as it is now. Ends, and takes its traces away, when `cancelled`.
+    /// Backs up the volume's current content. On `cancelled` it stops and cleans up.
     ///
     /// # Errors
     /// There is no such volume, or its content cannot be read or stored.
@@ -174,8 +174,8 @@ impl Backups {
         }
     }
 
-    /// Runs the commands that the volume's labels have before and after `work`. If the first one fails, there is no
-    /// work. The last one runs in any case, after a crash of this daemon too.
+    /// Runs the hooks from the volume's labels before and after `work`. If the first fails, `work` is skipped. The
+    /// second always runs, even after a crash of this daemon.
     async fn with_commands<T>(
         &self,
         volume: &str,
@@ -188,7 +188,7 @@ impl Backups {
             true => self.container_of(volume).await?,
             false => None,
         };
-        // The files of a volume that nobody uses are whole.
+        // The files of an unused volume are consistent.
         let Some(container) = container else {
             return work.await;
         };

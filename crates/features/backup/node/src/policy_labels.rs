@@ -1,5 +1,5 @@
-//! Which volumes of this host are to be backed up: by their own labels, and by those that containers name with the volume.
-//! The latter count more, since labels of a volume never change.
+//! Selects the volumes of this host to back up, by their own labels and by the container labels that name them.
+//! Container labels take precedence, since a volume's labels never change.
 
 use std::collections::BTreeMap;
 
@@ -57,7 +57,7 @@ impl PolicyLabels {
         }
     }
 
-    /// Tells whether the event may have changed something.
+    /// Returns whether the event may have changed something.
     pub(super) async fn on_event(&mut self, engine: &Engine, event: &Event) -> bool {
         let id = &event.actor.id;
         match (event.kind.as_str(), event.action.as_str()) {
@@ -82,7 +82,7 @@ impl PolicyLabels {
         }
     }
 
-    /// All volumes with what is asked for them.
+    /// All volumes with their backup policies.
     pub(super) fn labels(&self) -> BTreeMap<String, Labels> {
         let mut all = self.volumes.clone();
         for (volume, labels) in self.containers.values().flatten() {

@@ -1,4 +1,4 @@
-//! The process that does a backup's work.
+//! Runs the backup worker process.
 
 use std::process::ExitCode;
 
@@ -7,15 +7,15 @@ use tokio_util::sync::CancellationToken;
 
 use super::{BackupFailure, Result};
 
-/// The verb that starts it.
+/// The subcommand that starts the worker.
 pub const ROLE: &str = "backup-worker";
 
-/// Does one job, and ends.
+/// Runs one job and exits.
 pub fn main() -> ExitCode {
     skep_restic::worker::main()
 }
 
-/// Has a process do a job. When `cancelled`, it takes its traces away before this returns.
+/// Runs a job in a worker process. On `cancelled` the worker cleans up before this returns.
 pub(super) async fn run(
     job: Job,
     progress: impl Fn(u64, u64),

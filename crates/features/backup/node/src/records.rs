@@ -1,4 +1,4 @@
-//! What became of the last backup of each volume: one file, which survives the daemon.
+//! The result of each volume's last backup, in one file that survives daemon restarts.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -8,14 +8,14 @@ use serde::{Deserialize, Serialize};
 use skep_files::{Durability, replace};
 use skep_restic::{Backup, Timestamp};
 
-/// What is still to run in a container after a backup.
+/// A hook that still has to run in a container after a backup.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PendingHook {
     pub container: String,
     pub command: String,
 }
 
-/// Of one volume.
+/// The backup record of one volume.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Record {
@@ -23,19 +23,19 @@ pub struct Record {
     pub volume_created: String,
     /// Tags the snapshots of a local volume: the time of its first attempt.
     pub local_id: String,
-    /// When the last one was begun.
+    /// The start time of the last attempt.
     pub begun: Option<Timestamp>,
-    /// Why there is none of that time, or what it lacks.
+    /// Why the last attempt failed or is incomplete.
     pub error: Option<String>,
-    /// Failed ones since the last that did not.
+    /// The number of failures since the last success.
     pub failures: u32,
-    /// The last one that was made.
+    /// The last backup that was created.
     pub backup: Option<Backup>,
     #[serde(rename = "place")]
     pub destination: String,
     /// Tells whether the destination still has the same backups.
     pub repository: String,
-    /// When the space of old ones was freed.
+    /// The time of the last prune.
     pub pruned: Option<Timestamp>,
     /// Written before a backup begins, so that a crash does not leave a database locked.
     pub owed: Option<PendingHook>,

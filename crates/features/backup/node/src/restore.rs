@@ -1,5 +1,4 @@
-//! Gives a volume the content that it had. All is written beside the volume first, so that a restore that fails changes
-//! nothing.
+//! Restores a volume from a backup. The data is first written beside the volume, so a failed restore changes nothing.
 
 use std::path::{Path, PathBuf};
 
@@ -18,12 +17,12 @@ const INSIDE: &str = ".skep-restoring";
 
 #[derive(Debug, Clone, Default)]
 pub struct RestoreRequest {
-    /// What gets the content. It is made if it is not there.
+    /// The volume to restore into. It is created if it does not exist.
     pub volume: String,
     pub choice: Choice,
     /// A file or folder of it; empty for all.
     pub part: PathBuf,
-    /// Also while containers run with it.
+    /// Restore even while running containers use the volume.
     pub force: bool,
 }
 
@@ -57,7 +56,7 @@ impl Backups {
             .restore_into(request, target, progress, cancelled)
             .await;
         if is_new && restored.is_err() {
-            // The reason is more worth than what this may say.
+            // The original error matters more than an error from this call.
             let _ = volumes.remove(volume, false).await;
         }
         restored

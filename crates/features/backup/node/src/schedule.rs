@@ -1,6 +1,6 @@
-//! Makes the backups that labels ask for, when they are due. The host that has a volume does it, and nobody else.
+//! Runs the backups that labels schedule. Only the host that has a volume backs it up.
 //!
-//! What was missed while the host was off, and what failed, comes as soon as it can.
+//! Backups that failed, or were missed while the host was off, run as soon as possible.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -19,18 +19,18 @@ use super::policy::BackupPolicy;
 use super::policy_labels::PolicyLabels;
 use super::{BackupFailure, Backups};
 
-/// Backups at a time. More would only be in each other's way.
+/// The limit of concurrent backups. More would only slow each other down.
 const MAX_CONCURRENT: usize = 2;
 /// A backup that takes longer no longer counts, so that a command or a server that hangs does not stop the others.
 const SLOT_TIME: Duration = Duration::from_secs(5 * 60);
-/// The host's clock may be set, or sleep: what is due is looked at again after so long.
+/// The clock may be changed or the host suspended, so due times are checked again at this interval.
 const MAX_SLEEP: Duration = Duration::from_secs(60 * 60);
-/// After a failure, the next try comes after so long, and then after three times as long each.
+/// The delay before the first retry. It triples with each further failure.
 const RETRY_DELAY: time::Duration = time::Duration::minutes(5);
-/// How long backups may take to end with the daemon.
+/// How long backups may take to stop when the daemon shuts down.
 const END_TIMEOUT: Duration = Duration::from_secs(8);
 
-/// Makes them until `stop`.
+/// Runs scheduled backups until `stop`.
 pub(super) async fn run(backups: Backups, stop: CancellationToken) {
     let engine = &backups.0.engine;
     let (_, mut events) = engine.events().subscribe();
@@ -85,7 +85,7 @@ pub(super) async fn run(backups: Backups, stop: CancellationToken) {
             },
         }
     }
-    // They take their locks away, and run what has to run after a backup.
+    // They release their locks and run their post-backup hooks.
     let ended = async { while running.join_next().await.is_some() {} };
     let _ = tokio::time::timeout(END_TIMEOUT, ended).await;
 }
@@ -103,7 +103,7 @@ fn until_free_slot(busy: &BTreeMap<String, Instant>, now: Instant) -> Duration {
 }
 
 impl Backups {
-    /// Takes over what labels ask for.
+    /// Applies the policies from labels.
     fn read(&self, sources: &PolicyLabels) {
         let config = self.0.host.config();
         let destination = config.backup_to.as_deref();
@@ -167,7 +167,7 @@ impl Backups {
         let name = format!("{}/{volume}", self.0.host.host_name());
         let delay = schedule.delay_of(&name);
         let regular = schedule.next_after(last).map(|next| next + delay);
-        // All hosts of a room may have been off.
+        // All hosts of a site may have been off at the same time.
         let regular = regular.map(|next| match next < started {
             true => started + delay,
             false => next,
@@ -202,7 +202,7 @@ impl Backups {
                     tracing::error!(volume.name = %volume, error = %missing, "volume backup failed for some files");
                 }
             },
-            // Somebody does it by hand.
+            // A manual backup or restore is running.
             Err(BackupFailure::Busy(_)) => tokio::time::sleep(Duration::from_secs(5)).await,
             Err(error) => {
                 tracing::error!(volume.name = %volume, %error, "volume backup failed, and is retried");

@@ -1,4 +1,4 @@
-//! What `volume inspect` and the metrics say of backups.
+//! Backup status for `volume inspect` and the metrics.
 
 use serde::Serialize;
 use skep_objects::api::volume::Volume;
@@ -33,7 +33,7 @@ struct Status {
 }
 
 impl Backups {
-    /// Adds what is known of its backups to what is said of a volume.
+    /// Adds the backup status to a volume's description.
     pub async fn describe(&self, volume: &mut Volume) {
         let policy = self.policy_of(volume);
         let record = self.0.records.get(&volume.name, &volume.created_at);
@@ -85,7 +85,7 @@ impl Backups {
         let last = all.into_iter().map(|(volume, record)| {
             let policy = policies.get(&volume);
             let error = policy.and_then(|it| it.problem.clone()).or(record.error);
-            // Whoever starts a backup by hand sees its error.
+            // The user who starts a manual backup sees its error directly.
             if let Some(error) = error.as_ref().filter(|_| policy.is_some()) {
                 failures.push(self.0.status.degrade(format!("volume {volume}: {error}")));
             }

@@ -10,14 +10,14 @@ use tokio::process::{Child, ChildStdin, ChildStdout, Command};
 use crate::error::FailureKind;
 use crate::job::{Event, Job};
 
-/// How long a process may take to end. It gives itself less.
+/// How long the worker may take to exit. Its own timeout is shorter.
 const END_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// A job under way. When this is dropped, the job is cancelled, and takes its traces away.
+/// A running job. Dropping it cancels the job, which then cleans up.
 #[derive(Debug)]
 pub struct Running {
     child: Child,
-    /// Its end is the word to end.
+    /// Closing it tells the worker to exit.
     input: Option<ChildStdin>,
     events: Lines<BufReader<ChildStdout>>,
 }
@@ -46,7 +46,7 @@ impl Running {
         })
     }
 
-    /// What it says next. The last is [`Event::Done`] or [`Event::Failed`].
+    /// The worker's next event. The last is [`Event::Done`] or [`Event::Failed`].
     pub async fn next(&mut self) -> Event {
         let failed = |message| Event::Failed {
             kind: FailureKind::Internal,
@@ -67,14 +67,14 @@ impl Running {
         }
     }
 
-    /// Ends the process: one that is at work takes its lock away.
+    /// Stops the worker. If a job is running, it releases its lock.
     pub async fn end(mut self) {
         self.input.take();
         if tokio::time::timeout(END_TIMEOUT, self.child.wait())
             .await
             .is_err()
         {
-            // It is gone, or the kernel holds it in a broken disk.
+            // It has exited, or is stuck in the kernel on a failed disk.
             let _ = self.child.start_kill();
         }
     }

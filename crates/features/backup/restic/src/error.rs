@@ -1,4 +1,4 @@
-//! Why a backup is not made, found or restored.
+//! Errors of creating, finding and restoring backups.
 
 use std::io;
 
@@ -69,14 +69,14 @@ pub enum BackupError {
 
 pub type Result<T> = std::result::Result<T, BackupError>;
 
-/// What kind of answer an error deserves.
+/// The category of an error, which decides the response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub enum FailureKind {
-    /// Who asked has to ask for something else.
+    /// The caller has to change the request.
     Invalid,
     NotFound,
     Conflict,
-    /// A server, a disk or this program.
+    /// A failure of a server, a disk or this program.
     Internal,
 }
 

@@ -1,9 +1,9 @@
-//! Users and groups of files. Where containers have ids of their own (`userns-remap`), backups have the containers' ids,
-//! and can be restored on any host.
+//! File owners and groups. With user namespaces (`userns-remap`), backups store the containers' ids, so they can be
+//! restored on any host.
 
 use serde::{Deserialize, Serialize};
 
-/// Whoever has no id in a container, as the kernel shows it there.
+/// The overflow id, which the kernel shows in a container for unmapped ids.
 const NOBODY: u32 = 65_534;
 
 /// `count` ids from `inside` on, which are those from `outside` on for the host.

@@ -36,7 +36,7 @@ pub enum Task {
         /// The repository that was there the last time. Without one, a new one is made where there is none.
         repository: Option<String>,
     },
-    /// Writes a backup to where nothing is.
+    /// Restores a backup to a path that does not exist yet.
     Restore {
         choice: Choice,
         /// A file or folder of the volume; empty for all.
@@ -66,9 +66,9 @@ pub enum Event {
     },
     /// The job waits for the exclusive lock of this process.
     Waiting(String),
-    /// The last one of a job that did what it was told.
+    /// The last event of a successful job.
     Done(Outcome),
-    /// The last one of any other.
+    /// The last event of a failed job.
     Failed {
         kind: FailureKind,
         message: String,
@@ -137,7 +137,7 @@ impl Backup {
 }
 
 impl Job {
-    /// Does it. Blocks.
+    /// Runs the job. Blocks.
     pub(crate) fn run(&self, progress: &Progress) -> Result<Outcome> {
         let destination = Destination::parse(&self.destination)?;
         match &self.task {

@@ -1,7 +1,7 @@
 //! Backups of folders: encrypted, each blob stored once, in the format of restic, which can read and restore them.
 //!
-//! A daemon starts a process of its own for each [`Job`] ([`Running`]), which ends with [`worker::main`]: the memory that a
-//! backup needs goes with it, and whatever breaks in it.
+//! The daemon starts a separate process for each [`Job`] ([`Running`]), which runs [`worker::main`]. So a backup's
+//! memory is freed when it exits, and a crash affects only that process.
 //!
 //! A module uses only those below it:
 //!

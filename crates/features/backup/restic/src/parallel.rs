@@ -1,4 +1,4 @@
-//! Work on many things at once, most of which wait for a disk or a server.
+//! Runs work in parallel. Most of it waits for a disk or a server.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -9,7 +9,7 @@ use crate::error::Result;
 /// Threads that read, pack and send at a time: while some wait, the others keep the processors busy.
 pub(crate) const THREADS: usize = 6;
 
-/// Does `work` with each item, and returns what came of them in any order. Ends at the first error.
+/// Runs `work` on each item, and returns the results in any order. Stops at the first error.
 pub(crate) fn map<T: Send, R: Send>(
     items: Vec<T>,
     work: impl Fn(T) -> Result<R> + Sync,

@@ -1,4 +1,4 @@
-//! How far a backup or a restore is, and whether it should go on.
+//! Progress and cancellation of a backup or restore.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
@@ -6,7 +6,7 @@ use parking_lot::Mutex;
 
 use crate::error::{BackupError, Result};
 
-/// More names help nobody.
+/// Listing more file names would not help the user.
 const NAMED: usize = 10;
 
 /// Counts what is done. Others may read it at any time.

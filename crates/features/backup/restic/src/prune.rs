@@ -1,4 +1,4 @@
-//! Removes old backups, and what nobody needs afterwards.
+//! Removes old backups, and prunes the data that is no longer referenced.
 
 use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
@@ -16,7 +16,7 @@ use crate::retention::Retention;
 use crate::store::FileKind;
 use crate::write::{Packer, Progress};
 
-/// As many small packs are made one.
+/// Small packs are merged once there are this many.
 const SMALL_PACKS: usize = 16;
 const SMALL: u64 = 4 << 20;
 /// No index has many more blobs.
@@ -81,7 +81,7 @@ pub(crate) fn prune(
     });
     let kept: HashSet<Id> = sorted.kept.iter().map(|pack| pack.id).collect();
     if sorted.changes || !missing.is_empty() {
-        // At each moment, an index has all that is used.
+        // All blobs in use stay indexed at all times.
         repack(repository, &lock, &sorted.to_repack, progress)?;
         for packs in in_files(sorted.kept) {
             lock.verify()?;
@@ -139,7 +139,7 @@ fn used(
     Ok(used)
 }
 
-/// Packs by what becomes of them. Those that nobody needs are in neither.
+/// Packs, grouped by what happens to them. Unused packs are in neither group.
 #[derive(Debug, Default)]
 struct Sorted {
     kept: Vec<IndexedPack>,

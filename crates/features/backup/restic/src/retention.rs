@@ -46,8 +46,8 @@ impl Retention {
             let verdicts = snapshots.iter().zip(keep.of(&times));
             kept.extend(verdicts.filter_map(|(it, is_kept)| is_kept.then_some(it.id)));
         }
-        // The last backup of each earlier volume of this name stays: the new volume may be empty because nobody has
-        // restored it yet. Snapshots of earlier releases have no id, and a volume's creation time has whole seconds.
+        // The last backup of each earlier volume of this name stays: the new volume may be empty because it has not
+        // been restored yet. Snapshots of earlier releases have no id, and a volume's creation time has whole seconds.
         let has_id = |it: &Snapshot| matches!(it.origin(), Origin::Replicated(_));
         let mut earlier = HashSet::new();
         for it in complete.iter().filter(|it| !has_id(it)) {

@@ -12,13 +12,13 @@ use crate::job::{Event, Job};
 use crate::write::Progress;
 
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(500);
-/// How long a job that was cancelled may take to take its lock away.
+/// How long a cancelled job may take to release its lock.
 const END_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Does the job on the standard input.
 #[must_use]
 pub fn main() -> ExitCode {
-    // Whatever else runs here goes first.
+    // Other processes on this host take priority.
     let _ = rustix::process::nice(10);
     let mut line = String::new();
     let read = io::stdin().lock().read_line(&mut line);
@@ -32,7 +32,7 @@ pub fn main() -> ExitCode {
     let (cancelled, work) = (progress.clone(), progress.clone());
     let cancel = done.clone();
     std::thread::spawn(move || {
-        // Nothing more comes: this waits for the end.
+        // No more input follows: this waits for end of file.
         let _ = io::stdin().lock().read(&mut [0]);
         cancelled.cancel();
         std::thread::sleep(END_TIMEOUT);

@@ -1,4 +1,4 @@
-//! Which message belongs to which call, and how long each may take.
+//! The request and response types of each CSI call, and its timeout.
 
 use std::time::Duration;
 
@@ -6,8 +6,8 @@ use crate::messages as m;
 
 /// How long a driver may take to say what it is.
 const IDENTITY_TIMEOUT: Duration = Duration::from_secs(10);
-/// How long a storage system may take to create, attach or grow a volume. A call that takes longer is made again, and
-/// drivers then go on with what they began.
+/// How long a storage system may take to create, attach or grow a volume. A call that takes longer is retried, and
+/// drivers then resume their work.
 const CONTROLLER_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long a node may take to format, check and mount a file system.
 const NODE_TIMEOUT: Duration = Duration::from_secs(120);

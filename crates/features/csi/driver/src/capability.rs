@@ -1,4 +1,4 @@
-//! What a volume of the swarm asks of its driver: how many nodes use it, and as what.
+//! Volume capabilities: the access mode and access type that a cluster volume requests from its driver.
 
 use skep_objects::swarmkit as proto;
 use skep_objects::swarmkit::VolumeAccessMode;
@@ -70,7 +70,7 @@ pub fn from_topology(topology: Topology) -> proto::Topology {
     }
 }
 
-/// What a volume's spec demands of its place. None if it demands nothing.
+/// The topology requirements of a volume's spec. None if it has none.
 #[must_use]
 pub fn requirement(wanted: &proto::TopologyRequirement) -> Option<TopologyRequirement> {
     let all = |list: &[proto::Topology]| -> Vec<Topology> {

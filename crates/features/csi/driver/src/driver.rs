@@ -1,4 +1,4 @@
-//! A driver: calls over its socket, each within its time.
+//! A client for a CSI driver: calls over its socket, each with a timeout.
 
 use std::io;
 use std::path::Path;
@@ -22,7 +22,7 @@ pub struct CsiError {
     /// The name of the call.
     pub call: &'static str,
     pub code: Code,
-    /// What the driver says, or why it says nothing.
+    /// The driver's error message, or the reason why it did not respond.
     pub text: String,
 }
 
@@ -61,7 +61,7 @@ pub struct DriverParts {
     pub has_topology: bool,
 }
 
-/// The way to a driver. It connects when it is first needed, and again after a failure. Clones share the connection.
+/// A client for a driver. It connects when it is first needed, and again after a failure. Clones share the connection.
 #[derive(Clone, Debug)]
 pub struct Driver {
     channel: Channel,

@@ -139,7 +139,7 @@ impl Controllers for NodeControllers {
             }
         };
         if answer.as_ref().is_err_and(|error| !error.is_final) {
-            // The next try may go to another node, and asks again what the driver can do.
+            // The next attempt may go to another node, and asks again what the driver can do.
             self.known.lock().remove(&name);
         }
         answer
@@ -170,7 +170,7 @@ impl Controller {
         }
         let request = requests::create(view, volume, self.parts.has_topology);
         let request = request.map_err(|refused| CallError {
-            // An earlier call may have made the volume, of a source that is gone.
+            // An earlier call may have created the volume from a source that is gone.
             is_final: refused.is_final && was_never_asked_for(volume),
             ..refused
         })?;

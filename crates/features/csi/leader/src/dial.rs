@@ -1,5 +1,4 @@
-//! A connection to a driver on any node: through the tunnel to the node's daemon, which hands it on to the driver's
-//! socket.
+//! A connection to a driver on any node: through the tunnel to the node's daemon, which forwards it to the driver's socket.
 
 use std::io;
 use std::sync::Arc;

@@ -1,7 +1,7 @@
 //! Makes the calls to storage drivers that cluster volumes need. It runs on the leader only.
 //!
-//! What is due comes from the store ([`skep_manager::volumes::calls`]), and so does the result. So this remembers nothing but
-//! when to try again. [`Controllers`] is the way to the drivers: `NodeControllers` asks them on whatever node they run.
+//! Pending calls come from the store ([`skep_manager::volumes::calls`]), and results are recorded there. So this keeps only
+//! retry times. [`Controllers`] gives access to the drivers: `NodeControllers` calls them on whichever node they run.
 
 mod controller;
 mod dial;
@@ -27,17 +27,17 @@ use tracing::{debug, warn};
 use self::retries::Retries;
 pub use self::service::CsiLeader;
 
-/// The most volumes for which calls are under way.
+/// The maximum number of volumes with calls in flight.
 const MAX_CALLS: usize = 32;
 /// How long to wait before the store is written to again.
 const WRITE_RETRY_DELAY: Duration = Duration::from_millis(200);
 
-/// Why a driver has not done what it was asked for.
+/// The error of a failed driver call.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{text}")]
 pub struct CallError {
     pub text: String,
-    /// The driver has done nothing, and will not by the same request.
+    /// The driver changed nothing, and the same request will fail again.
     pub is_final: bool,
 }
 
@@ -47,7 +47,7 @@ pub trait Controllers: Send + Sync + 'static {
     /// Whether some node runs the volume's driver. If not, nothing has to be stored before a call.
     fn has_driver(&self, view: &View, volume: &Volume) -> bool;
 
-    /// Has a volume's driver do something. This may be repeated. `volume` is as it was before [`calls::begin`].
+    /// Makes an idempotent call to a volume's driver. `volume` is as it was before [`calls::begin`].
     async fn make(
         &self,
         view: &View,
@@ -68,7 +68,7 @@ pub async fn run(
     drop(view);
     let mut busy = BTreeSet::new();
     let mut retries = Retries::default();
-    // Calls under way end with the leadership. The next leader makes them again.
+    // Calls in flight are cancelled when leadership is lost. The next leader repeats them.
     let mut under_way = JoinSet::new();
     loop {
         let view = store.view();

@@ -1,4 +1,4 @@
-//! What a driver is asked: requests made of a volume's spec and of the nodes' descriptions.
+//! Builds driver requests from a volume's spec and the nodes' descriptions.
 
 use std::collections::BTreeMap;
 
@@ -139,20 +139,20 @@ pub(super) fn existing(volume: &Volume, id: &str) -> VolumeInfo {
     }
 }
 
-/// What a driver says of a node.
+/// The node info that a driver reports.
 pub(super) fn node_info<'a>(view: &'a View, node: &str, driver: &str) -> Option<&'a NodeCsiInfo> {
     let description = view.node(node)?.description.as_ref()?;
     let mut drivers = description.csi_info.iter();
     drivers.find(|info| is_same(&info.plugin_name, driver))
 }
 
-/// What the volume's driver calls a node.
+/// The node's id in the volume's driver.
 pub(super) fn name_of_node(view: &View, volume: &Volume, node: &str) -> Option<String> {
     let info = node_info(view, node, &driver(volume).name)?;
     Some(info.node_id.clone())
 }
 
-/// What the volume's driver called a node when it attached the volume. The node may be gone.
+/// The node's id in the driver at the time when the volume was attached. The node may be gone.
 pub(super) fn attached_name(view: &View, volume: &Volume, node: &str) -> Option<String> {
     let noted = volume_notes::read(volume, Note::NodeName(node)).map(str::to_owned);
     noted.or_else(|| name_of_node(view, volume, node))

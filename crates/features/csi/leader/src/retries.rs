@@ -1,4 +1,4 @@
-//! When calls that failed are made again.
+//! Schedules retries of failed calls.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -27,7 +27,7 @@ impl Retries {
         retry.is_none_or(|retry| retry.at <= now)
     }
 
-    /// Notes how a call has ended.
+    /// Records the result of a call.
     pub(super) fn note(&mut self, volume: &str, call: VolumeCall, is_done: bool) {
         let calls = self.0.entry(volume.to_owned()).or_default();
         if is_done {
@@ -58,14 +58,14 @@ impl Retries {
         self.0.remove(volume);
     }
 
-    /// When the next call is made again, of those that were not due at `now`.
+    /// The earliest retry time among the calls that were not due at `now`.
     pub(super) fn next(&self, now: Instant) -> Option<Instant> {
         let waiting = self.0.values().flat_map(BTreeMap::values);
         let times = waiting.map(|retry| retry.at);
         times.filter(|at| *at > now).min()
     }
 
-    /// Volumes with a call that can be made again.
+    /// Volumes with a call that can be retried.
     pub(super) fn due(&self, now: Instant) -> Vec<String> {
         let is_due = |calls: &BTreeMap<VolumeCall, Retry>| calls.values().any(|r| r.at <= now);
         let due = self.0.iter().filter(|(_, calls)| is_due(calls));

@@ -30,7 +30,7 @@ impl Controller {
         })
     }
 
-    /// Asks for a snapshot. Whoever asks again gets the same one.
+    /// Requests a snapshot. Repeating the request returns the same one.
     async fn take(
         &self,
         view: &View,
@@ -56,8 +56,8 @@ impl Controller {
         })
     }
 
-    /// Deletes a snapshot. One that was asked for without an answer is asked for again, so that its id becomes known: then
-    /// its deletion is due once more.
+    /// Deletes a snapshot. If its creation got no response, that request is repeated, so that its id becomes known:
+    /// then its deletion is due once more.
     pub(super) async fn delete_snapshot(
         &self,
         view: &View,

@@ -25,20 +25,20 @@ use tracing::{debug, info, warn};
 
 use super::folder_watch::FolderWatch;
 
-/// The least time between two connections that only wait for a driver's end.
+/// The minimum interval between connections that only wait for a driver to exit.
 const MIN_CONNECTION_INTERVAL: Duration = Duration::from_secs(5);
 
 /// A driver that answers.
 #[derive(Debug)]
 pub struct NodeDriver {
     name: String,
-    /// The name of the plugin that it is. Volumes may name it so too.
+    /// The name of its plugin. Volumes may use this name too.
     plugin: Option<String>,
     socket: PathBuf,
     pub(super) driver: Driver,
     /// Whether it can create and attach volumes.
     has_controller: bool,
-    /// What it says of this node. None if it mounts nothing.
+    /// The node info that it reports. None if it mounts nothing.
     node: Option<NodeGetInfoResponse>,
     pub(super) can: NodeGetCapabilitiesResponse,
     pub(super) places: Places,
@@ -80,7 +80,7 @@ impl Places {
 /// A socket at which a driver may listen.
 #[derive(Clone, Debug)]
 struct Candidate {
-    /// Changes when another socket takes its place.
+    /// Changes when the socket is replaced.
     number: u64,
     plugin: Option<String>,
     places: Places,
@@ -126,7 +126,7 @@ impl Drivers {
         found.cloned()
     }
 
-    /// Whether this very driver still runs, not one that took its place.
+    /// Whether this same driver instance still runs, and has not been replaced.
     pub(super) fn has(&self, driver: &Arc<NodeDriver>) -> bool {
         let known = self.known.borrow();
         known.values().any(|known| Arc::ptr_eq(known, driver))
@@ -156,7 +156,7 @@ impl Drivers {
         found.map(|driver| driver.name.clone())
     }
 
-    /// Signals drivers that come and go.
+    /// Signals when drivers appear or disappear.
     pub fn watch(&self) -> watch::Receiver<BTreeMap<PathBuf, Arc<NodeDriver>>> {
         self.known.clone()
     }
@@ -243,7 +243,7 @@ fn candidates(
     own.chain(plugins).collect()
 }
 
-/// Keeps `known` as folder and plugins are. Ends if the folder cannot be watched.
+/// Keeps `known` in sync with the folder and the plugins. Returns if the folder cannot be watched.
 async fn follow(folder: PathBuf, places: Places, plugins: Plugins, known: watch::Sender<Known>) {
     let watch = match FolderWatch::open(folder.clone()) {
         Ok(watch) => watch,
@@ -307,15 +307,15 @@ async fn follow(folder: PathBuf, places: Places, plugins: Plugins, known: watch:
 /// What becomes of a socket, with its number.
 enum DriverEvent {
     Answers(Arc<NodeDriver>, u64),
-    /// Nobody listens there.
+    /// No process listens on the socket.
     Gone(PathBuf, u64),
 }
 
-/// Waits until nobody listens at a socket: a connection that says nothing ends with whoever listens, or after a while.
+/// Waits until no process listens on a socket. An idle connection closes when the listener exits, or after a timeout.
 async fn wait_for_end(socket: &Path) {
     while let Ok(mut silent) = UnixStream::connect(socket).await {
         let next = Instant::now() + MIN_CONNECTION_INTERVAL;
-        // Whatever it says first is for clients that speak.
+        // Discard whatever the server sends first.
         let _ = tokio::io::copy(&mut silent, &mut tokio::io::sink()).await;
         if UnixStream::connect(socket).await.is_err() {
             return;
@@ -324,7 +324,7 @@ async fn wait_for_end(socket: &Path) {
     }
 }
 
-/// Asks a driver what it is, until it answers or its socket is gone.
+/// Queries a driver's identity, until it answers or its socket is gone.
 async fn introduce(socket: PathBuf, candidate: Candidate) -> Option<NodeDriver> {
     let mut backoff = Backoff::doubling(Duration::from_millis(100), Duration::from_secs(30));
     loop {

@@ -1,4 +1,4 @@
-//! Sockets in a folder and in the folders directly in it, and word of their coming and going.
+//! Watches a folder and its direct subfolders for sockets that appear or disappear.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -40,14 +40,14 @@ impl FolderWatch {
         Ok(inotify::add_watch(&self.events, folder, changes).map(drop)?)
     }
 
-    /// All sockets, each with a number that changes when another one takes its place.
+    /// All sockets, each with a number that changes when the socket is replaced.
     pub(super) fn sockets(&self) -> BTreeMap<PathBuf, u64> {
         let mut sockets = BTreeMap::new();
         let mut folders = vec![self.folder.clone()];
         while let Some(folder) = folders.pop() {
             let entries = std::fs::read_dir(&folder).into_iter().flatten().flatten();
             for path in entries.map(|entry| entry.path()) {
-                // Links count as what they lead to.
+                // Symbolic links are followed.
                 let Ok(found) = std::fs::metadata(&path) else {
                     continue;
                 };
@@ -61,7 +61,7 @@ impl FolderWatch {
         sockets
     }
 
-    /// Waits until something comes or goes.
+    /// Waits until an entry is added or removed.
     pub(super) async fn changed(&self) -> io::Result<()> {
         self.events.readable().await?;
         let mut buffer = [0; 4096];

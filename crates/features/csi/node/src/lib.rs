@@ -1,12 +1,12 @@
-//! Cluster volumes on this node: mounted for its tasks by their drivers, and given back.
+//! Cluster volumes on this node: their drivers mount them for tasks, and release them afterwards.
 //!
 //! - [`Drivers`]: the storage drivers that run here.
 //! - [`step`]: what a volume needs next, as a pure function.
 //! - [`mounting`]: one actor for each volume, which does that.
-//! - [`records`]: what a crash must not make forgotten.
+//! - [`records`]: the state that must survive a crash.
 //!
-//! **Invariants.** A record is on disk before a driver hears of a volume, and goes when the driver has given it back. No
-//! volume is unmounted while a container has it. Secrets are only in memory.
+//! **Invariants.** A record is on disk before a driver is called for a volume, and is removed once the driver has
+//! released it. No volume is unmounted while a container uses it. Secrets are only in memory.
 
 mod drivers;
 mod folder_watch;
@@ -38,15 +38,15 @@ pub use self::step::Secrets;
 const MOUNT_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a node that leaves the swarm waits for volumes whose driver does not answer.
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(10);
-/// How long after its order to stop a driver may hear that the node is drained.
+/// How long after a driver's stop request the news of the node's drain may still arrive.
 const DRAIN_NOTICE_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long a driver outlives the tasks that it mounted volumes for.
 const RELEASE_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Who knows which containers have a volume.
+/// Knows which containers use a volume.
 #[async_trait]
 pub trait VolumeUsers: Send + Sync + 'static {
-    /// Waits until no container that runs has this volume.
+    /// Waits until no running container uses this volume.
     async fn have_ended(&self, volume_id: &str);
 }
 
@@ -59,11 +59,11 @@ struct Inner {
     records: Records,
     users: Arc<dyn VolumeUsers>,
     volumes: Mutex<BTreeMap<String, Volume>>,
-    /// Volumes that were given back, until a manager has heard of it.
+    /// Released volumes that have not been reported to a manager yet.
     given_back: Mutex<Vec<String>>,
     /// Signals a change of `given_back` or of the set of volumes.
     changed: Notify,
-    /// Whether the node gives all volumes back, because it is drained or leaves the swarm.
+    /// Whether the node releases all volumes, because it is drained or leaves the swarm.
     is_emptied: watch::Sender<bool>,
 }
 
@@ -81,8 +81,8 @@ impl std::fmt::Debug for NodeVolumes {
 }
 
 impl NodeVolumes {
-    /// Takes up the volumes that an earlier daemon left. `root` is where volumes are mounted, `sockets` where drivers
-    /// listen that are no plugins. Must be called within a runtime.
+    /// Recovers the volumes that an earlier daemon left. `root` is where volumes are mounted, `sockets` where
+    /// non-plugin drivers listen. Must be called within a runtime.
     pub fn open(
         root: PathBuf,
         sockets: PathBuf,
@@ -135,8 +135,8 @@ impl NodeVolumes {
         }
     }
 
-    /// Takes up the volumes of an assignment message: each is assigned (true) or taken away (false). A complete message
-    /// takes away all others.
+    /// Applies an assignment message: each volume is assigned (true) or unassigned (false). A complete message
+    /// unassigns all others.
     pub fn apply(
         &self,
         is_complete: bool,
@@ -200,7 +200,7 @@ impl NodeVolumes {
         })
     }
 
-    /// Ends the actor of a volume that is neither wanted nor here, and has that reported. Returns false if the volume is
+    /// Stops the actor of a volume that is neither wanted nor here, and queues a report. Returns false if the volume is
     /// wanted again.
     fn give_back(&self, id: &str) -> bool {
         let mut volumes = self.0.volumes.lock();
@@ -215,7 +215,7 @@ impl NodeVolumes {
         true
     }
 
-    /// Waits for volumes that were given back.
+    /// Waits for volumes that were released.
     pub async fn take_given_back(&self) -> Vec<String> {
         loop {
             // From here on no signal is missed.
@@ -234,13 +234,14 @@ impl NodeVolumes {
         self.0.given_back.lock().extend(ids);
     }
 
-    /// Says whether the node is to have no tasks, and so no volumes.
+    /// Sets whether the node should have no tasks, and so no volumes.
     pub fn set_emptied(&self, is_emptied: bool) {
         self.0.is_emptied.send_replace(is_emptied);
     }
 
-    /// Keeps a driver, whose sockets are in this folder, for as long as volumes need it to be given back. That is when
-    /// its node is drained: the driver's task has to go with the others then. Else the volumes wait for its successor.
+    /// Keeps the driver whose sockets are in this folder running while volumes need it for their release. This applies
+    /// when the node is drained, because the driver's task then stops with the others. Otherwise the volumes wait for
+    /// its replacement.
     pub async fn outlive_volumes(&self, sockets: &Path) {
         let needs_it = || {
             let name = self.0.drivers.name_in(sockets);
@@ -250,7 +251,7 @@ impl NodeVolumes {
         if !needs_it() {
             return;
         }
-        // Managers may say it a little later than they have the task stopped.
+        // The managers may report the drain slightly after they stop the task.
         let mut is_emptied = self.0.is_emptied.subscribe();
         let told = is_emptied.wait_for(|is_emptied| *is_emptied);
         if tokio::time::timeout(DRAIN_NOTICE_TIMEOUT, told)
@@ -276,13 +277,13 @@ impl NodeVolumes {
         }
     }
 
-    /// Begins to give all volumes back, because this node leaves the swarm.
+    /// Starts releasing all volumes, because this node leaves the swarm.
     pub fn begin_clearing(&self) {
         self.set_emptied(true);
         self.apply(true, Vec::new(), &|_| None);
     }
 
-    /// Waits until all volumes are given back.
+    /// Waits until all volumes are released.
     pub async fn cleared(&self) {
         let cleared = async {
             loop {
@@ -300,7 +301,7 @@ impl NodeVolumes {
         self.set_emptied(false);
     }
 
-    /// Makes the folder of all volumes one whose mounts a driver's container can share. Returns the folder.
+    /// Makes the parent folder of all volumes a shared mount, for drivers' containers. Returns the folder.
     pub fn share_root(&self) -> std::io::Result<&Path> {
         let root = self.0.drivers.root();
         shared_mount::ensure(root)?;

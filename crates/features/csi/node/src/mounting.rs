@@ -1,4 +1,4 @@
-//! The actor that mounts one volume on this node and gives it back, as [`step::next`] says.
+//! The actor that mounts one volume on this node and releases it, as [`step::next`] says.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -23,7 +23,7 @@ use super::step::{self, Action, Desired, DesiredVolume, Have, Stage};
 const FIRST_RETRY_DELAY: Duration = Duration::from_millis(300);
 const MAX_RETRY_DELAY: Duration = Duration::from_secs(60);
 
-/// What tasks hear of a volume.
+/// A volume's state as tasks see it.
 #[derive(Debug, Default)]
 pub(super) struct Progress {
     /// Where it is mounted on this host.
@@ -68,7 +68,7 @@ impl Mounting {
         }
     }
 
-    /// Runs until the volume is given back.
+    /// Runs until the volume is released.
     pub(super) async fn run(mut self) {
         let mut backoff = Backoff::doubling(FIRST_RETRY_DELAY, MAX_RETRY_DELAY);
         let mut drivers = self.volumes.drivers().watch();
@@ -106,8 +106,8 @@ impl Mounting {
         }
     }
 
-    /// What a driver has mounted may end with it, so its successor is asked for all of it again. Until then, no task
-    /// gets the folder, which may be empty.
+    /// A driver's mounts may disappear when it exits, so all calls are repeated with its replacement. Until then, no
+    /// task gets the folder, which may be empty.
     fn reset_if_driver_ended(&mut self) {
         let drivers = self.volumes.drivers();
         if self.driver.take_if(|last| !drivers.has(last)).is_some() {
@@ -137,7 +137,7 @@ impl Mounting {
         }
     }
 
-    /// The driver that has heard of the volume, and the volume as it knows it.
+    /// The driver that was called for the volume, and the volume as it knows it.
     fn driver(&mut self) -> Result<(Arc<NodeDriver>, VolumeAssignment), String> {
         let record = self.have.record.clone().unwrap_or_default();
         let name = record.driver.as_ref().map_or("", |driver| &driver.name);

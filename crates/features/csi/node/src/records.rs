@@ -1,4 +1,4 @@
-//! The volumes that drivers of this node may have mounted, on disk. After a crash or a boot they are given back by them.
+//! On-disk records of the volumes that this node's drivers may have mounted, used to release them after a crash or reboot.
 //!
 //! ```text
 //! records/<volume id>    a VolumeAssignment; its secrets are ids, not contents

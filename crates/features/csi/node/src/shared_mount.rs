@@ -1,4 +1,4 @@
-//! A folder whose mounts containers can share with the host: what a driver mounts in its container has to appear here.
+//! A folder with shared mount propagation: what a driver mounts in its container has to appear on the host.
 
 use std::io;
 use std::path::Path;
@@ -6,7 +6,7 @@ use std::path::Path;
 use rustix::fs::{AtFlags, CWD, StatxAttributes, StatxFlags, statx};
 use rustix::mount::{MountPropagationFlags, mount_bind, mount_change};
 
-/// Makes the folder a mount of its own that is shared, unless it is one.
+/// Makes the folder a separate shared mount, unless it already is one.
 pub(super) fn ensure(folder: &Path) -> io::Result<()> {
     std::fs::create_dir_all(folder)?;
     let found = statx(CWD, folder, AtFlags::empty(), StatxFlags::BASIC_STATS)?;

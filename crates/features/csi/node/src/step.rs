@@ -19,7 +19,7 @@ use skep_objects::swarmkit::VolumeAssignment;
 /// What the managers want of a volume on this node.
 #[derive(Clone, Debug)]
 pub(super) enum Desired {
-    /// No manager has said so far.
+    /// No manager has sent an assignment yet.
     Unknown,
     Nothing,
     Volume(Arc<DesiredVolume>),
@@ -57,7 +57,7 @@ impl Desired {
     }
 }
 
-/// How far a driver has come.
+/// A driver's progress with a volume.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Stage {
     Unsure,
@@ -68,19 +68,19 @@ pub(super) enum Stage {
 /// What is known of a volume on this node.
 #[derive(Debug)]
 pub(super) struct Have {
-    /// The assignment that the driver has heard of. None if it has heard of none, or has given it back.
+    /// The assignment that was passed to the driver. None if there was none, or the driver has released it.
     pub(super) record: Option<VolumeAssignment>,
     pub(super) stage: Stage,
-    /// The order after which the file system was last made as large as the volume.
+    /// The request after which the file system was last grown to the volume's size.
     pub(super) expanded_for: Option<Arc<DesiredVolume>>,
 }
 
 /// What to do with a volume next.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Action {
-    /// Wait for other orders.
+    /// Wait for a new assignment.
     Idle,
-    /// Write down that the driver is about to hear of the volume.
+    /// Record that the driver is about to be called for the volume.
     Record,
     Stage,
     Publish,

@@ -1,5 +1,5 @@
-//! Brings images that were made on this manager to a second node if a service needs them, so that the service outlives
-//! this host.
+//! Replicates images that were built on this manager to a second node if a service needs them, so that the service
+//! outlives this host.
 
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ use skep_objects::swarmkit::node_spec::Availability;
 use skep_objects::swarmkit::node_status::State;
 use skep_supervisor::StatusHandle;
 
-/// Tasks on other nodes bring a new image there by themselves: they have so long.
+/// How long tasks on other nodes get to pull a new image by themselves.
 const REPLICATION_DELAY: Duration = Duration::from_secs(10);
 /// How often to check that the node with the other replica still exists.
 const CHECK_INTERVAL: Duration = Duration::from_secs(300);
@@ -30,7 +30,7 @@ pub async fn replicate_built_images(
         let _ = tokio::time::timeout(CHECK_INTERVAL, changes.changed()).await;
         tokio::time::sleep(REPLICATION_DELAY).await;
         changes.borrow_and_update();
-        // On other nodes nobody can create a service.
+        // Services cannot be created on other nodes.
         if node.hands_images_on() {
             for copy in images.only_here().await {
                 spread(client, node, &copy, status).await;
@@ -39,7 +39,7 @@ pub async fn replicate_built_images(
     }
 }
 
-/// Has the first node that can pull the image.
+/// Pulls the image on the first node that is able to.
 async fn spread(client: &Client, node: &SwarmNode, copy: &LastCopy, status: &StatusHandle) {
     for other in others(node) {
         match pull(&client.another(), &other, &copy.image).await {

@@ -98,7 +98,7 @@ fn unauthorized(why: &str) -> RegistryError {
         .with_header(header::WWW_AUTHENTICATE, "Basic realm=\"skep\"")
 }
 
-/// The rights of a user, by role. `None` is a node of the swarm, which may only read.
+/// The permissions of a user, by role. `None` is a node of the swarm, which may only read.
 struct Rights<'a>(Option<&'a Identity>);
 
 #[async_trait]

@@ -1,7 +1,7 @@
 //! Keeps what is pushed to this node's registry on other nodes too, so that it outlives this one.
 //!
-//! A copy goes by way of the managers to the engine of the other node, which serves the distribution API. Each
-//! repository has its own order of nodes: so copies spread, and come to the same nodes again.
+//! A replica is sent through the managers to the engine of the other node, which serves the distribution API. Each
+//! repository has its own order of nodes, so replicas are spread out and always go to the same nodes.
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
@@ -20,10 +20,10 @@ use super::tags;
 
 /// How often to check that the nodes with replicas still exist.
 const CHECK_INTERVAL: Duration = Duration::from_secs(300);
-/// A node that was gone for so long has lost its copies.
+/// A node that has been gone for this long counts as having lost its replicas.
 const LOST_AFTER: Duration = Duration::from_secs(900);
 
-/// What a tag or a digest of a repository leads to.
+/// What a tag or a digest of a repository resolves to.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 struct Entry {
     repository: String,
@@ -68,7 +68,7 @@ impl RegistryReplicas {
         }
     }
 
-    /// Has the other nodes looked after now: something was pushed or removed.
+    /// Triggers replication now, after a push or a deletion.
     pub fn wake(&self) {
         self.changed.notify_one();
     }
@@ -92,7 +92,7 @@ impl RegistryReplicas {
         }
     }
 
-    /// Other managers may have been told of other tags.
+    /// Other managers may have received other tags.
     fn follow_tags(&self) {
         // A tag that cannot be decoded would seem to be removed.
         let Ok(Ok(mut known)) = self.node.view().map(|view| tags::stored(&view, "")) else {
@@ -107,7 +107,7 @@ impl RegistryReplicas {
         }
     }
 
-    /// Other nodes that are there, or were a short while ago.
+    /// Other nodes that are ready, or were until recently.
     fn nodes(&self, known: &mut KnownCopies) -> Vec<String> {
         let Ok(view) = self.node.view() else {
             return Vec::new();
@@ -131,7 +131,7 @@ impl RegistryReplicas {
         present
     }
 
-    /// Brings a repository to as many nodes as are to have it.
+    /// Replicates a repository to the required number of nodes.
     async fn spread(&self, path: &str, name: &str, nodes: &[String], known: &mut KnownCopies) {
         let wanted = self.images.with_repository(name, own_entries);
         let wanted = wanted.unwrap_or_default();
@@ -154,7 +154,7 @@ impl RegistryReplicas {
         }
     }
 
-    /// Brings what a node lacks, and removes what is gone here.
+    /// Sends what a node lacks, and removes what was deleted here.
     async fn bring(
         &self,
         path: &str,
@@ -184,7 +184,7 @@ impl RegistryReplicas {
             known.held.insert((node.to_owned(), entry.clone()));
         }
         for entry in gone {
-            // A tag may lead to what somebody else has brought.
+            // The tag may point to a manifest that another client has pushed.
             let there = to.manifest_digest(&entry.tag_or_digest).await?;
             if there.as_ref() == Some(&entry.digest) {
                 to.delete_manifest(&entry.tag_or_digest).await?;
@@ -194,7 +194,7 @@ impl RegistryReplicas {
         Ok(())
     }
 
-    /// Whether a tag or a manifest is here as it was brought to another node.
+    /// Whether a tag or a manifest is unchanged here since it was sent to another node.
     fn is_here(&self, entry: &Entry) -> bool {
         let has_it = |it: &Repository| {
             it.tags.get(&entry.tag_or_digest) == Some(&entry.digest)
@@ -213,7 +213,7 @@ impl RegistryReplicas {
             .images
             .pushed_manifest(&entry.repository, &entry.digest)
             .map_err(failed)?;
-        // It went meanwhile: the next look tells the other node.
+        // It was removed meanwhile: the next pass updates the other node.
         let Some(manifest) = found else {
             return Ok(());
         };
@@ -265,7 +265,7 @@ fn own_entries(repository: &Repository) -> Vec<Entry> {
     entries
 }
 
-/// Adds a manifest after all that it names. A manifest has its digest from its content, so that there are no circles.
+/// Adds a manifest after everything it references. Digests are derived from content, so there are no cycles.
 fn add<'a>(
     repository: &'a Repository,
     digest: &'a String,

@@ -1,5 +1,5 @@
-//! What the tags of the swarm's registry lead to. The managers keep them, so that each endpoint answers the same, also
-//! right after a push to another one.
+//! The tags of the swarm's registry. The managers store them, so that all endpoints give the same answer, even right
+//! after a push to another one.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -65,7 +65,7 @@ impl SwarmTags {
         self.0.control().map(RecordClient::new).map_err(unavailable)
     }
 
-    /// Without a leader nobody sets a tag, so this manager's own store has the answer too.
+    /// Without a leader no tag can be set, so this manager's own store has the answer too.
     fn view(&self) -> Result<View> {
         self.0.view().map_err(unavailable)
     }

@@ -1,7 +1,7 @@
 //! Which nodes have which parts of images: nodes get them from each other before they ask a registry.
 //!
-//! The nodes report what they have ([`holders`]). That is in memory only: a new leader hears it again.
-//! What a task, or a service, needs is in the store ([`needs`]).
+//! The nodes report what they have ([`holders`]). That is in memory only: they report it again to a new leader. What a
+//! task, or a service, needs is in the store ([`needs`]).
 
 mod holders;
 mod needs;
@@ -25,7 +25,7 @@ use tokio_util::sync::CancellationToken;
 use holders::{Holders, Part, PartsReport};
 use needs::{ImageNames, image_of};
 
-/// How long after an election nodes are waited for that have said nothing yet.
+/// How long to wait after an election for nodes that have not reported yet.
 const FIRST_REPORT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// What the leader knows of the nodes' images.
@@ -98,8 +98,8 @@ impl ImageParts {
         })
     }
 
-    /// Whether a node may have parts of images: all of the swarm's nodes may have what everybody may, and the rest
-    /// is for those that need it for a task.
+    /// Whether a node may fetch parts of images. Public parts are open to all nodes of the swarm, the others only to
+    /// nodes that need them for a task.
     fn admits(&self, request: &AdmitRequest) -> bool {
         let view = self.store.view();
         if view.node(&request.node_id).is_none() {

@@ -89,7 +89,7 @@ impl images_server::Images for ImagesServer {
     }
 }
 
-/// What is no digest is left out.
+/// Invalid digests are skipped.
 fn parts(given: Vec<Vec<u8>>) -> Vec<Part> {
     let parts = given.into_iter();
     parts

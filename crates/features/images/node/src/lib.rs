@@ -1,4 +1,4 @@
-//! This node's part in the exchange of images: it hands on what it has, and gets what others have.
+//! This node's side of peer-to-peer image distribution: it serves its own content, and fetches that of other nodes.
 //!
 //! - `service`: answers nodes by the distribution API, and asks the managers who may have what.
 //! - `report`: tells the managers what is here.
@@ -23,7 +23,7 @@ use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 use tonic::transport::Channel;
 
-/// Hands on what this host has, and finds what it lacks.
+/// Serves this host's content, and finds what it lacks.
 struct ImageExchange {
     images: Images,
     identity: NodeIdentity,
@@ -31,11 +31,11 @@ struct ImageExchange {
     registry: Registry,
     /// What was pushed to this node's own registry, and copies of others.
     pushed: Registry,
-    /// The way to the managers, while there is a session and they know of images.
+    /// The client for the managers, while there is a session and they support image distribution.
     managers: watch::Sender<Option<Channel>>,
     /// Whether the managers run dockerd, which leaves each node's images to the node.
     is_dockerd: AtomicBool,
-    /// Up to which change of the images the managers were told.
+    /// The last image change that was reported to the managers.
     told: watch::Sender<u64>,
     /// A caller waits until the managers are notified.
     hurry: Notify,

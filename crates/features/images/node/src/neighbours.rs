@@ -55,7 +55,7 @@ impl Neighbours for ImageExchange {
         failed: &'a [String],
     ) -> BoxFuture<'a, Option<Neighbour>> {
         async move {
-            // Who says that it does not give the part itself does not get it either.
+            // Listing this node as a failed source tells the managers that it only forwards the part and does not keep it.
             let own = [self.identity.node_id().to_owned()];
             self.ask(digest, true, &[&own, failed].concat()).await
         }

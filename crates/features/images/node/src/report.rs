@@ -39,7 +39,7 @@ impl ImageExchange {
         error
     }
 
-    /// Tells everything, and then each change, until that fails.
+    /// Reports everything, and then each change, until a call fails.
     async fn report(&self, channel: Channel, session_id: &str) -> Status {
         let mut client = ImagesClient::new(channel);
         let mut changes = self.images.changes();

@@ -1,5 +1,5 @@
-//! Answers other nodes by the distribution API. They may read what is here: all that everybody in the swarm may have,
-//! and what came with credentials if they need it for a task.
+//! Serves other nodes over the distribution API. They may read content that is open to the whole swarm, and content
+//! that was pulled with credentials if they need it for a task.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -23,7 +23,7 @@ use super::ImageExchange;
 
 /// How long a node may take between two requests.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
-/// How long the managers' word holds.
+/// How long the managers' decision stays valid.
 const ADMISSION_LIFETIME: Duration = Duration::from_secs(30);
 /// More of them are forgotten at once.
 const MAX_ADMITTED: usize = 1000;

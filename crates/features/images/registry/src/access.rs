@@ -18,9 +18,8 @@ pub enum Action {
 /// Decides about requests.
 #[async_trait]
 pub trait Access: Send + Sync {
-    /// Whether the client may do this. The reference has the tag or the digest that is asked for, of a manifest or a
-    /// blob, and none where the request is about the whole repository. There is no reference where the names of all
-    /// are read.
+    /// Whether the client may do this. The reference has the tag or the digest that is asked for, of a manifest or a blob,
+    /// and none where the request is about the whole repository. There is no reference for listing all repositories.
     ///
     /// # Errors
     /// What the client is answered: [`RegistryError::denied`], or [`RegistryError::unknown`] where it must not even

@@ -1,4 +1,4 @@
-//! Responses, and their bodies: bytes at hand or a stream.
+//! Responses, and their bodies: in-memory bytes or a stream.
 
 use std::convert::Infallible;
 use std::io;
@@ -16,7 +16,7 @@ use crate::error::RegistryError;
 pub type Body = UnsyncBoxBody<Bytes, io::Error>;
 pub type Response = http::Response<Body>;
 
-/// Clients tell a registry by it.
+/// Clients recognise a registry by this header.
 const API_VERSION: HeaderName = HeaderName::from_static("docker-distribution-api-version");
 pub(crate) const CONTENT_DIGEST: HeaderName = HeaderName::from_static("docker-content-digest");
 
@@ -59,7 +59,7 @@ impl Answer {
         self.header(header::CONTENT_LENGTH, &bytes.to_string())
     }
 
-    /// Adds a header. What cannot be one is left out: it came from outside.
+    /// Adds a header. An invalid value is skipped: it came from outside.
     pub fn header(mut self, name: HeaderName, value: &str) -> Self {
         if let Ok(value) = HeaderValue::from_str(value) {
             self.0.headers_mut().insert(name, value);

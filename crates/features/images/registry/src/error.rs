@@ -1,4 +1,4 @@
-//! Refusals, with the codes of the distribution specification.
+//! Registry errors, with the codes of the distribution specification.
 
 use http::{HeaderName, HeaderValue, StatusCode};
 use serde_json::{Value, json};
@@ -68,14 +68,14 @@ impl ErrorCode {
     }
 }
 
-/// A refusal: what clients print, and what they do by.
+/// An error response: the message that clients print, and the code that they act on.
 #[derive(Debug, Clone, thiserror::Error)]
 #[error("{message}")]
 pub struct RegistryError {
     pub code: ErrorCode,
     pub status: StatusCode,
     pub message: String,
-    /// Headers that tell the client how to go on.
+    /// Headers that tell the client how to proceed.
     pub headers: Vec<(HeaderName, HeaderValue)>,
 }
 
@@ -89,7 +89,7 @@ impl RegistryError {
         }
     }
 
-    /// The client may not do it, whoever it says it is.
+    /// The client is denied access, regardless of its identity.
     pub fn denied(message: impl Into<String>) -> Self {
         Self::new(ErrorCode::Denied, message)
     }
@@ -112,7 +112,7 @@ impl RegistryError {
         self
     }
 
-    /// The same with one more header. A value that is none is left out.
+    /// The same with one more header. An invalid value is skipped.
     #[must_use]
     pub fn with_header(mut self, name: HeaderName, value: &str) -> Self {
         self.headers

@@ -1,4 +1,4 @@
-//! Lists: tags of a repository, repositories, and what is said of a manifest.
+//! Lists tags, repositories, and the referrers of a manifest.
 
 use std::collections::BTreeSet;
 
@@ -82,7 +82,7 @@ impl Registry {
         Ok(listed(&json!({"repositories": names}), link))
     }
 
-    /// Manifests that say something of another one: signatures, bills of materials.
+    /// Referrers: manifests that refer to another one, such as signatures and SBOMs.
     pub(crate) async fn referrers(
         &self,
         call: &Call<'_>,

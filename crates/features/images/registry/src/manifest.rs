@@ -1,4 +1,4 @@
-//! Reads what a pushed manifest leads to.
+//! Parses the references of a pushed manifest.
 
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
@@ -46,7 +46,7 @@ impl Descriptor {
         kind.contains(".manifest.") || kind.contains(".image.index.")
     }
 
-    /// Layers that registries must not hand on: they name where to have them.
+    /// Non-distributable layers: they carry the URLs to fetch them from.
     fn is_elsewhere(&self) -> bool {
         self.media_type.contains(".foreign.") || self.media_type.contains(".nondistributable.")
     }
@@ -59,7 +59,7 @@ pub(crate) struct PushedDocument {
 }
 
 impl PushedDocument {
-    /// Reads a document of this type, or of the one that it says itself.
+    /// Parses a document of this media type, or of the one that it declares.
     pub fn parse(content: &[u8], media_type: Option<&str>) -> Result<Self, RegistryError> {
         let invalid = |why: String| RegistryError::new(ErrorCode::ManifestInvalid, why);
         let fields: Fields = serde_json::from_slice(content)
@@ -91,7 +91,7 @@ impl PushedDocument {
         })
     }
 
-    /// What it is, where it is no image.
+    /// The artifact type, for a manifest that is not an image.
     pub fn artifact_type(&self) -> Option<&str> {
         let own = self.fields.artifact_type.as_deref();
         let config = self.fields.config.as_ref();
@@ -116,7 +116,7 @@ impl PushedDocument {
         entry
     }
 
-    /// What has to be there before it. Some indexes name layers: those of build caches.
+    /// The content that has to exist before it. Some indexes reference layers: those of build caches.
     pub fn record(&self, bytes: u64) -> PushedManifest {
         let entries = || self.fields.manifests.iter().flatten();
         let layers = self.fields.layers.iter().flatten();

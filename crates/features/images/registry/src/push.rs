@@ -1,4 +1,4 @@
-//! Taking manifests, and removing them.
+//! Handles manifest uploads and deletions.
 
 use http::{HeaderName, StatusCode, header};
 use skep_image::{PushedManifest, Repository};
@@ -77,7 +77,7 @@ impl Registry {
         Ok(answer.finish())
     }
 
-    /// A tag goes alone. A manifest goes with its tags.
+    /// Deleting a tag removes only the tag. Deleting a manifest also removes its tags.
     pub(crate) async fn delete_manifest(
         &self,
         call: &Call<'_>,
@@ -108,7 +108,7 @@ impl Registry {
         }
     }
 
-    /// Blobs go with the manifests that name them. One that nobody names can be removed before its time.
+    /// Blobs are removed with the manifests that reference them. An unreferenced blob can be deleted earlier.
     pub(crate) async fn delete_blob(
         &self,
         call: &Call<'_>,

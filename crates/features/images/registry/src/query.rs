@@ -2,7 +2,7 @@
 
 use url::form_urlencoded;
 
-/// Parameters by name. Of one that is there twice the first counts.
+/// Parameters by name. For duplicates, the first wins.
 #[derive(Debug, Default)]
 pub(crate) struct Query(Vec<(String, String)>);
 

@@ -1,4 +1,4 @@
-//! Parts of blobs, as headers name them.
+//! Parses the byte ranges of blobs in headers.
 
 use std::ops::Range;
 
@@ -10,7 +10,7 @@ pub(crate) enum AskedPart {
     /// There is no header, or one that may be ignored: of another unit, or with several parts.
     Whole,
     Part(Range<u64>),
-    /// There is no such part.
+    /// The range is not satisfiable.
     Outside,
 }
 

@@ -20,7 +20,7 @@ impl Registry {
     ) -> Result<Response, RegistryError> {
         let reference = at(&call.repository(name)?, tag_or_digest)?;
         if let Some(digest) = reference.digest() {
-            // Before the check: who may have it is known when it is here.
+            // Before the access check, which needs the content to be here.
             self.images.arrived(digest).await;
         }
         call.check(Action::Pull, &reference).await?;
@@ -107,7 +107,7 @@ fn part_of(call: &Call<'_>, digest: &str, blob: &ServedBlob) -> Result<Answer, R
     }
 }
 
-/// Whether the client understands an index. Who does not say takes what there is.
+/// Whether the client accepts an index. A client that does not say accepts anything.
 fn takes_index(call: &Call<'_>) -> bool {
     let all = call.headers.get_all(header::ACCEPT).into_iter();
     let mut all = all.filter_map(|value| value.to_str().ok()).peekable();

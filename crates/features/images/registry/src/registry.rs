@@ -1,4 +1,4 @@
-//! Where a request goes.
+//! Dispatches requests to their handlers.
 
 use std::fmt::Display;
 use std::sync::Arc;

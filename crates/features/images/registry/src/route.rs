@@ -5,7 +5,7 @@ use percent_encoding::percent_decode_str;
 /// What a path is about. Names of repositories have slashes, so that paths are read from their end.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Route {
-    /// `/v2/`: clients ask here whether there is a registry, and who they have to be.
+    /// `/v2/`: clients ask here whether there is a registry, and how to authenticate.
     Greeting,
     Catalog,
     Tags(String),

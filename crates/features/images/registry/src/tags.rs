@@ -1,4 +1,4 @@
-//! A registry with endpoints on several hosts: what a tag leads to is the same at each.
+//! A registry with endpoints on several hosts: a tag resolves to the same manifest at each.
 //!
 //! [`SharedTags`](crate::SharedTags) knows the tags. Content is found by its digest, here or on another host.
 
@@ -16,7 +16,7 @@ use crate::shared_tags::{is_tag, referrer};
 const MAX_INDEX_DEPTH: usize = 32;
 
 impl Registry {
-    /// What a tag or a digest of a repository leads to.
+    /// What a tag or a digest of a repository resolves to.
     pub(crate) fn pushed_manifest<'a>(
         &'a self,
         repository: &'a Reference,
@@ -61,7 +61,8 @@ impl Registry {
         .boxed()
     }
 
-    /// Gets what a manifest names and was pushed to another host. What nobody has is still missing then.
+    /// Fetches content that a manifest references and that was pushed to another host. Content that no host has stays
+    /// missing.
     pub(crate) fn bring_parts<'a>(
         &'a self,
         repository: &'a Reference,
@@ -135,7 +136,7 @@ impl Registry {
         kept.await.map_err(crate::upload::refused)
     }
 
-    /// Has all hosts find a manifest that is here: by its tag, or by what it says something of.
+    /// Publishes a local manifest to all hosts: by its tag, or by its subject.
     pub(crate) async fn share(
         &self,
         repository: &Reference,
@@ -158,7 +159,7 @@ impl Registry {
         Ok(())
     }
 
-    /// Has no host find a tag, or a manifest with its tags, any more; tells whether one would have.
+    /// Unpublishes a tag, or a manifest with its tags, on all hosts. Returns whether it was published.
     pub(crate) async fn unshare(
         &self,
         repository: &Reference,
@@ -180,7 +181,7 @@ impl Registry {
         Ok(was_there)
     }
 
-    /// Digests of what says something of a manifest, on any host.
+    /// Digests of a manifest's referrers, on any host.
     pub(crate) async fn shared_referrers(
         &self,
         repository: &Reference,

@@ -1,7 +1,7 @@
-//! Taking blobs: whole, in parts, or from another repository.
+//! Handles blob uploads: monolithic, chunked, or mounted from another repository.
 //!
-//! Beyond the specification, `POST .../blobs/uploads/?resume=DIGEST` goes on with what an earlier upload of the same
-//! blob has left here. `Range` in the answer says how much that is.
+//! Beyond the specification, `POST .../blobs/uploads/?resume=DIGEST` resumes an earlier upload of the same blob.
+//! `Range` in the response says how much was already received.
 
 use std::time::Duration;
 
@@ -52,7 +52,7 @@ impl Registry {
         self.finish(call, &repository, name, (&id, digest)).await
     }
 
-    /// Takes a blob over from another repository, if the client may read it there.
+    /// Mounts a blob from another repository, if the client may read it there.
     async fn mount(&self, call: &Call<'_>, to: &Reference) -> Result<bool, RegistryError> {
         let (Some(digest), Some(from)) = (call.query.get("mount"), call.query.get("from")) else {
             return Ok(false);
@@ -101,7 +101,7 @@ impl Registry {
         }
     }
 
-    /// Adds the request's body to an upload; gives how much is there then.
+    /// Adds the request's body to an upload; returns its new size.
     async fn take(&self, call: &Call<'_>, id: &str, body: Content) -> Result<u64, RegistryError> {
         let _permit = self.write_permit().await?;
         let at = call.header(header::CONTENT_RANGE).map(first_byte);
@@ -141,7 +141,7 @@ fn created(call: &Call<'_>, name: &str, digest: &str) -> Response {
         .finish()
 }
 
-/// Where an upload goes on, and how much of it is there.
+/// The location at which an upload continues, and its current size.
 fn under_way(call: &Call<'_>, name: &str, id: &str, bytes: u64, status: StatusCode) -> Response {
     let location = call.location(&format!("{name}/blobs/uploads/{id}"));
     Answer::new(status)

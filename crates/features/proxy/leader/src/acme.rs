@@ -1,4 +1,4 @@
-//! Orders certificates of a CA (ACME, RFC 8555).
+//! Orders certificates from a CA (ACME, RFC 8555).
 
 use instant_acme::{
     Account, AccountCredentials, ExternalAccountKey, Identifier, NewAccount, NewOrder, Order,
@@ -30,8 +30,7 @@ impl Record for StoredAccount {
 
 use super::web::Web;
 
-/// Returns a new certificate for these names. `failures` says how often that did not work: names are proven in another
-/// way each time.
+/// Returns a new certificate for these names. `failures` counts the failed attempts: each retry uses another challenge type.
 pub(super) async fn order(
     store: &Store,
     states: &FrontStates,

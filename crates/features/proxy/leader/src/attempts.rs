@@ -9,16 +9,16 @@ use time::format_description::well_known::Rfc3339;
 
 use super::stored;
 
-/// The second try comes after this time, and later ones after twice the time before them.
+/// The delay before the first retry. It doubles with each further failure.
 const FIRST_PAUSE_SECONDS: i64 = 60;
 const LONGEST_PAUSE_SECONDS: i64 = 6 * 60 * 60;
-/// A CA that was asked too often is left alone for this time at least.
+/// The minimum delay after a CA's rate limit was hit.
 const LIMITED_PAUSE_SECONDS: i64 = 60 * 60;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Attempt {
     pub names: Vec<String>,
-    /// Empty after a success: a CA may give what has to be renewed at once.
+    /// Empty after a success: a CA may issue a certificate that is already due for renewal.
     pub cause: String,
     pub failures: u32,
     /// In seconds since 1970.

@@ -62,7 +62,7 @@ pub(super) enum Refusal {
 }
 
 impl Limit {
-    /// When one more order fits beside these.
+    /// The time at which the limit allows one more order.
     fn free_at<'a>(&self, orders: impl Iterator<Item = &'a Order>) -> Option<i64> {
         let mut times: Vec<i64> = orders.map(|order| order.at).collect();
         times.sort_unstable();
@@ -100,7 +100,7 @@ impl Budget {
         stored::put(store, NAME, self).await
     }
 
-    /// Counts an order, or says when it fits.
+    /// Counts an order, or returns when it will be allowed.
     fn spend(&mut self, order: &Order) -> Result<(), i64> {
         let same = || self.orders.iter().filter(|it| it.key == order.key);
         let free_at = [

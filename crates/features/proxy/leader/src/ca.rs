@@ -9,18 +9,18 @@ use skep_routes::AcmeAccount;
 use skep_store::View;
 
 pub(super) struct CaConfig {
-    /// None: names get certificates that are made here.
+    /// None: domains get self-signed certificates.
     pub directory: Option<String>,
-    /// Where the CA may write to.
+    /// The contact address for the CA.
     pub contact: Option<String>,
-    /// Who sets records in the DNS.
+    /// The DNS provider that sets challenge records.
     pub dns: Option<String>,
-    /// The id and the key by which the CA knows whose account it is.
+    /// The id and key of the external account binding (EAB).
     pub account_key: Option<(String, Vec<u8>)>,
 }
 
 impl CaConfig {
-    /// What a Traefik in the swarm says counts where the swarm's own labels say nothing.
+    /// The settings of a Traefik in the swarm apply where the swarm's own labels set nothing.
     pub fn of(view: &View, account: &AcmeAccount) -> Self {
         let labels = view.the_cluster().and_then(|it| labels_of_swarm(it));
         let label = |name: &str| labels.and_then(|labels| labels.get(name)).cloned();

@@ -27,7 +27,7 @@ impl NamedRecord for ClosedPorts {
     }
 }
 
-/// Writes down what a node says, if that is news.
+/// Stores a node's report, if it has changed.
 pub(super) async fn note(store: &Store, node: &str, ports: &[u32]) {
     let ports = ports.iter().filter_map(|port| u16::try_from(*port).ok());
     let told = ClosedPorts {
@@ -42,7 +42,7 @@ pub(super) async fn note(store: &Store, node: &str, ports: &[u32]) {
         true => told.remove(tx),
         false => told.put(tx),
     };
-    // The node says it again with each try.
+    // The node reports it again with each attempt.
     if let Err(error) = store.update(write).await {
         tracing::debug!(node.id = node, %error, "storing a node's port conflicts failed");
     }

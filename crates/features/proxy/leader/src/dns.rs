@@ -13,12 +13,12 @@ use super::web::Web;
 
 /// Programs wait for their provider, and some until all of its servers know.
 const PROVIDER_TIMEOUT: Duration = Duration::from_secs(180);
-/// How long a record may take until it is seen here. Then the CA has to see it itself.
+/// How long to wait until a record is visible here. After that, checking is left to the CA.
 const PROPAGATION_TIMEOUT: Duration = Duration::from_secs(30);
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
 const QUERY_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Records that were set, and are to be taken away.
+/// Records that were set, and have to be removed.
 #[derive(Debug)]
 pub(super) struct Records {
     setter: String,
@@ -26,7 +26,7 @@ pub(super) struct Records {
 }
 
 impl Records {
-    /// `setter` is a program with its whole path, or an address.
+    /// `setter` is the absolute path of a program, or a URL.
     pub fn new(setter: &str) -> Self {
         Self {
             setter: setter.to_owned(),
@@ -46,7 +46,7 @@ impl Records {
         Ok(())
     }
 
-    /// Takes all of them away. One that stays harms nobody, and is named in the log.
+    /// Removes all records. A leftover record is harmless, and is logged.
     pub async fn clear(mut self) {
         for (name, value) in std::mem::take(&mut self.set) {
             if let Err(error) = self.call("cleanup", &name, &value).await {
@@ -55,7 +55,7 @@ impl Records {
         }
     }
 
-    /// As the client `lego` calls its programs and addresses, so that those that are there can be used.
+    /// Calls programs and URLs as `lego` does, so that existing ones can be used.
     async fn call(&self, action: &str, name: &str, value: &str) -> Result<(), String> {
         let setter = &self.setter;
         let called = async {
@@ -68,7 +68,7 @@ impl Records {
         };
         let called = tokio::time::timeout(PROVIDER_TIMEOUT, called).await;
         let called = called.unwrap_or_else(|_| Err("no response within three minutes".to_owned()));
-        // Everybody who may see a service sees this error, and an address can have a password or a token.
+        // Every user who may view a service sees this error, and a URL can contain a password or a token.
         let setter = if setter.starts_with('/') {
             setter
         } else {
@@ -114,7 +114,7 @@ async fn is_seen(name: &str, value: &str) -> bool {
     false
 }
 
-/// The texts that a name server has for a name.
+/// The TXT records that a name server has for a name.
 async fn ask(server: std::net::IpAddr, name: &str) -> Option<Vec<String>> {
     let id = rand::random();
     let mut question = Message::new(id, MessageType::Query, OpCode::Query);

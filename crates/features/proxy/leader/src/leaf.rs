@@ -1,4 +1,4 @@
-//! What a certificate says of itself.
+//! Parses the fields of a leaf certificate.
 
 use x509_parser::extensions::GeneralName;
 use x509_parser::pem::Pem;
@@ -14,7 +14,7 @@ pub(super) struct Leaf {
 }
 
 impl Leaf {
-    /// Reads text in PEM, in which keys may stand too.
+    /// Parses PEM text, which may also contain keys.
     pub fn read(text: &str) -> Option<Self> {
         let mut blocks = Pem::iter_from_buffer(text.as_bytes()).filter_map(Result::ok);
         let pem = blocks.find(|block| block.label == "CERTIFICATE")?;

@@ -25,9 +25,9 @@ pub struct ServiceNames {
 pub struct ServiceAddress {
     /// `https://shop.example.com`
     pub address: String,
-    /// Who certifies the name: empty before somebody does, `skep` for one that was made here.
+    /// The domain's issuer: empty until a certificate is issued, `skep` for a self-signed one.
     pub certificate: String,
-    /// When the certificate ends; empty if it does not.
+    /// When the certificate expires; empty if it never does.
     pub expires: String,
 }
 

@@ -29,11 +29,11 @@ use super::{attempts, stored};
 pub(super) struct RouteState {
     pub sites: FrontSites,
     pub certificates: BTreeSet<CertificateRequest>,
-    /// What a Traefik in the swarm says of the CA.
+    /// The CA settings of a Traefik in the swarm.
     pub account: AcmeAccount,
     /// What is wrong, by the services' ids.
     pub problems: BTreeMap<String, String>,
-    /// Services whose tasks have yet to say at which port they answer.
+    /// Services whose tasks have not reported their port yet.
     portless: BTreeSet<String>,
 }
 
@@ -187,7 +187,7 @@ fn no_port(service_id: &str, labels: Option<&BTreeMap<String, String>>) -> Probl
     }
 }
 
-/// The services that have a part in it, with what of them counts.
+/// The services that affect routing, with their relevant fields.
 pub(super) fn sites(view: &View) -> (Routing, BTreeMap<String, ServiceInfo>) {
     let mut settings = settings(view);
     let services = view.services().filter_map(|service| {
@@ -200,7 +200,7 @@ pub(super) fn sites(view: &View) -> (Routing, BTreeMap<String, ServiceInfo>) {
     let mut services: Vec<ServiceInfo> = services.collect();
     match RemovedTraefik::in_force(view, &services) {
         Ok(removed) => services.extend(removed),
-        // Nobody knows which routes it restricts. `swarm doctor` names the record.
+        // It is unknown which routes it restricts. `swarm doctor` names the record.
         Err(_) => settings.reads_traefik = false,
     }
     let sites = skep_routes::read(&services, &settings);
@@ -210,7 +210,7 @@ pub(super) fn sites(view: &View) -> (Routing, BTreeMap<String, ServiceInfo>) {
     (sites, by_id.collect())
 }
 
-/// Call it in the transaction that removes a service, so that no route is unprotected for a moment.
+/// Call it in the transaction that removes a service, so that no route is unprotected even briefly.
 pub fn keep_traefik_settings(tx: &mut Tx, service: &Service) -> Result<(), TxError> {
     let traefik = container(service).filter(|it| skep_routes::is_traefik(&it.image, &it.args));
     if traefik.is_none() || !readers(tx).reads_traefik {

@@ -18,7 +18,7 @@ use tonic::{Request, Response, Status, Streaming};
 use super::closed_ports;
 use super::routing::RouteState;
 
-/// A node that is cut off does not hold up an order for longer.
+/// An unreachable node delays an order by at most this long.
 const ACK_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// What the reverse proxies are to serve.
@@ -51,7 +51,7 @@ pub(super) struct Challenges {
 }
 
 impl Published {
-    /// What a node has to hear that knows `before`.
+    /// The update for a node that has the state `before`.
     fn since(&self, before: Option<&Self>) -> FrontState {
         let has = |is_same: fn(&Self, &Self) -> bool| before.is_some_and(|it| is_same(self, it));
         let has_sites = has(|one, other| Arc::ptr_eq(&one.sites, &other.sites));
@@ -75,7 +75,7 @@ impl Published {
 }
 
 impl FrontStates {
-    /// Has nothing to tell yet.
+    /// Starts without any state to send.
     pub fn new(store: Store) -> Arc<Self> {
         // Above all versions of the leader before: nodes may still acknowledge those.
         let since = SystemTime::now().duration_since(UNIX_EPOCH);
@@ -134,7 +134,7 @@ impl FrontStates {
         });
     }
 
-    /// Returns when every node serves what was told last.
+    /// Returns when every node serves the latest state.
     pub(super) async fn wait_for_acks(&self) {
         let version = self.published.borrow().version;
         let mut acknowledged = self.acknowledged.subscribe();
@@ -195,7 +195,7 @@ impl front_server::Front for FrontServer {
         let first = acks.message().await?;
         let first = first.ok_or_else(|| Status::invalid_argument("session id missing"))?;
         let ended = self.sessions.check(&node, &first.session_id)?;
-        // Before the labels were read, nobody knows what to serve: reverse proxies go on as they are.
+        // Until the labels are read the routes are unknown, so reverse proxies keep their current state.
         let mut names = states.names();
         let read = names.wait_for(Option::is_some).await.map(drop);
         read.map_err(|_| Status::aborted("this manager is no longer the leader"))?;
@@ -205,7 +205,7 @@ impl front_server::Front for FrontServer {
             *before = Some(published);
             std::future::ready(Some(Ok(state)))
         });
-        // An order waits until it has acknowledged what it is about to hear.
+        // An order waits until the node has acknowledged the state that it is about to receive.
         states.note(&node, Some(0));
         let watcher = Watcher { states, node };
         let reader = async move {
@@ -220,7 +220,7 @@ impl front_server::Front for FrontServer {
     }
 }
 
-/// A node that watches. Nobody waits for it after its session.
+/// A watching node. It is not waited for once its session has ended.
 struct Watcher {
     states: Arc<FrontStates>,
     node: String,

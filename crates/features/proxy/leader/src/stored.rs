@@ -41,8 +41,8 @@ impl Encoding<Self> for StoredCertificate {
     }
 }
 
-/// What nodes show; a later one goes before others of its names. First the expired, then the self-signed, then the
-/// ordered by their end, and last those that somebody gave.
+/// The certificates that nodes serve; for the same names, a later one takes precedence. First expired ones, then
+/// self-signed, then ACME certificates by expiry, and last those that users supplied.
 pub(super) fn all(view: &View) -> FrontCertificates {
     let now = OffsetDateTime::now_utc().unix_timestamp();
     let mut ordered: Vec<_> = named(view).into_iter().map(|(_, it)| it).collect();
@@ -51,7 +51,7 @@ pub(super) fn all(view: &View) -> FrontCertificates {
     FrontCertificates { all: ordered }
 }
 
-/// Certificates that were ordered or made here, with the names of their records.
+/// Certificates that were ordered or self-signed, with the names of their records.
 pub(super) fn named(view: &View) -> Vec<(String, FrontCertificate)> {
     let readable = StoredCertificate::with_prefix(view, "").flatten();
     readable.map(|(name, stored)| (name, stored.0)).collect()
@@ -71,7 +71,7 @@ pub(super) fn is_same_set(one: &[String], other: &[String]) -> bool {
     one.iter().all(|it| other.contains(it)) && other.iter().all(|it| one.contains(it))
 }
 
-/// Secrets with a certificate and its key. They are nobody's to renew.
+/// Secrets with a certificate and its key. skep does not renew them.
 pub(super) fn given(view: &View) -> Vec<FrontCertificate> {
     let read = view
         .secrets()

@@ -9,8 +9,8 @@ use skep_store::View;
 use super::leaf::Leaf;
 use super::stored;
 
-/// Those that are not there, or have less than a third of their life left. What somebody gave is not renewed, and what
-/// was made here does for public names only while there is no CA.
+/// The certificates that are missing or have less than a third of their lifetime left. User-supplied ones are not
+/// renewed, and a self-signed one suffices for public domains only while there is no CA.
 pub(super) fn missing<'a>(
     view: &View,
     wanted: &'a BTreeSet<CertificateRequest>,
@@ -47,8 +47,8 @@ pub(super) fn missing<'a>(
     wanted.iter().filter(is_missing).collect()
 }
 
-/// Record names of stored certificates whose names no service has any more, or a fresh one of a CA has too. A CA
-/// counts how often it is asked, so those that it gave stay until they end: a service may come back.
+/// Record names of stored certificates whose names no service has any more, or a fresh one of a CA has too. CAs have
+/// rate limits, so their certificates are kept until they expire: a service may come back.
 pub(super) fn unwanted(
     view: &View,
     wanted: &BTreeSet<CertificateRequest>,

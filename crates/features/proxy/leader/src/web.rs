@@ -35,7 +35,7 @@ impl Web {
 }
 
 impl Web {
-    /// Posts JSON to whoever is at this address.
+    /// Posts JSON to this URL.
     pub async fn tell(&self, address: &str, body: &serde_json::Value) -> Result<(), String> {
         let request = self.0.post(address);
         let request = request.header("content-type", "application/json");

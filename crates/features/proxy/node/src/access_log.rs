@@ -1,11 +1,11 @@
-//! The file that the reverse proxy writes its requests to. The process has no right to open one, so it is handed over.
+//! The reverse proxy's access log. The proxy process may not open files, so the open file is passed to it.
 
 use std::fs::{File, OpenOptions};
 use std::io;
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::PathBuf;
 
-/// A full file is kept beside the new one, and the one before goes.
+/// A full file is rotated, and replaces the previous rotated file.
 const FULL_BYTES: u64 = 100 << 20;
 
 #[derive(Debug, Default)]

@@ -37,12 +37,12 @@ pub(super) fn start(socket: &Path) -> io::Result<()> {
         .current_dir("/")
         .stdin(Stdio::from(OwnedFd::from(listener)))
         .stdout(Stdio::null())
-        // This user has no rights, and its connections are routed into the ingress network.
+        // This user has no privileges, and its connections are routed into the ingress network.
         .uid(PROXY_UID)
         .gid(PROXY_UID)
         .process_group(0)
         .spawn()?;
-    // It ends with its last connection. It stays a zombie until it is waited for.
+    // It exits after its last connection. It stays a zombie until it is waited for.
     let waiter = std::thread::Builder::new().name("proxy waiter".to_owned());
     let wait = move || match child.wait() {
         Ok(status) if !status.success() => {

@@ -84,7 +84,7 @@ impl NodeService for ReverseProxy {
         self.tell(&mut tables);
     }
 
-    /// Ends the process, so that its ports are free.
+    /// Stops the process, so that its ports are free.
     async fn leave(self: Arc<Self>) {
         let (closed, is_closed) = tokio::sync::oneshot::channel();
         self.send(Update::Close(closed));
@@ -93,7 +93,7 @@ impl NodeService for ReverseProxy {
 }
 
 impl ReverseProxy {
-    /// Hands over what has changed. Whoever holds the tables does it, so that updates stay in order.
+    /// Sends the changes. The caller holds the tables' lock, so that updates stay in order.
     fn tell(&self, tables: &mut Tables) {
         for update in tables.take_updates() {
             self.send(update);

@@ -18,7 +18,7 @@ use tokio::sync::{oneshot, watch};
 use super::access_log::AccessLog;
 use super::launch::{kill, listen, remove, start};
 
-/// What did not work is tried again after this time: another program may have had the port.
+/// The retry delay after a failure: another program may have had the port.
 const RETRY_DELAY: Duration = Duration::from_secs(5);
 /// How often the process has to answer, because a hang causes no event. The size of the access log is checked then too.
 const PROBE_INTERVAL: Duration = Duration::from_secs(15);
@@ -38,13 +38,13 @@ pub(super) enum Update {
         challenges: BTreeMap<String, String>,
         version: u64,
     },
-    /// This node leaves the swarm: the process ends, and its ports are free.
+    /// This node leaves the swarm: the process exits, and its ports are free.
     Close(oneshot::Sender<()>),
     /// The process may have exited.
     Check,
 }
 
-/// What the reverse proxy has made of the managers' state.
+/// The result of applying the managers' state to the reverse proxy.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Served {
     pub version: u64,
@@ -106,7 +106,7 @@ struct ProxyProcess {
     failure: Option<(String, Degradation)>,
     home: PathBuf,
     log: AccessLog,
-    /// None before the managers have said anything: a process that is there serves on.
+    /// None until the managers have sent a state: an existing process keeps serving.
     table: Option<Table>,
     certificates: Option<Vec<Certificate>>,
     challenges: BTreeMap<String, String>,
@@ -154,7 +154,7 @@ impl ProxyProcess {
             if retry.is_none() {
                 self.failure = None;
             }
-            // A node that cannot serve holds up no order of a certificate.
+            // A node that cannot serve must not delay certificate orders.
             if !is_probe || *serves.borrow() != self.served {
                 serves.send_replace(self.served.clone());
             }
@@ -247,7 +247,7 @@ impl ProxyProcess {
         }
     }
 
-    /// Brings the process to what is to be served.
+    /// Updates the process to the desired state.
     fn serve(&mut self) -> Result<(), ProcessError> {
         let Some(table) = &mut self.table else {
             return Ok(());
@@ -333,7 +333,7 @@ impl ProxyProcess {
         failed
     }
 
-    /// Ends the process, also one that an earlier daemon started.
+    /// Stops the process, also one that an earlier daemon started.
     fn end(&mut self) -> Result<(), ProcessError> {
         let socket = self.home.join(SOCKET);
         self.exit = None;

@@ -52,7 +52,7 @@ impl RequestContext {
         }
     }
 
-    /// The address that many places from the right in `X-Forwarded-For`; 0: the client.
+    /// The address that many places from the right in `X-Forwarded-For`; 0 means the client.
     pub fn client_at(&self, parts: &Parts, depth: usize) -> Option<IpAddr> {
         match depth {
             0 => Some(self.client),

@@ -1,7 +1,6 @@
 //! The control protocol between the daemon and the reverse proxy process.
 //!
-//! One message each way: its length in four bytes, with a descriptor beside them if it brings one, then
-//! JSON.
+//! One message each way: its length in four bytes, with an optional file descriptor attached, then JSON.
 
 use std::collections::BTreeSet;
 use std::io::{self, Read as _, Write as _};
@@ -73,7 +72,7 @@ pub enum ControlError {
 /// Where the process listens for a daemon, below its runtime folder.
 pub const SOCKET: &str = "front.sock";
 
-/// A daemon's connection to the process. Its calls block for a moment.
+/// A daemon's connection to the process. Its calls block briefly.
 #[derive(Debug)]
 pub struct Control(UnixStream);
 

@@ -2,7 +2,7 @@
 //!
 //! It knows nothing of a swarm but a [`Table`](table::Table): which requests go to which addresses, and what happens to
 //! them on the way. It runs as an unprivileged process ([`run`]), so that a fault in it affects nothing else. A daemon
-//! opens the ports and sends it the table ([`Control`]); while the daemon is away, it keeps serving.
+//! opens the ports and sends it the table ([`Control`]); while the daemon is down, it keeps serving.
 //!
 //! A module uses only those below it:
 //!

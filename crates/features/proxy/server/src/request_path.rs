@@ -23,8 +23,8 @@ pub(crate) fn normalize(path: &str) -> Option<Cow<'_, str>> {
     (!has_dot_segment(&path)).then_some(path)
 }
 
-/// Decodes unreserved characters, and encodes in upper case what cannot stand in a path. Paths in rules and middlewares
-/// go through it too, so that they compare equal to those of requests.
+/// Decodes unreserved characters, and encodes in upper case what cannot appear in a path. Paths in rules and
+/// middlewares go through it too, so that they compare equal to those of requests.
 pub(crate) fn normalize_encoding(path: &str) -> Cow<'_, str> {
     let is_literal = |byte: u8| is_unreserved(byte) || RESERVED.contains(&byte);
     if path.bytes().all(is_literal) {

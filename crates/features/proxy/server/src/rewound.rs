@@ -19,7 +19,7 @@ impl<S> Rewound<S> {
         Self { first, stream }
     }
 
-    /// These bytes come next, before all others.
+    /// Puts these bytes back, to be read before all others.
     pub fn put_back(&mut self, bytes: &[u8]) {
         self.first.splice(..0, bytes.iter().copied());
     }

@@ -54,7 +54,7 @@ pub(crate) async fn read_client_hello(stream: &mut Rewound) -> io::Result<Client
     Err(io::Error::new(io::ErrorKind::InvalidData, long))
 }
 
-/// Passes bytes on both ways until one side has ended.
+/// Copies bytes in both directions until one side closes.
 pub(crate) async fn forward_stream(
     proxy: &Proxy,
     service: &Arc<Service>,

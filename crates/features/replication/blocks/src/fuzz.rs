@@ -1,4 +1,4 @@
-//! What another node sends, for the fuzzer.
+//! Fuzz targets for data from other nodes.
 
 use crate::hashes;
 use crate::stream::{Piece, PieceReader, PieceWriter};

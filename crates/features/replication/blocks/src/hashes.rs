@@ -11,7 +11,7 @@ use crate::{ImageReader, Range, Ranges};
 /// Bytes of an image for which there is one hash.
 pub const CHUNK: u64 = CHUNK_BYTES as u64;
 const CHUNK_BYTES: usize = 64 * 1024;
-/// The part of a SHA-256 that travels.
+/// The part of a SHA-256 that is sent.
 const HASH: usize = 16;
 /// A chunk's offset, little-endian, and its hash.
 const ENTRY: usize = 8 + HASH;

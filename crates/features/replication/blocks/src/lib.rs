@@ -2,11 +2,11 @@
 //! brought up to date every few seconds.
 //!
 //! - [`Ranges`]: what of an image is still to be sent.
-//! - [`stream`]: how it travels.
+//! - [`stream`]: the wire format.
 //! - [`send`]: one round of replication, from a file system in use.
 //! - [`ReplicaImage`]: the other end.
 //! - [`ImageReader`]: reads an image past the host's page cache.
-//! - [`hashes`]: compares two images, where nobody knows any more what was written.
+//! - [`hashes`]: compares two images, when the record of written blocks is lost.
 //!
 //! **Invariants.** A replica is a snapshot of the whole file system, also after a crash of its node. The file system is
 //! frozen only while the last changes are read into memory, never for the network.

@@ -1,4 +1,4 @@
-//! Reads an image past the host's page cache, which would otherwise hold all of it once more.
+//! Reads an image without the host's page cache, which would otherwise hold a second copy of it.
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, ErrorKind};
@@ -49,10 +49,10 @@ impl ImageReader {
         Ok(self.file.metadata()?.len())
     }
 
-    /// What lies in a range, which is no longer than a piece.
+    /// Reads a range, which is no longer than a piece.
     ///
     /// # Errors
-    /// The disk fails, or the range leads out of the image.
+    /// The disk fails, or the range lies outside the image.
     pub fn read(&mut self, range: Range) -> io::Result<&[u8]> {
         let length = usize::try_from(range.length.min(MAX_PIECE)).unwrap_or(0);
         let place = &mut self.buffer[self.start..self.start + length];
@@ -60,7 +60,7 @@ impl ImageReader {
         Ok(place)
     }
 
-    /// Where the image has content: the rest takes no room, and is zero.
+    /// Where the image has content: the rest takes no space, and is zero.
     ///
     /// # Errors
     /// The disk fails.

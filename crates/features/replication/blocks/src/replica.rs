@@ -1,4 +1,4 @@
-//! The replica of a volume on another node than the one that writes.
+//! A volume's replica on a node other than the primary.
 //!
 //! ```text
 //! <volume>/
@@ -30,7 +30,7 @@ pub struct Snapshot {
     pub at: u64,
 }
 
-/// What a sender says before the pieces.
+/// The header that a sender sends before the pieces.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Parcel {
     /// The epoch of the sender's lease.
@@ -62,7 +62,7 @@ pub enum ReplicaError {
     /// The sender has to compare the images.
     #[error("the changes are based on another snapshot than the replica has")]
     OtherSnapshot,
-    /// Another node has the volume since.
+    /// Another node has become the primary since.
     #[error("the changes are from epoch {0}, and the replica is from a later one")]
     Old(u64),
 }
@@ -74,7 +74,7 @@ pub struct ReplicaImage {
 }
 
 impl ReplicaImage {
-    /// The replica in a volume's directory. Ends what a crash has interrupted.
+    /// The replica in a volume's directory. Completes what a crash has interrupted.
     ///
     /// # Errors
     /// The disk fails.
@@ -129,7 +129,7 @@ impl ReplicaImage {
         Ok(())
     }
 
-    /// The image is no replica any more: this node writes to it.
+    /// The image is no longer a replica: this node writes to it.
     ///
     /// # Errors
     /// The disk fails.
@@ -150,11 +150,11 @@ impl ReplicaImage {
             .try_for_each(|file| remove(&self.dir.join(file)))
     }
 
-    /// Takes in an image, or what has changed. Blocks. When this returns, the replica is at the new snapshot, also
-    /// after a power cut.
+    /// Receives an image, or its changes. Blocks. When this returns, the replica is at the new snapshot, also after a
+    /// power cut.
     ///
     /// # Errors
-    /// The stream breaks off, or does not belong to this replica. Then the replica is as it was.
+    /// The stream is interrupted, or does not belong to this replica. Then the replica is unchanged.
     pub fn receive(&self, parcel: &Parcel, from: impl Read) -> Result<Snapshot, ReplicaError> {
         let known = self.snapshot();
         if known.is_some_and(|known| known.epoch > parcel.epoch) {
@@ -258,7 +258,7 @@ impl ReplicaImage {
     }
 }
 
-/// Writes pieces to their places; returns the snapshot time at their end.
+/// Writes pieces at their offsets; returns the snapshot time at their end.
 fn write_into(image: &File, pieces: &mut PieceReader<impl Read>) -> io::Result<u64> {
     loop {
         match pieces.read()? {
@@ -272,7 +272,7 @@ fn write_into(image: &File, pieces: &mut PieceReader<impl Read>) -> io::Result<u
     }
 }
 
-/// Only root may read it: it has all files of the volume, whoever may read those.
+/// Only root may read it: it contains all files of the volume, regardless of their permissions.
 fn create(path: &Path) -> io::Result<File> {
     let mut options = File::options();
     options.write(true).create(true).truncate(true).mode(0o600);

@@ -11,14 +11,14 @@ use crate::{ImageReader, Range, Ranges};
 
 /// With more than this the file system is not frozen yet.
 const MOST_FROZEN: u64 = 4 * 1024 * 1024;
-/// Who writes faster than this can send waits a little in the end.
+/// A writer that is faster than replication is blocked briefly at the end.
 const ROUNDS: usize = 5;
 /// More than this is never read into memory.
 const MOST_KEPT: u64 = 256 * 1024 * 1024;
-/// Where it is not less after so many rounds, there is no snapshot this time.
+/// If the changes have not shrunk after this many rounds, this snapshot is skipped.
 const MOST_ROUNDS: usize = 30;
 
-/// A mounted file system whose writes are noted.
+/// A mounted file system whose writes are tracked.
 pub trait Live {
     /// The file system is frozen while this exists.
     type Standstill;
@@ -29,7 +29,7 @@ pub trait Live {
     /// Not all of it is known.
     fn take(&self) -> io::Result<Ranges>;
 
-    /// Has all go to the disk that was written by now.
+    /// Flushes everything written so far to disk.
     ///
     /// # Errors
     /// The disk fails.
@@ -42,25 +42,25 @@ pub trait Live {
     fn settle(&self) -> io::Result<()>;
 
     /// # Errors
-    /// The file system has ended.
+    /// The file system has shut down.
     fn stand_still(&self) -> io::Result<Self::Standstill>;
 }
 
 #[derive(Debug)]
 pub struct Sent {
-    /// The other end has it only when it says so.
+    /// The replica has it only once the receiver acknowledges it.
     pub ranges: Ranges,
     pub bytes: u64,
     /// How long the file system was frozen.
     pub pause: Duration,
 }
 
-/// Sends what is missing at the other end, and what is written meanwhile. `now` tells the milliseconds since 1970.
+/// Sends what is missing at the other end, and what is written meanwhile. `now` returns the milliseconds since 1970.
 ///
 /// If this fails, all is missing as before.
 ///
 /// # Errors
-/// The stream breaks off, or a disk fails.
+/// The stream is interrupted, or a disk fails.
 pub fn send(
     live: &impl Live,
     image: &mut ImageReader,
@@ -111,7 +111,7 @@ fn attempt(
         live.sync()?;
         missing.add_all(&live.take()?);
     }
-    // Into memory: nobody who writes waits for the network.
+    // Read into memory, so that writers never wait for the network.
     let begin = Instant::now();
     let still = live.stand_still()?;
     missing.add_all(&live.take()?);

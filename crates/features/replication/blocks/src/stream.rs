@@ -1,4 +1,4 @@
-//! How parts of an image travel, and are stored beside a replica until they are written into it.
+//! The format in which parts of an image are sent, and stored beside a replica until they are applied.
 //!
 //! ```text
 //! piece:  offset u64 | length u32 | kind u8 | length bytes, or none where all are zero
@@ -78,7 +78,7 @@ pub(crate) fn is_zero(data: &[u8]) -> bool {
 pub enum Piece<'a> {
     Data(u64, &'a [u8]),
     Zeros(Range),
-    /// The stream was whole.
+    /// The stream was complete.
     End {
         snapshot_time: u64,
     },
@@ -88,7 +88,7 @@ pub enum Piece<'a> {
 #[derive(Debug)]
 pub struct PieceReader<R> {
     from: R,
-    /// The length of the image: nothing may lie behind it.
+    /// The length of the image: no piece may extend beyond it.
     size: u64,
     buffer: Vec<u8>,
 }
@@ -105,7 +105,7 @@ impl<R: Read> PieceReader<R> {
     /// The next piece.
     ///
     /// # Errors
-    /// It is no such stream, ends early, or leads out of the image.
+    /// The stream is malformed, is truncated, or points outside the image.
     pub fn read(&mut self) -> io::Result<Piece<'_>> {
         let bad = |what: &str| io::Error::new(io::ErrorKind::InvalidData, what.to_owned());
         let mut header = [0; HEADER];

@@ -31,7 +31,7 @@ struct Planner {
     away: BTreeMap<String, Instant>,
 }
 
-/// The swarm around one volume.
+/// The swarm's state as it concerns one volume.
 struct Around<'a> {
     planner: &'a Planner,
     view: &'a View,
@@ -127,7 +127,7 @@ impl Planner {
         }
     }
 
-    /// Tells the nodes how the store has a volume, and forgets the reports of those that have it no more.
+    /// Sends a volume's stored state to the nodes, and forgets the reports of those that no longer have it.
     fn note_volume(&self, id: &str) {
         let view = self.copies.store.view();
         let assignment = view.volume(id).and_then(|volume| assignment_of(volume));

@@ -119,7 +119,7 @@ impl ReplicatedVolumes {
             return Ok(());
         };
         let primary = replica_set.primary().unwrap_or_default();
-        // A failover loses changes. A primary that is there, or on its way back, has them.
+        // A failover loses changes. A primary that is up, or reconnecting, has them.
         let is_lost = tx
             .node(primary)
             .is_none_or(|it| nodes::state(it) == State::Down)

@@ -94,7 +94,7 @@ impl Lease {
         }
     }
 
-    /// The lease after a user has forced a failover to an old replica, because the primary is lost for good.
+    /// The lease after a user has forced a failover to an old replica, because the primary is permanently lost.
     #[must_use]
     pub fn given_up(&self, to: &str) -> Self {
         Self {

@@ -233,7 +233,7 @@ impl LeaseState {
         self.last_ask = Some(now);
         let offer = self.offer().cloned();
         if let Some(offer) = offer.as_ref().filter(|offer| offer.is_whole) {
-            // Until the managers have heard of it.
+            // Until the managers have received it.
             return vec![Message::Change(Request::HandOver {
                 epoch: offer.epoch,
                 to: offer.to.clone(),

@@ -17,7 +17,7 @@
 //! - [`options`]: the driver's options, and [`status`]: the status that users see.
 //!
 //! **Invariants.** No clock, no I/O, no randomness: time is an argument. What [`LeaseState::saved`] says is on disk
-//! before a message leaves. `tests/sim` plays thousands of bad days and looks for two writers.
+//! before a message leaves. `tests/sim` simulates thousands of failure scenarios and looks for two writers.
 
 pub mod lease;
 pub mod lease_state;

@@ -1,4 +1,4 @@
-//! What managers and nodes tell each other of replicated volumes.
+//! Messages between managers and nodes about replicated volumes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Lease, ReplicaSet, Request};
 
-/// How a node begins to watch.
+/// A node's request to start watching.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Hello {
     pub session_id: String,
@@ -44,7 +44,7 @@ pub struct VolumeAssignment {
     pub is_unreadable: bool,
 }
 
-/// What a node says of the volume with this id.
+/// A node's report on the volume with this id.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum NodeMessage {
     Change {
@@ -60,7 +60,7 @@ pub enum NodeMessage {
     },
 }
 
-/// How a volume is on a node. The leader keeps it in memory. Snapshot times are in milliseconds since 1970.
+/// A volume's state on a node. The leader keeps it in memory. Snapshot times are in milliseconds since 1970.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Report {

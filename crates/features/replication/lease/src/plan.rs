@@ -8,7 +8,7 @@ use crate::{Lease, Member, ReplicaSet, Request, status};
 /// Members beyond the number of replicas. Where that many cannot have the volume, more would not help.
 const MOST_SPARE: usize = 2;
 
-/// A node as far as it matters for the place of replicas.
+/// A node's state, as far as it matters for replica placement.
 #[derive(Debug, Clone, Default)]
 pub struct NodeFacts {
     pub host: String,
@@ -21,7 +21,7 @@ pub struct NodeFacts {
     pub is_spent: bool,
 }
 
-/// The swarm around a volume.
+/// The swarm's state as it concerns a volume.
 pub trait Surroundings {
     /// None for a node that was removed.
     fn node(&self, id: &str) -> Option<NodeFacts>;
@@ -133,7 +133,7 @@ impl Situation<'_> {
         self.add(replica_set, id);
         replica_set.wanted = Some(id.to_owned());
         if !replica_set.is_made && replica_set.primary() != Some(id) {
-            // Nobody has written yet, so it can begin anywhere.
+            // Nothing has been written yet, so any node can be the first primary.
             let epoch = replica_set.lease.as_ref().map_or(0, |lease| lease.epoch) + 1;
             replica_set.lease = Some(Lease {
                 epoch,
@@ -156,7 +156,7 @@ impl Situation<'_> {
         refuge.map(|member| member.node.clone())
     }
 
-    /// Removing the primary from the swarm declares it lost for good: fails over to the newest replica, however old.
+    /// Removing the primary from the swarm declares it permanently lost: fails over to the newest replica, however old.
     fn replace_removed_primary(&self, replica_set: &mut ReplicaSet) {
         let lease = replica_set.lease.clone();
         let Some(lease) = lease.filter(|lease| self.swarm.node(&lease.primary).is_none()) else {
@@ -198,7 +198,7 @@ impl Situation<'_> {
         self.is_fit(member) && !member.is_down && has_replica && is_fresh
     }
 
-    /// Has replicas made where some are missing. One is given up only when enough others are up to date.
+    /// Adds missing replicas. A replica is removed only when enough others are up to date.
     fn keep_count(&self, replica_set: &mut ReplicaSet) {
         let primary = replica_set.primary().unwrap_or_default().to_owned();
         loop {

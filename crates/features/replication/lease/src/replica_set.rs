@@ -86,7 +86,7 @@ impl ReplicaSet {
         self.member(node).is_some_and(|member| !member.is_leaving)
     }
 
-    /// The name of a node's host, or its id if it is no member.
+    /// The name of a node's host, or its id if it is not a member.
     #[must_use]
     pub fn host<'a>(&'a self, node: &'a str) -> &'a str {
         self.member(node).map_or(node, |member| &member.host)
@@ -144,7 +144,7 @@ pub fn options_of(volume: &Volume) -> Option<VolumeOptions> {
     VolumeOptions::parse(&volume.spec.as_ref()?.driver.as_ref()?.options).ok()
 }
 
-/// Empty for a task that is no container.
+/// Empty for a task that is not a container.
 #[must_use]
 pub fn mounts(spec: Option<&TaskSpec>) -> &[Mount] {
     match spec.and_then(|spec| spec.runtime.as_ref()) {

@@ -29,9 +29,9 @@ pub(super) struct Context {
     /// The folder with a socket for each watchdog.
     pub sockets: PathBuf,
     pub runtime: Handle,
-    /// The way to the managers, while there is a session.
+    /// The client for the managers, while there is a session.
     pub managers: Mutex<Option<Channel>>,
-    /// A volume has another report.
+    /// Signals that a volume's report has changed.
     pub news: Notify,
     /// Held while assignments are applied, and while a volume that they do not list is forgotten.
     pub listing: Mutex<()>,
@@ -64,7 +64,7 @@ impl Context {
         }
     }
 
-    /// Starts a thread that the agent's end waits for.
+    /// Starts a thread that is joined when the agent shuts down.
     pub fn spawn(&self, name: &str, work: impl FnOnce() + Send + 'static) -> Result<(), String> {
         let (token, runtime) = (self.threads.token(), self.runtime.clone());
         let thread = std::thread::Builder::new().name(name.to_owned());
@@ -78,7 +78,7 @@ impl Context {
             .map_err(|error| format!("cannot start a thread: {error}"))
     }
 
-    /// Tells the managers, and does not wait: who needs an answer asks again.
+    /// Sends a request to the managers without waiting. A caller that needs an answer repeats it.
     pub fn tell_soon(&self, message: NodeMessage) {
         let Some(channel) = self.managers.lock().clone() else {
             return;

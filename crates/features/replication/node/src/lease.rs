@@ -31,7 +31,7 @@ struct LeaseLoop<'a> {
     volume: &'a Volume,
     asks: mpsc::Sender<Ask>,
     begun: Duration,
-    /// Whether there was a watchdog, and this node could write, at the last look.
+    /// Whether there was a watchdog, and this node could write, at the last check.
     seen: (bool, bool),
     resigned: Option<Duration>,
     problem: Option<String>,
@@ -119,7 +119,7 @@ impl LeaseLoop<'_> {
                     epoch,
                     asked: now,
                 })),
-                // What gives another node a right must be on disk first.
+                // State that grants another node a right must be on disk first.
                 Message::Change(request)
                     if problem.is_none() || request == Request::ClearStandby =>
                 {
@@ -177,7 +177,7 @@ pub(super) fn grant(volume: &Volume, primary: &str, epoch: u64, is_fresh: bool) 
     let mut state = volume.state.lock();
     let now = watchdog::now();
     let is_standby = state.record.assignment.replica_set.standby() == Some(&volume.context.node);
-    // A daemon that ends takes on nothing new.
+    // A daemon that is shutting down does not become a new standby.
     let is_willing = is_standby || !volume.is_ending();
     if !is_willing || !state.lease_state.grant(primary, epoch, now) {
         return false;

@@ -44,7 +44,7 @@ use self::context::Context;
 use self::volume::{AllVolumes, Record, Volume};
 use self::wire::Wire;
 
-/// How long a daemon that ends waits for its last changes to arrive, and for the managers to hear of its end.
+/// How long a stopping daemon waits for its last changes to be replicated, and for the managers to learn of its shutdown.
 const STOP_TIMEOUT: Duration = Duration::from_secs(5);
 /// The same for a node that leaves the swarm.
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(30);
@@ -53,7 +53,7 @@ const LEAVE_TIMEOUT: Duration = Duration::from_secs(30);
 struct ReplicationNode {
     context: Arc<Context>,
     all: AllVolumes,
-    /// Wakes the reconcilers when a container has given a volume back.
+    /// Wakes the reconcilers when a container has released a volume.
     users: JoinHandle<()>,
 }
 
@@ -166,7 +166,7 @@ impl ReplicationNode {
         self.context.volumes.set_names_of_swarm(assignments.names);
     }
 
-    /// Answers another node until it goes.
+    /// Serves another node until it disconnects.
     async fn receive(&self, stream: ReplicationStream, node: String) {
         let wire = Wire::new(stream, &self.context, self.context.stop.clone());
         let (done, ended) = oneshot::channel::<()>();
@@ -180,7 +180,7 @@ impl ReplicationNode {
         }
     }
 
-    /// Leaves each volume so that the end of this daemon neither stops a writer nor loses a change.
+    /// Leaves each volume so that this daemon's shutdown neither stops a writer nor loses a change.
     async fn wind_down(&self, limit: Duration) {
         let volumes = self.volumes();
         volumes.iter().for_each(|volume| volume.begin_end());

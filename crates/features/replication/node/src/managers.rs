@@ -55,7 +55,7 @@ impl ReplicationNode {
         }
     }
 
-    /// Tells of all volumes, and then of each that changes.
+    /// Reports all volumes, and then each one that changes.
     async fn report(&self, channel: &Channel) -> Status {
         let mut told = BTreeMap::new();
         loop {

@@ -1,4 +1,4 @@
-//! The image on the node that may write, mounted or at rest, and what each replica has missed of it.
+//! The primary's image, mounted or not, and the changes that each replica lacks.
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
@@ -15,7 +15,7 @@ use skep_runtime::image_disk::{self, Frozen, LoopDevice, watchdog};
 
 use super::context::wall_clock;
 
-/// Of a replica that has missed more, nothing is noted any more: the images are compared.
+/// For a replica that has missed more, changes are no longer tracked: the images are compared instead.
 const MOST_MISSED: u64 = 4 << 30;
 
 pub(super) struct Original {
@@ -42,22 +42,22 @@ enum Disk {
     },
     /// Nothing has been written since this time.
     Resting(u64),
-    /// The image is none of this one's business any more.
+    /// This object no longer manages the image.
     Closed,
 }
 
 #[derive(Default)]
 struct Missed {
     ranges: Ranges,
-    /// There is more, and nobody knows what.
+    /// More has changed, but the ranges are unknown.
     is_unknown: bool,
 }
 
-/// One replica's view of the image. What is written from its beginning on is noted for it.
+/// One replica's view of the image. It tracks all writes since it was created.
 pub(super) struct Follower {
     pub original: Arc<Original>,
     id: u64,
-    /// A replica at this snapshot has missed nothing but what is noted.
+    /// A replica at this snapshot lacks only the tracked changes.
     pub origin: Option<u64>,
 }
 
@@ -136,13 +136,13 @@ impl Original {
         Ok(())
     }
 
-    /// Unmounts. After an error nobody knows whether something still writes, and nothing is sent any more.
+    /// Unmounts. After an error it is unknown whether something still writes, and nothing is sent any more.
     pub fn rest(&self) -> Result<(), String> {
         let _turn = self.turn.lock();
         let mut inner = self.inner.lock();
         let written = match std::mem::replace(&mut inner.disk, Disk::Closed) {
             Disk::Mounted { device, written } => {
-                // The kernel lets go of the image only when nobody has the device open.
+                // The kernel releases the image only when no process has the device open.
                 drop(device);
                 written
             }
@@ -160,7 +160,7 @@ impl Original {
         Ok(())
     }
 
-    /// Lets go of the image as it is. Rounds that are under way fail.
+    /// Releases the image unchanged. Rounds in progress fail.
     pub fn close(&self) {
         let _turn = self.turn.lock();
         self.inner.lock().disk = Disk::Closed;
@@ -178,7 +178,7 @@ impl Original {
         }
     }
 
-    /// Whether it is mounted. It stays so for who has the turn.
+    /// Whether it is mounted. This does not change while the caller holds the lock.
     fn is_mounted(&self) -> io::Result<bool> {
         match self.inner.lock().disk {
             Disk::Mounted { .. } => Ok(true),
@@ -224,12 +224,12 @@ impl Follower {
         look(followers.entry(self.id).or_default())
     }
 
-    /// Whether something was written that is not noted.
+    /// Whether something was written that is not tracked.
     pub fn has_lost_track(&self) -> bool {
         self.missed(|missed| missed.is_unknown)
     }
 
-    /// Forgets what was noted. When this returns, all of that is in the image.
+    /// Clears the tracked changes. When this returns, all of them are in the image.
     pub fn reset(&self) -> io::Result<()> {
         self.missed(std::mem::take);
         self.round().settle()
@@ -243,7 +243,7 @@ impl Drop for Follower {
 }
 
 impl<'a> Live for Round<'a> {
-    /// The file system goes on before the next one has the turn.
+    /// The file system is thawed before the lock is released.
     type Standstill = (Option<Frozen>, MutexGuard<'a, ()>);
 
     fn take(&self) -> io::Result<Ranges> {

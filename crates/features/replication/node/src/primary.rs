@@ -110,7 +110,7 @@ impl Primary {
         Ok(is_open.then_some(()).ok_or_else(|| NO_LEASE.to_owned()))
     }
 
-    /// A file system that has given up, as on a full host, stays so until it is mounted again.
+    /// A file system that has shut down, for example on a full host disk, stays down until it is remounted.
     fn unmount_if_failed(&self) -> Result<(), String> {
         let place = &self.volume.place;
         let is_read_only = |it: rustix::fs::StatVfs| it.f_flag.contains(StatVfsMountFlags::RDONLY);
@@ -196,7 +196,7 @@ impl Primary {
             .map_err(|error| error.to_string())?;
         // A replica has holes where the image had zeros. Without the space it is still of use.
         let _ = volume.place.reserve(volume.options.size);
-        // Only one connection to a watchdog is heard at a time.
+        // A watchdog serves only one connection at a time.
         volume.state.lock().watchdog = None;
         let name = volume.name.clone();
         let failed = move |status| {
@@ -250,7 +250,7 @@ impl Primary {
             let message = state.lease_state.hand_over(to);
             volume.save(&mut state)?;
             drop(state);
-            // The lease's thread repeats it until the managers have heard.
+            // The lease's thread repeats it until the managers have received it.
             self.passed = Some(epoch);
             if let Some(Message::Change(request)) = message {
                 volume.request(request);
@@ -281,7 +281,7 @@ fn fence(volume: &Volume) -> bool {
     }
 }
 
-/// Makes sure that nothing writes to the image, whatever has it. There must be no [`Primary`].
+/// Makes sure that nothing writes to the image, whatever has it open. There must be no [`Primary`].
 pub(super) fn unmount(volume: &Volume) -> Result<(), String> {
     let (image, data) = (volume.place.image(), volume.place.data());
     if is_mounted(&data) {

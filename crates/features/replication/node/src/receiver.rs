@@ -30,7 +30,7 @@ pub(super) fn serve(mut wire: Wire, node: &str, all: &AllVolumes) {
 }
 
 fn answer(wire: &mut Wire, node: &str, all: &AllVolumes) -> io::Result<Answer> {
-    // Only the nodes that the managers name for a volume have any business with it.
+    // Only the nodes that the managers assign to a volume may access it.
     let find = |id: &str| {
         let volume = all.lock().get(id).cloned();
         let is_member = |it: &Arc<Volume>| it.state.lock().record.assignment.replica_set.has(node);
@@ -111,7 +111,7 @@ fn round(volume: &Volume, wire: &mut Wire) -> io::Result<Snapshot> {
     Ok(snapshot)
 }
 
-/// The replica, with all that was received written into it. For who has the volume's files.
+/// The replica, with all that was received written into it. The caller must hold the lock on the volume's files.
 pub(super) fn open(volume: &Volume) -> Result<ReplicaImage, ReplicaError> {
     let replica = ReplicaImage::open(&volume.place.dir());
     let snapshot = replica.as_ref().ok().and_then(ReplicaImage::snapshot);
@@ -154,7 +154,7 @@ fn receive(
     Ok(snapshot)
 }
 
-/// Notes a fault of this node, so that the managers look for another one.
+/// Records a fault of this node, so that the managers look for another one.
 fn refuse(volume: &Volume, why: String) -> io::Error {
     volume.facts.lock().refusal = Some(why.clone());
     io::Error::other(why)

@@ -1,4 +1,4 @@
-//! The thread that brings a volume's image to what the replica set says, and tells how it is.
+//! The thread that reconciles a volume's image with the replica set, and reports its state.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,7 +19,7 @@ use super::volume::{AllVolumes, Volume};
 /// Replicas grow old without an event, and what has failed is tried again.
 const RECONCILE_INTERVAL: Duration = Duration::from_secs(1);
 
-/// What this node is to a volume.
+/// This node's role for a volume.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Role {
     Primary,
@@ -37,11 +37,11 @@ struct Reconciler<'a> {
     primary: Option<Primary>,
     /// The role whose work is done, as long as nothing changes.
     settled: Option<Role>,
-    /// Replicas of which the log has said that they are behind.
+    /// Replicas that have been logged as lagging.
     behind: Vec<String>,
 }
 
-/// Runs until the volume is stopped, or is none of this node's any more.
+/// Runs until the volume is stopped, or no longer belongs to this node.
 pub(super) fn run(volume: &Arc<Volume>, all: &AllVolumes) {
     let mut reconciler = Reconciler {
         volume,
@@ -50,7 +50,7 @@ pub(super) fn run(volume: &Arc<Volume>, all: &AllVolumes) {
         behind: Vec::new(),
     };
     let (place, mut heard) = (&volume.place, 0);
-    // Only who has written to an image has it without a snapshot time, whatever became of the record.
+    // Only a node that has written to an image has it without a snapshot time, regardless of the record.
     if place.is_placed()
         && place.image().exists()
         && ReplicaImage::at(&place.dir()).snapshot().is_none()
@@ -146,7 +146,7 @@ impl Reconciler<'_> {
         }
         volume.place.set_gate(gate.clone());
         if volume.place.is_placed() {
-            // Nobody else writes, so its task may end in its own way.
+            // No other node writes, so the task may shut down gracefully.
             if volume.state.lock().lease_state.is_primary() && !volume.place.users().is_empty() {
                 return Ok(gate);
             }
@@ -166,7 +166,7 @@ impl Reconciler<'_> {
         let mut primary = match self.primary.take() {
             Some(primary) => primary,
             None => {
-                // A round that was broken off has ended when the files are free.
+                // An interrupted round has finished once the files are unlocked.
                 drop(volume.files.lock());
                 if !volume.place.image().exists() {
                     volume.facts.lock().has_image = false;
@@ -191,7 +191,7 @@ impl Reconciler<'_> {
         Ok(gate)
     }
 
-    /// Makes the image a replica, a volume of its own, or nothing. It is not mounted.
+    /// Turns the unmounted image into a replica or a local volume, or deletes it.
     fn give_up(&self, role: Role, assignment: &VolumeAssignment) -> Result<(), String> {
         let volume = self.volume;
         let _files = volume.files.lock();
@@ -242,7 +242,7 @@ impl Reconciler<'_> {
             || !is_relied_on
     }
 
-    /// Tells the managers, the log, and who inspects the volume on this node.
+    /// Reports the state to the managers, the log, and `volume inspect` on this node.
     fn report(&mut self, assignment: &VolumeAssignment, problem: Option<String>) {
         let volume = self.volume;
         let (replicas, set_aside) = (volume.replicas(), volume.place.all_set_aside());

@@ -16,7 +16,7 @@ use super::original::Follower;
 use super::volume::Volume;
 use super::wire::{Answer, Call, IMAGE_TIMEOUT, STALL_TIMEOUT, Wire, out_of_turn};
 
-/// Snapshot times that were sent and not confirmed. Of more the first ones are forgotten.
+/// Snapshot times that were sent and not confirmed. Beyond this limit, the oldest are dropped.
 const MOST_KNOWN: usize = 16;
 
 pub(super) struct Sender {
@@ -165,7 +165,7 @@ impl Sender {
         })
     }
 
-    /// Finds out what the other node's replica is to this image, and makes `missing` fit to it.
+    /// Determines how the other node's replica relates to this image, and adjusts `missing`.
     fn base(
         &mut self,
         wire: &mut Wire,
@@ -231,7 +231,8 @@ impl Sender {
         }))
     }
 
-    /// Waits until the other node says that its replica is at this snapshot. It may be so also if that is never heard.
+    /// Waits until the other node says that its replica is at this snapshot. The replica may reach it even if the
+    /// confirmation is lost.
     fn await_snapshot(&mut self, wire: &mut Wire, at: u64) -> io::Result<()> {
         if self.known.len() >= MOST_KNOWN {
             self.known.remove(1);

@@ -19,7 +19,7 @@ use tracing::error;
 use super::context::Context;
 use super::notify::Notify;
 
-/// What a volume leaves of the host's disk for others.
+/// The space on the host's disk that a volume leaves free.
 const SPARE_BYTES: u64 = 64 << 20;
 
 /// By their ids.
@@ -50,7 +50,7 @@ pub(super) struct Volume {
     pub facts: Mutex<Facts>,
     /// The report for the managers. None before the reconciler's first pass.
     pub report: Mutex<Option<Report>>,
-    /// Held by who changes the files of a replica.
+    /// Held while the files of a replica are changed.
     pub files: Mutex<()>,
     pub notify: Notify,
     /// A container may have ended since the reconciler last looked.
@@ -79,7 +79,7 @@ pub(super) struct Facts {
     pub has_image: bool,
     /// That of the replica here, if it is whole.
     pub snapshot_time: Option<u64>,
-    /// Why the last changes could not be taken in.
+    /// Why the last changes could not be applied.
     pub refusal: Option<String>,
     /// The replicas on other nodes, each with the time at which it had everything.
     pub replicas: BTreeMap<String, (ReplicaReport, Option<Duration>)>,
@@ -186,7 +186,7 @@ impl Volume {
         self.notify.notify_all();
     }
 
-    /// Whether the host's disk takes so much more, and leaves some for others.
+    /// Whether the host's disk has space for this much more, plus a reserve.
     pub fn has_space(&self, bytes: u64) -> bool {
         let disk = rustix::fs::statvfs(self.place.dir());
         disk.is_ok_and(|it| {
@@ -209,11 +209,11 @@ impl Volume {
     }
 
     pub fn watchdog_socket(&self) -> PathBuf {
-        // The path of a socket has room for some hundred letters.
+        // Socket paths are limited to about a hundred bytes.
         self.context.sockets.join(&self.id[..12])
     }
 
-    /// Has the state go to the disk, if it has changed.
+    /// Saves the state to disk, if it has changed.
     pub fn save(&self, state: &mut State) -> Result<(), String> {
         state.record.lease.clone_from(state.lease_state.saved());
         if state.on_disk.as_ref() == Some(&state.record) {
@@ -273,7 +273,7 @@ impl State {
         let has_heard = match self.lease_state.writing(watchdog::now()) {
             Writing::Allowed => watchdog.limit(None),
             Writing::Until(until) => watchdog.limit(Some(until)),
-            // It ends at the time that was told before.
+            // The previous deadline still applies.
             Writing::Forbidden if self.lease_state.is_primary() => true,
             Writing::Forbidden => watchdog.limit(Some(Duration::ZERO)),
         };

@@ -66,7 +66,7 @@ pub(super) enum Answer {
 pub(super) struct Wire {
     stream: BufStream<ReplicationStream>,
     runtime: Handle,
-    /// Ends each wait.
+    /// Cancels every wait.
     pub stop: CancellationToken,
     /// How long one read or write may take.
     pub timeout: Duration,

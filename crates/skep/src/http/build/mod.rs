@@ -39,7 +39,7 @@ pub async fn route(call: Call, path: &[&str]) -> Result<Response> {
         ("POST", ["build", "cancel"]) => {
             let id = call.query.given("id");
             let id = id.ok_or_else(|| ApiError::invalid("build ID not provided"))?;
-            // As Docker's: a build that is over was cancelled well enough.
+            // As in Docker, cancelling a finished build succeeds.
             call.api.build.cancel(id);
             Ok(call::empty(StatusCode::OK))
         }
@@ -57,7 +57,7 @@ pub async fn route(call: Call, path: &[&str]) -> Result<Response> {
     }
 }
 
-/// Hands the connection over: HTTP/2 goes on in it.
+/// Upgrades the connection to HTTP/2.
 fn take_over<F, W>(mut call: Call, work: F) -> Result<Response>
 where
     F: FnOnce(HeaderMap, TokioIo<Upgraded>) -> W + Send + 'static,

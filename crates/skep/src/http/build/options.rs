@@ -84,12 +84,12 @@ pub fn removal(query: &Query) -> ContainerRemoval {
     }
 }
 
-/// Images whose steps are taken over.
+/// Images that serve as cache sources.
 pub fn cache_from(query: &Query) -> Result<Vec<String>> {
     json(query, "cachefrom")
 }
 
-/// What nobody may ask for, by name.
+/// Rejects unsupported parameters, and names them in the error.
 fn refuse(query: &Query) -> Result<()> {
     if query.flag("squash") {
         return Err(ApiError::not_implemented(

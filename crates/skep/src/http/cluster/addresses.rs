@@ -1,4 +1,4 @@
-//! How much of a swarm network is given out: the managers do that, so they alone can tell.
+//! Address usage of a swarm network. Managers allocate the addresses, so only they know it.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;

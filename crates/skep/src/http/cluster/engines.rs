@@ -25,7 +25,7 @@ fn pull_credentials(call: &Call, path: &str) -> Option<HeaderValue> {
     Some(value)
 }
 
-/// Hands the request on, and the answer back, with whatever stream follows it.
+/// Forwards the request and its response, with any stream that follows.
 pub async fn ask(call: Call, node: &str) -> Result<Response> {
     let node = lookup::node(&call.api.manager()?, node).await?;
     let is_own = call.api.swarm.node_id().as_ref() == Some(&node.id);

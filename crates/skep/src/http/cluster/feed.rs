@@ -1,5 +1,5 @@
-//! `GET /swarm/tasks`: every task in a few words, then what changes, and what is wrong with the swarm, a JSON
-//! object a line. The dashboard follows it, which costs nothing while nothing happens.
+//! `GET /swarm/tasks`: a summary of every task, then changes and the swarm's problems, one JSON object per line. The
+//! dashboard follows it, which costs nothing while nothing happens.
 
 use std::time::Duration;
 
@@ -43,7 +43,7 @@ fn states(swarm: SwarmNode) -> impl futures::Stream<Item = Value> + Send {
     })
 }
 
-/// What was told last, and when it has to be looked at again.
+/// The state that was last sent, and when it has to be checked again.
 struct Look {
     swarm: SwarmNode,
     ticks: tokio::time::Interval,

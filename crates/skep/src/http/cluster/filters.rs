@@ -20,7 +20,7 @@ fn labels(filters: &Filters, name: &str) -> BTreeMap<String, String> {
     filters.get(name).map(pair).collect()
 }
 
-/// Words that stand for numbers of the protocol.
+/// Filter values that map to the protocol's enum numbers.
 fn words(
     filters: &Filters,
     name: &str,

@@ -49,7 +49,7 @@ macro_rules! lookup {
     };
 }
 
-/// Whether a look-up by id may go on with names: what is no id is not a failure.
+/// Whether a lookup by id may fall back to names: text that is not an id is not an error.
 fn is_no_such(status: &tonic::Status) -> bool {
     matches!(status.code(), Code::NotFound | Code::InvalidArgument)
 }

@@ -27,7 +27,7 @@ pub async fn is_swarm(api: &Api, request: &api::NetworkCreate) -> Result<bool> {
     if is_local || DRIVERS.contains(&request.driver.as_str()) {
         return Ok(false);
     }
-    // The engine says what is wrong with a driver that is none.
+    // The engine reports the error for an invalid driver.
     let Ok(driver) = NetworkDriver::get(api.engine.plugins(), &request.driver).await else {
         return Ok(false);
     };
@@ -35,11 +35,11 @@ pub async fn is_swarm(api: &Api, request: &api::NetworkCreate) -> Result<bool> {
     is_global.map_err(|error| ApiError::new(error.kind(), error.to_string()))
 }
 
-/// Marks what stands in the swarm for a network that every host has of its own.
+/// Marks the swarm's placeholder for a network that exists locally on every host.
 const PREDEFINED_LABEL: &str = "com.docker.swarm.predefined";
 
-/// Swarm networks that pass the filters, in the order of their ids; without the stand-ins for each
-/// host's own networks, which users know by the local ones.
+/// Swarm networks that pass the filters, in the order of their ids; without the placeholders for each host's own
+/// networks, which users know by the local ones.
 pub async fn list(manager: &Manager, filters: &Filters) -> Result<Vec<api::Network>> {
     let request = proto::ListNetworksRequest::default();
     let networks = ask!(manager, list_networks, request)?.networks;
@@ -74,7 +74,7 @@ fn matches(filters: &Filters, network: &api::Network) -> bool {
         && filters.labels("label", &labels)
 }
 
-/// Refuses what a swarm network cannot be, whoever is asked to make it.
+/// Rejects settings that are invalid for a swarm network, on any node.
 pub async fn check(api: &Api, request: &api::NetworkCreate) -> Result<()> {
     let forbidden = |text: String| Err(ApiError::new(skep_objects::ErrorKind::NotAllowed, text));
     let (name, driver) = (&request.name, &request.driver);
@@ -148,7 +148,7 @@ pub async fn prune(manager: &Manager, filters: &Filters) -> Result<Vec<String>> 
         if network.ingress || !is_meant(&network.created, &labels) {
             continue;
         }
-        // Who uses one is known to the managers alone.
+        // Only the managers know whether one is in use.
         match remove(manager, &network.id).await {
             Ok(()) => removed.push(network.name),
             Err(error) => {
@@ -169,7 +169,7 @@ pub async fn remove(manager: &Manager, id: &str) -> Result<()> {
     Ok(())
 }
 
-/// A swarm network by id, name or beginning of an id; none when there is no such.
+/// A swarm network by id, name or id prefix; none if it does not exist.
 pub async fn find(manager: &Manager, reference: &str) -> Result<Option<api::Network>> {
     match lookup::network(manager, reference).await {
         Ok(found) => Ok(Some(network::from_network(&found))),

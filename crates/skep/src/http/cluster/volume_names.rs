@@ -151,7 +151,7 @@ async fn host_with_volume(call: &Call, node: proto::Node, name: &str) -> Result<
 }
 
 async fn has_volume(call: &Call, node: &str, name: &str) -> Result<bool, String> {
-    // What a removed replicated volume has left on a node is no volume of its own.
+    // The leftovers of a removed replicated volume on a node do not count as a volume.
     let is_own =
         |it: serde_json::Value| it["Driver"] != skep_lease::DRIVER || it["Scope"] != "global";
     Ok(inspect(call, node, name).await?.is_some_and(is_own))

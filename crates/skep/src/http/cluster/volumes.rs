@@ -52,7 +52,7 @@ async fn find(call: &Call, reference: &str) -> Result<Option<proto::Volume>> {
     }
 }
 
-/// Those that pass the filters. None if this node is no manager.
+/// Those that pass the filters. None if this node is not a manager.
 pub async fn list(call: &Call, filters: &Filters) -> Result<Vec<Volume>> {
     if call.api.manager().is_err() {
         return Ok(Vec::new());
@@ -64,7 +64,7 @@ pub async fn list(call: &Call, filters: &Filters) -> Result<Vec<Volume>> {
         listed => listed?.volumes,
     };
     known.retain(|volume| is_known(call, volume));
-    // A replicated volume is never a leftover: who removes all that dangle must not get it.
+    // A replicated volume never counts as dangling, so that removing all dangling volumes spares it.
     let is_unused = |it: &proto::Volume| it.publish_status.is_empty() && !is_replicated(it);
     let known = known
         .iter()
@@ -78,7 +78,7 @@ pub async fn list(call: &Call, filters: &Filters) -> Result<Vec<Volume>> {
     Ok(volumes.collect())
 }
 
-/// None if there is no such volume, or this node is no manager.
+/// None if there is no such volume, or this node is not a manager.
 pub async fn inspect(call: &Call, reference: &str) -> Result<Option<Volume>> {
     let found = find(call, reference).await?;
     Ok(found.as_ref().map(view))
@@ -149,7 +149,7 @@ pub async fn update(call: &mut Call, reference: &str) -> Result<()> {
     Ok(())
 }
 
-/// Returns false if there is no such volume, or this node is no manager.
+/// Returns false if there is no such volume, or this node is not a manager.
 pub async fn remove(call: &Call, reference: &str, force: bool) -> Result<bool> {
     let Some(volume) = find(call, reference).await? else {
         return Ok(false);

@@ -168,7 +168,7 @@ pub fn history(images: &Images, image: &Image) -> Vec<HistoryItem> {
             tags: None,
         })
         .collect();
-    // Layers that no step speaks of.
+    // Layers that no history entry mentions.
     steps.extend(layers.map(|layer| HistoryItem {
         id: "<missing>".to_owned(),
         size: bytes(layer.size_bytes),

@@ -9,7 +9,7 @@ use skep_objects::swarmkit::{Node, task_spec::Runtime};
 use super::pull_auth;
 use crate::http::call::Call;
 
-/// What a name means now. If nobody knows, the error is the registry's.
+/// Resolves a name to its current digest. If that fails everywhere, returns the registry's error.
 pub async fn resolve(call: &Call, name: &Reference) -> Result<Distribution, ImageError> {
     let (images, auth) = (call.api.images(), pull_auth(call, &name.familiar()));
     if !call.api.swarm.hands_images_on() {

@@ -1,4 +1,4 @@
-//! Images on their way in and out: pull, push, import, load, save. Progress streams as it happens.
+//! Image transfers: pull, push, import, load, save. Progress streams as it happens.
 
 use std::convert::Infallible;
 use std::io::Read;
@@ -77,7 +77,7 @@ impl<E: Into<ApiError> + Send + 'static> Operation<E> {
         }
     }
 
-    /// Answers with status 200 in any case: a refusal is a line, as with an archive that turns out to be none.
+    /// Answers with status 200 in any case: a refusal is a line, as with an archive that turns out to be invalid.
     async fn respond_in_lines(mut self) -> Response {
         let first = match self.messages.recv().await {
             Some(first) => Some(line(&first)),

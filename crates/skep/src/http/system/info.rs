@@ -27,7 +27,7 @@ fn devices(dirs: &[std::path::PathBuf]) -> Vec<api::DeviceInfo> {
     names.into_iter().map(device).collect()
 }
 
-/// What keeps containers in, in Docker's order.
+/// The security options, in Docker's order.
 fn security_options(engine: &EngineConfig, v2: bool) -> Vec<String> {
     let seccomp = match engine.seccomp_profile.as_str() {
         "" => "name=seccomp,profile=builtin",
@@ -169,7 +169,7 @@ fn host(facts: &Facts) -> api::Info {
     }
 }
 
-/// Addresses of the API that anybody may use who reaches them.
+/// API addresses that accept any client without authentication.
 fn clear_addresses(config: &Config) -> Vec<String> {
     if config.tls.enabled != Some(false) {
         return Vec::new();

@@ -1,4 +1,4 @@
-//! What containers can be limited by on this host, as `GET /info` tells it.
+//! The resource limits that this host supports for containers, as `GET /info` reports them.
 
 use skep_objects::api::system as api;
 use skep_runtime::cgroup::Controllers;

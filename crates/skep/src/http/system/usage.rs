@@ -73,7 +73,7 @@ impl From<CacheEntry> for BuildCache {
     }
 }
 
-/// How much of one kind there is, and how much of it nobody uses.
+/// The disk usage of one kind of object, and how much of it is unused.
 #[derive(Debug, Serialize, PartialEq)]
 #[serde(rename_all = "PascalCase")]
 struct Usage<T> {
@@ -145,7 +145,7 @@ impl Form {
 
 /// Measures what `type` asks for, or everything.
 pub async fn disk_usage(api: &Api, version: ApiVersion, query: &Query) -> Result<DiskUsage> {
-    // Before 1.42 nobody could ask for a part.
+    // Before 1.42 clients could not request only some types.
     let asked = query.all("type");
     let kinds: Vec<&str> = asked.filter(|_| version >= ApiVersion(1, 42)).collect();
     let known = ["container", "image", "volume", "build-cache"];

@@ -86,7 +86,7 @@ pub fn info(version: ApiVersion, info: &mut Info) {
     }
 }
 
-/// Whether `GET /networks` tells who is on each.
+/// Whether `GET /networks` lists each network's containers.
 pub fn lists_members(version: ApiVersion) -> bool {
     version < ApiVersion(1, 28)
 }

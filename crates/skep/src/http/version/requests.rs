@@ -9,7 +9,7 @@ use skep_objects::api::network::{EndpointSettings, NetworkCreate};
 use super::ApiVersion;
 use crate::http::error::{ApiError, Result};
 
-/// The text for who names no network to which a container's MAC address could belong.
+/// The message for a client that names no network to which a container's MAC address could belong.
 const NO_MAIN_NETWORK: &str = "unable to migrate container-wide MAC address to a specific network: \
      HostConfig.NetworkMode must match the identity of a network in NetworkSettings.Networks";
 
@@ -55,7 +55,7 @@ pub fn create(
     Ok(warnings)
 }
 
-/// A port with an empty list of bindings is published at any port; who means that is to say so.
+/// A port with an empty list of bindings is published at any port; clients that want that should say so explicitly.
 fn unbound_ports(version: ApiVersion, host: &HostConfig) -> Option<String> {
     let is_empty = |bindings: &&Option<Vec<_>>| bindings.as_ref().is_none_or(Vec::is_empty);
     let bindings = host.port_bindings.iter().flatten();

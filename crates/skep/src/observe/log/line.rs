@@ -6,7 +6,7 @@ use tracing::field::{Field, Visit};
 
 use crate::observe::secrets::is_secret;
 
-/// What stands for a value that is not to be read.
+/// The placeholder for a redacted value.
 const LEFT_OUT: &str = "[left out]";
 
 /// Adds fields to a text, a space between two.

@@ -17,7 +17,7 @@ use recent::RecentLines;
 
 pub use recent::recent;
 
-/// Libraries that speak of every frame they send. `rustls` warns of each odd greeting too, so strangers could fill the log.
+/// Libraries that log every frame they send. `rustls` warns of each bad handshake too, so any client could fill the log.
 const QUIET: [(&str, LevelFilter); 5] = [
     ("h2", LevelFilter::WARN),
     ("hyper", LevelFilter::WARN),
@@ -40,7 +40,7 @@ pub fn init(config: &Config) -> LogHandle {
         true => text.json().boxed(),
         false => text.boxed(),
     };
-    // A second subscriber is refused: then somebody else, a test, has the log already.
+    // A second subscriber is refused; in that case a test has already installed one.
     let _ = tracing_subscriber::registry()
         .with(text.with_filter(filter))
         .with(RecentLines.with_filter(kept()))
@@ -60,7 +60,7 @@ pub fn init_in_child() {
 }
 
 impl LogHandle {
-    /// Takes over the level of another configuration.
+    /// Applies the level of another configuration.
     pub fn set(&self, config: &Config) {
         if let Err(error) = self.0.reload(filter(config)) {
             tracing::warn!(%error, "changing the log level failed");

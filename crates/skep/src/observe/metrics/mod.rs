@@ -73,7 +73,7 @@ async fn connection(
         async move { Ok::<_, Infallible>(answer(&metrics, request.uri().path()).await) }
     });
     let builder = hyper::server::conn::http1::Builder::new();
-    // Whoever reads metrics may go at any time.
+    // A metrics client may disconnect at any time.
     let _ = builder.serve_connection(io, service).await;
 }
 
@@ -115,7 +115,7 @@ impl Metrics {
     pub async fn text(&self) -> String {
         let mut all = host::families(self).await;
         all.extend(swarm(&self.swarm).await);
-        // What has no value is not told of.
+        // Metrics without a value are omitted.
         all.retain(|family| !family.get_metric().is_empty());
         let text = TextEncoder::new().encode_to_string(&all);
         let mut text = text.unwrap_or_else(|error| {

@@ -18,7 +18,7 @@ use super::{Metrics, connection};
 
 /// Where the socket is for a managed plugin.
 const SOCKET: &str = "/run/docker/metrics.sock";
-/// How long plugins may take to let go of the socket when the daemon ends.
+/// How long plugins may take to release the socket when the daemon exits.
 const STOP_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// A plugin that reads metrics, until this is dropped.

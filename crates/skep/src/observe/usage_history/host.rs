@@ -18,7 +18,7 @@ pub(super) fn disks() -> (u64, u64) {
 }
 
 fn traffic_of(table: &str) -> (u64, u64) {
-    // What containers say to each other is not the host's.
+    // Traffic between containers does not count as the host's.
     const INSIDE: [&str; 6] = ["lo", "veth", "br", "docker", "skep", "vx"];
     let mut all = (0, 0);
     for line in table.lines() {

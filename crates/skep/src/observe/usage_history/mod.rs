@@ -1,7 +1,7 @@
 //! `GET /system/figures`: what this host, its containers and its services used in the last hour, and in the last
 //! day in coarse steps. The daemon takes a reading every half minute, so that a graph needs no other server.
 //!
-//! Each node keeps its own metrics in memory: they outlive a change of the leader, not of the daemon.
+//! Each node keeps its own metrics in memory: they survive a leader change, but not a daemon restart.
 
 mod host;
 mod series;
@@ -129,7 +129,7 @@ struct Used {
 impl History {
     /// Adds a reading of everything that runs.
     fn add(&mut self, host: Counters, memory: u64, used: Vec<Used>) {
-        // Nodes read at different moments: metrics of several are added up by the half minute.
+        // Nodes read at different times: metrics of several are added up by the half minute.
         let period = u64::try_from(READING_PERIOD.as_millis()).unwrap_or(1);
         let at = (host.at + period / 2) / period * period;
         self.host.add(at, host, memory);

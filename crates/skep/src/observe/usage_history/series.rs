@@ -32,7 +32,7 @@ pub(super) struct Reading {
     written: f32,
 }
 
-/// What only rises, at a moment.
+/// Monotonic counters at one point in time.
 #[derive(Debug, Clone, Copy, Default, PartialEq)]
 pub(super) struct Counters {
     pub at: u64,

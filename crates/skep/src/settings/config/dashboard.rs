@@ -13,7 +13,7 @@ pub struct DashboardConfig {
     pub address: SocketAddr,
     /// Certificate and key; this node's own without them.
     pub certificate: Option<(PathBuf, PathBuf)>,
-    /// Proxies that are believed, beside those of this machine, when they tell their clients' addresses.
+    /// Trusted proxies, besides those on this machine, whose forwarded client addresses are accepted.
     pub proxies: Vec<IpAddr>,
     /// Where users log in by single sign-on.
     pub provider: Option<ProviderConfig>,

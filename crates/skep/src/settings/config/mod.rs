@@ -63,7 +63,7 @@ pub struct Config {
     pub authorization_plugins: Vec<String>,
     /// Where backups of volumes go whose labels do not say.
     pub backup_to: Option<String>,
-    /// File with what opens it.
+    /// The file with the destination's credentials.
     pub backup_credentials: Option<PathBuf>,
     /// The dashboard, where one is asked for.
     pub dashboard: Option<DashboardConfig>,
@@ -84,7 +84,7 @@ pub struct Config {
     pub log_json: bool,
     /// Whether debug mode is on.
     pub debug: bool,
-    /// Whether containers end with the daemon.
+    /// Whether containers stop with the daemon.
     pub stop_containers: bool,
     /// Whether it says of itself that experimental features are on.
     pub experimental: bool,

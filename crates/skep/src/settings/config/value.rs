@@ -1,4 +1,4 @@
-//! Values of flags: numbers, addresses, pairs, and the refusal of what is none.
+//! Parses flag values (numbers, addresses, pairs), and rejects invalid ones.
 
 use std::collections::BTreeMap;
 

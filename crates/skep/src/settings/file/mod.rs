@@ -59,7 +59,7 @@ pub const DEFAULT_FILES: [&str; 2] = ["/etc/skep/daemon.json", "/etc/docker/daem
 /// The flags with a file under them.
 #[derive(Debug, Clone, Default)]
 pub struct Settings {
-    /// The values, whoever gave them.
+    /// The values, from either source.
     pub given: FlagValues,
     /// The file, if one was read.
     pub file: Option<PathBuf>,
@@ -153,7 +153,7 @@ pub(super) fn merge_text(
         }
         // As Go's zero values: nothing was said.
         let says_nothing = match flag.kind {
-            // At once is a time too.
+            // Zero is a valid duration here.
             Kind::Value if flag.name == "default-stop-timeout" => value.is_null(),
             Kind::Value => is_empty(value),
             Kind::Bool | Kind::List => value.as_str() == Some("") || value.is_null(),

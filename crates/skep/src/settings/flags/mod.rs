@@ -140,7 +140,7 @@ impl FlagValues {
         self.0.keys().copied()
     }
 
-    /// Takes a flag's values away.
+    /// Removes a flag's values.
     pub fn unset(&mut self, name: &str) {
         self.0.remove(name);
     }

@@ -387,7 +387,7 @@ pub const FLAGS: &[Flag] = &[
     )
     .key("authorization-plugins"),
     applied("storage-driver", Value, "Storage driver (overlay2)").short('s'),
-    // They ask for what is so anyway, or for what is not there to be told.
+    // They request what skep does anyway, or configure something that it does not have.
     ignored("allow-nondistributable-artifacts", List).key("allow-nondistributable-artifacts"),
     ignored("containerd", Value),
     ignored("containerd-namespace", Value),
@@ -401,7 +401,7 @@ pub const FLAGS: &[Flag] = &[
     ignored("swarm-raft-election-tick", Value),
     ignored("swarm-raft-heartbeat-tick", Value),
     ignored("userland-proxy-path", Value),
-    // Refused by name, but for values that change nothing: who gives them counts on them.
+    // Rejected by name, except for values that change nothing: a user who sets them relies on them.
     refused(
         "bridge-accept-fwmark",
         Value,

@@ -1,4 +1,4 @@
-//! The two connections of a build: one to ask for it, one to answer for what this client has.
+//! The two connections of a build: one requests it, the other serves the daemon's requests to this client.
 
 use std::collections::BTreeMap;
 use std::io::IsTerminal as _;

@@ -50,7 +50,7 @@ pub(super) async fn rm(context: &Context, matches: &Matches) -> Result<(), CliEr
             escape(name.trim_matches('/')).replace("%2F", "/")
         );
         match context.client.delete(&url(&path, &query)).await {
-            // As with Docker, this is no failure.
+            // As with Docker, this is not a failure.
             Err(error) if force && error.is_not_found() => eprintln!("{}", error.message),
             result => {
                 result?;

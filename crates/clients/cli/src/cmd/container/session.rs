@@ -52,7 +52,7 @@ impl Drop for RawTerminal {
     }
 }
 
-/// Refuses `--tty` with an input that is no terminal.
+/// Refuses `--tty` with an input that is not a terminal.
 pub(super) fn check_terminal(tty: bool, stdin: bool) -> Result<(), CliError> {
     if tty && stdin && !std::io::stdin().is_terminal() {
         return Err(CliError::new("the input device is not a TTY"));

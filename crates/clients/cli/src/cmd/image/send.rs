@@ -118,7 +118,7 @@ async fn parts(
     Ok(())
 }
 
-/// Sends a blob if it is missing; tells whether it was. Counts what has gone.
+/// Sends a blob if it is missing, and returns whether it was. Counts the bytes sent.
 async fn send(
     from: &Client,
     to: &mut ImageSender,
@@ -139,7 +139,7 @@ async fn send(
     .await
 }
 
-/// A blob from a byte on, as it is read from a daemon.
+/// A blob from an offset on, as it is read from a daemon.
 async fn content(
     from: &Client,
     path: &str,

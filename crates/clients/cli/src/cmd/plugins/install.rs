@@ -1,6 +1,6 @@
-//! Brings plugins from a registry: `plugin install` and `plugin upgrade`.
+//! Installs plugins from a registry: `plugin install` and `plugin upgrade`.
 //!
-//! The daemon tells which rights a plugin asks for, and installs it with exactly those that come back to it.
+//! The daemon reports the privileges that a plugin requests, and installs it with exactly those that the client sends back.
 
 use http::Method;
 use serde_json::Value;

@@ -1,4 +1,4 @@
-//! Makes plugins of folders, and sends them to registries: `plugin create` and `plugin push`.
+//! Creates plugins from folders, and pushes them to registries: `plugin create` and `plugin push`.
 
 use std::path::Path;
 
@@ -53,7 +53,7 @@ pub(super) async fn create(context: &Context, matches: &Matches) -> Result<(), C
     Ok(())
 }
 
-/// Refuses what is no folder with a config, before anything is sent.
+/// Rejects a path that is not a folder with a config, before anything is sent.
 fn check(folder: &Path) -> Result<(), CliError> {
     let shown = std::path::absolute(folder)?;
     let found = std::fs::symlink_metadata(&shown).map_err(|error| {

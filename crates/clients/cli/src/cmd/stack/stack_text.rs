@@ -1,5 +1,5 @@
-//! Stack files that are written in a page: checked, compared with the swarm, and deployed by the code of
-//! the command line.
+//! Stack files that are edited in the dashboard: checked, compared with the swarm, and deployed by the code of the
+//! command line.
 
 use std::path::PathBuf;
 use std::time::Duration;

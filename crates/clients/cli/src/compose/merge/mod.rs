@@ -1,5 +1,5 @@
-//! Merges several files. Later ones override earlier ones, by the rules of their dialect: the
-//! specification merges entry by entry, Docker replaces what stands outside of services.
+//! Merges several files. Later ones override earlier ones, by the rules of their dialect: the specification merges
+//! entry by entry, Docker replaces everything outside of services.
 
 use std::collections::BTreeMap;
 

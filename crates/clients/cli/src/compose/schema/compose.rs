@@ -228,7 +228,7 @@ const SECRET: &[Key] = &[
     ("name", Text),
     ("template_driver", Text),
 ];
-/// Top-level sections whose entries have known keys; `x-` keys may stand anywhere.
+/// Top-level sections whose entries have known keys; `x-` keys may appear anywhere.
 pub(super) const SECTIONS: [(&str, &[Key]); 5] = [
     ("services", SERVICE),
     ("networks", NETWORK),

@@ -146,7 +146,7 @@ const SECRET: &[Key] = &[
     ("name", Text),
     ("template_driver", Text),
 ];
-/// Top-level sections whose entries have known keys; `x-` keys may stand in them, but not in `deploy`.
+/// Top-level sections whose entries have known keys; `x-` keys may appear in them, but not in `deploy`.
 pub(super) const SECTIONS: [(&str, &[Key]); 5] = [
     ("services", SERVICE),
     ("networks", NETWORK),

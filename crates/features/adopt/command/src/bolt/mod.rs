@@ -11,8 +11,8 @@
 //! Numbers are little endian; positions count from their element. Of the first two pages, the one with the higher
 //! transaction is used, if its checksum is valid.
 //!
-//! **Invariants.** Whatever the bytes are, reading ends, and what is damaged is an error. No lock is taken: a file
-//! that is written to meanwhile is read again.
+//! **Invariants.** Reading terminates on any input, and damaged data is an error. No lock is taken: a file that is
+//! written to meanwhile is read again.
 
 mod page;
 #[cfg(test)]

@@ -141,7 +141,7 @@ impl Part for Containers {
             steps.extend(self.steps_of(&contents, container)?);
         }
         if steps.iter().any(|step| matches!(step, Step::Place { .. })) {
-            // From the first step on, what is in its place counts.
+            // Once the first step has run, the content at the destination is authoritative.
             copies::sync(&host.skep)?;
         }
         Ok(steps)

@@ -38,7 +38,7 @@ const CONTROL_SOCKET: &str = "swarm/control.sock";
 pub(crate) struct Drain<'a> {
     engine: &'a Api,
     report: fn(&str),
-    /// Of dockerd: it can end single tasks.
+    /// dockerd's socket, which can remove individual tasks.
     control: Option<PathBuf>,
     /// Services that lacked tasks before the migration. They are not waited for.
     short_before: BTreeMap<String, String>,

@@ -20,7 +20,7 @@ use crate::mounts;
 
 /// Docker's default stop timeout.
 const STOP_SECONDS: u64 = 10;
-/// How long the kernel may take to end what was killed.
+/// How long a killed process may take to exit.
 const KILL_TIMEOUT: Duration = Duration::from_secs(20);
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
@@ -86,7 +86,7 @@ impl LiveContainer {
         self.process().is_some()
     }
 
-    /// Whether a process that has not ended belongs to it.
+    /// Whether a process that has not exited belongs to it.
     fn has(&self, pid: i32) -> bool {
         let groups = fs::read_to_string(format!("/proc/{pid}/cgroup"));
         groups.is_ok_and(|groups| groups.contains(&self.id))
@@ -99,7 +99,7 @@ impl LiveContainer {
             let shim = parent(self.pid).filter(|shim| is_shim(*shim));
             let groups = groups(self.pid);
             let signal = Signal::from_named_raw(self.signal).unwrap_or(Signal::TERM);
-            // It may end at this moment.
+            // It may be exiting right now.
             let _ = pidfd_send_signal(&process, signal);
             if !has_ended(&process, Duration::from_secs(self.stop_seconds))? {
                 let _ = pidfd_send_signal(&process, Signal::KILL);

@@ -12,7 +12,7 @@ use skep_netlink::{Mac, NetlinkError, Netns};
 pub(super) fn forget(addresses: &[IpAddr], bridges: &[String], pids: impl Iterator<Item = i64>) {
     let _ = delete(addresses, |name| bridges.iter().any(|it| it == name));
     for pid in pids {
-        // The container may have ended, or have the host's network.
+        // The container may have exited, or use the host's network.
         if let Ok(Some(netns)) = Netns::open(Path::new(&format!("/proc/{pid}/ns/net")))
             && !netns.is_process_own()
         {

@@ -130,7 +130,7 @@ impl Part for Images {
         Ok(Vec::new())
     }
 
-    /// What changed since. Images that dockerd has to save came before.
+    /// Imports the changes made since. Images that dockerd has to export were imported earlier.
     fn after_stop(&mut self, host: &Host) -> Result<Vec<Step>> {
         if source::foreign_form(host).is_none() {
             self.take(host)?;
@@ -138,7 +138,7 @@ impl Part for Images {
         Ok(Vec::new())
     }
 
-    /// Images that came to skep since the migration go to dockerd; those that it has go from here.
+    /// Sends images added since the migration to dockerd, and removes from skep those that dockerd has.
     fn after_return(&mut self, host: &Host) -> Result<Vec<Finding>> {
         rollback::give_back(host, &open(&host.skep)?)
     }

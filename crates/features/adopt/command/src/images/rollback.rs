@@ -38,7 +38,7 @@ fn own_path(host: &Host) -> PathBuf {
 fn new_images(host: &Host, store: &Images) -> Result<Vec<Image>> {
     let path = own_path(host);
     let own = match fs::read(&path) {
-        // None has come yet.
+        // No image has been migrated yet.
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Vec::new()),
         own => own.map_err(FileError::on("read", &path))?,
     };

@@ -44,7 +44,7 @@ pub(super) fn root(host: &Host) -> &Path {
     host.containerd.as_deref().unwrap_or(&host.docker)
 }
 
-/// Reads what is there at this moment, in [`root`] or what shows it.
+/// Reads the current state, in [`root`] or another mount of it.
 pub(super) fn read(host: &Host, root: &Path) -> Result<FoundImages> {
     let used = used_images(&host.docker)?;
     if let Some(why) = foreign_form(host) {

@@ -7,8 +7,8 @@
 //!   {"return":null}              from here on everything is undone, the last step first
 //! ```
 //!
-//! Doing and undoing a step are idempotent, so recovery need not know how far the migration got. There is no
-//! file before the first line, and it is there whole or not at all.
+//! Doing and undoing a step are idempotent, so recovery need not know how far the migration got. There is no file
+//! before the first line, and it is created atomically.
 
 use std::fs::{self, OpenOptions};
 use std::io::{ErrorKind, Write};

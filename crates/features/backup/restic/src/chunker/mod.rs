@@ -6,7 +6,7 @@ mod polynomial;
 
 pub(crate) use polynomial::Polynomial;
 
-/// The least length of a chunk, but for the last one of a file.
+/// The minimum length of a chunk, except for the last one of a file.
 pub(crate) const MIN: usize = 512 << 10;
 pub(crate) const MAX: usize = 8 << 20;
 /// How many bytes decide on a cut.
@@ -14,11 +14,11 @@ const WINDOW: usize = 64;
 /// A cut is where the sum of a window has 20 zeros at its end: after 1 MB on average.
 const MASK: u64 = (1 << 20) - 1;
 
-/// What cuts the files of a repository.
+/// Splits the files of a repository into chunks.
 pub(crate) struct Chunker {
-    /// What a byte that leaves the window takes away.
+    /// The contribution to the hash of a byte that leaves the window.
     leaves: [u64; 256],
-    /// What brings a sum back below the polynomial.
+    /// The table for reducing a hash modulo the polynomial.
     reduces: [u64; 256],
     shift: u32,
 }

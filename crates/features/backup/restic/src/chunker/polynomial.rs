@@ -1,13 +1,13 @@
-//! Polynomials over the field of two elements, as bits of a number: what files are cut by.
+//! Polynomials over GF(2), stored as the bits of a number. They parameterise the chunker.
 
-/// The highest power in one that cuts files.
+/// The degree of a chunker polynomial.
 const DEGREE: u32 = 53;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Polynomial(pub u64);
 
 impl Polynomial {
-    /// One that no other divides. Each repository has its own, so that the sizes of chunks do not tell which files
+    /// An irreducible polynomial. Each repository has its own, so that the sizes of chunks do not reveal which files
     /// are in it.
     pub(crate) fn random() -> Self {
         loop {
@@ -19,7 +19,7 @@ impl Polynomial {
         }
     }
 
-    /// What a repository says that its files are cut by.
+    /// The chunker polynomial that a repository specifies.
     pub(crate) fn parse(text: &str) -> Option<Self> {
         let found = Self(u64::from_str_radix(text, 16).ok()?);
         (found.degree() == Some(DEGREE)).then_some(found)
@@ -29,7 +29,7 @@ impl Polynomial {
         self.0.checked_ilog2()
     }
 
-    /// The rest of `bits` after a division.
+    /// The remainder of `bits` after division.
     pub(crate) fn rest_of(self, mut bits: u128) -> u64 {
         let degree = self.degree().unwrap_or(0);
         while let Some(high) = bits.checked_ilog2().filter(|high| *high >= degree) {

@@ -24,7 +24,7 @@ pub(crate) const OVERHEAD: usize = NONCE + TAG;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct AuthenticationFailed;
 
-/// What content is encrypted with. It has no `Debug`.
+/// An encryption key. It has no `Debug`.
 #[derive(Clone, Serialize, Deserialize)]
 pub(crate) struct CryptoKey {
     mac: MacKey,
@@ -40,7 +40,7 @@ struct MacKey {
     r: [u8; 16],
 }
 
-/// Bytes that nobody can guess.
+/// Cryptographically secure random bytes.
 pub(crate) fn random<const N: usize>() -> [u8; N] {
     let mut bytes = [0; N];
     let filled = SystemRandom::new().fill(&mut bytes);
@@ -54,7 +54,7 @@ impl CryptoKey {
         Self::of(&random())
     }
 
-    /// From what a password was made into.
+    /// From the bytes that were derived from a password.
     pub(crate) fn of(bytes: &[u8; 64]) -> Self {
         let (mut encrypt, mut k, mut r) = ([0; 32], [0; 16], [0; 16]);
         encrypt.copy_from_slice(&bytes[..32]);

@@ -1,4 +1,4 @@
-//! Names of files as text. A name is any bytes, and JSON has text alone: what is none is written as Go quotes it.
+//! Encodes file names as text. A name is arbitrary bytes but JSON holds only text, so other bytes are quoted as in Go.
 
 use std::ffi::{OsStr, OsString};
 use std::os::unix::ffi::{OsStrExt as _, OsStringExt as _};
@@ -32,7 +32,7 @@ fn quote_char(char: char, out: &mut String) {
     }
 }
 
-/// The name that was quoted. `None` if it is none, or names another folder.
+/// Unquotes a name. `None` if it is invalid or refers to another folder.
 pub(crate) fn unquote(text: &str) -> Option<OsString> {
     let mut out = Vec::with_capacity(text.len());
     let mut rest = text;

@@ -1,4 +1,4 @@
-//! Moments, as files and backups have them.
+//! Timestamps of files and backups.
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use time::format_description::well_known::Rfc3339;
@@ -14,8 +14,7 @@ impl Timestamp {
         Self(OffsetDateTime::now_utc())
     }
 
-    /// Of a file. Text cannot tell the years before 0 and after 9999: these end at the first and last moment that can be
-    /// told.
+    /// A file's timestamp. The text format cannot represent years before 0 or after 9999, so these are clamped.
     pub(crate) fn of(seconds: i64, nanoseconds: i64) -> Self {
         const FIRST: i64 = -62_167_219_200;
         const LAST: i64 = 253_402_300_799;

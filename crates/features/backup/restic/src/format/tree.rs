@@ -1,4 +1,4 @@
-//! A folder as it is stored: its entries, with all that the kernel knows of each.
+//! A folder as it is stored: its entries and their metadata.
 
 use std::ffi::OsStr;
 
@@ -43,12 +43,12 @@ pub(crate) struct Node {
     pub links: u64,
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub linktarget: String,
-    /// For a target that is no text.
+    /// For a link target that is not valid UTF-8.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub linktarget_raw: Option<Bytes>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub extended_attributes: Vec<Attribute>,
-    /// What a device's file leads to.
+    /// The device number of a device file.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub device: u64,
     /// The blobs of a file.

@@ -24,7 +24,7 @@ pub(super) fn apply(plan: &Plan, ids: &IdMap, progress: &Progress) -> Result<()>
 }
 
 fn apply_one(path: &Path, node: &Node, ids: &IdMap) -> std::result::Result<(), Errno> {
-    // A change of the owner takes capabilities and some permissions away, so it comes first.
+    // Changing the owner clears capabilities and some mode bits, so it comes first.
     let (uid, gid) = ids.outward((node.uid, node.gid));
     let (uid, gid) = (Uid::from_raw(uid), Gid::from_raw(gid));
     rustix::fs::chownat(CWD, path, Some(uid), Some(gid), AtFlags::SYMLINK_NOFOLLOW)?;
@@ -34,7 +34,7 @@ fn apply_one(path: &Path, node: &Node, ids: &IdMap) -> std::result::Result<(), E
     for attribute in &node.extended_attributes {
         let value = attribute.value.as_ref().map_or(&[][..], |value| &value.0);
         match rustix::fs::lsetxattr(path, &*attribute.name, value, XattrFlags::empty()) {
-            // Labels of another host's security module say nothing here.
+            // Labels of another host's security module are meaningless here.
             Err(Errno::NOTSUP | Errno::INVAL) if attribute.name.starts_with("security.") => {}
             set => set?,
         }

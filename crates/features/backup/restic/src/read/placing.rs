@@ -1,7 +1,6 @@
-//! Puts what was restored in the place of what is there. Each file or folder is there at any moment, as before or as
-//! restored.
+//! Swaps restored content into place. Each file or folder exists at all times, in its old or its restored state.
 //!
-//! Containers may run in the volume and put links anywhere, so the way into it follows none.
+//! Running containers may create symbolic links anywhere in the volume, so path resolution follows none.
 
 use std::ffi::{OsStr, OsString};
 use std::fs;
@@ -15,10 +14,10 @@ use skep_files::FileError;
 
 use crate::error::{BackupError, Result};
 
-/// Gives a volume, or the `part` of it, what lies at `restored`. What was there before lies at `restored` afterwards.
+/// Replaces a volume, or `part` of it, with the content at `restored`. The old content is at `restored` afterwards.
 ///
 /// # Errors
-/// The place cannot be used. What was not exchanged by then is as before.
+/// The target path cannot be used. What was not exchanged by then is unchanged.
 pub fn put_in_place(restored: &Path, volume: &Path, part: &Path) -> Result<()> {
     let failed = |name: &OsStr| FileError::on::<Errno>("replace", volume.join(part).join(name));
     let names: Vec<OsString> = part

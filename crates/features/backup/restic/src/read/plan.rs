@@ -21,7 +21,7 @@ pub(super) struct Plan {
     pub made: Vec<(PathBuf, Node)>,
     /// For each pack, the blobs that are needed.
     pub packs: BTreeMap<u32, Vec<Blob>>,
-    /// Other names of files.
+    /// Additional hard links of files.
     links: Vec<(PathBuf, PathBuf)>,
 }
 
@@ -65,7 +65,7 @@ impl Plan {
         Ok(planning.plan)
     }
 
-    /// Gives files their other names.
+    /// Creates the additional hard links of files.
     pub(super) fn link(&self) -> Result<()> {
         for (first, other) in &self.links {
             fs::hard_link(first, other).map_err(FileError::on("link", other))?;
@@ -133,7 +133,7 @@ impl Planning<'_> {
     }
 }
 
-/// How long a blob is when it is opened.
+/// The length of a blob once it is decoded.
 fn length(location: BlobLocation) -> u64 {
     match location.uncompressed_length {
         0 => u64::from(location.length).saturating_sub(crate::format::crypto::OVERHEAD as u64),

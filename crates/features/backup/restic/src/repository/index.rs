@@ -1,4 +1,4 @@
-//! Which blobs a repository has, and where.
+//! The index: which blobs a repository has, and in which packs.
 
 use std::collections::HashMap;
 

@@ -6,9 +6,9 @@ use crate::format::base64_bytes;
 use crate::format::crypto::{CryptoKey, random};
 use crate::format::timestamp::Timestamp;
 
-/// 32 MB and a tenth of a second for each password that somebody tries.
+/// Each password guess costs 32 MB and a tenth of a second.
 const COST: u32 = 1 << 15;
-/// More than anybody asks for; else a file could take all memory.
+/// Higher than any real key file needs. Without a limit, a file could exhaust memory.
 const MAX_MEMORY: u64 = 1 << 30;
 
 #[derive(Serialize, Deserialize)]

@@ -1,8 +1,8 @@
-//! Who works on a repository. What is old may only be removed while nobody else reads or writes.
+//! Repository locks. Old data may only be removed while no other process reads or writes.
 //!
-//! Locks are restic's, so that both respect each other. One that a killed process left counts as none: whoever comes next
-//! removes it. So the holder of a lock can lose it, after a pause or by a wrong clock, and has to verify it before each
-//! step that depends on it.
+//! The locks are restic's, so both programs respect each other's. A stale lock of a killed process is ignored, and the
+//! next process removes it. So a process can lose its lock, after a pause or through a wrong clock, and has to verify
+//! it before each step that depends on it.
 
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -20,24 +20,24 @@ use crate::format::timestamp::Timestamp;
 use crate::progress::Progress;
 use crate::store::FileKind;
 
-/// How often a lock says that it is still held.
+/// How often a held lock is renewed.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(5 * 60);
-/// A lock that said nothing for so long is left over.
+/// A lock that was not renewed for this long is stale.
 const STALE_SECONDS: i64 = 30 * 60;
 /// The holder gives up a lock that was not renewed for so long: before others take it for stale, with a margin for clocks.
 const EXPIRY_SECONDS: i64 = 22 * 60;
-/// How long the one who has a repository alone is waited for.
+/// How long to wait for an exclusive lock to be released.
 const WAIT_TIMEOUT: Duration = Duration::from_secs(10 * 60);
 /// A store does not notify anyone when a file is removed.
 const RETRY_DELAY: Duration = Duration::from_secs(2);
-/// How long two that come at one moment may not see each other.
+/// How long two locks that are written at the same time may be invisible to each other.
 const SETTLE_DELAY: Duration = Duration::from_millis(200);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum LockKind {
-    /// Beside others who read or add.
+    /// Shared with other processes that read or add data.
     Shared,
-    /// To remove what nobody needs.
+    /// For pruning unused data.
     Alone,
 }
 
@@ -115,8 +115,8 @@ impl Held {
         BackupError::LockLost(self.repository.destination().to_string())
     }
 
-    /// Replaces the lock file. The old one must still exist after the new one is written: otherwise somebody may have
-    /// had the repository in between.
+    /// Replaces the lock file. The old one must still exist after the new one is written: otherwise another process may
+    /// have locked the repository in between.
     fn renew(&self) -> Result<()> {
         let mut name = self.name.lock();
         let file = LockFile::own(self.kind);
@@ -135,7 +135,7 @@ impl Held {
 }
 
 impl Lock {
-    /// Waits for whoever has the repository alone. To have it alone, nobody is waited for.
+    /// A shared lock waits for an exclusive one to be released. An exclusive lock does not wait.
     pub(crate) fn take(
         repository: &Arc<Repository>,
         kind: LockKind,
@@ -184,7 +184,7 @@ impl Lock {
                 // It is tried again until the lock expires, which fails the holder's next check.
                 let _ = shared.renew();
             }
-            // One that stays is old soon.
+            // A lock that is left behind soon becomes stale.
             let _ = shared
                 .repository
                 .remove(FileKind::Lock, &shared.name.lock());
@@ -216,7 +216,7 @@ impl Drop for Lock {
     }
 }
 
-/// Who is in the way of a lock. Removes what is left over.
+/// Finds the owner of a conflicting lock. Removes stale locks.
 fn others(repository: &Repository, kind: LockKind, own: &str) -> Result<Option<String>> {
     let (start, mut gone) = (Instant::now(), HashSet::new());
     'listing: loop {

@@ -98,7 +98,7 @@ impl Repository {
         )
     }
 
-    /// Also tells whether this call created it, and not somebody else at the same time.
+    /// Also returns whether this call created it, rather than a concurrent process.
     pub(crate) fn create_in(
         store: Box<dyn Store>,
         destination: &Destination,
@@ -133,7 +133,7 @@ impl Repository {
                 Err(error) if error.kind() == std::io::ErrorKind::NotFound => continue,
                 file => file.map_err(|source| failure(destination, "read", "a key", source))?,
             };
-            // A key of another password, or of one who lost the race to make the repository.
+            // A key of another password, or of a host that lost the race to create the repository.
             let Some(key) = key_file::decrypt(&file, password) else {
                 continue;
             };

@@ -1,4 +1,4 @@
-//! Packs: files of some megabytes with many blobs, and at their end what is in them.
+//! Packs: files of a few megabytes that hold many blobs, followed by a list of them.
 //!
 //! ```text
 //! blob | blob | … | list of blobs, encrypted | its length (4 bytes)

@@ -1,4 +1,4 @@
-//! Backups: one is a moment of one volume.
+//! Snapshots: each is a backup of one volume at one point in time.
 
 use std::collections::HashSet;
 use std::io::ErrorKind;

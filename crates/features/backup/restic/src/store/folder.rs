@@ -1,4 +1,4 @@
-//! A folder of the host, which may be a share of a file server.
+//! Stores a repository in a folder of the host, which may be a network share.
 
 use std::ffi::OsString;
 use std::fs::{self, File};
@@ -21,7 +21,7 @@ impl Folder {
     }
 }
 
-/// Nobody but root reads it: file names of a volume are encrypted, but sizes are not.
+/// Only root may read it: a volume's file names are encrypted, but sizes are not.
 fn make(path: &Path) -> io::Result<()> {
     fs::DirBuilder::new()
         .recursive(true)
@@ -88,7 +88,7 @@ impl Store for Folder {
         let temporary = self.0.join(temporary);
         skep_files::replace(&temporary, content, 0o600, Durability::Content)?;
         let linked = fs::hard_link(&temporary, self.0.join(FileKind::Config.path("")));
-        // Nothing reads one that stays.
+        // A leftover file is never read.
         let _ = fs::remove_file(&temporary);
         linked.and_then(|()| skep_files::sync_folder(&self.0))
     }

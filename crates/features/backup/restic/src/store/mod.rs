@@ -1,4 +1,4 @@
-//! Where backups are kept: files that are written once, in few folders.
+//! Storage backends for repositories: write-once files in a few folders.
 
 mod folder;
 mod s3;
@@ -53,7 +53,7 @@ impl FileKind {
     }
 }
 
-/// Storage for files. Each call may come from any thread, has a deadline, and tries again what may pass.
+/// Storage for files. Each call may come from any thread, has a deadline, and retries transient errors.
 pub(crate) trait Store: Send + Sync + std::fmt::Debug {
     /// Makes the store ready for its first file.
     fn prepare(&self) -> io::Result<()>;

@@ -43,7 +43,7 @@ impl From<crate::error::BackupError> for ContentError {
 }
 
 impl Window {
-    /// Its memory is for one file after the other.
+    /// The buffer is reused for each file.
     pub(super) fn new() -> Self {
         Self {
             buffer: Vec::new(),
@@ -126,7 +126,7 @@ fn zeros() -> &'static [u8] {
     &ZEROS
 }
 
-/// Where the file has the next part without content, from `offset` on.
+/// Finds the file's next hole, from `offset` on.
 fn next_hole(file: &File, offset: u64, length: u64) -> io::Result<Range<u64>> {
     let start = match rustix::fs::seek(file, SeekFrom::Hole(offset)) {
         // Past the end.

@@ -142,7 +142,7 @@ impl Storing<'_> {
                 scope.spawn(|| self.store_files(&queue));
             }
             let walk = Walk::new(self.packer, reader, self.ids, self.progress, jobs);
-            // Its end ends the threads.
+            // Dropping it stops the threads.
             walk.volume(folder, name, before)
         })
     }
@@ -153,7 +153,7 @@ impl Storing<'_> {
             let job = queue.lock().recv();
             let Ok(job) = job else { return };
             let stored = self.store_file(&job, &mut window);
-            // Who asked may have failed.
+            // The requester may have failed.
             let _ = job.answer.send(stored);
         }
     }

@@ -1,4 +1,4 @@
-//! What the kernel knows of a file, as it is stored.
+//! Reads a file's metadata into the form in which it is stored.
 
 use std::ffi::OsStr;
 use std::os::fd::{AsFd, AsRawFd as _};

@@ -1,4 +1,4 @@
-//! Stores blobs that a repository has not yet: packs them, sends full packs, and writes down where they are.
+//! Stores new blobs: packs them, uploads full packs, and records them in the index.
 
 use std::collections::HashSet;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -13,8 +13,8 @@ use crate::repository::{
 };
 use crate::store::FileKind;
 
-/// After as many blobs or so much time, an index is written: a backup that goes on after a crash needs not send again
-/// what is in one.
+/// An index is written after this many blobs or this much time, so that a backup that resumes after a crash need not
+/// upload indexed blobs again.
 const MAX_INDEX_BLOBS: usize = 40_000;
 const INDEX_INTERVAL: Duration = Duration::from_secs(60);
 

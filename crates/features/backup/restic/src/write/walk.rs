@@ -1,7 +1,7 @@
-//! Goes through a volume, folder by folder. Threads store the files meanwhile; a folder is stored when all in it is.
+//! Walks a volume's folders while threads store the files. A folder is stored once all its entries are.
 //!
-//! Folders are opened one below the other, and links are never followed: a container that runs may put a link in a
-//! folder's place at any moment.
+//! Each folder is opened relative to its parent, and links are never followed: a running container may replace a folder
+//! with a link at any time.
 
 use std::collections::{HashMap, VecDeque};
 use std::ffi::{OsStr, OsString};
@@ -100,9 +100,9 @@ impl<'a> Walk<'a> {
         self.packer.add(BlobKind::Tree, &tree.encode())
     }
 
-    /// Has all below a folder stored, and returns its number.
+    /// Queues everything below a folder for storing, and returns the folder's number.
     fn folder(&mut self, folder: Arc<OwnedFd>, path: &str, before: Option<Id>) -> Result<usize> {
-        // A backup that is damaged there is no help, and no harm.
+        // If this tree of the previous backup is damaged, it is ignored.
         let before = before.and_then(|id| self.before.tree(id).ok());
         let nodes = before.into_iter().flat_map(|tree| tree.nodes);
         let mut before: HashMap<String, Node> =
@@ -137,7 +137,7 @@ impl<'a> Walk<'a> {
     ) -> Result<Option<Entry>> {
         let shown = || format!("{path}{}", name.to_string_lossy());
         let failed = |error| match error {
-            // Removed, or replaced by something else, in this moment.
+            // It was just removed or replaced.
             Errno::NOENT | Errno::LOOP | Errno::NOTDIR => Ok(None),
             error => Err(read_failed(&shown(), error)),
         };
@@ -155,7 +155,7 @@ impl<'a> Walk<'a> {
                 before,
                 answer,
             };
-            // Threads end before their time only when one has failed.
+            // Threads exit early only if one has failed.
             let sent = self.jobs.send(job);
             return match sent {
                 Ok(()) => Ok(Some(Entry::File(answered))),

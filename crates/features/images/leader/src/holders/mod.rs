@@ -1,7 +1,7 @@
 //! Which nodes have which parts of images, and who gets a part from whom. A pure state machine: times are arguments.
 //!
-//! Whoever asks for a part is sent to one node, and is at once a node that others are sent to, because it hands on
-//! what has come so far. So a part spreads as a tree, and comes from a registry once.
+//! A node that requests a part is directed to one source, and at once becomes a source itself, because it forwards what
+//! it has received so far. So a part spreads as a tree, and is pulled from a registry once.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
@@ -14,25 +14,25 @@ use tokio_util::sync::CancellationToken;
 /// The SHA-256 of a part of an image.
 pub type Part = [u8; 32];
 
-/// Parts that are remembered of one node. It names the newest first.
+/// The maximum number of parts tracked per node. It reports the newest first.
 const MAX_PARTS: usize = 5000;
 /// A node that has not reported a part for so long does not get it any more.
 const TRANSFER_LIFETIME: Duration = Duration::from_secs(600);
-/// How long a copy does not count that a node was let remove. If it is still there then, it stays.
+/// How long a copy is ignored after its node was allowed to remove it. If it still exists then, it stays.
 const REMOVAL_LIFETIME: Duration = Duration::from_secs(300);
-/// How much a node that is not near costs, in layers that a near one hands on beside it.
+/// The cost of a distant node, in layers that a nearby node is serving at the same time.
 const DISTANCE: usize = 2;
-/// So many nodes in a row are as bad as one more layer that a node has to hand on.
+/// A chain of this many nodes costs as much as one more layer that a node has to serve.
 const ROW: usize = 8;
 
-/// What a node says of itself.
+/// A node's report.
 #[derive(Debug, Default)]
 pub struct PartsReport {
-    /// What it said before does not hold any more.
+    /// Replaces the node's earlier reports.
     pub is_complete: bool,
     pub added: Vec<Part>,
     pub removed: Vec<Part>,
-    /// Where it hands parts on; nowhere without one.
+    /// The address at which it serves parts; without one it serves none.
     pub address: Option<SocketAddr>,
 }
 
@@ -42,7 +42,7 @@ struct Node {
     parts: BTreeSet<Part>,
     /// Those that it is removing, and since when.
     going: BTreeMap<Part, Instant>,
-    /// Its session with the dispatcher. What has no session is not asked.
+    /// Its session with the dispatcher. Nodes without a session are not used as sources.
     ended: CancellationToken,
 }
 
@@ -62,13 +62,13 @@ pub struct Holders {
     holders: BTreeMap<Part, BTreeSet<Arc<str>>>,
     /// By part, and by the node that gets it.
     transfers: BTreeMap<Part, BTreeMap<Arc<str>, Transfer>>,
-    /// How many layers each node is handing on.
+    /// How many layers each node is serving.
     loads: BTreeMap<Arc<str>, usize>,
     tidied: Option<Instant>,
 }
 
 impl Holders {
-    /// Takes over what a node says.
+    /// Applies a node's report.
     pub fn report(&mut self, node: &str, report: PartsReport, ended: CancellationToken) {
         if report.is_complete {
             self.forget(node);
@@ -108,12 +108,12 @@ impl Holders {
         }
     }
 
-    /// Whether a node has said what it has.
+    /// Whether a node has reported its parts.
     pub fn knows(&self, node: &str) -> bool {
         self.nodes.contains_key(node)
     }
 
-    /// Where a node hands parts on.
+    /// The address at which a node serves parts.
     pub fn address(&self, node: &str) -> Option<SocketAddr> {
         let node = self.nodes.get(node)?;
         node.address.filter(|_| !node.ended.is_cancelled())
@@ -144,8 +144,8 @@ impl Holders {
         }
     }
 
-    /// Says from whom a node gets a part; from a registry without an answer. Those who failed to give it are not named
-    /// again. A node that is among them itself passes the part on and does not keep it.
+    /// Chooses the source from which a node gets a part; `None` means a registry. Sources that failed are not chosen
+    /// again. A node that lists itself among them only forwards the part and does not keep it.
     pub fn locate(
         &mut self,
         asker: &str,
@@ -155,7 +155,7 @@ impl Holders {
         now: Instant,
     ) -> Option<Arc<str>> {
         self.tidy(now);
-        // Who only waited for it as well has given up, or is cut off.
+        // A source that was itself only waiting for the part has given up, or is unreachable.
         for node in failed {
             self.end_transfer(&part, node);
         }
@@ -173,7 +173,7 @@ impl Holders {
                 true => 0,
                 false => DISTANCE * ROW,
             };
-            // What is small is there at once, but for the time that it takes from node to node.
+            // Small parts transfer at once, apart from the latency between nodes.
             let cost = match is_small {
                 true => row * ROW + load,
                 false => load * ROW + row,
@@ -235,7 +235,7 @@ impl Holders {
         }
     }
 
-    /// Forgets transfers of which nothing was heard again.
+    /// Forgets transfers that were not reported again.
     fn tidy(&mut self, now: Instant) {
         if self
             .tidied

@@ -21,7 +21,7 @@ use crate::stored::StoredCertificate;
 use crate::unreadable::Unreadable;
 use crate::{acme, attempts, closed_ports, routing, stored, wanted};
 
-/// Certificates are looked at this often at least: the clock may have been set.
+/// Certificates are checked at least this often, because the clock may have been changed.
 const CHECK_INTERVAL: Duration = Duration::from_secs(60 * 60);
 /// After a write that the store has refused.
 const STORE_RETRY_DELAY: Duration = Duration::from_secs(5);
@@ -129,7 +129,7 @@ async fn next(store: &Store, states: &FrontStates, asked: &RouteState) -> Durati
     let next_try =
         |wanted: &CertificateRequest| before(wanted).map_or(0, |attempt| attempt.next_try);
     let due = missing.iter().copied().filter(|it| next_try(it) <= now());
-    // Those that are made here do not wait for a CA.
+    // Self-signed certificates do not wait for a CA.
     let Some(due) = due.max_by(|one, other| one.from.cmp(&other.from)) else {
         let next_tries = missing.iter().map(|it| next_try(it));
         let next = next_tries.chain(wanted::next_renewal(&view, now())).min();
@@ -148,7 +148,7 @@ async fn next(store: &Store, states: &FrontStates, asked: &RouteState) -> Durati
     }
 }
 
-/// Returns what is to be remembered of it: nothing of a certificate that was made here.
+/// Returns the attempt to record; none for a self-signed certificate.
 async fn make(
     store: &Store,
     states: &FrontStates,
@@ -190,7 +190,7 @@ async fn make(
 fn self_signed(names: &[String]) -> Result<FrontCertificate, String> {
     let failed = |error: rcgen::Error| error.to_string();
     let mut params = rcgen::CertificateParams::new(names.to_vec()).map_err(failed)?;
-    // Browsers show it to whoever looks why they warn.
+    // Browsers show the subject in the details of their warning.
     let mut about = rcgen::DistinguishedName::new();
     about.push(rcgen::DnType::OrganizationName, "skep");
     about.push(

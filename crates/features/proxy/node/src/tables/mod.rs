@@ -16,7 +16,7 @@ pub(super) struct Tables {
     mesh: String,
     table: Table,
     backends: BTreeMap<String, FrontBackend>,
-    /// Services that have routes. Others are none of its business.
+    /// Services that have routes. Others are ignored.
     services: BTreeSet<String>,
     tasks: BTreeMap<String, TaskEndpoint>,
     changed: Changed,
@@ -30,8 +30,8 @@ struct Changed {
 }
 
 impl Tables {
-    /// Takes over what the managers have read of services' labels. Returns the network of which the whole table is
-    /// needed, because a service whose tasks were reported long ago has got a route.
+    /// Applies the routes that the managers have read from services' labels. Returns the network of which the whole
+    /// table is needed, because a service whose tasks were reported long ago has got a route.
     pub fn set_sites(&mut self, sites: FrontSites) -> Result<Option<String>, serde_json::Error> {
         self.table = serde_json::from_str(&sites.table)?;
         self.backends = sites.backends.into_iter().collect();
@@ -47,7 +47,7 @@ impl Tables {
         Ok(has_new.then(|| self.mesh.clone()))
     }
 
-    /// Takes over a message of the endpoint tables.
+    /// Applies a message of the endpoint tables.
     pub fn merge(&mut self, message: &EndpointsMessage) {
         let mut networks = message.networks.iter();
         match networks.find(|network| network.network_id == self.mesh) {
@@ -58,7 +58,7 @@ impl Tables {
         }
     }
 
-    /// Takes over the mesh's whole table.
+    /// Applies the mesh's whole table.
     pub fn load(&mut self, network: &NetworkEndpoints) {
         self.forget();
         self.change(network);

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-/// What is said of one router, service or middleware: `tls.certresolver` and its like, in lower case.
+/// The labels of one router, service or middleware: `tls.certresolver` and similar, in lower case.
 pub(super) type Keys = BTreeMap<String, String>;
 
 #[derive(Debug, Default, Clone, PartialEq, Eq)]

@@ -10,8 +10,8 @@ use skep_testkit::{Cluster, Host, images};
 
 use crate::tls;
 
-/// Seconds from the request that creates a service to the first answer with its certificate, on a node that does not run
-/// it: for the first service, which starts the reverse proxys, and for `count` more. The image is there.
+/// Seconds from the request that creates a service to the first answer with its certificate, on a node that does not
+/// run it: for the first service, which starts the reverse proxies, and for `count` more. The image is there.
 pub fn until_served(program: &Path, count: usize) -> Result<(f64, Vec<f64>)> {
     let cluster = Cluster::managers(1).workers(1).start(program)?;
     let (manager, worker) = (&cluster.hosts[0], &cluster.hosts[1]);

@@ -13,7 +13,7 @@ use super::{hashes, plain};
 use crate::context::RequestContext;
 use crate::response_body::ResponseBody;
 
-/// Passwords that were right, as keyed digests: a hash of bcrypt takes far longer than the request that it guards.
+/// Verified passwords, as keyed digests: a bcrypt hash takes far longer than the request that it guards.
 const MAX_CACHED: usize = 1_024;
 
 pub(crate) struct Passwords {

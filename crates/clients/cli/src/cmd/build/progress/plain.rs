@@ -1,4 +1,4 @@
-//! A line for all that happens, in BuildKit's form: `#4 [2/3] RUN make`.
+//! Plain progress output: one line per event, in BuildKit's format: `#4 [2/3] RUN make`.
 
 use std::collections::HashSet;
 use std::time::SystemTime;

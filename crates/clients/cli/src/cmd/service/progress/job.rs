@@ -30,7 +30,7 @@ enum JobKind {
 }
 
 impl JobProgress {
-    /// `None` if the service is no job.
+    /// `None` if the service is not a job.
     pub(super) fn of(service: &Value) -> Option<Self> {
         let mode = &service["Spec"]["Mode"];
         let kind = if let Some(job) = mode.get("ReplicatedJob") {

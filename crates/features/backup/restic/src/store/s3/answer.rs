@@ -11,7 +11,7 @@ use serde::Deserialize;
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Listing {
     pub files: Vec<(String, u64)>,
-    /// What to ask the next page with.
+    /// The continuation token for the next page.
     pub next: Option<String>,
 }
 
@@ -77,12 +77,12 @@ pub(super) fn bad_listing(why: &str) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, text)
 }
 
-/// Why a server did not do what it was asked for.
+/// An error response of the server.
 #[derive(Debug)]
 pub(super) struct Refusal {
     kind: io::ErrorKind,
     text: String,
-    /// The server has a fault, and may answer the next try.
+    /// A server error; a retry may succeed.
     pub may_pass: bool,
 }
 

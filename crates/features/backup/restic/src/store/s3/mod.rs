@@ -1,4 +1,4 @@
-//! A bucket of S3 or of a server that speaks the same.
+//! Stores a repository in a bucket of S3 or of an S3-compatible server.
 
 mod answer;
 mod sign;
@@ -26,9 +26,9 @@ use crate::destination::{Bucket, Credentials};
 use crate::error::{BackupError, Result};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(15);
-/// For a pack over a slow line.
+/// Long enough to transfer a pack over a slow connection.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(15 * 60);
-/// What may pass is tried again so often: for a minute or two.
+/// The number of retries for transient errors, which take a minute or two.
 const TRIES: u32 = 8;
 const MAX_PAUSE: Duration = Duration::from_secs(30);
 
@@ -97,7 +97,7 @@ impl S3 {
         })
     }
 
-    /// Sends a request until there is an answer that counts.
+    /// Sends a request, and retries until the response is final.
     fn send(&self, request: &Request<'_>) -> io::Result<Vec<u8>> {
         let mut backoff = Backoff::doubling(Duration::from_millis(200), MAX_PAUSE);
         loop {
@@ -169,7 +169,7 @@ impl S3 {
     }
 }
 
-/// Why there is no answer that counts.
+/// The reason why a request got no final response.
 enum Failed {
     Moved,
     Unreachable(String),
@@ -185,7 +185,7 @@ fn locate(
     bucket.map_err(|error| format!("invalid endpoint: {error}"))
 }
 
-/// Trusts whom the system trusts, and goes through the proxies that the environment names.
+/// Uses the system's trusted CAs, and the proxies from the environment.
 fn client() -> std::result::Result<Client, String> {
     let mut roots = rustls::RootCertStore::empty();
     roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
@@ -205,7 +205,7 @@ fn client() -> std::result::Result<Client, String> {
     client.map_err(|error| innermost(&error))
 }
 
-/// The cause of a cause, which says most.
+/// The root cause, which is the most informative.
 fn innermost(error: &dyn std::error::Error) -> String {
     let mut cause = error;
     while let Some(next) = cause.source() {

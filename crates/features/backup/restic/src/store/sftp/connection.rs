@@ -1,4 +1,4 @@
-//! One connection: a process of `ssh`, and requests of which several are under way at a time.
+//! An SFTP connection: one `ssh` process, with pipelined requests.
 
 use std::collections::HashMap;
 use std::io::{self, Read as _, Write as _};
@@ -14,7 +14,7 @@ use crate::destination::SshFolder;
 
 /// Every server takes packets of this length.
 const CHUNK: usize = 32 << 10;
-/// Requests under way. Their answers fit into the buffers on the way.
+/// Requests in flight. Their responses fit into the buffers in between.
 const WINDOW: usize = 32;
 /// How long a server may take for an answer.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(120);
@@ -29,7 +29,7 @@ pub(super) struct Connection {
     broken: bool,
 }
 
-/// Whether the connection, and not a file, is the matter.
+/// Whether the error concerns the connection rather than a file.
 pub(super) fn is_lost(error: &io::Error) -> bool {
     matches!(
         error.kind(),
@@ -44,7 +44,7 @@ fn lost(error: io::Error) -> io::Error {
 impl Connection {
     pub(super) fn open(program: &Path, folder: &SshFolder) -> io::Result<Self> {
         let mut command = Command::new(program);
-        // Nobody is there to answer questions.
+        // No user is present to answer prompts.
         command.args(["-oBatchMode=yes", "-oConnectTimeout=15"]);
         command.args(["-oServerAliveInterval=15", "-oServerAliveCountMax=4"]);
         if let Some(port) = folder.port {
@@ -83,7 +83,7 @@ impl Connection {
         self.broken
     }
 
-    /// Adds what `ssh` says, if that has ended.
+    /// Adds the error output of `ssh`, if it has exited.
     pub(super) fn explain(&mut self, error: io::Error) -> io::Error {
         if !is_lost(&error) {
             return error;
@@ -250,7 +250,7 @@ impl Connection {
                     Some(Answer::Data(piece)) => {
                         content.extend_from_slice(&piece);
                         if (piece.len() as u64) < length {
-                            // The rest of the window has the wrong places.
+                            // The rest of the window has the wrong offsets.
                             break;
                         }
                     }
@@ -283,7 +283,7 @@ impl Connection {
     fn rename_new(&mut self, temporary: &str, path: &str) -> io::Result<()> {
         let renamed = self.call(packet::RENAME, |packet| packet.text(temporary).text(path));
         if renamed.as_ref().is_err_and(|error| !is_lost(error)) {
-            // Nothing reads one that stays.
+            // A leftover file is never read.
             let _ = self.remove(temporary);
         }
         renamed.map(drop)

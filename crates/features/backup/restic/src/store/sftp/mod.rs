@@ -25,7 +25,7 @@ pub(crate) struct Sftp {
     /// `ssh`.
     program: PathBuf,
     folder: SshFolder,
-    /// Those that nobody uses at the moment.
+    /// The connections that are currently idle.
     idle: Mutex<Vec<Connection>>,
 }
 

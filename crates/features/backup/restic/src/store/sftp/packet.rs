@@ -115,7 +115,7 @@ impl<'a> Incoming<'a> {
     }
 }
 
-/// The extensions that a server names when it says hello. `None` if it does something else.
+/// The extensions that a server announces in its greeting. `None` for any other packet.
 pub(crate) fn read_version(packet: &[u8]) -> Option<Vec<String>> {
     let mut packet = Incoming(packet.strip_prefix(&[VERSION])?);
     packet.number()?;
