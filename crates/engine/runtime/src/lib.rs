@@ -6,6 +6,7 @@
 //! - [`cgroup`]: limits, freezer and statistics, usable from the daemon while the shim runs;
 //! - [`seccomp`]: Docker's default profile and any other, compiled to a filter;
 //! - [`device_mount`]: what the host mounts for volumes;
+//! - [`helper_process`]: kills a helper of the daemon that hangs;
 //! - [`host_end`]: whether the host is going down;
 //! - [`image_disk`]: volumes in image files, and which of their blocks were written;
 //! - [`init`]: the reaper behind `--init`;
@@ -23,6 +24,7 @@ mod container;
 pub mod device_mount;
 #[doc(hidden)]
 pub mod fuzz;
+pub mod helper_process;
 pub mod host_end;
 pub mod image_disk;
 pub mod init;

@@ -9,7 +9,6 @@ use std::os::unix::process::CommandExt as _;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-use rustix::process::{Pid, PidfdFlags, Signal, pidfd_open, pidfd_send_signal};
 use skep_engine::network::PROXY_UID;
 use socket2::{Domain, Socket, Type};
 
@@ -53,44 +52,14 @@ pub(super) fn start(socket: &Path) -> io::Result<()> {
     waiter.spawn(wait).map(drop)
 }
 
-/// Kills the newest proxy process of this socket. One that hangs would keep its ports, and get a share of new connections.
-/// Older ones have closed their ports, and finish their requests.
-///
-/// It is found by its arguments: an earlier daemon may have started it, and the socket's peer is that daemon.
+/// A proxy that hangs would keep its ports, and get a share of new connections.
 pub(super) fn kill(socket: &Path) {
-    let arguments = [
-        b"\0",
-        ROLE.as_bytes(),
-        b"\0",
-        socket.as_os_str().as_encoded_bytes(),
-        b"\0",
-    ]
-    .concat();
-    let is_proxy = |pid: &i32| {
-        std::fs::read(format!("/proc/{pid}/cmdline")).is_ok_and(|it| it.ends_with(&arguments))
-    };
-    let entries = std::fs::read_dir("/proc").into_iter().flatten().flatten();
-    let pids = entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok());
-    let Some(pid) = pids.filter(is_proxy).max_by_key(|pid| start_time(*pid)) else {
-        return;
-    };
-    // Checked again with the handle open, because the pid may have been reused.
-    if let Some(Ok(handle)) = Pid::from_raw(pid).map(|it| pidfd_open(it, PidfdFlags::empty()))
-        && is_proxy(&pid)
-        && pidfd_send_signal(handle, Signal::KILL).is_ok()
-    {
+    if let Some(pid) = skep_runtime::helper_process::kill(ROLE, socket, socket) {
         tracing::warn!(
             pid,
             "the reverse proxy process did not respond, and was killed"
         );
     }
-}
-
-/// In clock ticks since the boot.
-fn start_time(pid: i32) -> Option<u64> {
-    let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
-    let (_, after_name) = stat.rsplit_once(") ")?;
-    after_name.split(' ').nth(19)?.parse().ok()
 }
 
 /// Listens for both families, also while an older process of ours still does.
@@ -112,35 +81,5 @@ pub(super) fn listen(port: u16) -> io::Result<TcpListener> {
             bind(Domain::IPV4, (Ipv4Addr::UNSPECIFIED, port).into())
         }
         bound => bound,
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use std::os::unix::process::ExitStatusExt as _;
-
-    use super::*;
-
-    #[test]
-    fn an_older_proxy_that_finishes_its_requests_is_not_killed() {
-        let socket = format!("/{}/proxy.sock", std::process::id());
-        let start = || {
-            let mut command = Command::new("sh");
-            command.args(["-c", "echo; read line", ROLE, &socket]);
-            let mut child = command
-                .stdin(Stdio::piped())
-                .stdout(Stdio::piped())
-                .spawn()
-                .unwrap();
-            io::Read::read_exact(child.stdout.as_mut().unwrap(), &mut [0]).unwrap();
-            child
-        };
-        let mut old = start();
-        // Start times count in ticks of 10 ms.
-        std::thread::sleep(std::time::Duration::from_millis(30));
-        let mut new = start();
-        kill(Path::new(&socket));
-        assert_eq!(new.wait().unwrap().signal(), Some(9));
-        assert_eq!(old.wait().unwrap().signal(), None);
     }
 }

@@ -167,6 +167,9 @@ impl ProxyProcess {
     /// Logs an error once. Returns the delay before the next try.
     fn report_failure(&mut self, error: &ProcessError) -> Duration {
         let text = match std::error::Error::source(error) {
+            _ if matches!(error, ProcessError::Control(error) if is_timeout(error)) => {
+                "its process did not respond in time".to_owned()
+            }
             Some(source) => format!("{error}: {source}"),
             None => error.to_string(),
         };
