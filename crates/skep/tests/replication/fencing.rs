@@ -65,4 +65,10 @@ fn a_primary_without_a_working_watchdog_is_fenced_and_its_task_says_so() {
     cluster.disconnect(primary).unwrap();
     await_task(standby);
     assert_eq!(containers(primary), 0, "two tasks write to the volume");
+
+    cluster.reconnect(primary).unwrap();
+    eventually("the watchdog that hangs is killed", || {
+        let now = watchdog(&cluster.hosts[primary]);
+        (now != Some(pid)).then_some(()).ok_or("it runs".to_owned())
+    });
 }

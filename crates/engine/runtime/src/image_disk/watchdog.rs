@@ -9,7 +9,7 @@ use std::os::fd::{AsFd as _, OwnedFd};
 use std::os::unix::fs::PermissionsExt as _;
 use std::os::unix::net::{UnixListener, UnixStream};
 use std::os::unix::process::CommandExt as _;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode, ExitStatus, Stdio};
 use std::time::Duration;
 
@@ -21,12 +21,15 @@ use rustix::time::{
 
 use super::ext4;
 use super::holders::Holders;
+use crate::helper_process;
 
 /// The program's first argument for this role.
 pub const ROLE: &str = "volume-guard";
 const RELEASE: u64 = 0;
 const NO_LIMIT: u64 = u64::MAX;
-/// How long a watchdog may take to end.
+/// How long a watchdog may take to exit on request.
+const RELEASE_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long it may take to exit after SIGKILL.
 const END_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long after its limit a watchdog may take to fence. Well within the margin of the lease.
 const FENCE_TIMEOUT: Duration = Duration::from_millis(200);
@@ -53,16 +56,23 @@ pub fn fence(target: &Path) -> io::Result<()> {
 #[derive(Debug)]
 pub struct Watchdog {
     stream: UnixStream,
+    socket: PathBuf,
+    target: PathBuf,
     told: Option<u64>,
 }
 
 impl Watchdog {
     /// The watchdog that an earlier daemon has started, if it still runs.
     #[must_use]
-    pub fn find(socket: &Path) -> Option<Self> {
+    pub fn find(socket: &Path, target: &Path) -> Option<Self> {
         let stream = UnixStream::connect(socket).ok()?;
         stream.set_nonblocking(true).ok()?;
-        Some(Self { stream, told: None })
+        Some(Self {
+            stream,
+            socket: socket.to_owned(),
+            target: target.to_owned(),
+            told: None,
+        })
     }
 
     /// Starts a watchdog for what will be mounted at `target`, without a limit. One from before ends first.
@@ -75,13 +85,13 @@ impl Watchdog {
         target: &Path,
         on_failure: impl FnOnce(ExitStatus) + Send + 'static,
     ) -> io::Result<Self> {
-        if let Some(before) = Self::find(socket) {
+        if let Some(before) = Self::find(socket, target) {
             before.release()?;
         }
         let _ = std::fs::remove_file(socket);
         let listener = UnixListener::bind(socket)?;
         std::fs::set_permissions(socket, std::fs::Permissions::from_mode(0o600))?;
-        let watchdog = Self::find(socket).ok_or(io::ErrorKind::ConnectionRefused)?;
+        let watchdog = Self::find(socket, target).ok_or(io::ErrorKind::ConnectionRefused)?;
         let mut child = Command::new("/proc/self/exe")
             .arg0("skep")
             .arg(ROLE)
@@ -124,19 +134,30 @@ impl Watchdog {
         !read.is_err_and(|error| error.kind() == io::ErrorKind::WouldBlock)
     }
 
-    /// Has the watchdog end without doing anything, and waits for that.
+    /// Makes the watchdog exit without fencing, and waits for that. One that does not respond is killed: it might
+    /// otherwise resume later, and fence the next mount.
     ///
     /// # Errors
-    /// It does not end.
+    /// It does not exit even then.
     pub fn release(mut self) -> io::Result<()> {
         self.stream.set_nonblocking(false)?;
-        self.stream.set_read_timeout(Some(END_TIMEOUT))?;
-        self.stream.set_write_timeout(Some(END_TIMEOUT))?;
-        // It may have ended already.
+        self.stream.set_write_timeout(Some(RELEASE_TIMEOUT))?;
+        // It may have exited already.
         let _ = self.stream.write_all(&RELEASE.to_le_bytes());
-        match self.stream.read(&mut [0]) {
-            Err(error) if error.kind() != io::ErrorKind::ConnectionReset => Err(error),
-            _ => Ok(()),
+        if self.await_exit(RELEASE_TIMEOUT).is_ok() {
+            return Ok(());
+        }
+        // The caller of `start` logs that it was killed.
+        let _ = helper_process::kill(ROLE, &self.target, &self.socket);
+        self.await_exit(END_TIMEOUT)
+    }
+
+    fn await_exit(&mut self, timeout: Duration) -> io::Result<()> {
+        self.stream.set_read_timeout(Some(timeout))?;
+        match self.stream.read(&mut [0]).map_err(|error| error.kind()) {
+            Ok(_) | Err(io::ErrorKind::ConnectionReset) => Ok(()),
+            Err(io::ErrorKind::WouldBlock) => Err(io::ErrorKind::TimedOut.into()),
+            Err(kind) => Err(kind.into()),
         }
     }
 }

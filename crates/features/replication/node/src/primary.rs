@@ -40,7 +40,8 @@ impl Primary {
     /// Takes the image as it is: a replica, what an earlier daemon has mounted, or what a crash has left.
     pub fn begin(volume: &Arc<Volume>) -> Result<Self, String> {
         let (image, data) = (volume.place.image(), volume.place.data());
-        let watchdog = Watchdog::find(&volume.watchdog_socket()).filter(|_| is_mounted(&data));
+        let watchdog =
+            Watchdog::find(&volume.watchdog_socket(), &data).filter(|_| is_mounted(&data));
         let original = if watchdog.is_some() {
             volume.state.lock().watchdog = watchdog;
             Original::in_use(image, data)
@@ -304,7 +305,7 @@ fn release_watchdog(volume: &Volume) -> Result<(), String> {
         volume.watchdog_socket(),
         volume.state.lock().watchdog.take(),
     );
-    if let Some(watchdog) = watchdog.or_else(|| Watchdog::find(&socket)) {
+    if let Some(watchdog) = watchdog.or_else(|| Watchdog::find(&socket, &volume.place.data())) {
         let released = watchdog.release();
         released.map_err(|error| format!("its watchdog does not exit: {error}"))?;
     }
