@@ -19,6 +19,8 @@ use crate::task_row::TaskRow;
 pub const ENDED_WITH_HOST: &str = "the container ended with its host";
 /// The error of a container that was killed to make sure that a replicated volume has one writer.
 pub const FENCED: &str = "the container was killed because its replicated volume was fenced";
+/// The end of the error of a task whose cluster volume another task has.
+pub const VOLUME_IN_USE: &str = "is in use by another task";
 /// The status message that a node gets with its own object while the ingress network has no address for it.
 pub const NO_INGRESS_ADDRESS: &str = "this node has no address on the ingress network, which is full: it serves no published ports and no domains";
 

@@ -10,6 +10,8 @@ const MEMORY_MS: i64 = 10 * 60_000;
 const STEADY_MS: i64 = 30_000;
 /// How long a task may take to start before that is reported.
 const SLOW_MS: i64 = 30_000;
+/// How long after its creation a task that waits for something, such as a volume, needs an operator.
+const STUCK_MS: i64 = 2 * 60_000;
 
 /// A problem of one service.
 #[derive(Debug)]
@@ -80,7 +82,19 @@ pub(super) fn problem(
         return None;
     }
     let lacks = What::Lacks { runs, wanted };
-    let waits = |task: &&&TaskRow| task.node.is_empty() && !task.err.is_empty();
+    let waits = |task: &&&TaskRow| {
+        // Not since its last status: the reason may keep changing.
+        let age = now - task.created;
+        match task.node.as_str() {
+            _ if task.err.is_empty() => false,
+            // The task that it replaces has to stop first.
+            "" if task.err.ends_with(super::VOLUME_IN_USE) => age > SLOW_MS,
+            "" => true,
+            _ => {
+                age > STUCK_MS && matches!(task.state.as_str(), "preparing" | "ready" | "starting")
+            }
+        }
+    };
     if let Some(waiting) = wanted_tasks().find(waits) {
         return found(Level::Bad, lacks, &waiting.why, 0);
     }

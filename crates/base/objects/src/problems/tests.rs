@@ -202,3 +202,31 @@ fn nodes_that_are_gone_or_full_are_named() {
         found[0].why
     );
 }
+
+#[test]
+fn a_task_that_waits_for_minutes_is_reported_also_during_an_update() {
+    let db = [ServiceFacts {
+        update: "updating".into(),
+        ..service("db", 1)
+    }];
+    let waiting = |state, seconds: i64, err: &str| TaskRow {
+        created: NOW - seconds * 1000,
+        err: err.into(),
+        why: err.into(),
+        ..task("db", 1, state, 1)
+    };
+    let why = "waiting for volume";
+    check(&db, &[waiting("preparing", 60, why)], &[]);
+    let found = check(
+        &db,
+        &[waiting("preparing", 130, why)],
+        &[("db is not running", why)],
+    );
+    assert_eq!(found[0].level, Level::Bad);
+    check(&db, &[waiting("pending", 5, VOLUME_IN_USE)], &[]);
+    check(
+        &db,
+        &[waiting("pending", 40, VOLUME_IN_USE)],
+        &[("db is not running", VOLUME_IN_USE)],
+    );
+}

@@ -9,6 +9,7 @@ use skep_lease::messages::{Report, Reports, VolumeAssignment};
 use skep_lease::replica_set::has_changes_of_its_own;
 use skep_lease::{ReplicaSet, STANDBY_TIMEOUT, status};
 use skep_runtime::image_disk::watchdog;
+use skep_supervisor::Degradation;
 use tracing::{error, info, warn};
 
 use super::context::wall_clock;
@@ -39,6 +40,8 @@ struct Reconciler<'a> {
     settled: Option<Role>,
     /// Replicas that have been logged as lagging.
     behind: Vec<String>,
+    /// Set while the volume fails on this node.
+    failure: Option<Degradation>,
 }
 
 /// Runs until the volume is stopped, or no longer belongs to this node.
@@ -48,6 +51,7 @@ pub(super) fn run(volume: &Arc<Volume>, all: &AllVolumes) {
         primary: None,
         settled: None,
         behind: Vec::new(),
+        failure: None,
     };
     let (place, mut heard) = (&volume.place, 0);
     // Only a node that has written to an image has it without a snapshot time, regardless of the record.
@@ -298,8 +302,14 @@ impl Reconciler<'_> {
             volume.context.news.notify_one();
         }
         let told = before.and_then(|before| before.problem);
-        if let Some(error) = report.problem.filter(|now| told.as_ref() != Some(now)) {
-            error!(volume.name = %name, %error, "volume replication failed on this node");
+        if report.problem != told {
+            self.failure = report.problem.map(|error| {
+                error!(volume.name = %name, %error, "volume replication failed on this node");
+                volume
+                    .context
+                    .status
+                    .degrade(format!("volume {name}: {error}"))
+            });
         }
     }
 }

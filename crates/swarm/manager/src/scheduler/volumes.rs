@@ -213,7 +213,7 @@ fn candidate(
     let has_writer = writers.any(|user| may_write(view, volume, user.node.as_str()));
     match access.sharing() {
         Sharing::None if !active.is_empty() => {
-            return Err("is in use by another task".to_owned());
+            return Err(skep_objects::problems::VOLUME_IN_USE.to_owned());
         }
         Sharing::ReadOnly if !mount.readonly => {
             return Err("is read-only: mount it with readonly".to_owned());
