@@ -70,7 +70,11 @@ export function areUntouched(kind, rows, entries) {
  */
 export function entryList(title, name, kind, hint) {
   const rows = /** @type {Row[]} */ (ui[name] ?? []);
-  const add = () => setUi({ [name]: [...rows, makeRow(kind)] });
+  const add = () => {
+    setUi({ [name]: [...rows, makeRow(kind)] });
+    const field = `[name="${name}-${rows.length}-${kind.fields[0].name}"]`;
+    requestAnimationFrame(() => /** @type {HTMLElement | null} */ (document.querySelector(field))?.focus());
+  };
   return h(
     "fieldset",
     { key: `list-${name}`, class: `entries ${name}` },

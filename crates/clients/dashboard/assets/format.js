@@ -33,6 +33,8 @@ export function durationText(seconds) {
 export function timeAgo(at) {
   const seconds = (Date.now() - at) / 1000;
   if (!at || Number.isNaN(at)) return "";
+  // A few seconds ahead is a difference between clocks.
+  if (seconds < -60) return `in ${durationText(-seconds)}`;
   return seconds < 5 ? "just now" : `${durationText(seconds)} ago`;
 }
 

@@ -47,8 +47,8 @@ export const editProxySettings = () =>
       verb: "Save",
       content: () => [
         effects("The reverse proxy on every node routes HTTPS requests to services by domain."),
-        PROXY_SETTINGS.map(({ flag, help }) =>
-          formField(help, flag, OPTIONS[flag] ? { tag: "select", options: OPTIONS[flag] } : {}),
+        PROXY_SETTINGS.map(({ label, flag, help }) =>
+          formField(label, flag, OPTIONS[flag] ? { tag: "select", options: OPTIONS[flag] } : {}, help),
         ),
       ],
       isReady: () => changed().length > 0,

@@ -134,7 +134,7 @@ async fn begin_at_provider(dashboard: &Dashboard, request: &Parts) -> Response {
             let headers = [(header::LOCATION, address), (header::SET_COOKIE, cookie)];
             (StatusCode::SEE_OTHER, headers).into_response()
         }
-        Err(error) => responses::refusal(StatusCode::BAD_GATEWAY, &error.to_string()),
+        Err(error) => failed_login(request, StatusCode::BAD_GATEWAY, &error.to_string()),
     }
 }
 
@@ -171,7 +171,7 @@ async fn end_at_provider(
                 "tried to log in with single sign-on",
                 &error.to_string(),
             );
-            return responses::refusal(StatusCode::UNAUTHORIZED, &error.to_string());
+            return failed_login(request, StatusCode::UNAUTHORIZED, &error.to_string());
         }
     };
     for name in &names {
@@ -199,6 +199,21 @@ async fn end_at_provider(
         "tried to log in with single sign-on",
         "unknown user",
     );
-    let message = format!("unknown user {name}: ask an admin to add you");
-    responses::refusal(StatusCode::FORBIDDEN, &message)
+    let mut message = format!("unknown user {name}: ask an admin to add you");
+    // The subject is the only name.
+    if names.len() == 1 {
+        message.push_str(". The provider has sent no verified email address");
+    }
+    failed_login(request, StatusCode::FORBIDDEN, &message)
+}
+
+/// A browser shows the response itself, so it gets plain text.
+fn failed_login(request: &Parts, status: StatusCode, message: &str) -> Response {
+    let accept = request.headers.get(header::ACCEPT);
+    match accept.and_then(|it| it.to_str().ok()) {
+        Some(accept) if accept.contains("text/html") => {
+            (status, format!("Login failed: {message}\n")).into_response()
+        }
+        _ => responses::refusal(status, message),
+    }
 }

@@ -34,6 +34,8 @@ pub fn services_that_fail(browser: &Browser, site: &Site) {
         .stderr(Stdio::null())
         .spawn();
     let _receiver = ChildGuard(receiver.unwrap());
+    let future = "return import('/format.js').then((it) => it.timeAgo(Date.now() + 50 * 3600e3))";
+    assert_eq!(browser.run(future, &[]), "in 2 days");
     browser.click("Swarm");
     browser.click("Alerts");
     browser.fill("webhook", &format!("http://{}:9000/", manager.address));
