@@ -40,6 +40,13 @@ fn a_primary_without_a_working_watchdog_is_fenced_and_its_task_says_so() {
     };
     await_task(primary);
 
+    let file = client.dir.join("swarm.bak").display().to_string();
+    let printed = client.skep(&["swarm", "backup", &file]).ok();
+    assert!(
+        printed.ends_with("(see `volume backup`): notes"),
+        "{printed}"
+    );
+
     let errors = |count: usize| {
         eventually("the tasks have ended", || {
             let errors = docker(client, "service ps --no-trunc --format {{.Error}} one").ok();

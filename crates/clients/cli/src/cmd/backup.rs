@@ -1,5 +1,6 @@
 //! `swarm backup` and `swarm restore`.
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
@@ -107,10 +108,12 @@ async fn backup(context: &Context, matches: &Matches) -> Result<(), CliError> {
     Ok(())
 }
 
-/// Named volumes that were never backed up, with their nodes.
+/// Named volumes that were never backed up; local ones with their nodes.
 async fn volumes_without_backup(context: &Context) -> Result<Vec<String>, CliError> {
     let nodes = context.client.get("/nodes").await?;
     let mut missing = Vec::new();
+    // Several nodes list a replicated volume. A backup on any of them counts.
+    let mut replicated = BTreeMap::<String, bool>::new();
     for node in nodes.as_array().into_iter().flatten() {
         let host = text(node, "/Description/Hostname");
         let path = format!("/nodes/{}/engine/volumes", escape(text(node, "/ID")));
@@ -118,14 +121,21 @@ async fn volumes_without_backup(context: &Context) -> Result<Vec<String>, CliErr
         let Ok(answer) = context.client.get(&path).await else {
             continue;
         };
-        let volumes = answer["Volumes"].as_array().into_iter().flatten();
-        let open = volumes.filter(|volume| {
-            volume["Labels"]["com.docker.volume.anonymous"].is_null()
+        for volume in answer["Volumes"].as_array().into_iter().flatten() {
+            let name = text(volume, "/Name");
+            let has_backup = !volume["Status"]["Backup"]["Last"].is_null();
+            if !volume["Status"]["Copies"].is_null() {
+                *replicated.entry(name.to_owned()).or_default() |= has_backup;
+            } else if !has_backup
+                && volume["Labels"]["com.docker.volume.anonymous"].is_null()
                 && volume["ClusterVolume"].is_null()
-                && volume["Status"]["Backup"]["Last"].is_null()
-        });
-        missing.extend(open.map(|volume| format!("{} on {host}", text(volume, "/Name"))));
+            {
+                missing.push(format!("{name} on {host}"));
+            }
+        }
     }
+    replicated.retain(|_, has_backup| !*has_backup);
+    missing.extend(replicated.into_keys());
     Ok(missing)
 }
 
