@@ -64,7 +64,7 @@ pub(crate) fn problem(report: &ServiceReport) -> Option<String> {
     let ServiceReport { name, cause, .. } = report;
     match report.state() {
         State::Running => None,
-        State::Degraded => Some(format!("{name} is degraded: {cause}")),
+        State::Degraded => Some(format!("{name} degraded: {cause}")),
         State::Failed | State::Unknown => Some(format!("{name} failed: {cause}")),
     }
 }

@@ -9,12 +9,14 @@ const BEGIN: &str = "no suitable node";
 /// The scheduler's reasons in sentences; nothing for another text.
 pub(super) fn explain(failure: &TaskFailure<'_>) -> Option<String> {
     let rest = failure.err.strip_prefix(BEGIN)?.trim();
-    let reasons = rest.trim_start_matches('(').trim_end_matches(')');
+    // A detail may follow the brackets.
+    let (reasons, detail) = rest.split_once("): ").unwrap_or((rest, ""));
+    let reasons = reasons.trim_start_matches('(').trim_end_matches(')');
     let reasons: Vec<&str> = reasons
         .split("; ")
         .filter(|text| !text.is_empty())
         .collect();
-    Some(match reasons[..] {
+    let text = match reasons[..] {
         [] => "no node accepts tasks".to_owned(),
         [reason] => alone(reason, failure),
         _ => {
@@ -24,6 +26,10 @@ pub(super) fn explain(failure: &TaskFailure<'_>) -> Option<String> {
                 .collect();
             format!("no node can take it: {}", all.join(", "))
         }
+    };
+    Some(match detail {
+        "" => text,
+        detail => format!("{text}: {detail}"),
     })
 }
 

@@ -103,6 +103,10 @@ fn a_task_without_a_node_says_what_is_missing() {
             "no node takes new tasks: they are down, drained or paused",
         ),
         ("no suitable node", "no node accepts tasks"),
+        (
+            "no suitable node (missing plugin on 1 node): a detail",
+            "no node has the plugin that it needs: a detail",
+        ),
     ] {
         check(&with(err), wanted);
     }

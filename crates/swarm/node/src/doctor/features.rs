@@ -23,7 +23,7 @@ pub(super) fn examine(node: &str, services: &[ServiceReport]) -> Vec<Finding> {
         None => Finding::ok(
             CHECK,
             node,
-            format!("{} is running{}", service.name, history(service)),
+            format!("{}: running{}", service.name, history(service)),
         ),
     };
     services.iter().map(finding).collect()
@@ -72,7 +72,7 @@ mod tests {
         );
         assert_eq!(
             found[1].text,
-            "alerts is degraded: no route; last success 1970-01-01T00:01:00Z; restarts: 2"
+            "alerts degraded: no route; last success 1970-01-01T00:01:00Z; restarts: 2"
         );
     }
 }

@@ -120,6 +120,6 @@ impl Creation<'_> {
     }
 
     fn failed(&self, source: std::io::Error) -> BackupError {
-        failure(self.destination, "make", "the first files", source)
+        failure(self.destination, "create", "a repository", source)
     }
 }
