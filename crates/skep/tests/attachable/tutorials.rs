@@ -54,7 +54,9 @@ pub fn tutorial_for_services(site: &Site) {
     );
     assert!(ok(site, 0, "service ls").contains("5/5"));
     ok(site, 0, "service rm my-nginx");
-    soon(site, 0, "network rm nginx-net nginx-net-2");
+    // One at a time: after one was removed, a retry for both would always fail.
+    soon(site, 0, "network rm nginx-net");
+    soon(site, 0, "network rm nginx-net-2");
 }
 
 /// Managers tell how much of a network is given out: to five tasks, their service and five nodes, beside the
