@@ -73,7 +73,7 @@ fn whatever_could_give_two_writers_or_too_few_replicas_is_refused_with_the_reaso
     assert_refused(
         manager,
         &format!("{CREATE} {mount} box"),
-        "the service one has it",
+        "the service one uses it",
     );
     assert_refused(manager, "service scale -d one=2", "more than one replica");
     let primary = &cluster.hosts[await_replica(&cluster, "writes")];

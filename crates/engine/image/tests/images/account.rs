@@ -340,7 +340,7 @@ async fn a_manifest_that_does_not_end_is_refused() {
     let pulled = images.pull(&name, &options, &Progress::none()).await;
     assert_eq!(
         pulled.unwrap_err().to_string(),
-        "invalid answer of the registry: it is too large"
+        "invalid registry response: it is too large"
     );
 }
 

@@ -153,7 +153,7 @@ fn nonsense_on_the_socket_costs_its_sender_only() {
     });
     assert_eq!(
         connection.call(&missing).unwrap_err().to_string(),
-        "no exec none runs here"
+        "exec none is not running"
     );
 }
 

@@ -9,7 +9,7 @@ use skep_routes::AcmeAccount;
 use skep_store::View;
 
 pub(super) struct CaConfig {
-    /// None: domains get self-signed certificates.
+    /// URL of the ACME directory. Without one, domains get self-signed certificates.
     pub directory: Option<String>,
     /// The contact address for the CA.
     pub contact: Option<String>,

@@ -75,7 +75,7 @@ mod tests {
         for (entry, expect) in [
             (
                 r#"{"runtimeType":"io.containerd.kata.v2"}"#.to_owned(),
-                "runtime r: runtimeType io.containerd.kata.v2 needs a program",
+                "runtime r: runtimeType io.containerd.kata.v2 needs a containerd shim",
             ),
             (format!(r#"{{{runc},"path":"/x"}}"#), "cannot be used with"),
             (
