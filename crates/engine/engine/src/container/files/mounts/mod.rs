@@ -250,7 +250,9 @@ impl Mounts {
             return false;
         }
         let is_fenced = blocking(move || names.iter().any(|name| volumes.is_fenced(name)));
-        is_fenced.await.unwrap_or(false)
+        // A disk that hangs must not hold up the container's exit.
+        let timeout = std::time::Duration::from_secs(2);
+        matches!(tokio::time::timeout(timeout, is_fenced).await, Ok(Ok(true)))
     }
 
     fn volumes_with_device(&self, container: &Container) -> Vec<String> {
