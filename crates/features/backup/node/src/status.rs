@@ -64,8 +64,8 @@ impl Backups {
         }
     }
 
-    /// A new volume can be inspected before the scheduler has handled the event of its creation.
-    fn policy_of(&self, volume: &Volume) -> Option<BackupPolicy> {
+    /// A new volume can be inspected or backed up before the scheduler has handled the event of its creation.
+    pub(super) fn policy_of(&self, volume: &Volume) -> Option<BackupPolicy> {
         if self.0.volumes_read.lock().contains(&volume.name) {
             return self.0.policies.lock().get(&volume.name).cloned();
         }
