@@ -6,6 +6,7 @@
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::time::{Duration, Instant};
 
 use skep_testkit::{Cluster, Host, Output, Registry, TestCluster as _, eventually, get_in};
 
@@ -232,6 +233,37 @@ fn come_and_go(site: &Site) {
     }
 }
 
+/// `docker stack rm` removes a network while its last task on that manager ends.
+fn a_network_is_found_while_it_leaves_the_host(site: &Site) {
+    let manager = site.manager();
+    site.docker("network create -d overlay brief");
+    let flags = format!(
+        "--network brief --stop-signal KILL --constraint node.hostname=={}",
+        manager.name
+    );
+    for _ in 0..3 {
+        site.create("brief", &flags, "");
+        let inspect_until_it_has_left = || {
+            let deadline = Instant::now() + Duration::from_secs(30);
+            loop {
+                let answer = manager.api("GET", "/networks/brief", None).unwrap();
+                assert_eq!(answer.status, 200, "{}", answer.text());
+                // Only a host that has the network lists containers.
+                if answer.json()["Containers"].is_null() {
+                    return;
+                }
+                assert!(Instant::now() < deadline, "{}", answer.text());
+            }
+        };
+        std::thread::scope(|scope| {
+            for _ in 0..4 {
+                scope.spawn(inspect_until_it_has_left);
+            }
+            site.docker("service rm brief");
+        });
+    }
+}
+
 /// The mesh's network with other settings.
 fn another_ingress(site: &Site) {
     site.create("web", "-p 8080:80", "");
@@ -299,5 +331,6 @@ fn networks_of_a_swarm_are_as_their_users_make_them() {
     both_families(&site);
     kept_apart(&site);
     come_and_go(&site);
+    a_network_is_found_while_it_leaves_the_host(&site);
     another_ingress(&site);
 }

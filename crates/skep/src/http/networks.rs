@@ -182,7 +182,7 @@ async fn find(api: &Api, reference: &str, scope: &str, verbose: bool) -> Result<
         .filter(|network| fits(network))
         .map(|network| (network.id.clone(), network.name.clone()))
         .collect();
-    let mut elsewhere = Vec::new();
+    let mut of_swarm = Vec::new();
     if let Ok(manager) = api.manager() {
         // Lists hide the swarm's side of `host` and `bridge`; `service create --network host` asks
         // for it by name.
@@ -199,16 +199,20 @@ async fn find(api: &Api, reference: &str, scope: &str, verbose: bool) -> Result<
                 let is_local = |n: &Network| n.id == *id && n.scope == "local";
                 local.iter().any(is_local) || known.iter().any(|network| network.id == *id)
             });
-            elsewhere = known;
+            of_swarm = known;
         }
-        elsewhere
-            .retain(|network| fits(network) && candidates.iter().all(|(id, _)| *id != network.id));
-        candidates.extend(elsewhere.iter().map(|n| (n.id.clone(), n.name.clone())));
+        let others = of_swarm
+            .iter()
+            .filter(|network| fits(network) && local.iter().all(|it| it.id != network.id));
+        candidates.extend(others.map(|n| (n.id.clone(), n.name.clone())));
     }
     let id = choose(&candidates, reference)?;
-    match elsewhere.into_iter().find(|network| network.id == id) {
-        Some(network) => Ok(network),
-        None => Ok(api.engine.networks().inspect(&id, verbose).await?),
+    // A swarm network leaves this host with its last task, which may have ended since the list was made.
+    let here = api.engine.networks().inspect(&id, verbose).await;
+    match (here, of_swarm.into_iter().find(|network| network.id == id)) {
+        (Ok(here), _) if here.id == id => Ok(here),
+        (_, Some(network)) => Ok(network),
+        (here, None) => Ok(here?),
     }
 }
 
@@ -254,7 +258,17 @@ fn choose(candidates: &[(String, String)], reference: &str) -> Result<String> {
 }
 
 async fn remove(call: &Call, reference: &str) -> Result<Response> {
-    let found = find(&call.api, reference, "", false).await?;
+    let found = match (
+        find(&call.api, reference, "", false).await,
+        call.api.manager(),
+    ) {
+        // `find` ignores managers that do not answer. Their error is no proof that the network is gone.
+        (Err(missing), Ok(manager)) if missing.status == StatusCode::NOT_FOUND => {
+            swarm::find(&manager, reference).await?;
+            return Err(missing);
+        }
+        (found, _) => found?,
+    };
     if found.scope == "swarm" {
         swarm::remove(&call.api.manager()?, &found.id).await?;
     } else {
