@@ -4,6 +4,7 @@
 #![allow(clippy::unwrap_used)] // helpers of tests panic as tests do
 
 mod existing;
+mod failed_replica;
 mod fencing;
 mod nodes;
 mod postgres;

@@ -25,7 +25,7 @@ pub(crate) fn families(all: &[ReplicaMetrics]) -> [MetricFamily; 3] {
         ),
         by_volume(
             "skep_volume_copies_problem",
-            "Whether a replica of a volume is missing or behind",
+            "Whether a replica of a volume is missing, behind or failed",
             |it| Some(f64::from(u8::from(it.has_problem))),
         ),
     ]

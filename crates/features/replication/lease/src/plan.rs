@@ -103,6 +103,10 @@ impl Situation<'_> {
             };
             (member.host, member.is_down) = (node.host, node.is_down);
             member.addr = node.addr.or(member.addr);
+            // A new leader has no reports yet.
+            if let Some(report) = self.reports.get(&member.node) {
+                member.has_failed = report.problem.is_some();
+            }
             !(member.is_leaving && self.is_gone(member))
         });
     }

@@ -44,6 +44,9 @@ pub struct Member {
     pub is_down: bool,
     /// It is to delete its replica, and is forgotten when it has.
     pub is_leaving: bool,
+    /// The node has reported that it cannot store the volume.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub has_failed: bool,
     /// When it last was the primary, the volume failed over to a replica with this snapshot time.
     pub taken_at: Option<u64>,
 }
@@ -84,6 +87,15 @@ impl ReplicaSet {
     #[must_use]
     pub fn has(&self, node: &str) -> bool {
         self.member(node).is_some_and(|member| !member.is_leaving)
+    }
+
+    /// The members on which a task would wait in vain. The primary has the data and the standby is about to, so
+    /// no other node is better than these two.
+    pub fn unusable(&self) -> impl Iterator<Item = &Member> {
+        self.members.iter().filter(|member| {
+            let has_lease = [self.primary(), self.standby()].contains(&Some(&member.node));
+            member.has_failed && !(self.is_made && has_lease)
+        })
     }
 
     /// The name of a node's host, or its id if it is not a member.

@@ -125,7 +125,11 @@ pub fn problem(replica_set: &ReplicaSet, copies: u8, reports: &Reports) -> Optio
             && (is_fresh(replica_set, &it.node, reports) || replica_set.standby() == Some(&it.node))
     };
     if others.iter().filter(|it| is_good(it)).count() + 1 >= usize::from(copies) {
-        return None;
+        let mut up = replica_set.members.iter().filter(|it| !it.is_down);
+        return up.find_map(|member| {
+            let why = reports.get(&member.node)?.problem.as_ref()?;
+            Some(format!("the replica on {} has failed: {why}", member.host))
+        });
     }
     let Some(bad) = others.into_iter().find(|it| !is_good(it)) else {
         return Some("a replica is missing: no other node can store one".to_owned());

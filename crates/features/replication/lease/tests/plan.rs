@@ -98,6 +98,33 @@ fn a_replica_is_given_up_only_when_its_successor_is_up_to_date() {
 }
 
 #[test]
+fn a_failed_replica_is_unusable_and_a_problem_until_its_node_reports_otherwise() {
+    let mut swarm = Swarm::settled();
+    swarm.task = Some("c");
+    swarm.plan();
+    let unusable = |swarm: &mut Swarm| {
+        swarm.plan();
+        let members = swarm.replica_set.unusable();
+        members.map(|it| it.node.clone()).collect::<Vec<_>>()
+    };
+    let problem =
+        |swarm: &Swarm| skep_lease::status::problem(&swarm.replica_set, 2, &swarm.reports);
+    swarm.report("c").problem = Some("its disk is full".to_owned());
+    assert_eq!(unusable(&mut swarm), ["c"]);
+    assert!(
+        problem(&swarm)
+            .unwrap()
+            .ends_with("has failed: its disk is full")
+    );
+    swarm.reports.remove("c");
+    assert_eq!(unusable(&mut swarm), ["c"], "a new leader keeps the mark");
+    swarm.report("c").problem = None;
+    assert_eq!((unusable(&mut swarm), problem(&swarm)), (vec![], None));
+    swarm.report("a").problem = Some("its disk is full".to_owned());
+    assert_eq!(unusable(&mut swarm), [""; 0], "the primary has the data");
+}
+
+#[test]
 fn a_primary_that_is_down_keeps_the_volume_until_it_is_removed() {
     let mut swarm = Swarm::settled();
     swarm.nodes.get_mut("a").unwrap().is_down = true;

@@ -137,7 +137,7 @@ impl Scheduler {
         }
         if let Some(refused) = refused {
             let why = volumes.as_ref().and_then(|volumes| volumes.problem());
-            self.explain_group(key, refused, why, pass)?;
+            self.explain_group(key, refused, why.as_deref(), pass)?;
         }
         Ok(())
     }

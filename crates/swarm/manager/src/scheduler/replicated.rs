@@ -14,6 +14,7 @@ use crate::volumes::replicated as nodes;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ReplicatedChoice {
     pub attachment: VolumeAttachment,
+    name: String,
     replica_set: ReplicaSet,
     architectures: Vec<String>,
 }
@@ -37,6 +38,7 @@ impl ReplicatedChoice {
                 target: mount.target.clone(),
             },
             architectures: architectures.map_err(|why| format!("volume {name}: {why}"))?,
+            name: name.to_owned(),
             replica_set,
         })
     }
@@ -44,6 +46,13 @@ impl ReplicatedChoice {
     pub fn fits(&self, node: &Node) -> bool {
         let mut architectures = self.architectures.iter();
         architectures.any(|architecture| nodes::can_have(node, architecture))
+            && self.replica_set.unusable().all(|it| it.node != node.id)
+    }
+
+    /// Names a node that is excluded because its replica has failed.
+    pub fn exclusion(&self) -> Option<String> {
+        let member = self.replica_set.unusable().next()?;
+        Some(nodes::failed_on(&self.name, member))
     }
 }
 

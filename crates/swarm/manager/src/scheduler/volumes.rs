@@ -118,9 +118,10 @@ impl VolumeChoices {
         choices
     }
 
-    /// Why no node can have the volumes, if that is not for lack of a suitable node.
-    pub fn problem(&self) -> Option<&str> {
-        self.problem.as_deref()
+    /// What is wrong with the volumes, for a task that gets no node.
+    pub fn problem(&self) -> Option<String> {
+        let excluded = || self.replicated.iter().find_map(ReplicatedChoice::exclusion);
+        self.problem.clone().or_else(excluded)
     }
 
     /// These choices restricted to each set of preferred nodes, the best set first.

@@ -1,16 +1,18 @@
 //! The stage that attaches volumes to the nodes of their tasks, and detaches them from others. It also takes the tasks
-//! off volumes that are drained.
+//! off volumes that are drained, and off nodes on which their replicated volume has failed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use skep_lease::{ReplicaSet, VolumeRecord as _};
 use skep_objects::swarmkit::volume_spec::VolumeAvailability;
-use skep_objects::swarmkit::{Node, TaskState, Volume, node_status};
+use skep_objects::swarmkit::{Node, Task, TaskState, Volume, node_status};
 use skep_objects::volume_notes::{self, Note};
 use skep_store::{Event, Object, StoreObject, TxError, View};
 
 use super::publishing::{self, NodePresence};
+use super::replicated;
 use super::users::VolumeUsers;
 use crate::clock::{Moment, MonotonicTime};
 use crate::pass::{Pass, Stage};
@@ -89,22 +91,13 @@ impl VolumePublisher {
         }
     }
 
-    /// Rejects the tasks of a drained volume. The orchestrator replaces them.
+    /// Rejects the tasks that cannot keep a volume or get it. The orchestrator replaces them.
     fn evict(&self, volume: &Volume, pass: &mut Pass<'_>) -> Result<(), TxError> {
         const MESSAGE: &str = "task rejected by volume enforcer";
-        let (now, text) = (pass.now, format!("volume {} is drained", volume.name()));
-        let tasks: Vec<String> = self
-            .users
-            .of(&volume.id)
-            .map(|(id, _)| id.clone())
-            .collect();
-        for id in tasks {
-            if pass
-                .tx
-                .task(&id)
-                .is_some_and(|task| task.wanted_state() <= TaskState::Complete)
-            {
-                pass.tx.edit_task(&id, |task| {
+        let now = pass.now;
+        for (id, _) in self.users.of(&volume.id) {
+            if let Some(text) = pass.tx.task(id).and_then(|task| eviction(volume, task)) {
+                pass.tx.edit_task(id, |task| {
                     let owner = Owner::ConstraintEnforcer;
                     if transitions::advance(task, owner, TaskState::Rejected, MESSAGE, now) {
                         transitions::explain(task, &text, now);
@@ -114,6 +107,22 @@ impl VolumePublisher {
         }
         Ok(())
     }
+}
+
+/// Why a task has to give up a volume, if it has to.
+fn eviction(volume: &Volume, task: &Task) -> Option<String> {
+    if task.wanted_state() > TaskState::Complete {
+        return None;
+    }
+    if volume.spec.as_ref()?.availability() == VolumeAvailability::Drain {
+        return Some(format!("volume {} is drained", volume.name()));
+    }
+    let replica_set = ReplicaSet::of(volume).ok()??;
+    let member = replica_set
+        .unusable()
+        .find(|it| *it.node == *task.node_id)?;
+    let is_waiting = task.observed_state() < TaskState::Running;
+    is_waiting.then(|| replicated::failed_on(volume.name(), member))
 }
 
 fn is_down(node: &Node) -> bool {
@@ -172,10 +181,7 @@ impl Stage for VolumePublisher {
             let Some(volume) = pass.tx.volume(&id).cloned() else {
                 continue;
             };
-            let spec = volume.spec.as_ref();
-            if spec.is_some_and(|spec| spec.availability() == VolumeAvailability::Drain) {
-                self.evict(&volume, pass)?;
-            }
+            self.evict(&volume, pass)?;
             let users = self.users.of(&id).map(|(_, user)| user.node.as_str());
             let view: &View = pass.tx;
             let presence = |node: &str| self.presence(view, node);

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use skep_lease::{DRIVER, OBSTACLE_LABEL, replica_set};
+use skep_lease::{DRIVER, Member, OBSTACLE_LABEL, replica_set};
 use skep_objects::swarmkit::{Node, Volume, node_status};
 use skep_store::{StoreObject as _, View};
 
@@ -48,6 +48,12 @@ pub fn state(node: &Node) -> node_status::State {
 /// Whether a node can have a volume of this architecture, or one whose architecture is not set yet.
 pub fn can_have(node: &Node, wanted: &str) -> bool {
     blocker(node).is_none() && (wanted.is_empty() || architecture(node) == wanted)
+}
+
+/// Why a task cannot have a volume on a member that is [unusable](skep_lease::ReplicaSet::unusable).
+pub fn failed_on(volume: &str, member: &Member) -> String {
+    let host = &member.host;
+    format!("volume {volume} has failed on {host}, see `skep swarm doctor`")
 }
 
 /// The architectures with enough nodes for this number of replicas, or why there is none.
