@@ -12,6 +12,8 @@ const STEADY_MS: i64 = 30_000;
 const SLOW_MS: i64 = 30_000;
 /// How long after its creation a task that waits for something, such as a volume, needs an operator.
 const STUCK_MS: i64 = 2 * 60_000;
+/// Fencing is the expected result of a node's outage. This often within [`MEMORY_MS`], it is a failure of the service.
+const REPEATED_FENCING: usize = 3;
 
 /// A problem of one service.
 #[derive(Debug)]
@@ -57,6 +59,11 @@ pub(super) fn problem(
         .copied()
         .filter(|task| has_failed(task))
         .collect();
+    let is_fenced = |task: &TaskRow| task.err.contains(super::FENCED);
+    let recent = failed.iter().filter(|task| now - task.at < MEMORY_MS);
+    if recent.filter(|task| is_fenced(task)).count() < REPEATED_FENCING {
+        failed.retain(|task| !is_fenced(task));
+    }
     failed.sort_by_key(|task| std::cmp::Reverse(task.at));
     if service.update.contains("paused") {
         let what = match service.update.starts_with("rollback") {
@@ -126,12 +133,11 @@ fn is_wanted(task: &TaskRow) -> bool {
     matches!(task.desired.as_str(), "running" | "ready" | "complete")
 }
 
-/// The loss of a host or of its lease is a problem of that node, and says nothing about the service.
+/// The loss of a host is a problem of that node, and says nothing about the service.
 fn has_failed(task: &TaskRow) -> bool {
     matches!(task.state.as_str(), "failed" | "rejected")
         && task.desired != "remove"
         && !task.err.contains(super::ENDED_WITH_HOST)
-        && !task.err.contains(super::FENCED)
 }
 
 /// Tasks replace each other within a slot, or within a node if each node has one.

@@ -90,15 +90,25 @@ fn the_loss_of_a_host_is_no_failure_of_its_service() {
 }
 
 #[test]
-fn a_fenced_task_is_no_failure_of_its_service() {
-    let fenced = TaskRow {
+fn fencing_is_a_failure_of_a_service_only_if_it_repeats() {
+    let fenced = |seconds| TaskRow {
         err: format!("task: non-zero exit (137): {FENCED}"),
-        ..task("db", 1, "failed", 10)
+        ..task("db", 1, "failed", seconds)
     };
+    let db = [service("db", 1)];
+    let with_first = |seconds| {
+        [
+            fenced(seconds),
+            fenced(60),
+            fenced(10),
+            task("db", 1, "running", 5),
+        ]
+    };
+    check(&db, &with_first(700), &[]);
     check(
-        &[service("db", 1)],
-        &[fenced, task("db", 1, "running", 5)],
-        &[],
+        &db,
+        &with_first(120),
+        &[("db has failed", "says why (3 times)")],
     );
 }
 
