@@ -78,15 +78,18 @@ impl Backups {
             let known = record.repository.clone();
             let expected = Some(known.clone()).filter(|it| by == By::Schedule && !it.is_empty());
             let replicas = self.replicas(volume).await?;
+            let local_id = before.local_id.clone();
             let store = self.store(
-                (volume, &before.local_id),
+                (volume, &local_id),
                 replicas.clone(),
                 &target,
                 expected,
                 progress,
                 cancelled.clone(),
             );
-            let (mut made, repository) = self.with_commands(volume, policy, &before, store).await?;
+            let (mut made, repository) = self
+                .with_commands(volume, policy, &mut before, store)
+                .await?;
             let retention = Retention {
                 replicas,
                 created: Timestamp::parse(&record.volume_created),
@@ -117,7 +120,7 @@ impl Backups {
             }
         }
         let is_cancelled = by == By::User && made.is_err() && cancelled.is_cancelled();
-        // Setting the old record clears the command that was pending.
+        (record.owed, record.hook_error) = (before.owed.clone(), before.hook_error.clone());
         let record = if is_elsewhere || is_cancelled {
             before
         } else {
@@ -184,7 +187,7 @@ impl Backups {
         &self,
         volume: &str,
         policy: &BackupPolicy,
-        record: &Record,
+        record: &mut Record,
         work: impl Future<Output = Result<T>>,
     ) -> Result<T> {
         let has_any = !policy.before.is_empty() || !policy.after.is_empty();
@@ -194,10 +197,9 @@ impl Backups {
         };
         // The files of an unused volume are consistent.
         let Some(container) = container else {
+            record.hook_error = None;
             return work.await;
         };
-        let failed = |which, why| BackupFailure::Command { which, why };
-        let mut record = record.clone();
         if !policy.after.is_empty() {
             record.owed = Some(PendingHook {
                 container: container.clone(),
@@ -211,24 +213,35 @@ impl Backups {
         };
         let done = match prepared {
             Ok(()) => work.await,
-            Err(why) => Err(failed("before", why)),
+            Err(why) => Err(BackupFailure::Command {
+                which: "before",
+                why,
+            }),
         };
-        let after = self.run_pending_hook(&mut record).await;
-        // The caller gets only the first error.
-        if let (Err(_), Err(error)) = (&done, &after) {
-            tracing::warn!(volume.name = %volume, %error, "the after hook of an interrupted backup failed");
-        }
-        done.and_then(|done| after.map(|()| done).map_err(|why| failed("after", why)))
+        let after = self.run_pending_hook(volume, record).await;
+        done.and_then(|done| after.map(|()| done))
     }
 
-    pub(super) async fn run_pending_hook(
-        &self,
-        record: &mut Record,
-    ) -> std::result::Result<(), String> {
-        match record.owed.take() {
-            Some(owed) => command::run(&self.0.engine, &owed.container, &owed.command).await,
-            None => Ok(()),
+    /// Runs the after hook, if one is pending, and notes its result in the record.
+    pub(super) async fn run_pending_hook(&self, volume: &str, record: &mut Record) -> Result<()> {
+        record.hook_error = None;
+        let Some(owed) = record.owed.take() else {
+            return Ok(());
+        };
+        let Err(why) = command::run(&self.0.engine, &owed.container, &owed.command).await else {
+            return Ok(());
+        };
+        let error = BackupFailure::Command {
+            which: "after",
+            why,
+        };
+        tracing::warn!(volume.name = %volume, %error, "the after hook of a backup failed");
+        // A container that has exited holds no lock.
+        let container = self.0.engine.inspect(&owed.container, false).await;
+        if container.is_ok_and(|it| it.state.running) {
+            record.hook_error = Some(error.to_string());
         }
+        Err(error)
     }
 
     /// The container that has run longest with a volume.

@@ -39,6 +39,19 @@ pub struct Record {
     pub pruned: Option<Timestamp>,
     /// Written before a backup begins, so that a crash does not leave a database locked.
     pub owed: Option<PendingHook>,
+    /// Why the last after hook failed. It may have left a database locked, whoever began the backup and however that ended.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub hook_error: Option<String>,
+}
+
+impl Record {
+    /// What is wrong with the volume's backups, if anything.
+    pub fn problem(&self) -> Option<String> {
+        match (self.error.clone(), self.hook_error.clone()) {
+            (Some(error), Some(hook)) if error != hook => Some(format!("{error}; {hook}")),
+            (error, hook) => error.or(hook),
+        }
+    }
 }
 
 #[derive(Debug)]

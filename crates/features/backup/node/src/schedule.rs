@@ -214,9 +214,8 @@ impl Backups {
     /// Runs the commands that a killed daemon could not run after its backups.
     async fn run_pending_hooks(&self) {
         for (volume, mut record) in self.0.records.owing() {
-            if let Err(error) = self.run_pending_hook(&mut record).await {
-                tracing::warn!(volume.name = %volume, %error, "the after hook of an interrupted backup failed");
-            }
+            // The error is logged and in the record.
+            let _ = self.run_pending_hook(&volume, &mut record).await;
             self.0.records.set(&volume, record);
         }
     }

@@ -37,20 +37,20 @@ impl Backups {
     pub async fn describe(&self, volume: &mut Volume) {
         let policy = self.policy_of(volume);
         let record = self.0.records.get(&volume.name, &volume.created_at);
-        if policy.is_none() && record.begun.is_none() {
+        if policy.is_none() && record.begun.is_none() && record.hook_error.is_none() {
             return;
         }
         let policy = policy.unwrap_or_default();
         let now = OffsetDateTime::now_utc();
         let next = self.next_run(&volume.name, &policy, now).await;
         let status = Status {
+            error: policy.problem.or(record.problem()),
             to: match policy.destination.is_empty() {
                 true => record.destination,
                 false => policy.destination,
             },
             schedule: policy.schedule,
             keep: policy.keep,
-            error: policy.problem.or(record.error),
             last_try: record.begun,
             last: record.backup,
             next: next.ok().flatten().map(Timestamp::from),
@@ -84,7 +84,9 @@ impl Backups {
         let mut failures = Vec::new();
         let last = all.into_iter().map(|(volume, record)| {
             let policy = policies.get(&volume);
-            let error = policy.and_then(|it| it.problem.clone()).or(record.error);
+            let error = policy
+                .and_then(|it| it.problem.clone())
+                .or(record.problem());
             // The user who starts a manual backup sees its error directly.
             if let Some(error) = error.as_ref().filter(|_| policy.is_some()) {
                 failures.push(self.0.status.degrade(format!("volume {volume}: {error}")));
