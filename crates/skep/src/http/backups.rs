@@ -16,7 +16,7 @@ use super::images::Operation;
 /// JSON in base64, as `X-Registry-Auth` is.
 pub(super) const CREDENTIALS_HEADER: &str = "x-skep-backup-credentials";
 
-fn target(call: &Call, volume: Option<&str>, destination: &str) -> Result<Target> {
+async fn target(call: &Call, volume: Option<&str>, destination: &str) -> Result<Target> {
     let given = BASE64_STANDARD.decode(call.header(CREDENTIALS_HEADER));
     let read = given.map(|text| match text.is_empty() {
         true => Ok(Credentials::default()),
@@ -28,7 +28,11 @@ fn target(call: &Call, volume: Option<&str>, destination: &str) -> Result<Target
             "header {CREDENTIALS_HEADER} is not base64-encoded JSON"
         )));
     };
-    Ok(call.api.backups.target(volume, destination, credentials)?)
+    Ok(call
+        .api
+        .backups
+        .target(volume, destination, credentials)
+        .await?)
 }
 
 /// Runs `work` until the client disconnects. In that case it has cleaned up by the time this returns.
@@ -52,7 +56,7 @@ where
 /// `POST /volumes/NAME/backup?to=PLACE`. The last line has the backup. An error follows it if the backup lacks files, or
 /// old ones could not be removed.
 pub async fn make(call: Call, volume: &str) -> Result<Response> {
-    let target = target(&call, Some(volume), call.query.get("to"))?;
+    let target = target(&call, Some(volume), call.query.get("to")).await?;
     let (backups, volume) = (call.api.backups.clone(), volume.to_owned());
     answer(|progress, cancelled| async move {
         let made = backups.make(&volume, target, &progress, cancelled).await?;
@@ -80,7 +84,7 @@ pub async fn make(call: Call, volume: &str) -> Result<Response> {
 /// `POST /volumes/NAME/restore?from=PLACE`. The last line has the backup.
 pub async fn restore(call: Call, volume: &str) -> Result<Response> {
     let query = &call.query;
-    let target = target(&call, Some(volume), query.get("from"))?;
+    let target = target(&call, Some(volume), query.get("from")).await?;
     let source = Some(query.get("volume")).filter(|name| !name.is_empty());
     let request = RestoreRequest {
         volume: volume.to_owned(),
@@ -109,6 +113,6 @@ pub async fn restore(call: Call, volume: &str) -> Result<Response> {
 
 /// `GET /backups?from=PLACE`.
 pub async fn list(call: &Call) -> Result<Response> {
-    let target = target(call, None, call.query.get("from"))?;
+    let target = target(call, None, call.query.get("from")).await?;
     call::ok(&call.api.backups.list(target).await?)
 }

@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used)] // helpers of tests panic as tests do
 
 mod damage;
+mod manual;
 mod replicated;
 mod retention;
 

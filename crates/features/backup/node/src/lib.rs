@@ -190,16 +190,19 @@ impl Backups {
     ///
     /// # Errors
     /// No destination is configured, or the daemon's file cannot be used.
-    pub fn target(
+    pub async fn target(
         &self,
         volume: Option<&str>,
         destination: &str,
         credentials: Credentials,
     ) -> Result<Target> {
+        let policy = match volume {
+            Some(volume) => self.policy_named(volume).await,
+            None => None,
+        };
         let config = self.0.host.config();
-        let policies = self.0.policies.lock();
-        let policy = volume.and_then(|volume| policies.get(volume));
         let of_policy = policy
+            .as_ref()
             .map(|policy| policy.destination.as_str())
             .filter(|it| !it.is_empty());
         let destination = Some(destination)

@@ -34,11 +34,7 @@ impl Backups {
         progress: &Progress,
         cancelled: CancellationToken,
     ) -> Result<Made> {
-        let policy = match self.0.engine.volumes().inspect(volume).await {
-            Ok(found) => self.policy_of(&found),
-            // `make_by` reports or records the error.
-            Err(_) => self.0.policies.lock().get(volume).cloned(),
-        };
+        let policy = self.policy_named(volume).await;
         let policy = policy.unwrap_or_default();
         self.make_by(By::User, volume, &policy, Ok(target), progress, cancelled)
             .await

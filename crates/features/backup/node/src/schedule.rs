@@ -184,7 +184,9 @@ impl Backups {
     async fn run_due(self, volume: String, stop: CancellationToken) -> String {
         let policy = self.0.policies.lock().get(&volume).cloned();
         let Some(policy) = policy else { return volume };
-        let target = self.target(Some(&volume), "", skep_restic::Credentials::default());
+        let target = self
+            .target(Some(&volume), "", skep_restic::Credentials::default())
+            .await;
         let progress = Progress::none();
         let made = self.make_by(By::Schedule, &volume, &policy, target, &progress, stop);
         let mut made = std::pin::pin!(made);

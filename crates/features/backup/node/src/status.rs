@@ -65,12 +65,20 @@ impl Backups {
     }
 
     /// A new volume can be inspected or backed up before the scheduler has handled the event of its creation.
-    pub(super) fn policy_of(&self, volume: &Volume) -> Option<BackupPolicy> {
+    fn policy_of(&self, volume: &Volume) -> Option<BackupPolicy> {
         if self.0.volumes_read.lock().contains(&volume.name) {
             return self.0.policies.lock().get(&volume.name).cloned();
         }
         let config = self.0.host.config();
         BackupPolicy::read(volume.labels.as_ref()?, config.backup_to.as_deref())
+    }
+
+    /// The policy of a volume. While its plugin fails, this is the last one known.
+    pub(super) async fn policy_named(&self, volume: &str) -> Option<BackupPolicy> {
+        match self.0.engine.volumes().inspect(volume).await {
+            Ok(found) => self.policy_of(&found),
+            Err(_) => self.0.policies.lock().get(volume).cloned(),
+        }
     }
 
     /// Updates the metrics and the service's status, for all volumes that have backups, or should.

@@ -1,0 +1,57 @@
+//! Manual backups of volumes that have labels.
+
+use std::fs;
+
+use serde_json::json;
+use skep_testkit::eventually;
+
+use crate::{Site, busybox, content, skep, status};
+
+const RARELY: &str = "skep.backup=@every 8760h";
+
+#[test]
+fn the_first_backup_of_a_new_volume_goes_to_the_destination_of_its_labels() {
+    let site = Site::new(1);
+    let host = site.host(0);
+    let folder = site.lab.dir().join("own");
+    let labels = json!({"skep.backup": "@every 8760h", "skep.backup.to": folder});
+    let volume = json!({"Name": "data", "Labels": labels});
+    host.api("POST", "/volumes/create", Some(&volume)).unwrap();
+    let answer = host.api("POST", "/volumes/data/backup", None).unwrap();
+    assert!(folder.join("config").exists(), "{}", answer.text());
+}
+
+#[test]
+fn the_failed_after_hook_of_a_cancelled_backup_is_reported_until_one_succeeds() {
+    let site = Site::new(1);
+    let host = site.host(0);
+    busybox(host);
+    let before = "skep.backup.before=touch /data/locked; until [ -e /data/go ]; do sleep 0.1; done";
+    let after = "skep.backup.after=test -e /data/repaired";
+    let labels = ["--label", RARELY, "--label", before, "--label", after];
+    host.skep(&[&["volume", "create"], &labels[..], &["data"]].concat())
+        .ok();
+    skep(host, "run -d -v data:/data busybox sleep 1000").ok();
+    let data = content(host, "data");
+
+    let mut client = host.inside(env!("CARGO_BIN_EXE_skep"));
+    client.env("DOCKER_HOST", host.docker_host());
+    let mut client = client.args(["volume", "backup", "data"]).spawn().unwrap();
+    eventually("the before hook runs", || {
+        let is_locked = data.join("locked").exists();
+        is_locked.then_some(()).ok_or("no file".to_owned())
+    });
+    client.kill().unwrap();
+    client.wait().unwrap();
+    fs::write(data.join("go"), "").unwrap();
+    let failure = "the command after the backup failed";
+    eventually("`docker info` warns", || {
+        let info = host.api("GET", "/info", None).unwrap().text();
+        info.contains(failure).then_some(()).ok_or(info)
+    });
+    assert!(status(host, "data")["Error"].to_string().contains(failure));
+
+    fs::write(data.join("repaired"), "").unwrap();
+    skep(host, "volume backup data").ok();
+    assert!(status(host, "data")["Error"].is_null());
+}
