@@ -10,13 +10,12 @@ use std::time::{Duration, Instant};
 use futures::TryStreamExt as _;
 use skep_client::{Blob, CliError, Client, ImageSender, streamed};
 use skep_image::{Images, OWN_REGISTRY, PushedManifest, Repository};
+use skep_images_leader::tags;
 use skep_manager::is_dockerd;
 use skep_node::SwarmNode;
 use skep_objects::swarmkit::node_status::State;
 use skep_supervisor::StatusHandle;
 use tokio::sync::Notify;
-
-use super::tags;
 
 /// How often to check that the nodes with replicas still exist.
 const CHECK_INTERVAL: Duration = Duration::from_secs(300);

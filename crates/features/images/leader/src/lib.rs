@@ -7,6 +7,7 @@ mod holders;
 mod needs;
 mod server;
 mod service;
+pub mod tags;
 
 pub use service::ImagesLeader;
 
