@@ -10,6 +10,7 @@
 //! - [`platform`]: what images run on.
 //! - [`go_bool`], [`go_duration`], [`go_pattern`]: texts that Go reads in its own way, and so do Docker's users.
 //! - [`commit()`]: what the program was built from.
+//! - [`backup_destination`]: where backups are stored.
 //! - [`tmpfs`]: options of mounts in memory.
 //! - [`ErrorKind`]: what sort of failure an error is.
 //! - [`api`]: the JSON of the Docker Engine API.
@@ -22,6 +23,7 @@
 
 pub mod api;
 pub mod autoscale;
+pub mod backup_destination;
 mod commit;
 pub mod convert;
 pub mod encoding;

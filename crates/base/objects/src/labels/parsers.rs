@@ -4,7 +4,7 @@ use skep_schedule::{RetentionPolicy, Schedule};
 
 use super::extras::Extras;
 use super::routes;
-use crate::{Strategy, go_duration};
+use crate::{Strategy, backup_destination, go_duration};
 
 type Checked = Result<(), String>;
 
@@ -106,9 +106,6 @@ pub(super) fn retention(_: &str, value: &str) -> Checked {
 }
 
 pub(super) fn destination(_: &str, value: &str) -> Checked {
-    let kinds = ["/", "local:/", "s3:", "sftp:"];
-    require(
-        kinds.iter().any(|kind| value.trim().starts_with(kind)),
-        "an absolute path, s3://BUCKET/PATH or sftp://USER@HOST/PATH",
-    )
+    let parsed = backup_destination::parse(value.trim());
+    parsed.map(drop).map_err(str::to_owned)
 }

@@ -155,6 +155,7 @@ mod tests {
             ("skep.backup", "none", "0 0 31 2 *"),
             ("skep.backup.keep", "7d, 4w", "7days"),
             ("skep.backup.to", "s3://bucket", "backups"),
+            ("skep.backup.to", "sftp:nas:backups", "sftp:nas"),
         ] {
             assert_eq!(warning(Kind::Volume, name, valid), None);
             let text = warning(Kind::Volume, name, invalid).unwrap();
