@@ -301,3 +301,55 @@ fn a_tag_is_resolved_while_its_address_is_down(cluster: &mut Cluster, address: &
     );
     created.ok();
 }
+
+#[test]
+fn a_tag_whose_content_is_lost_is_reported_until_it_is_deleted() {
+    let mut cluster = Cluster::standard()
+        .daemon_flag("--registry=:5000")
+        .daemon_flag("--registry-copies=1")
+        .start(env!("CARGO_BIN_EXE_skep"))
+        .unwrap();
+    let pusher = &cluster.hosts[1];
+    add_user(pusher, "ann", "operator");
+    let endpoints = [0, 1].map(|host| format!("{}:5000", cluster.hosts[host].address));
+    for endpoint in &endpoints {
+        eventually("the registry answers", || {
+            let login = login(pusher, endpoint, "ann", PASSWORD);
+            (login.code == 0).then_some(()).ok_or(login.stderr)
+        });
+    }
+    // From a file, so that no node has the image outside the registry.
+    let archive = pusher.dir.join("root.tar");
+    std::fs::write(&archive, images::busybox().unwrap()).unwrap();
+    let source = format!("tarball:{}", archive.display());
+    let target = format!("docker://{}/team/web:1", endpoints[1]);
+    printed(skopeo(
+        pusher,
+        &["copy", "--dest-tls-verify=false", &source, &target],
+    ));
+    cluster.hosts[1].lose_power();
+
+    let client = &cluster.hosts[0];
+    let await_doctor = |is_lost: bool| {
+        eventually("the doctor knows of the tag", || {
+            let doctor = client.skep(&["swarm", "doctor"]).stdout;
+            let names_it = doctor.contains("has the registry's content for team/web:1");
+            (names_it == is_lost).then_some(()).ok_or(doctor)
+        });
+    };
+    await_doctor(true);
+    let url = format!("https://{}/v2/team/web/manifests/1", endpoints[0]);
+    let mut delete = client.inside("curl");
+    delete.args([
+        "-fsk",
+        "--noproxy",
+        "*",
+        "-X",
+        "DELETE",
+        "-u",
+        &format!("ann:{PASSWORD}"),
+        &url,
+    ]);
+    printed(delete);
+    await_doctor(false);
+}

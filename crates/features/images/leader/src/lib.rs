@@ -1,9 +1,10 @@
 //! Which nodes have which parts of images: nodes get them from each other before they ask a registry.
 //!
 //! The nodes report what they have ([`holders`]). That is in memory only: they report it again to a new leader. What a
-//! task, or a service, needs is in the store ([`needs`]).
+//! task, or a service, needs is in the store ([`needs`]). [`lost_tags`] reports [`tags`] whose content no node has.
 
 mod holders;
+mod lost_tags;
 mod needs;
 mod server;
 mod service;

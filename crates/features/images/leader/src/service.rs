@@ -8,8 +8,8 @@ use skep_store::Store;
 use skep_supervisor::{ServiceError, StatusHandle};
 use tonic::service::RoutesBuilder;
 
-use crate::ImageParts;
 use crate::server::ImagesServer;
+use crate::{ImageParts, lost_tags};
 
 /// Knows which nodes have which layers.
 #[derive(Debug)]
@@ -43,10 +43,13 @@ impl LeaderService for ImagesLeader {
     }
 
     async fn run(&self, term: &Term, status: &StatusHandle) -> Result<(), ServiceError> {
-        self.0.get()?.heard_all().await;
+        let parts = self.0.get()?;
+        parts.heard_all().await;
         status.succeeded();
         // The rest of its work is done in calls of nodes.
-        term.stop.cancelled().await;
+        term.stop
+            .run_until_cancelled(lost_tags::watch(&parts, status))
+            .await;
         Ok(())
     }
 }

@@ -119,6 +119,19 @@ impl Holders {
         node.address.filter(|_| !node.ended.is_cancelled())
     }
 
+    /// Whether a node that is up serves this part.
+    pub fn is_served(&self, part: &Part) -> bool {
+        let mut holders = self.holders.get(part).into_iter().flatten();
+        holders.any(|holder| self.address(holder).is_some())
+    }
+
+    /// Whether a node may have more parts than are tracked.
+    pub fn is_truncated(&self) -> bool {
+        self.nodes
+            .values()
+            .any(|node| node.parts.len() >= MAX_PARTS)
+    }
+
     /// Whether a node other than this one has any of these parts, and is not removing it.
     pub fn has_other(&self, node: &str, parts: &[Part], now: Instant) -> bool {
         parts.iter().any(|part| {
