@@ -50,7 +50,8 @@ pub(crate) struct Entry {
 #[derive(Debug, Default)]
 struct State {
     failure: Option<Failure>,
-    degradations: BTreeMap<u64, String>,
+    /// Each cause with the time from which it counts.
+    degradations: BTreeMap<u64, (Instant, String)>,
     next_degradation: u64,
     last_success: Option<SystemTime>,
     restarts: u64,
@@ -81,10 +82,17 @@ impl StatusHandle {
 
     /// Reports that part of the work fails. The caller logs the cause.
     pub fn degrade(&self, cause: impl Into<String>) -> Degradation {
+        self.degrade_after(Duration::ZERO, cause)
+    }
+
+    /// The same for work that may hang: it counts only if it is still held after `delay`.
+    pub fn degrade_after(&self, delay: Duration, cause: impl Into<String>) -> Degradation {
         let mut state = self.0.state.lock();
         let key = state.next_degradation;
         state.next_degradation += 1;
-        state.degradations.insert(key, cause.into());
+        state
+            .degradations
+            .insert(key, (Instant::now() + delay, cause.into()));
         Degradation(self.clone(), key)
     }
 
@@ -124,12 +132,17 @@ impl StatusHandle {
     pub fn status(&self) -> ServiceStatus {
         let state = self.0.state.lock();
         let failure = state.failure.as_ref();
+        let due = state
+            .degradations
+            .values()
+            .filter(|it| it.0 <= Instant::now());
+        let due: Vec<&str> = due.map(|(_, cause)| cause.as_str()).collect();
         ServiceStatus {
             name: self.0.name,
             state: match failure.filter(|it| it.since.elapsed() >= FAILURE_GRACE) {
                 Some(failure) => ServiceState::Failed(failure.last_error.clone()),
-                None if state.degradations.is_empty() => ServiceState::Running,
-                None => ServiceState::Degraded(causes(&state.degradations)),
+                None if due.is_empty() => ServiceState::Running,
+                None => ServiceState::Degraded(causes(&due)),
             },
             last_success: state.last_success,
             restarts: state.restarts,
@@ -143,8 +156,12 @@ impl Drop for Degradation {
     }
 }
 
-fn causes(all: &BTreeMap<u64, String>) -> String {
-    let mut causes: Vec<String> = all.values().take(MAX_CAUSES).cloned().collect();
+fn causes(all: &[&str]) -> String {
+    let mut causes: Vec<String> = all
+        .iter()
+        .take(MAX_CAUSES)
+        .map(|it| (*it).to_owned())
+        .collect();
     if all.len() > MAX_CAUSES {
         causes.push(format!("and {} more", all.len() - MAX_CAUSES));
     }

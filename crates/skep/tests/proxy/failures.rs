@@ -46,6 +46,13 @@ pub fn a_hung_proxy_is_killed(host: &Host) {
         .args(["-c", &format!("kill -STOP {pid}")])
         .status();
     assert!(stop.unwrap().success());
+    eventually("`docker info` warns before the process is given up", || {
+        let warnings = proxy_warnings(host).concat();
+        warnings
+            .contains("does not respond")
+            .then_some(())
+            .ok_or(warnings)
+    });
     eventually_within(
         Duration::from_secs(90),
         "the process is gone",

@@ -21,7 +21,9 @@ use super::launch::{kill, listen, remove, start};
 /// The retry delay after a failure: another program may have had the port.
 const RETRY_DELAY: Duration = Duration::from_secs(5);
 /// How often the process has to answer, because a hang causes no event. The size of the access log is checked then too.
-const PROBE_INTERVAL: Duration = Duration::from_secs(15);
+const PROBE_INTERVAL: Duration = Duration::from_secs(5);
+/// A process that takes longer to answer is reported, well before it is given up and killed.
+const SLOW_REPLY: Duration = Duration::from_secs(3);
 
 #[derive(Debug)]
 pub(super) enum Update {
@@ -150,7 +152,11 @@ impl ProxyProcess {
             if self.exit.as_ref().is_some_and(ExitWatch::has_exited) {
                 self.schedule_restart();
             }
+            let slow = self
+                .status
+                .degrade_after(SLOW_REPLY, "its process does not respond");
             retry = self.serve().err().map(|error| self.report_failure(&error));
+            drop(slow);
             if retry.is_none() {
                 self.failure = None;
             }
