@@ -135,21 +135,20 @@ impl Watchdog {
     }
 
     /// Makes the watchdog exit without fencing, and waits for that. One that does not respond is killed: it might
-    /// otherwise resume later, and fence the next mount.
+    /// otherwise resume later, and fence the next mount. Returns whether it was killed.
     ///
     /// # Errors
     /// It does not exit even then.
-    pub fn release(mut self) -> io::Result<()> {
+    pub fn release(mut self) -> io::Result<bool> {
         self.stream.set_nonblocking(false)?;
         self.stream.set_write_timeout(Some(RELEASE_TIMEOUT))?;
         // It may have exited already.
         let _ = self.stream.write_all(&RELEASE.to_le_bytes());
         if self.await_exit(RELEASE_TIMEOUT).is_ok() {
-            return Ok(());
+            return Ok(false);
         }
-        // The caller of `start` logs that it was killed.
         let _ = helper_process::kill(ROLE, &self.target, &self.socket);
-        self.await_exit(END_TIMEOUT)
+        self.await_exit(END_TIMEOUT).map(|()| true)
     }
 
     fn await_exit(&mut self, timeout: Duration) -> io::Result<()> {

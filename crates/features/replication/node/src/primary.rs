@@ -197,8 +197,7 @@ impl Primary {
             .map_err(|error| error.to_string())?;
         // A replica has holes where the image had zeros. Without the space it is still of use.
         let _ = volume.place.reserve(volume.options.size);
-        // A watchdog serves only one connection at a time.
-        volume.state.lock().watchdog = None;
+        release_watchdog(volume)?;
         let name = volume.name.clone();
         let failed = move |status| {
             error!(volume.name = %name, %status, "fencing process of a replicated volume failed");
@@ -307,7 +306,9 @@ fn release_watchdog(volume: &Volume) -> Result<(), String> {
     );
     if let Some(watchdog) = watchdog.or_else(|| Watchdog::find(&socket, &volume.place.data())) {
         let released = watchdog.release();
-        released.map_err(|error| format!("its watchdog does not exit: {error}"))?;
+        if released.map_err(|error| format!("its watchdog does not exit: {error}"))? {
+            warn!(volume.name = %volume.name, "fencing process of a replicated volume did not respond, and was killed");
+        }
     }
     let _ = std::fs::remove_file(socket);
     Ok(())
