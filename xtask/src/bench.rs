@@ -4,7 +4,7 @@ use std::process::Command;
 
 use anyhow::{Context as _, Result, bail};
 
-use crate::{compiler, peer, run as run_command};
+use crate::{compiler, peer, plugins, run as run_command};
 
 /// Name, package, kind of target, and target. Each prints its own table.
 const BENCHES: &[(&str, &str, &str, &str)] = &[
@@ -50,6 +50,8 @@ pub fn run(names: &[String]) -> Result<()> {
     if chosen.iter().any(|it| !WITHOUT_DAEMON.contains(&it.0)) {
         let program = ["build", "--quiet", "--profile", "dist", "--package", "skep"];
         run_command(Command::new("cargo").args(program))?;
+        // Builds are measured with buildx.
+        plugins::install()?;
         dockerd = peer::fetch()?;
     }
     let own = compiler::own_path()?;
