@@ -11,6 +11,22 @@ use skep_objects::labels::{self, Kind, Label, SECTIONS};
 const MARKER: &str =
     "<!-- The rest is generated from crates/base/objects/src/labels/table.rs. -->\n";
 
+/// The fields of the dashboard's forms: the section and the kind of their labels, and the constant with its comment.
+const FORMS: [(&str, Kind, &str, &str); 2] = [
+    (
+        "Reverse proxy",
+        Kind::Swarm,
+        "PROXY_SETTINGS",
+        "The swarm's settings for the reverse proxy.",
+    ),
+    (
+        "Volume backups",
+        Kind::Volume,
+        "BACKUP_SETTINGS",
+        "The backup settings of a volume.",
+    ),
+];
+
 fn compare(path: &str, generate: impl FnOnce(&str) -> String) {
     let path = Path::new(env!("CARGO_MANIFEST_DIR"))
         .join("../../..")
@@ -70,19 +86,19 @@ fn the_dashboard_has_the_labels_of_the_table() {
             let constant = name.replace(['.', '-'], "_").to_uppercase();
             writeln!(code, "export const {constant}_LABEL = {:?};", label.name).unwrap();
         }
-        code.push_str("\n/** The swarm's settings for the reverse proxy. */\nexport const PROXY_SETTINGS = [\n");
-        let proxy = SECTIONS
-            .iter()
-            .find(|it| it.title == "Reverse proxy")
-            .unwrap();
-        for label in proxy.labels.iter().filter(|it| it.on == [Kind::Swarm]) {
-            let (name, flag, help) = (label.name, label.flag, label.help.replace('`', ""));
-            writeln!(
-                code,
-                "  {{\n    label: {name:?},\n    flag: {flag:?},\n    help: {help:?},\n  }},"
-            )
-            .unwrap();
+        for (title, kind, constant, comment) in FORMS {
+            writeln!(code, "\n/** {comment} */\nexport const {constant} = [").unwrap();
+            let section = SECTIONS.iter().find(|it| it.title == title).unwrap();
+            for label in section.labels.iter().filter(|it| it.on == [kind]) {
+                let (name, flag, help) = (label.name, label.flag, label.help.replace('`', ""));
+                writeln!(
+                    code,
+                    "  {{\n    label: {name:?},\n    flag: {flag:?},\n    help: {help:?},\n  }},"
+                )
+                .unwrap();
+            }
+            code.push_str("];\n");
         }
-        code + "];\n"
+        code
     });
 }

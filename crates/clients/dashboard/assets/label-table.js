@@ -108,3 +108,32 @@ export const PROXY_SETTINGS = [
     help: "Limit of connections from one client to one node",
   },
 ];
+
+/** The backup settings of a volume. */
+export const BACKUP_SETTINGS = [
+  {
+    label: "skep.backup",
+    flag: "",
+    help: "The schedule: a cron expression, or a word such as @daily",
+  },
+  {
+    label: "skep.backup.to",
+    flag: "",
+    help: "The destination. The default is backup-to of daemon.json",
+  },
+  {
+    label: "skep.backup.keep",
+    flag: "",
+    help: "The retention policy",
+  },
+  {
+    label: "skep.backup.before",
+    flag: "",
+    help: "A command to run in the container before each backup",
+  },
+  {
+    label: "skep.backup.after",
+    flag: "",
+    help: "A command to run in the container after each backup",
+  },
+];

@@ -4,17 +4,16 @@
  */
 
 import { removeObject } from "./actions.js";
-import { post } from "./api.js";
-import { cachedGet, invalidate, recentGet } from "./cache.js";
-import { openDialog } from "./dialog.js";
+import { cachedGet, recentGet } from "./cache.js";
 import { h } from "./dom.js";
 import { parseTime, shortId } from "./format.js";
 import { canReach, enginePath, ownNodeId, swarm } from "./live.js";
 import { pageTitle, serviceLinks, servicesUsing } from "./objects.js";
 import { hostNameById } from "./swarm.js";
 import { table } from "./table.js";
-import { emptyMessage, formField, matchesSearch, operatorButton, setUi, timeElement, ui } from "./ui.js";
+import { emptyMessage, matchesSearch, operatorButton, setUi, timeElement, ui } from "./ui.js";
 import { backupButtons, backupState, lastBackup } from "./volume-backup.js";
+import { openNewVolume } from "./volume-form.js";
 import { replicasState, isReplicated } from "./volume-replicas.js";
 
 /**
@@ -46,20 +45,7 @@ export function volumesView() {
   if (anyReplicated) recentGet("/volumes", engine, 2);
   const rows = (data.Volumes ?? []).filter((/** @type {any} */ volume) => matchesSearch(volume.Name));
   const name = (/** @type {any} */ item) => (item.Name.length === 64 ? shortId(item.Name) : item.Name);
-  const create = () => {
-    setUi({ name: "" });
-    openDialog({
-      title: "New volume",
-      verb: "Create",
-      content: () => formField("Name", "name", { autofocus: true }),
-      command: () => `skep volume create ${ui.name}`,
-      act: async () => {
-        const made = await post(`${engine}/volumes/create`, { Name: ui.name.trim() });
-        invalidate("/volumes");
-        return `${made.Name} created.`;
-      },
-    });
-  };
+  const create = () => openNewVolume(engine);
   return [
     pageTitle("Volumes", "volumes", nodeSelect(chosen), operatorButton("New volume", create, { kind: "main" })),
     swarm.nodes.size > 1 &&

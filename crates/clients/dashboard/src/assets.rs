@@ -87,6 +87,7 @@ files!(
     "ui.js",
     "users.js",
     "volume-backup.js",
+    "volume-form.js",
     "volume-replicas.js",
     "volumes.js",
     "watch.js",

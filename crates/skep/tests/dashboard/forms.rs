@@ -143,3 +143,22 @@ pub fn a_service_gets_a_secret(browser: &Browser, site: &Site) {
     manager.docker(&["service", "rm", "reader"]).ok();
     std::fs::remove_file(config.join("config.json")).unwrap();
 }
+
+pub fn a_new_volume_has_replicas_and_backups(browser: &Browser, site: &Site) {
+    let manager = &site.cluster.hosts[0];
+    browser.click("Volumes");
+    browser.click("New volume");
+    browser.fill("name", "orders");
+    browser.fill("size", "32m");
+    set(browser, "[name=copies]", "on 2 nodes");
+    set(browser, "[name='skep.backup']", "@daily");
+    set(browser, "[name='skep.backup.keep']", "a while");
+    browser.click("Equivalent command");
+    browser.see("--driver skep --opt copies=2 --opt size=32m");
+    browser.click("Create");
+    browser.see("invalid value of label skep.backup.keep");
+    let volume = manager.api("GET", "/volumes/orders", None).unwrap().json();
+    assert_eq!(volume["Options"], json!({"copies": "2", "size": "32m"}));
+    assert_eq!(volume["Labels"]["skep.backup"], "@daily");
+    manager.docker(&["volume", "rm", "orders"]).ok();
+}

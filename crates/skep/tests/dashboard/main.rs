@@ -112,6 +112,7 @@ fn a_user_runs_a_swarm_in_a_browser() {
     terminal(&browser, worker);
     forms::untouched_fields_are_preserved(&browser, &site);
     forms::a_service_gets_a_secret(&browser, &site);
+    forms::a_new_volume_has_replicas_and_backups(&browser, &site);
     files::files_of_a_container(&browser, &site);
     stacks::stack(&browser, &site);
     drain(&browser, manager, worker);

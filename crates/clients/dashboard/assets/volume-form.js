@@ -1,0 +1,75 @@
+/**
+ * The form for a new volume, with its replication and its backups.
+ * @module
+ */
+
+import { post } from "./api.js";
+import { invalidate } from "./cache.js";
+import { notify, openDialog } from "./dialog.js";
+import { shellQuote } from "./format.js";
+import { BACKUP_LABEL, BACKUP_SETTINGS } from "./label-table.js";
+import { formField, setUi, ui } from "./ui.js";
+
+const COPIES = [
+  ["", "none"],
+  ["2", "on 2 nodes"],
+  ["3", "on 3 nodes"],
+];
+const LABELS = BACKUP_SETTINGS.map(({ label }) => label);
+const FIELDS = ["name", "copies", "every", "size", ...LABELS];
+
+/** @param {string[]} fields @returns {[string, string][]} */
+const filled = (fields) => fields.filter((field) => ui[field].trim()).map((field) => [field, ui[field].trim()]);
+
+// Fields that are hidden do not count.
+const options = () => filled(ui.copies ? ["copies", "every", "size"] : ["size"]);
+const hasSchedule = () => Boolean(ui[BACKUP_LABEL].trim());
+const labels = () => (hasSchedule() ? filled(LABELS) : []);
+
+const content = () => [
+  formField("Name", "name", { autofocus: true }),
+  formField("Size limit", "size", { placeholder: "none" }, "Such as 512m or 10g"),
+  formField(
+    "Replication",
+    "copies",
+    { tag: "select", options: COPIES },
+    "A replicated volume follows its task, and is created where that first runs. This cannot be changed later",
+  ),
+  ui.copies &&
+    formField("Maximum lag", "every", { placeholder: "10s" }, "A failover loses the writes of up to this time"),
+  BACKUP_SETTINGS.filter(({ label }) => label === BACKUP_LABEL || hasSchedule()).map(({ label, help }) =>
+    formField(label, label, {}, help),
+  ),
+];
+
+/** @param {string} flag @param {[string, string][]} pairs */
+const flags = (flag, pairs) => pairs.map((pair) => `${flag} ${shellQuote(pair.join("="))}`);
+
+function command() {
+  const driver = options().length > 0 ? ["--driver skep"] : [];
+  const words = [...driver, ...flags("--opt", options()), ...flags("--label", labels()), shellQuote(ui.name.trim())];
+  return `skep volume create ${words.join(" ")}`;
+}
+
+/** @param {string} engine The path of the chosen node's API. */
+export function openNewVolume(engine) {
+  setUi(Object.fromEntries(FIELDS.map((field) => [field, ""])));
+  openDialog({
+    title: "New volume",
+    verb: "Create",
+    content,
+    command,
+    act: async () => {
+      // A replicated volume belongs to the swarm, and the chosen node may be a worker.
+      const made = await post(`${ui.copies ? "" : engine}/volumes/create`, {
+        Name: ui.name.trim(),
+        Driver: options().length > 0 ? "skep" : undefined,
+        DriverOpts: Object.fromEntries(options()),
+        Labels: Object.fromEntries(labels()),
+      });
+      invalidate("/volumes");
+      for (const warning of made.Warnings ?? []) notify(warning, "odd");
+      return `${made.Name} created.`;
+    },
+  });
+}
