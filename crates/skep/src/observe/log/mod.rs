@@ -4,6 +4,7 @@
 mod line;
 mod output;
 mod recent;
+mod repeats;
 mod ring;
 
 use tracing_subscriber::filter::{LevelFilter, Targets};
@@ -53,7 +54,9 @@ pub fn init_in_child() {
     let levels = Targets::new()
         .with_default(LevelFilter::INFO)
         .with_targets(QUIET);
-    let text = fmt::layer().with_ansi(false).with_writer(std::io::stderr);
+    let text = fmt::layer()
+        .with_ansi(false)
+        .with_writer(Output::new(false));
     tracing_subscriber::registry()
         .with(text.with_filter(levels))
         .init();
