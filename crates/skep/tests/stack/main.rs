@@ -3,6 +3,7 @@
 
 #![allow(clippy::unwrap_used)] // helpers of tests panic as tests do
 
+mod exit_codes;
 mod extras;
 mod redeploy;
 

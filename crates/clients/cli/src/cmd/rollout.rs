@@ -136,12 +136,18 @@ impl Rollout<'_> {
 
     async fn wait_for_services(&self, switched: &[SwitchedService]) -> Result<(), CliError> {
         for service in switched {
-            wait(self.context, &service.id, &service.name, self.quiet)
-                .await
-                .and(self.check_not_rolled_back(service).await)
-                .map_err(|error| {
-                    CliError::new(format!("service {}: {}", service.name, error.message))
-                })?;
+            wait(
+                self.context,
+                &service.id,
+                &service.name,
+                self.quiet,
+                super::service::Rollback::IsNoFailure,
+            )
+            .await
+            .and(self.check_not_rolled_back(service).await)
+            .map_err(|error| {
+                CliError::new(format!("service {}: {}", service.name, error.message))
+            })?;
         }
         Ok(())
     }

@@ -54,7 +54,14 @@ pub(super) async fn run(context: &Context, matches: &Matches) -> Result<(), CliE
     if matches.flag("detach") {
         return Ok(());
     }
-    progress::wait(context, id, id, matches.flag("quiet")).await
+    progress::wait(
+        context,
+        id,
+        id,
+        matches.flag("quiet"),
+        progress::Rollback::IsNoFailure,
+    )
+    .await
 }
 
 /// The credentials to store with a service. Without any it is an empty JSON object.

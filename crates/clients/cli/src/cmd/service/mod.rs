@@ -21,7 +21,7 @@ mod values;
 pub(super) use self::create::{stored_auth, unpinned};
 pub(super) use self::extras::set_strategy;
 pub(super) use self::list::print_services;
-pub(super) use self::progress::wait;
+pub(super) use self::progress::{Rollback, wait};
 pub(super) use self::tasks::{given_filters, print_tasks};
 pub(super) use self::values::tagged;
 use crate::grammar::{Arity, Command};

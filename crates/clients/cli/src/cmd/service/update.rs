@@ -4,6 +4,7 @@ use serde_json::{Value, json};
 use skep_client::{escape, url};
 
 use super::create::{stored_auth, unpinned};
+use super::progress::Rollback;
 use super::{progress, update_spec};
 use crate::cmd::objects::text;
 use crate::context::Context;
@@ -54,7 +55,14 @@ pub(super) async fn run(context: &Context, matches: &Matches) -> Result<(), CliE
     )
     .await?;
     println!("{name}");
-    finish(context, matches, text(&service, "/ID"), name).await
+    finish(
+        context,
+        matches,
+        text(&service, "/ID"),
+        name,
+        Rollback::IsFailure,
+    )
+    .await
 }
 
 pub(super) async fn rollback(context: &Context, matches: &Matches) -> Result<(), CliError> {
@@ -77,7 +85,14 @@ async fn roll_back(
     )
     .await?;
     println!("{name}");
-    finish(context, matches, text(&service, "/ID"), name).await
+    finish(
+        context,
+        matches,
+        text(&service, "/ID"),
+        name,
+        Rollback::IsNoFailure,
+    )
+    .await
 }
 
 /// `service rebalance`: spreads the tasks evenly over the current nodes.
@@ -100,7 +115,14 @@ pub(super) async fn rebalance(context: &Context, matches: &Matches) -> Result<()
     }
     for name in asked {
         let service = find(context, name).await?;
-        finish(context, matches, text(&service, "/ID"), name).await?;
+        finish(
+            context,
+            matches,
+            text(&service, "/ID"),
+            name,
+            Rollback::IsNoFailure,
+        )
+        .await?;
     }
     join(errors)
 }
@@ -131,7 +153,7 @@ pub(super) async fn scale(context: &Context, matches: &Matches) -> Result<(), Cl
         }
     }
     for (id, name) in scaled {
-        finish(context, matches, &id, name).await?;
+        finish(context, matches, &id, name, Rollback::IsNoFailure).await?;
     }
     join(errors)
 }
@@ -197,9 +219,10 @@ async fn finish(
     matches: &Matches,
     id: &str,
     name: &str,
+    rollback: Rollback,
 ) -> Result<(), CliError> {
     if matches.flag("detach") {
         return Ok(());
     }
-    progress::wait(context, id, name, matches.flag("quiet")).await
+    progress::wait(context, id, name, matches.flag("quiet"), rollback).await
 }

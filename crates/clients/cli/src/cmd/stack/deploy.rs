@@ -11,7 +11,7 @@ use super::services::{Deployment, ImageResolution};
 use super::{checked_name, digests, files, load_options, of_stack, plan, prune, volumes};
 use crate::cmd::label_warnings;
 use crate::cmd::objects::text;
-use crate::cmd::service::wait;
+use crate::cmd::service::{Rollback, wait};
 use crate::compose::{LoadOptions, Stack, convert, load};
 use crate::context::Context;
 use crate::error::CliError;
@@ -122,7 +122,7 @@ pub(super) async fn deploy(
     let deployed = deployment.services(stack).await?;
     if !options.detaches {
         for (id, name) in &deployed {
-            wait(context, id, name, options.quiet).await?;
+            wait(context, id, name, options.quiet, Rollback::IsFailure).await?;
         }
     }
     prune::superseded(context, &deployment).await?;

@@ -1,5 +1,6 @@
 //! Shows the progress of a service, with a line for each task, until all tasks run and are stable.
 
+mod ended;
 mod job;
 mod lines;
 mod running;
@@ -23,13 +24,25 @@ use crate::program;
 /// Docker's API has no events for tasks.
 const POLL_PAUSE: Duration = Duration::from_millis(100);
 const DEFAULT_MONITOR_NANOS: i64 = 5_000_000_000;
+/// How long tasks must have ended without successors: an update may be about to replace them.
+const END_DELAY: Duration = Duration::from_secs(2);
 
-/// Waits until a service has converged. `shown` is its name for messages.
+/// What a rollback means for the command that waits.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Rollback {
+    /// It has undone the command's update.
+    IsFailure,
+    /// The command has asked for it, or it is from before.
+    IsNoFailure,
+}
+
+/// Waits until a service has converged, or its tasks have ended for good. `shown` is its name for messages.
 pub(crate) async fn wait(
     context: &Context,
     id: &str,
     shown: &str,
     quiet: bool,
+    rollback: Rollback,
 ) -> Result<(), CliError> {
     let mut follower = ProgressView {
         lines: match quiet {
@@ -44,7 +57,7 @@ pub(crate) async fn wait(
     };
     let interrupted = tokio::signal::ctrl_c();
     tokio::select! {
-        result = follower.follow(context, id, shown) => return result,
+        result = follower.follow(context, id, shown, rollback) => return result,
         _ = interrupted => {}
     }
     if follower.converged.is_none() {
@@ -75,7 +88,14 @@ enum ProgressMode {
 }
 
 impl ProgressView {
-    async fn follow(&mut self, context: &Context, id: &str, shown: &str) -> Result<(), CliError> {
+    async fn follow(
+        &mut self,
+        context: &Context,
+        id: &str,
+        shown: &str,
+        rollback: Rollback,
+    ) -> Result<(), CliError> {
+        let mut ended = None;
         loop {
             let service = context.client.get(&format!("/services/{id}")).await?;
             self.show_update_status(&service["UpdateStatus"])?;
@@ -91,11 +111,24 @@ impl ProgressView {
                 if let Some(end) = self.end.take() {
                     self.lines.print(&format!("rollback: {end}\n"));
                 }
-                return Ok(());
+                return self.verdict(&service, rollback);
             }
             let (tasks, nodes) = fetch_tasks(context, id).await?;
             let is_well = self.update(&service, &tasks, &nodes);
             self.explain(&tasks);
+            let outcome = (!is_well && !is_changing).then(|| ended::outcome(&service, &tasks));
+            match outcome.flatten() {
+                None => ended = None,
+                Some(_) if ended.get_or_insert_with(Instant::now).elapsed() < END_DELAY => {}
+                Some(Err(error)) => {
+                    let text = format!("a task of service {shown} failed and is not restarted");
+                    return Err(self.stopped(&text, &error));
+                }
+                Some(Ok(())) => {
+                    self.verify(&format!("Service {shown} completed"));
+                    return self.verdict(&service, rollback);
+                }
+            }
             if !is_well {
                 if self.converged.take().is_some() {
                     self.verify("Detected task failure");
@@ -115,6 +148,18 @@ impl ProgressView {
             }
             tokio::time::sleep(POLL_PAUSE).await;
         }
+    }
+
+    /// Fails if the service is stable only because its update was rolled back.
+    fn verdict(&self, service: &Value, rollback: Rollback) -> Result<(), CliError> {
+        let status = &service["UpdateStatus"];
+        if rollback == Rollback::IsNoFailure || text(status, "/State") != "rollback_completed" {
+            return Ok(());
+        }
+        Err(match program::name() {
+            "docker" => CliError::silent(1),
+            _ => self.stopped("service update rolled back", text(status, "/Message")),
+        })
     }
 
     /// Handles the state of an update: it ends the waiting or is shown beside the progress.

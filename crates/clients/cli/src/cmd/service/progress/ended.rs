@@ -1,0 +1,85 @@
+//! Recognises a service or job that will not converge, because tasks have ended and are not restarted.
+
+use std::collections::BTreeMap;
+
+use serde_json::Value;
+use skep_objects::TaskRow;
+use skep_objects::api::{decode, task::Task};
+
+/// `None` while a task is on its way. Otherwise the error of a task that has failed, if one has. A restart creates the
+/// next task at once, so a slot whose newest task has ended stays that way.
+pub(super) fn outcome(service: &Value, tasks: &[Value]) -> Option<Result<(), String>> {
+    let mode = &service["Spec"]["Mode"];
+    let is_job = mode
+        .get("ReplicatedJob")
+        .or(mode.get("GlobalJob"))
+        .is_some();
+    let iteration = &service["JobStatus"]["JobIteration"]["Index"];
+    let current = tasks
+        .iter()
+        .filter(|task| !is_job || task["JobIteration"]["Index"] == *iteration);
+    let is_global = mode.get("Global").or(mode.get("GlobalJob")).is_some();
+    let mut newest: BTreeMap<(u64, String), TaskRow> = BTreeMap::new();
+    for task in current {
+        let task = TaskRow::of_api(&decode::from_value::<Task>(task.clone()).ok()?);
+        let node = if is_global { &task.node } else { "" };
+        let key = (task.slot, node.to_owned());
+        if task.desired != "remove" && newest.get(&key).is_none_or(|it| it.created < task.created) {
+            newest.insert(key, task);
+        }
+    }
+    let has_failed = |task: &TaskRow| matches!(task.state.as_str(), "failed" | "rejected");
+    let has_ended = |task: &TaskRow| has_failed(task) || task.state == "complete";
+    let is_at_rest = |task: &TaskRow| has_ended(task) || !is_job && task.state == "running";
+    let wanted = mode["Replicated"]["Replicas"].as_u64().unwrap_or(0);
+    if !newest.values().all(is_at_rest) || (newest.len() as u64) < wanted {
+        return None;
+    }
+    match newest.values().find(|task| has_failed(task)) {
+        Some(failed) => Some(Err(failed.err.clone())),
+        None => (!is_job && newest.values().any(has_ended)).then_some(Ok(())),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    /// The tasks are in the order of their creation, each with its slot and state.
+    fn outcome_of(mode: &Value, tasks: &[(u64, &str)]) -> Option<Result<(), String>> {
+        let task = |(second, (slot, state)): (usize, &(u64, &str))| {
+            json!({
+                "Slot": slot, "CreatedAt": format!("2026-01-01T00:00:0{second}Z"),
+                "Status": {"State": state, "Err": "exit (3)"},
+            })
+        };
+        let tasks: Vec<Value> = tasks.iter().enumerate().map(task).collect();
+        outcome(&json!({"Spec": {"Mode": mode}}), &tasks)
+    }
+
+    #[test]
+    fn only_the_newest_task_of_each_slot_counts() {
+        let two = json!({"Replicated": {"Replicas": 2}});
+        let failed = Some(Err("exit (3)".to_owned()));
+        assert_eq!(outcome_of(&two, &[(1, "running"), (2, "running")]), None);
+        assert_eq!(outcome_of(&two, &[(1, "complete")]), None);
+        assert_eq!(
+            outcome_of(&two, &[(1, "failed"), (2, "failed"), (2, "ready")]),
+            None
+        );
+        assert_eq!(
+            outcome_of(&two, &[(1, "running"), (2, "failed"), (2, "complete")]),
+            Some(Ok(()))
+        );
+        assert_eq!(
+            outcome_of(&two, &[(1, "running"), (2, "complete"), (2, "failed")]),
+            failed
+        );
+        let job = json!({"ReplicatedJob": {"TotalCompletions": 3}});
+        assert_eq!(outcome_of(&job, &[(0, "failed"), (1, "running")]), None);
+        assert_eq!(outcome_of(&job, &[(0, "complete")]), None);
+        assert_eq!(outcome_of(&job, &[(0, "failed"), (1, "complete")]), failed);
+    }
+}
