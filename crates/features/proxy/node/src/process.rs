@@ -90,6 +90,7 @@ pub(super) fn spawn(
         restarts: Restarts::new(status.clone()),
         pending: Pending::default(),
         failure: None,
+        refusing: Vec::new(),
         status,
     };
     let thread = std::thread::Builder::new().name("reverse proxy".to_owned());
@@ -106,6 +107,8 @@ struct ProxyProcess {
     status: StatusHandle,
     /// What failed in the last try to start or update the process.
     failure: Option<(String, Degradation)>,
+    /// One for each service whose tasks refuse connections.
+    refusing: Vec<Degradation>,
     home: PathBuf,
     log: AccessLog,
     /// None until the managers have sent a state: an existing process keeps serving.
@@ -319,9 +322,21 @@ impl ProxyProcess {
         let Some(control) = &mut self.control else {
             return Ok(());
         };
-        let Reply::Description { ports, .. } = control.send(&Command::Describe)? else {
+        let Reply::Description {
+            ports, refusing, ..
+        } = control.send(&Command::Describe)?
+        else {
             return Ok(());
         };
+        let cause = |(route, port)| {
+            format!(
+                "nothing listens on port {port} of {route}: check the port in its label, and that the program listens on all addresses"
+            )
+        };
+        self.refusing = refusing
+            .into_iter()
+            .map(|it| self.status.degrade(cause(it)))
+            .collect();
         let entries = self.table.iter().flat_map(|table| table.entries.keys());
         let wanted: BTreeSet<u16> = entries.copied().collect();
         for port in ports.difference(&wanted) {
@@ -356,6 +371,7 @@ impl ProxyProcess {
         }
         remove(&socket);
         self.pending = Pending::default();
+        self.refusing.clear();
         self.served.closed_ports.clear();
         Ok(())
     }

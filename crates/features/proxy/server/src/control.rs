@@ -2,7 +2,7 @@
 //!
 //! One message each way: its length in four bytes, with an optional file descriptor attached, then JSON.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Read as _, Write as _};
 use std::net::{SocketAddr, TcpListener};
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
@@ -52,6 +52,9 @@ pub enum Reply {
         ports: BTreeSet<u16>,
         /// Of the program that serves.
         version: String,
+        /// The services whose tasks refuse connections, with the port.
+        #[serde(default)]
+        refusing: BTreeMap<String, u16>,
     },
     /// In Prometheus' text format.
     #[serde(rename = "figures")]

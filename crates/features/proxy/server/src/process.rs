@@ -109,6 +109,18 @@ impl Controller {
         Ok(())
     }
 
+    /// The services on whose port nothing listens. The daemon waits for the answer, so checks end at a deadline.
+    fn refusing(&self) -> std::collections::BTreeMap<String, u16> {
+        const TIMEOUT: std::time::Duration = std::time::Duration::from_millis(250);
+        let (serving, begun) = (self.shared.serving(), std::time::Instant::now());
+        let services = serving
+            .services
+            .values()
+            .take_while(|_| begun.elapsed() < TIMEOUT);
+        let ports = services.filter_map(|it| Some((it.name.clone(), it.refusing_port(TIMEOUT)?)));
+        ports.collect()
+    }
+
     fn execute(&self, command: Command, descriptor: Option<OwnedFd>) -> io::Result<Reply> {
         match command {
             Command::Table(table) => self.shared.set_table(*table),
@@ -134,7 +146,11 @@ impl Controller {
             Command::Describe => {
                 let ports = self.ports.borrow().keys().copied().collect();
                 let version = self.version.clone();
-                return Ok(Reply::Description { ports, version });
+                return Ok(Reply::Description {
+                    ports,
+                    version,
+                    refusing: self.refusing(),
+                });
             }
             Command::Metrics => return Ok(Reply::Metrics(self.shared.metrics())),
             Command::Shutdown => {

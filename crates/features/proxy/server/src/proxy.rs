@@ -90,6 +90,7 @@ impl Proxy {
         loop {
             let failing = &self.shared.failing;
             let Some(mut task) = service.pick(failing, options.cookie, &tried) else {
+                service.note_unreachable();
                 return Err(StatusCode::BAD_GATEWAY);
             };
             if is_grpc && task.upstream.scheme == Scheme::Http {
@@ -124,6 +125,10 @@ impl Proxy {
                     seen += 1;
                     copy.request()
                 }
+                (SendError::Connect { .. }, _) => {
+                    service.note_unreachable();
+                    return Err(StatusCode::BAD_GATEWAY);
+                }
                 _ => return Err(StatusCode::BAD_GATEWAY),
             };
         }
@@ -154,11 +159,17 @@ impl Proxy {
         let mut tried = Vec::new();
         loop {
             let task = service.pick(&self.shared.failing, None, &tried);
-            let task = task.ok_or_else(|| none(StatusCode::BAD_GATEWAY))?;
+            let Some(task) = task else {
+                service.note_unreachable();
+                return Err(none(StatusCode::BAD_GATEWAY));
+            };
             let address = task.upstream.address;
             match pool::open(address).await {
                 Ok(stream) => return Ok(stream),
-                Err(error) if tried.len() + 1 >= MAX_CONNECTS => return Err(error),
+                Err(error) if tried.len() + 1 >= MAX_CONNECTS => {
+                    service.note_unreachable();
+                    return Err(error);
+                }
                 Err(_) => self.shared.failing.add(address),
             }
             tried.push(address);

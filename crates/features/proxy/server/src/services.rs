@@ -1,7 +1,8 @@
 //! Load balancing: picks a service's next task, and skips failing ones.
 
 use std::collections::HashMap;
-use std::net::SocketAddr;
+use std::io::ErrorKind;
+use std::net::{SocketAddr, TcpStream};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
@@ -29,6 +30,8 @@ pub(crate) struct Service {
     changed: Notify,
     /// A newer table has another one of its name, or none.
     is_retired: AtomicBool,
+    /// A request has failed because no task accepted its connection.
+    is_unreachable: AtomicBool,
 }
 
 /// How the wait for a task ended.
@@ -57,6 +60,7 @@ impl Service {
             turn: AtomicUsize::new(0),
             changed: Notify::new(),
             is_retired: AtomicBool::new(false),
+            is_unreachable: AtomicBool::new(false),
         };
         service.set_tasks(spec.tasks.iter().copied());
         service
@@ -104,6 +108,26 @@ impl Service {
         };
         let waited = tokio::time::timeout(TASK_WAIT_TIMEOUT, come).await;
         waited.unwrap_or(Wait::TooLong)
+    }
+
+    pub fn note_unreachable(&self) {
+        self.is_unreachable.store(true, Ordering::Relaxed);
+    }
+
+    /// After [`Self::note_unreachable`]: the tasks' port, for as long as nothing listens on it. Connects to the next
+    /// task, and blocks for up to `timeout`.
+    pub fn refusing_port(&self, timeout: Duration) -> Option<u16> {
+        if !self.is_unreachable.load(Ordering::Relaxed) {
+            return None;
+        }
+        let task = self.pick(&Failing::default(), None, &[]);
+        let refusing = task.map(|task| task.upstream.address).filter(|address| {
+            let connected = TcpStream::connect_timeout(address, timeout);
+            connected.is_err_and(|error| error.kind() == ErrorKind::ConnectionRefused)
+        });
+        self.is_unreachable
+            .store(refusing.is_some(), Ordering::Relaxed);
+        refusing.map(|address| address.port())
     }
 
     /// Marks it as replaced by a newer table.
@@ -217,6 +241,25 @@ mod tests {
         assert_eq!(picked(&service, &failing, &tried), Some(address(2)));
         service.set_tasks([]);
         assert_eq!(picked(&service, &failing, &[]), None);
+    }
+
+    #[test]
+    fn a_port_is_reported_from_a_failed_request_until_something_listens() {
+        // Bound and not listening, so that no other test gets the port.
+        let socket =
+            socket2::Socket::new(socket2::Domain::IPV4, socket2::Type::STREAM, None).unwrap();
+        socket
+            .bind(&SocketAddr::from(([127, 0, 0, 1], 0)).into())
+            .unwrap();
+        let address = socket.local_addr().unwrap().as_socket().unwrap();
+        let service = Service::new("web", &table::Service::default(), Arc::default());
+        service.set_tasks([address]);
+        let port = || service.refusing_port(Duration::from_secs(5));
+        assert_eq!(port(), None);
+        service.note_unreachable();
+        assert_eq!([port(), port()], [Some(address.port()); 2]);
+        socket.listen(1).unwrap();
+        assert_eq!(port(), None);
     }
 
     #[test]
