@@ -105,7 +105,10 @@ mod tests {
 
     #[test]
     fn only_a_crash_loop_delays_a_restart() {
-        let (mut restarts, now) = (Restarts::new(StatusHandle::new("test")), Instant::now());
+        let (mut restarts, now) = (
+            Restarts::new(crate::Supervisor::default().register("test")),
+            Instant::now(),
+        );
         let delays = [0; 9].map(|_| restarts.schedule(Duration::ZERO, now).as_millis());
         assert_eq!(delays, [0, 100, 200, 400, 800, 1_600, 3_200, 5_000, 5_000]);
         assert_eq!(restarts.remaining(now), MAX_DELAY);

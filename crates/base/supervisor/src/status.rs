@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use parking_lot::Mutex;
+use tokio::sync::watch;
 use tokio::time::Instant;
 use tracing::{debug, info, warn};
 
@@ -45,6 +46,14 @@ pub struct Degradation(StatusHandle, u64);
 pub(crate) struct Entry {
     name: &'static str,
     state: Mutex<State>,
+    /// The supervisor's, for all of its services.
+    changes: watch::Sender<()>,
+}
+
+impl Drop for Entry {
+    fn drop(&mut self) {
+        self.changes.send_replace(());
+    }
 }
 
 #[derive(Debug, Default)]
@@ -66,16 +75,21 @@ struct Failure {
 }
 
 impl StatusHandle {
-    pub(crate) fn new(name: &'static str) -> Self {
+    pub(crate) fn new(name: &'static str, changes: watch::Sender<()>) -> Self {
         let state = Mutex::default();
-        Self(Arc::new(Entry { name, state }))
+        Self(Arc::new(Entry {
+            name,
+            state,
+            changes,
+        }))
     }
 
     /// Records that the service has done its work. That ends a failure, and resets the backoff.
     pub fn succeeded(&self) {
         let mut state = self.0.state.lock();
         state.last_success = Some(SystemTime::now());
-        if state.failure.take().is_some_and(|it| it.is_logged) {
+        let failure = state.failure.take().inspect(|_| self.notify());
+        if failure.is_some_and(|it| it.is_logged) {
             info!(part = self.0.name, "background service has recovered");
         }
     }
@@ -93,7 +107,23 @@ impl StatusHandle {
         state
             .degradations
             .insert(key, (Instant::now() + delay, cause.into()));
+        self.notify();
         Degradation(self.clone(), key)
+    }
+
+    fn notify(&self) {
+        self.0.changes.send_replace(());
+    }
+
+    /// When a cause that does not count yet begins to.
+    pub(crate) fn next_due(&self) -> Option<Instant> {
+        let state = self.0.state.lock();
+        let causes = state.degradations.values().map(|(due, _)| *due);
+        let failure = state.failure.as_ref().map(|it| it.since + FAILURE_GRACE);
+        causes
+            .chain(failure)
+            .filter(|due| *due > Instant::now())
+            .min()
     }
 
     /// Records an error that ends a run. Returns whether it is the first one since a success.
@@ -115,12 +145,14 @@ impl StatusHandle {
             debug!(part = self.0.name, error, "restarting background service");
         }
         failure.last_error = error;
+        self.notify();
         is_first
     }
 
     /// Ends a failure without a success: there is nothing to do.
     pub(crate) fn finished(&self) {
         self.0.state.lock().failure = None;
+        self.notify();
     }
 
     /// Counts a restart of the service, or of one of its processes.
@@ -153,6 +185,7 @@ impl StatusHandle {
 impl Drop for Degradation {
     fn drop(&mut self) {
         self.0.0.state.lock().degradations.remove(&self.1);
+        self.0.notify();
     }
 }
 

@@ -7,6 +7,7 @@ use std::time::Duration;
 use futures::FutureExt as _;
 use parking_lot::Mutex;
 use skep_backoff::Backoff;
+use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use crate::status::{Entry, ServiceStatus, StatusHandle};
@@ -20,14 +21,17 @@ pub type ServiceError = Box<dyn std::error::Error + Send + Sync>;
 
 /// The services of one daemon. A cheap clone.
 #[derive(Debug, Clone, Default)]
-pub struct Supervisor(Arc<Mutex<Vec<Weak<Entry>>>>);
+pub struct Supervisor {
+    entries: Arc<Mutex<Vec<Weak<Entry>>>>,
+    changes: watch::Sender<()>,
+}
 
 impl Supervisor {
     /// Lists a service until the last clone of the handle is dropped.
     #[must_use]
     pub fn register(&self, name: &'static str) -> StatusHandle {
-        let handle = StatusHandle::new(name);
-        let mut all = self.0.lock();
+        let handle = StatusHandle::new(name, self.changes.clone());
+        let mut all = self.entries.lock();
         all.retain(|entry| entry.strong_count() > 0);
         all.push(Arc::downgrade(&handle.0));
         handle
@@ -36,13 +40,34 @@ impl Supervisor {
     /// By name.
     #[must_use]
     pub fn statuses(&self) -> Vec<ServiceStatus> {
-        let entries: Vec<Arc<Entry>> = self.0.lock().iter().filter_map(Weak::upgrade).collect();
-        let mut all: Vec<_> = entries
-            .into_iter()
-            .map(|it| StatusHandle(it).status())
-            .collect();
+        let mut all: Vec<_> = self.handles().iter().map(StatusHandle::status).collect();
         all.sort_by_key(|status| status.name);
         all
+    }
+
+    /// Completes when the state of a service may differ from that at the time of this call.
+    pub fn changed(&self) -> impl Future<Output = ()> + use<> {
+        let mut changes = self.changes.subscribe();
+        let due = self
+            .handles()
+            .iter()
+            .filter_map(StatusHandle::next_due)
+            .min();
+        async move {
+            match due {
+                Some(due) => drop(tokio::time::timeout_at(due, changes.changed()).await),
+                None => drop(changes.changed().await),
+            }
+        }
+    }
+
+    fn handles(&self) -> Vec<StatusHandle> {
+        let entries = self.entries.lock();
+        entries
+            .iter()
+            .filter_map(Weak::upgrade)
+            .map(StatusHandle)
+            .collect()
     }
 }
 
@@ -134,6 +159,24 @@ mod tests {
         };
         supervise(&status, &stop, run).await;
         assert_eq!(status.status().restarts, 1);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_watcher_is_woken_by_a_cause_and_by_the_end_of_its_delay() {
+        let supervisor = Supervisor::default();
+        let status = supervisor.register("test");
+        let is_woken = async |changed| tokio::time::timeout(FAILURE_GRACE, changed).await.is_ok();
+        assert!(!is_woken(supervisor.changed()).await);
+        let hanging = status.degrade_after(FAILURE_GRACE / 2, "it hangs");
+        assert_eq!(states(&supervisor), [ServiceState::Running]);
+        assert!(is_woken(supervisor.changed()).await);
+        assert_eq!(
+            states(&supervisor),
+            [ServiceState::Degraded("it hangs".into())]
+        );
+        let changed = supervisor.changed();
+        drop(hanging);
+        assert!(is_woken(changed).await);
     }
 
     #[test]

@@ -27,10 +27,12 @@ export function problemList() {
 }
 
 /** @param {Problem} problem */
-function problemLine({ level, text, why, about }) {
+function problemLine({ level, text, why, advice, about, check, source }) {
   const said = [h("b", null, withCode(text)), why && h("span", null, withCode(why))];
+  // A service's page shows more than the command in its advice.
+  if (advice && check !== "services") said.push(h("span", null, withCode(advice)));
   const links = about.map((one) => ({ href: `#/${one.kind}/${one.id}`, name: one.name }));
-  const key = `${about[0]?.id}${about.length > 1}`;
+  const key = `${check}${source}${about[0]?.id}${about.length > 1}`;
   if (links.length < 2) return h("a", { key, class: `problem ${level}`, href: links[0]?.href ?? "#/" }, said);
   return h(
     "details",

@@ -38,8 +38,11 @@ interface Problem {
   level: "bad" | "odd";
   text: string;
   why: string;
-  /** The services or nodes that have it. */
-  about: { kind: "services" | "nodes"; id: string; name: string }[];
+  advice: string;
+  check: string;
+  source: string;
+  /** The objects that have it. */
+  about: { kind: "services" | "nodes" | "volumes" | "networks"; id: string; name: string }[];
 }
 
 interface Column<T> {

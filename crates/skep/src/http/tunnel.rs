@@ -1,7 +1,7 @@
 //! Connections to the engines of other nodes, by way of the leader.
 
-use skep_node::{SwarmError, SwarmNode};
-use skep_objects::skep_v1::{LoadsRequest, NodeLoad, TunnelPart};
+use skep_node::SwarmError;
+use skep_objects::skep_v1::TunnelPart;
 use skep_rpc::{
     BootstrapError, LocalDialer, kind_of, rpc_text, skep_v1::engines_client::EnginesClient,
 };
@@ -19,21 +19,6 @@ fn connect(dialer: &LocalDialer) -> Result<EnginesClient<Channel>> {
     let channel = skep_rpc::connect_local(dialer);
     let channel = channel.map_err(|error| SwarmError::from(BootstrapError::from(error)))?;
     Ok(EnginesClient::new(channel).max_decoding_message_size(usize::MAX))
-}
-
-/// What the nodes have to do; nothing where the leader does not say.
-pub(crate) async fn loads(node: &SwarmNode) -> Vec<NodeLoad> {
-    let dialer = node.local_dialer();
-    let Some(mut client) = dialer.ok().and_then(|dialer| connect(&dialer).ok()) else {
-        return Vec::new();
-    };
-    match client.loads(LoadsRequest {}).await {
-        Ok(answer) => answer.into_inner().nodes,
-        Err(error) => {
-            tracing::debug!(%error, "load of the nodes cannot be read from the leader");
-            Vec::new()
-        }
-    }
 }
 
 /// A connection to a node's API.

@@ -5,6 +5,7 @@
 mod doctor;
 mod dump;
 mod metrics;
+mod problems;
 
 use skep_testkit::Cluster;
 

@@ -1,11 +1,12 @@
 //! Lets managers call this node's engine, through tunnels that it opens to the leader, and reports its load
-//! to them. A manager without this service runs dockerd; then there is neither.
+//! and health to them. A manager without this service runs dockerd; then there is neither.
 
 use std::time::Duration;
 
 use async_trait::async_trait;
 use skep_objects::skep_v1::{EngineAttendance, EngineRequest, HostLoad, TunnelPart};
 use skep_rpc::{Backoff, skep_v1::engines_client::EnginesClient};
+use skep_supervisor::Supervisor;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
@@ -14,6 +15,7 @@ use tonic::transport::Channel;
 use tonic::{Code, Status};
 use tracing::debug;
 
+use crate::health;
 use crate::session::SessionError;
 
 /// Time between two reports of the load.
@@ -38,10 +40,19 @@ pub(crate) async fn attend(
     channel: Channel,
     session_id: String,
     engine: &dyn HostEngine,
+    supervisor: &Supervisor,
 ) -> SessionError {
     let mut backoff = Backoff::doubling(Duration::from_millis(50), Duration::from_secs(5));
     loop {
-        match stream(channel.clone(), &session_id, engine, &mut backoff).await {
+        match stream(
+            channel.clone(),
+            &session_id,
+            engine,
+            supervisor,
+            &mut backoff,
+        )
+        .await
+        {
             Err(status) if status.code() == Code::Unimplemented => {
                 debug!("manager does not send engine requests");
                 return std::future::pending().await;
@@ -57,23 +68,27 @@ async fn stream(
     channel: Channel,
     session_id: &str,
     engine: &dyn HostEngine,
+    supervisor: &Supervisor,
     backoff: &mut Backoff,
 ) -> Result<(), Status> {
     let closed = |_| Status::unavailable("stream of requests is closed");
     let (said, outgoing) = mpsc::channel(1);
     let first = EngineAttendance {
         session_id: session_id.to_owned(),
-        load: None,
+        ..EngineAttendance::default()
     };
     said.send(first).await.map_err(closed)?;
     let mut client = EnginesClient::new(channel.clone());
     let answer = client.attend(ReceiverStream::new(outgoing)).await?;
     let mut requests = answer.into_inner();
-    let mut ticks = tokio::time::interval(LOAD_REPORT_PERIOD);
     // Tunnels end with the stream: the managers have given this session up.
     let mut tunnels = JoinSet::new();
+    let mut loads = std::pin::pin!(send_loads(engine, &said));
+    let mut health = std::pin::pin!(health::send_changes(supervisor, &said));
     loop {
         tokio::select! {
+            () = &mut loads => return Ok(()),
+            () = &mut health => return Ok(()),
             request = requests.message() => {
                 let Some(EngineRequest { id }) = request? else { return Ok(()) };
                 backoff.reset();
@@ -83,13 +98,21 @@ async fn stream(
                 }
             }
             Some(_) = tunnels.join_next() => {}
-            _ = ticks.tick() => {
-                let message = EngineAttendance {
-                    session_id: String::new(),
-                    load: Some(engine.load().await),
-                };
-                said.send(message).await.map_err(closed)?;
-            }
+        }
+    }
+}
+
+/// Sends the load at intervals, until the stream is closed.
+async fn send_loads(engine: &dyn HostEngine, stream: &mpsc::Sender<EngineAttendance>) {
+    let mut ticks = tokio::time::interval(LOAD_REPORT_PERIOD);
+    loop {
+        ticks.tick().await;
+        let message = EngineAttendance {
+            load: Some(engine.load().await),
+            ..EngineAttendance::default()
+        };
+        if stream.send(message).await.is_err() {
+            return;
         }
     }
 }

@@ -20,6 +20,7 @@ mod endpoints;
 pub mod engine;
 pub mod executor;
 mod gossip;
+mod health;
 mod heard_networks;
 mod host_engine;
 mod log_reader;
@@ -46,6 +47,7 @@ pub use dependencies::Dependencies;
 
 pub use engine::{EngineExecutor, EngineExecutorConfig};
 pub use executor::{Controller, Executor, TaskError};
+pub use health::service_reports;
 pub use host_engine::HostEngine;
 pub use port::{NodePort, PORT as IMAGE_PORT};
 pub use prober::Prober;

@@ -1,28 +1,54 @@
 //! Finds networks without a subnet, and nodes without an address on the ingress network.
 
-use skep_manager::is_overlay;
-use skep_objects::swarmkit::{Network, NetworkAttachment, Node};
-use skep_store::StoreObject as _;
+use std::time::{Duration, SystemTime};
 
-use super::cluster;
-use super::finding::Finding;
+use skep_objects::problems::{Problem, Subject, list};
+use skep_objects::swarmkit::{Meta, Network, NetworkAttachment, Node};
+use skep_objects::timestamp::system_time;
+use skep_store::{StoreObject as _, View};
 
-pub(super) fn examine(nodes: &[Node], networks: &[Network]) -> Vec<Finding> {
+use crate::is_overlay;
+use crate::volumes::replicated::host;
+
+/// How long the allocator may take for a new network or node.
+const ALLOCATION_TIME: Duration = Duration::from_secs(3);
+
+pub(crate) fn of(view: &View, now: SystemTime) -> Vec<Problem> {
+    let is_due = |meta: &Option<Meta>| {
+        let created = meta.as_ref().and_then(|meta| meta.created_at.as_ref());
+        created.is_none_or(|created| system_time(created) + ALLOCATION_TIME <= now)
+    };
     let mut found = Vec::new();
-    for network in networks.iter().filter(|it| is_overlay(it)) {
+    for network in view
+        .networks()
+        .filter(|it| is_overlay(it) && is_due(&it.meta))
+    {
         let name = network.name();
         if network.driver_state.is_none() {
-            let text = format!("network {name} has no subnet, so its tasks do not start");
-            let advice = "the address pool is used up, or its --subnet overlaps another network's: remove a \
-                          network, or create this one with a free --subnet";
-            found.push(Finding::problem("addresses", "swarm", text, advice));
+            found.push(Problem {
+                check: "addresses".to_owned(),
+                text: format!("The network {name} has no subnet, so its tasks do not start"),
+                why: "the address pool is used up, or its --subnet overlaps another network's"
+                    .to_owned(),
+                advice: "remove a network, or create this one with a free --subnet".to_owned(),
+                about: vec![Subject::new("networks", &network.id, name)],
+                ..Problem::default()
+            });
         } else if network.spec.as_ref().is_some_and(|spec| spec.ingress) {
-            let lacking = nodes.iter().filter(|node| !has_address(node, network));
-            found.extend(lacking.map(|node| {
-                let text = format!("no address on the network {name}: published ports do not answer here");
-                let advice = "the network is full: remove services that publish ports, or create it again with a \
-                              larger --subnet";
-                Finding::problem("addresses", &cluster::name(node), text, advice)
+            let lacking = view
+                .nodes()
+                .filter(|node| is_due(&node.meta) && !has_address(node, network));
+            let about: Vec<Subject> = lacking
+                .map(|node| Subject::new("nodes", &node.id, host(node)))
+                .collect();
+            let hosts = list(about.iter().map(|node| node.name.as_str()));
+            found.extend((!about.is_empty()).then(|| Problem {
+                check: "addresses".to_owned(),
+                text: format!("Published ports do not answer on {hosts}"),
+                why: format!("the network {name} is full, and has no address for them"),
+                advice: "remove services that publish ports, or create it again with a larger --subnet".to_owned(),
+                about,
+                ..Problem::default()
             }));
         }
     }
@@ -36,33 +62,54 @@ fn has_address(node: &Node, network: &Network) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use skep_objects::swarmkit::{Driver, NetworkSpec};
+    use skep_objects::swarmkit::{Annotations, Driver, NetworkSpec};
+    use skep_store::{Store, Tx, TxError};
 
     use super::*;
 
-    #[test]
-    fn a_node_without_an_ingress_address_and_a_network_without_a_subnet_are_problems() {
-        let ingress = Network {
-            id: "ingress".to_owned(),
-            driver_state: Some(Driver::default()),
+    #[tokio::test]
+    async fn a_node_without_an_ingress_address_and_a_network_without_a_subnet_are_problems() {
+        let network = |name: &str, ingress: bool| Network {
+            id: name.to_owned(),
+            driver_state: ingress.then(Driver::default),
             spec: Some(NetworkSpec {
-                ingress: true,
+                annotations: Some(Annotations {
+                    name: name.to_owned(),
+                    ..Annotations::default()
+                }),
+                ingress,
                 ..NetworkSpec::default()
             }),
             ..Network::default()
         };
-        let attached = Node {
-            attachments: vec![NetworkAttachment {
-                network: Some(ingress.clone().into()),
-                ..NetworkAttachment::default()
-            }],
+        let node = |id: &str, attachments| Node {
+            id: id.to_owned(),
+            attachments,
             ..Node::default()
         };
-        let found = examine(&[attached, Node::default()], &[ingress, Network::default()]);
-        let [node, network] = &found[..] else {
-            panic!("{found:?}");
+        let attachment = NetworkAttachment {
+            network: Some(network("ingress", true).into()),
+            ..NetworkAttachment::default()
         };
-        assert!(node.text.contains("published ports do not answer"));
-        assert!(network.text.contains("has no subnet"));
+        let store = Store::in_memory();
+        let fill = |tx: &mut Tx| -> Result<(), TxError> {
+            tx.create_network(network("ingress", true))?;
+            tx.create_network(network("late", false))?;
+            tx.create_node(node("a", vec![attachment]))?;
+            tx.create_node(node("b", Vec::new())).map(drop)
+        };
+        let before = SystemTime::now();
+        store.update(fill).await.unwrap();
+        assert_eq!(of(&store.view(), before), []);
+        let found = of(&store.view(), SystemTime::now() + ALLOCATION_TIME);
+        let mut texts: Vec<&str> = found.iter().map(|it| it.text.as_str()).collect();
+        texts.sort_unstable();
+        assert_eq!(
+            texts,
+            [
+                "Published ports do not answer on b",
+                "The network late has no subnet, so its tasks do not start"
+            ]
+        );
     }
 }

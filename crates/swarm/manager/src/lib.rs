@@ -3,6 +3,7 @@
 //! [`Manager`] is the interface of this crate, with [`backup`] for what a manager knows and [`metrics`] for
 //! what it counts. Features plug in as a [`LeaderService`].
 
+mod address_problems;
 mod allocator;
 pub mod backup;
 mod ca;

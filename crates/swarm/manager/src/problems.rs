@@ -10,20 +10,39 @@ use skep_objects::swarmkit::Node;
 use skep_store::records::Record as _;
 use skep_store::{StoreObject as _, View};
 
+use crate::address_problems;
+use crate::engines::Engines;
 use crate::orchestrator::rebalance::RebalanceRequest;
 use crate::plugin_records::{Grant, Lease};
 use crate::service::LeaderServices;
 
 impl LeaderServices {
-    /// The worst first. `nodes` say which managers are reachable, and `loads` how full the disks are.
+    /// The worst first. `nodes` say which managers are reachable, and `loads` how full the disks are. `of_leader` is
+    /// the result of [`Self::leader_problems`].
     #[must_use]
-    pub fn problems(&self, view: &View, nodes: &[Node], loads: &[NodeLoad]) -> Vec<Problem> {
+    pub fn problems(
+        &self,
+        view: &View,
+        nodes: &[Node],
+        loads: &[NodeLoad],
+        of_leader: Vec<Problem>,
+    ) -> Vec<Problem> {
         let nodes: Vec<NodeFacts> = nodes.iter().map(|node| facts(node, loads)).collect();
         let services: Vec<_> = view.services().map(|it| ServiceFacts::of(it)).collect();
         let tasks: Vec<_> = view.tasks().map(|task| TaskRow::of(task)).collect();
         let mut found = problems(&nodes, &services, &tasks, now());
         found.extend(self.iter().flat_map(|service| service.problems(view)));
+        found.extend(address_problems::of(view, SystemTime::now()));
+        found.extend(of_leader);
         found.sort_by_key(|problem| problem.level);
+        found
+    }
+
+    /// The problems that are not in the store: what nodes have reported, and what features keep in memory.
+    #[must_use]
+    pub fn leader_problems(&self, view: &View, engines: &Engines) -> Vec<Problem> {
+        let mut found = engines.problems(view);
+        found.extend(self.iter().flat_map(|service| service.leader_problems()));
         found
     }
 

@@ -61,6 +61,11 @@ pub trait LeaderService: Debug + Send + Sync + 'static {
         Vec::new()
     }
 
+    /// The same for problems that are known only in the leader's memory. Followers get them from the leader.
+    fn leader_problems(&self) -> Vec<Problem> {
+        Vec::new()
+    }
+
     /// Its records that cannot be decoded. Called on every manager, also on followers.
     fn unreadable_records(&self, _view: &View) -> Vec<UnreadableRecord> {
         Vec::new()

@@ -1,12 +1,11 @@
 //! The features of a daemon, and the status of their services.
 
 use std::sync::Arc;
-use std::time::UNIX_EPOCH;
 
 use skep_agent::{NodeServices, StartNodeService};
 use skep_manager::{LeaderService, LeaderServices};
 use skep_objects::skep_v1::{ServiceReport, service_report::State};
-use skep_supervisor::{ServiceState, ServiceStatus, Supervisor};
+use skep_supervisor::Supervisor;
 
 /// What runs beside the manager and the agent. The default has nothing.
 #[derive(Debug, Clone, Default)]
@@ -32,30 +31,7 @@ impl Features {
 
     /// The status of every background service of this daemon.
     pub(crate) fn reports(&self) -> Vec<ServiceReport> {
-        self.node
-            .supervisor
-            .statuses()
-            .into_iter()
-            .map(report)
-            .collect()
-    }
-}
-
-fn report(status: ServiceStatus) -> ServiceReport {
-    let (state, cause) = match status.state {
-        ServiceState::Running => (State::Running, String::new()),
-        ServiceState::Degraded(cause) => (State::Degraded, cause),
-        ServiceState::Failed(cause) => (State::Failed, cause),
-    };
-    let last_success = status
-        .last_success
-        .and_then(|it| it.duration_since(UNIX_EPOCH).ok());
-    ServiceReport {
-        name: status.name.to_owned(),
-        state: state.into(),
-        cause,
-        last_success: last_success.map_or(0, |it| it.as_secs().cast_signed()),
-        restarts: status.restarts,
+        skep_agent::service_reports(&self.node.supervisor)
     }
 }
 

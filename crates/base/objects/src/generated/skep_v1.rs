@@ -152,232 +152,6 @@ pub struct TaskUsage {
     #[prost(uint64, tag = "4")]
     pub connections: u64,
 }
-/// What a node has to do, every few seconds.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct HostLoad {
-    /// CPU used since the figures before these, in billionths of one CPU.
-    #[prost(uint64, tag = "1")]
-    pub nano_cpus: u64,
-    /// Memory that is in use, caches aside.
-    #[prost(uint64, tag = "2")]
-    pub memory_bytes: u64,
-    /// The file system with the engine's data.
-    #[prost(uint64, tag = "3")]
-    pub disk_used_bytes: u64,
-    #[prost(uint64, tag = "4")]
-    pub disk_bytes: u64,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct EngineAttendance {
-    /// In the first message only.
-    #[prost(string, tag = "1")]
-    pub session_id: ::prost::alloc::string::String,
-    /// In the others.
-    #[prost(message, optional, tag = "2")]
-    pub load: ::core::option::Option<HostLoad>,
-}
-/// Somebody wants a connection: the node opens a tunnel with this number.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct EngineRequest {
-    #[prost(uint64, tag = "1")]
-    pub id: u64,
-}
-/// Bytes of a connection to the Engine API.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct TunnelPart {
-    /// In the first message only: the node whose engine is wanted, or the session of the node that serves.
-    #[prost(string, tag = "1")]
-    pub node_id: ::prost::alloc::string::String,
-    #[prost(string, tag = "2")]
-    pub session_id: ::prost::alloc::string::String,
-    /// In the first message of the node that serves: the request.
-    #[prost(uint64, tag = "3")]
-    pub id: u64,
-    #[prost(bytes = "vec", tag = "4")]
-    pub data: ::prost::alloc::vec::Vec<u8>,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct NodeLoad {
-    #[prost(string, tag = "1")]
-    pub node_id: ::prost::alloc::string::String,
-    #[prost(message, optional, tag = "2")]
-    pub load: ::core::option::Option<HostLoad>,
-}
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct LoadsRequest {}
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct LoadsResponse {
-    #[prost(message, repeated, tag = "1")]
-    pub nodes: ::prost::alloc::vec::Vec<NodeLoad>,
-}
-/// In the store it is the content of a resource, and is encrypted with everything else there.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct FrontCertificate {
-    #[prost(string, repeated, tag = "1")]
-    pub names: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// Both in PEM.
-    #[prost(string, tag = "2")]
-    pub chain: ::prost::alloc::string::String,
-    #[prost(string, tag = "3")]
-    pub key: ::prost::alloc::string::String,
-    /// In seconds since 1970.
-    #[prost(int64, tag = "4")]
-    pub expires: i64,
-    /// Shown only to an authority that looks whether the name is ours (RFC 8737).
-    #[prost(bool, tag = "5")]
-    pub is_challenge: bool,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct FrontAck {
-    /// Set in the first message only.
-    #[prost(string, tag = "1")]
-    pub session_id: ::prost::alloc::string::String,
-    /// The last state that this node's reverse proxy serves.
-    #[prost(uint64, tag = "2")]
-    pub version: u64,
-    /// Ports that it cannot listen on.
-    #[prost(uint32, repeated, tag = "3")]
-    pub closed_ports: ::prost::alloc::vec::Vec<u32>,
-}
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct FrontCertificates {
-    #[prost(message, repeated, tag = "1")]
-    pub all: ::prost::alloc::vec::Vec<FrontCertificate>,
-}
-/// Who answers: the tasks of these services.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct FrontBackend {
-    #[prost(string, repeated, tag = "1")]
-    pub service_ids: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// 0: the port that their image exposes.
-    #[prost(uint32, tag = "2")]
-    pub port: u32,
-    /// Where it exposes none: the first that the service publishes.
-    #[prost(uint32, tag = "3")]
-    pub published_port: u32,
-}
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct FrontSites {
-    /// The reverse proxy's table as JSON, without tasks.
-    #[prost(string, tag = "1")]
-    pub table: ::prost::alloc::string::String,
-    /// By the name that the table has for a service.
-    #[prost(btree_map = "string, message", tag = "2")]
-    pub backends: ::prost::alloc::collections::BTreeMap<
-        ::prost::alloc::string::String,
-        FrontBackend,
-    >,
-    /// The network on which every node reaches the tasks.
-    #[prost(string, tag = "3")]
-    pub network_id: ::prost::alloc::string::String,
-}
-/// A part that is missing is as it was.
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct FrontState {
-    #[prost(uint64, tag = "1")]
-    pub version: u64,
-    #[prost(message, optional, tag = "2")]
-    pub certificates: ::core::option::Option<FrontCertificates>,
-    #[prost(message, optional, tag = "3")]
-    pub sites: ::core::option::Option<FrontSites>,
-    /// What a certificate authority expects at a name, by token (RFC 8555, 8.3). It is always whole.
-    #[prost(btree_map = "string, string", tag = "4")]
-    pub challenges: ::prost::alloc::collections::BTreeMap<
-        ::prost::alloc::string::String,
-        ::prost::alloc::string::String,
-    >,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ImageReport {
-    #[prost(string, tag = "1")]
-    pub session_id: ::prost::alloc::string::String,
-    /// What this node said before does not hold any more.
-    #[prost(bool, tag = "2")]
-    pub complete: bool,
-    #[prost(bytes = "vec", repeated, tag = "3")]
-    pub added: ::prost::alloc::vec::Vec<::prost::alloc::vec::Vec<u8>>,
-    #[prost(bytes = "vec", repeated, tag = "4")]
-    pub removed: ::prost::alloc::vec::Vec<::prost::alloc::vec::Vec<u8>>,
-    /// host:port where this node hands them on. Empty if it does not: another program has the port.
-    #[prost(string, tag = "5")]
-    pub addr: ::prost::alloc::string::String,
-}
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ImageReportAnswer {}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct LocateRequest {
-    #[prost(bytes = "vec", tag = "1")]
-    pub part: ::prost::alloc::vec::Vec<u8>,
-    /// It is small: a manifest, an index, a configuration, a tag.
-    #[prost(bool, tag = "2")]
-    pub small: bool,
-    /// Nodes that were named before and did not give it.
-    #[prost(string, repeated, tag = "3")]
-    pub failed: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct LocateResponse {
-    /// Not set: nobody has it. The asker gets it from a registry, and others who ask are sent to the asker.
-    #[prost(message, optional, tag = "1")]
-    pub holder: ::core::option::Option<PartHolder>,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct PartHolder {
-    #[prost(string, tag = "1")]
-    pub node_id: ::prost::alloc::string::String,
-    #[prost(string, tag = "2")]
-    pub addr: ::prost::alloc::string::String,
-    #[prost(string, tag = "3")]
-    pub hostname: ::prost::alloc::string::String,
-}
-/// Whether another node may have a part of an image from here.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct AdmitRequest {
-    #[prost(string, tag = "1")]
-    pub node_id: ::prost::alloc::string::String,
-    /// Names and digests of images with it that came with credentials: the node needs a task with one of them.
-    /// Empty: everybody in the swarm may have it.
-    #[prost(string, repeated, tag = "2")]
-    pub images: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-}
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct AdmitResponse {
-    #[prost(bool, tag = "1")]
-    pub admitted: bool,
-}
-/// An image that its node may remove.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct UnusedImage {
-    #[prost(string, tag = "1")]
-    pub id: ::prost::alloc::string::String,
-    /// What services may call it, digests among them.
-    #[prost(string, repeated, tag = "2")]
-    pub names: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// The node removes it now, unless the answer names it. The copy does not count for others who ask.
-    #[prost(bool, tag = "3")]
-    pub goes: bool,
-}
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct LastCopiesRequest {
-    #[prost(message, repeated, tag = "1")]
-    pub images: ::prost::alloc::vec::Vec<UnusedImage>,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct LastCopy {
-    #[prost(string, tag = "1")]
-    pub id: ::prost::alloc::string::String,
-    /// A service that needs the image, and what it calls it.
-    #[prost(string, tag = "2")]
-    pub service: ::prost::alloc::string::String,
-    #[prost(string, tag = "3")]
-    pub image: ::prost::alloc::string::String,
-}
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct LastCopiesResponse {
-    /// Those that a service needs and no other node has.
-    #[prost(message, repeated, tag = "1")]
-    pub images: ::prost::alloc::vec::Vec<LastCopy>,
-}
 /// A node to send packets to.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ProbeTarget {
@@ -565,4 +339,242 @@ pub struct ExamineResponse {
     pub ports: ::prost::alloc::vec::Vec<u32>,
     #[prost(uint32, tag = "3")]
     pub packet_bytes: u32,
+}
+/// What a node has to do, every few seconds.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct HostLoad {
+    /// CPU used since the figures before these, in billionths of one CPU.
+    #[prost(uint64, tag = "1")]
+    pub nano_cpus: u64,
+    /// Memory that is in use, caches aside.
+    #[prost(uint64, tag = "2")]
+    pub memory_bytes: u64,
+    /// The file system with the engine's data.
+    #[prost(uint64, tag = "3")]
+    pub disk_used_bytes: u64,
+    #[prost(uint64, tag = "4")]
+    pub disk_bytes: u64,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct EngineAttendance {
+    /// In the first message only.
+    #[prost(string, tag = "1")]
+    pub session_id: ::prost::alloc::string::String,
+    /// In the others.
+    #[prost(message, optional, tag = "2")]
+    pub load: ::core::option::Option<HostLoad>,
+    /// After the first message, and with each change.
+    #[prost(message, optional, tag = "3")]
+    pub unhealthy: ::core::option::Option<UnhealthyServices>,
+}
+/// The background services of a node that are degraded or have failed.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct UnhealthyServices {
+    #[prost(message, repeated, tag = "1")]
+    pub services: ::prost::alloc::vec::Vec<ServiceReport>,
+}
+/// Somebody wants a connection: the node opens a tunnel with this number.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct EngineRequest {
+    #[prost(uint64, tag = "1")]
+    pub id: u64,
+}
+/// Bytes of a connection to the Engine API.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TunnelPart {
+    /// In the first message only: the node whose engine is wanted, or the session of the node that serves.
+    #[prost(string, tag = "1")]
+    pub node_id: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub session_id: ::prost::alloc::string::String,
+    /// In the first message of the node that serves: the request.
+    #[prost(uint64, tag = "3")]
+    pub id: u64,
+    #[prost(bytes = "vec", tag = "4")]
+    pub data: ::prost::alloc::vec::Vec<u8>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct NodeLoad {
+    #[prost(string, tag = "1")]
+    pub node_id: ::prost::alloc::string::String,
+    #[prost(message, optional, tag = "2")]
+    pub load: ::core::option::Option<HostLoad>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct LoadsRequest {}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct LoadsResponse {
+    #[prost(message, repeated, tag = "1")]
+    pub nodes: ::prost::alloc::vec::Vec<NodeLoad>,
+    /// The problems that only the leader knows of, as a JSON array.
+    #[prost(string, tag = "2")]
+    pub problems: ::prost::alloc::string::String,
+}
+/// In the store it is the content of a resource, and is encrypted with everything else there.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct FrontCertificate {
+    #[prost(string, repeated, tag = "1")]
+    pub names: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Both in PEM.
+    #[prost(string, tag = "2")]
+    pub chain: ::prost::alloc::string::String,
+    #[prost(string, tag = "3")]
+    pub key: ::prost::alloc::string::String,
+    /// In seconds since 1970.
+    #[prost(int64, tag = "4")]
+    pub expires: i64,
+    /// Shown only to an authority that looks whether the name is ours (RFC 8737).
+    #[prost(bool, tag = "5")]
+    pub is_challenge: bool,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct FrontAck {
+    /// Set in the first message only.
+    #[prost(string, tag = "1")]
+    pub session_id: ::prost::alloc::string::String,
+    /// The last state that this node's reverse proxy serves.
+    #[prost(uint64, tag = "2")]
+    pub version: u64,
+    /// Ports that it cannot listen on.
+    #[prost(uint32, repeated, tag = "3")]
+    pub closed_ports: ::prost::alloc::vec::Vec<u32>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct FrontCertificates {
+    #[prost(message, repeated, tag = "1")]
+    pub all: ::prost::alloc::vec::Vec<FrontCertificate>,
+}
+/// Who answers: the tasks of these services.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct FrontBackend {
+    #[prost(string, repeated, tag = "1")]
+    pub service_ids: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// 0: the port that their image exposes.
+    #[prost(uint32, tag = "2")]
+    pub port: u32,
+    /// Where it exposes none: the first that the service publishes.
+    #[prost(uint32, tag = "3")]
+    pub published_port: u32,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct FrontSites {
+    /// The reverse proxy's table as JSON, without tasks.
+    #[prost(string, tag = "1")]
+    pub table: ::prost::alloc::string::String,
+    /// By the name that the table has for a service.
+    #[prost(btree_map = "string, message", tag = "2")]
+    pub backends: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        FrontBackend,
+    >,
+    /// The network on which every node reaches the tasks.
+    #[prost(string, tag = "3")]
+    pub network_id: ::prost::alloc::string::String,
+}
+/// A part that is missing is as it was.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct FrontState {
+    #[prost(uint64, tag = "1")]
+    pub version: u64,
+    #[prost(message, optional, tag = "2")]
+    pub certificates: ::core::option::Option<FrontCertificates>,
+    #[prost(message, optional, tag = "3")]
+    pub sites: ::core::option::Option<FrontSites>,
+    /// What a certificate authority expects at a name, by token (RFC 8555, 8.3). It is always whole.
+    #[prost(btree_map = "string, string", tag = "4")]
+    pub challenges: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ImageReport {
+    #[prost(string, tag = "1")]
+    pub session_id: ::prost::alloc::string::String,
+    /// What this node said before does not hold any more.
+    #[prost(bool, tag = "2")]
+    pub complete: bool,
+    #[prost(bytes = "vec", repeated, tag = "3")]
+    pub added: ::prost::alloc::vec::Vec<::prost::alloc::vec::Vec<u8>>,
+    #[prost(bytes = "vec", repeated, tag = "4")]
+    pub removed: ::prost::alloc::vec::Vec<::prost::alloc::vec::Vec<u8>>,
+    /// host:port where this node hands them on. Empty if it does not: another program has the port.
+    #[prost(string, tag = "5")]
+    pub addr: ::prost::alloc::string::String,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ImageReportAnswer {}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct LocateRequest {
+    #[prost(bytes = "vec", tag = "1")]
+    pub part: ::prost::alloc::vec::Vec<u8>,
+    /// It is small: a manifest, an index, a configuration, a tag.
+    #[prost(bool, tag = "2")]
+    pub small: bool,
+    /// Nodes that were named before and did not give it.
+    #[prost(string, repeated, tag = "3")]
+    pub failed: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct LocateResponse {
+    /// Not set: nobody has it. The asker gets it from a registry, and others who ask are sent to the asker.
+    #[prost(message, optional, tag = "1")]
+    pub holder: ::core::option::Option<PartHolder>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PartHolder {
+    #[prost(string, tag = "1")]
+    pub node_id: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub addr: ::prost::alloc::string::String,
+    #[prost(string, tag = "3")]
+    pub hostname: ::prost::alloc::string::String,
+}
+/// Whether another node may have a part of an image from here.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AdmitRequest {
+    #[prost(string, tag = "1")]
+    pub node_id: ::prost::alloc::string::String,
+    /// Names and digests of images with it that came with credentials: the node needs a task with one of them.
+    /// Empty: everybody in the swarm may have it.
+    #[prost(string, repeated, tag = "2")]
+    pub images: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AdmitResponse {
+    #[prost(bool, tag = "1")]
+    pub admitted: bool,
+}
+/// An image that its node may remove.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct UnusedImage {
+    #[prost(string, tag = "1")]
+    pub id: ::prost::alloc::string::String,
+    /// What services may call it, digests among them.
+    #[prost(string, repeated, tag = "2")]
+    pub names: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The node removes it now, unless the answer names it. The copy does not count for others who ask.
+    #[prost(bool, tag = "3")]
+    pub goes: bool,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct LastCopiesRequest {
+    #[prost(message, repeated, tag = "1")]
+    pub images: ::prost::alloc::vec::Vec<UnusedImage>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct LastCopy {
+    #[prost(string, tag = "1")]
+    pub id: ::prost::alloc::string::String,
+    /// A service that needs the image, and what it calls it.
+    #[prost(string, tag = "2")]
+    pub service: ::prost::alloc::string::String,
+    #[prost(string, tag = "3")]
+    pub image: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct LastCopiesResponse {
+    /// Those that a service needs and no other node has.
+    #[prost(message, repeated, tag = "1")]
+    pub images: ::prost::alloc::vec::Vec<LastCopy>,
 }

@@ -3,6 +3,9 @@
 use super::services::{ServiceProblem, What};
 use super::{Problem, Subject};
 
+/// Listing more names would not help.
+const MAX_NAMED: usize = 5;
+
 /// The problems in the order in which their reasons came first.
 pub(super) fn by_reason(all: impl Iterator<Item = ServiceProblem>) -> Vec<Problem> {
     let mut groups: Vec<Vec<ServiceProblem>> = Vec::new();
@@ -19,10 +22,10 @@ pub(super) fn by_reason(all: impl Iterator<Item = ServiceProblem>) -> Vec<Proble
             None => groups.push(vec![problem]),
         }
     }
-    groups.into_iter().map(together).collect()
+    groups.iter().map(|group| together(group)).collect()
 }
 
-fn together(group: Vec<ServiceProblem>) -> Problem {
+fn together(group: &[ServiceProblem]) -> Problem {
     let first = &group[0];
     let is_down = |problem: &ServiceProblem| matches!(problem.what, What::Lacks { runs: 0, .. });
     let text = match (group.len(), &first.what) {
@@ -43,27 +46,39 @@ fn together(group: Vec<ServiceProblem>) -> Problem {
         (1, 2..) => format!("{} ({} times)", first.why, first.times),
         _ => first.why.clone(),
     };
+    let names: Vec<&str> = group
+        .iter()
+        .take(MAX_NAMED)
+        .map(|it| it.name.as_str())
+        .collect();
     Problem {
         level: first.level,
+        check: "services".to_owned(),
+        source: String::new(),
+        is_recovering: group.iter().all(|it| it.is_recovering),
+        advice: format!("to see all tasks: `docker service ps {}`", names.join(" ")),
         text,
         why,
         about: group
-            .into_iter()
-            .map(|problem| Subject {
-                kind: "services".to_owned(),
-                id: problem.id,
-                name: problem.name,
-            })
+            .iter()
+            .map(|problem| Subject::new("services", &problem.id, &problem.name))
             .collect(),
     }
 }
 
-/// `a, b and c`.
-pub(super) fn list<'a>(names: impl Iterator<Item = &'a str>) -> String {
+/// Joins names as `a, b and c`. Many are counted: `a, b, c, d, e and 7 more`.
+pub fn list<'a>(names: impl Iterator<Item = &'a str>) -> String {
     let names: Vec<&str> = names.collect();
     match &names[..] {
         [] => String::new(),
         [one] => (*one).to_owned(),
+        many if many.len() > MAX_NAMED + 1 => {
+            format!(
+                "{} and {} more",
+                many[..MAX_NAMED].join(", "),
+                many.len() - MAX_NAMED
+            )
+        }
         [most @ .., last] => format!("{} and {last}", most.join(", ")),
     }
 }

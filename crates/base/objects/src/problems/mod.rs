@@ -13,6 +13,7 @@ pub use crate::WEBHOOK_LABEL;
 use serde::{Deserialize, Serialize};
 
 pub use self::facts::{NodeFacts, ServiceFacts};
+pub use self::groups::list;
 use crate::task_row::TaskRow;
 
 /// The error of a container that was running when its host went down.
@@ -24,34 +25,68 @@ pub const VOLUME_IN_USE: &str = "is in use by another task";
 /// The status message that a node gets with its own object while the ingress network has no address for it.
 pub const NO_INGRESS_ADDRESS: &str = "this node has no address on the ingress network, which is full: it serves no published ports and no domains";
 
+/// The kinds of problems, named as the checks of `swarm doctor`.
+pub const CHECKS: [&str; 9] = [
+    "quorum",
+    "nodes",
+    "reports",
+    "disk",
+    "features",
+    "services",
+    "certificates",
+    "addresses",
+    "volumes",
+];
+
 /// Whether a problem is shown in red, and sent to the webhook.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Level {
     /// An operator has to act.
+    #[default]
     Bad,
     /// May need no action: displayed, but no alert is sent.
     Odd,
 }
 
-/// A service or node that has a problem.
+/// A service, node, volume or network that has a problem.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Subject {
-    /// `services` or `nodes`, as in the paths of the API.
+    /// `services`, `nodes`, `volumes` or `networks`, as in the paths of the API.
     pub kind: String,
     pub id: String,
     pub name: String,
 }
 
 /// One problem, of one or several services or nodes that have it for the same reason.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
 pub struct Problem {
     pub level: Level,
+    /// One of [`CHECKS`].
+    pub check: String,
+    /// Tells the problems of one subject within a check apart, such as by the name of a background service.
+    pub source: String,
     /// `web is not running`.
     pub text: String,
     /// The reason, or what follows from it.
     pub why: String,
+    /// All tasks run again, and it is listed until they have proved stable.
+    pub is_recovering: bool,
+    /// The remedy, unless `why` has it.
+    pub advice: String,
     pub about: Vec<Subject>,
+}
+
+impl Subject {
+    #[must_use]
+    pub fn new(kind: &str, id: &str, name: &str) -> Self {
+        Self {
+            kind: kind.to_owned(),
+            id: id.to_owned(),
+            name: name.to_owned(),
+        }
+    }
 }
 
 /// All problems of a swarm. `now` is in milliseconds since 1970.

@@ -19,6 +19,8 @@ pub(super) fn problems(nodes: &[NodeFacts]) -> Vec<Problem> {
             },
             why: "tasks are rescheduled to other nodes that have capacity".to_owned(),
             about: down.into_iter().map(subject).collect(),
+            check: "nodes".to_owned(),
+            ..Problem::default()
         });
     }
     let ready = nodes.iter().filter(|node| node.state == "ready");
@@ -48,6 +50,8 @@ fn managers(nodes: &[NodeFacts]) -> Option<Problem> {
             _ => format!("the swarm can lose {spare} more managers and still be changed"),
         },
         about: gone.into_iter().map(subject).collect(),
+        check: "quorum".to_owned(),
+        ..Problem::default()
     })
 }
 
@@ -63,13 +67,11 @@ fn full(node: &NodeFacts) -> Problem {
         ),
         why: "unused images and containers can be removed on the node's page".to_owned(),
         about: vec![subject(node)],
+        check: "disk".to_owned(),
+        ..Problem::default()
     }
 }
 
 fn subject(node: &NodeFacts) -> Subject {
-    Subject {
-        kind: "nodes".to_owned(),
-        id: node.id.clone(),
-        name: node.name.clone(),
-    }
+    Subject::new("nodes", &node.id, &node.name)
 }

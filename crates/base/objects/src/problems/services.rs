@@ -25,6 +25,8 @@ pub(super) struct ServiceProblem {
     pub why: String,
     /// The recent failures, if they are the reason.
     pub times: usize,
+    /// All tasks run again, but not for long yet.
+    pub is_recovering: bool,
 }
 
 #[derive(Debug)]
@@ -52,19 +54,10 @@ pub(super) fn problem(
             what,
             why: why.to_owned(),
             times,
+            is_recovering: false,
         })
     };
-    let mut failed: Vec<&TaskRow> = tasks
-        .iter()
-        .copied()
-        .filter(|task| has_failed(task))
-        .collect();
-    let is_fenced = |task: &TaskRow| task.err.contains(super::FENCED);
-    let recent = failed.iter().filter(|task| now - task.at < MEMORY_MS);
-    if recent.filter(|task| is_fenced(task)).count() < REPEATED_FENCING {
-        failed.retain(|task| !is_fenced(task));
-    }
-    failed.sort_by_key(|task| std::cmp::Reverse(task.at));
+    let failed = failures(tasks, now);
     if service.update.contains("paused") {
         let what = match service.update.starts_with("rollback") {
             true => What::StoppedRollback,
@@ -111,7 +104,12 @@ pub(super) fn problem(
         } else {
             lacks
         };
-        return found(Level::Bad, what, &last.why, failed.len());
+        let running = wanted_tasks().filter(|task| task.state == "running");
+        let problem = found(Level::Bad, what, &last.why, failed.len())?;
+        return Some(ServiceProblem {
+            is_recovering: !service.is_job && running.count() as u64 >= wanted,
+            ..problem
+        });
     }
     let is_late = |task: &&&TaskRow| task.state != "running" && now - task.at > SLOW_MS;
     let is_changing = matches!(service.update.as_str(), "updating" | "rollback_started");
@@ -126,6 +124,19 @@ pub(super) fn problem(
         _ => "its node does not start it",
     };
     found(Level::Odd, lacks, why, 0)
+}
+
+/// The tasks that have failed, the last one first.
+fn failures<'a>(tasks: &[&'a TaskRow], now: i64) -> Vec<&'a TaskRow> {
+    let mut failed = tasks.to_vec();
+    failed.retain(|task| has_failed(task));
+    let is_fenced = |task: &TaskRow| task.err.contains(super::FENCED);
+    let recent = failed.iter().filter(|task| now - task.at < MEMORY_MS);
+    if recent.filter(|task| is_fenced(task)).count() < REPEATED_FENCING {
+        failed.retain(|task| !is_fenced(task));
+    }
+    failed.sort_by_key(|task| std::cmp::Reverse(task.at));
+    failed
 }
 
 /// Whether the task is meant to be there.

@@ -5,33 +5,50 @@ use std::collections::BTreeSet;
 use serde_json::{Value, json};
 use skep_objects::problems::{Level, Problem, Subject};
 
-/// The subjects of the alerts that were sent and are not resolved yet.
+/// The alerts that were sent and are not resolved yet.
 #[derive(Debug, Default, Clone, PartialEq, Eq)]
-pub struct Firing(BTreeSet<Subject>);
+pub struct Firing(BTreeSet<Alert>);
 
-/// Problems that are new, and services and nodes that have none any more.
+/// One subject's part of a problem. A lasting problem of a node must not hide its next one.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+struct Alert {
+    subject: Subject,
+    check: String,
+    source: String,
+}
+
+/// Problems that are new, and subjects that have none any more.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Changes {
     begun: Vec<Problem>,
-    over: Vec<Subject>,
+    over: BTreeSet<Subject>,
+}
+
+fn alerts(problem: &Problem) -> impl Iterator<Item = Alert> {
+    problem.about.iter().map(|subject| Alert {
+        subject: subject.clone(),
+        check: problem.check.clone(),
+        source: problem.source.clone(),
+    })
 }
 
 impl Firing {
     /// What the previous leader has probably sent: the alerts about services. Its own failure is new.
     pub fn of_previous_leader(problems: &[Problem]) -> Self {
-        let all = bad(problems).flat_map(|problem| &problem.about);
-        Self(all.filter(|one| one.kind == "services").cloned().collect())
+        let all = bad(problems).flat_map(alerts);
+        Self(all.filter(|it| it.subject.kind == "services").collect())
     }
 
     /// The changes to send, and the state after they were sent.
     pub fn compare(&self, problems: &[Problem]) -> (Changes, Self) {
-        let now: BTreeSet<Subject> = bad(problems)
-            .flat_map(|problem| problem.about.clone())
-            .collect();
-        let is_new = |problem: &&Problem| problem.about.iter().any(|one| !self.0.contains(one));
+        let now: BTreeSet<Alert> = bad(problems).flat_map(alerts).collect();
+        let subjects = |all: &BTreeSet<Alert>| -> BTreeSet<Subject> {
+            all.iter().map(|alert| alert.subject.clone()).collect()
+        };
+        let is_new = |problem: &&Problem| alerts(problem).any(|it| !self.0.contains(&it));
         let changes = Changes {
             begun: bad(problems).filter(is_new).cloned().collect(),
-            over: self.0.difference(&now).cloned().collect(),
+            over: &subjects(&self.0) - &subjects(&now),
         };
         (changes, Self(now))
     }
@@ -69,16 +86,13 @@ mod tests {
     use super::*;
 
     fn problem(level: Level, kind: &str, names: &[&str]) -> Problem {
-        let subject = |name: &&str| Subject {
-            kind: kind.to_owned(),
-            id: (*name).to_owned(),
-            name: (*name).to_owned(),
-        };
+        let subject = |name: &&str| Subject::new(kind, name, name);
         Problem {
             level,
             text: format!("{} is wrong", names.join(", ")),
             why: "it broke".to_owned(),
             about: names.iter().map(subject).collect(),
+            ..Problem::default()
         }
     }
 
@@ -99,6 +113,21 @@ mod tests {
             "✅ the problem of db is resolved\n✅ the problem of web is resolved"
         );
         assert_eq!(firing, Firing::default());
+    }
+
+    #[test]
+    fn a_lasting_problem_of_a_node_does_not_hide_the_next() {
+        let of = |source: &str| Problem {
+            source: source.to_owned(),
+            ..problem(Level::Bad, "nodes", &["n1"])
+        };
+        let (_, firing) = Firing::default().compare(&[of("backups")]);
+        let (changes, firing) = firing.compare(&[of("backups"), of("proxy")]);
+        assert_eq!(changes.begun, [of("proxy")]);
+        assert!(
+            firing.compare(&[of("proxy")]).0.is_empty(),
+            "it is not resolved yet"
+        );
     }
 
     #[test]

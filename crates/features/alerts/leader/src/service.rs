@@ -14,6 +14,7 @@ use tokio::time::Instant;
 
 use crate::alerts::{Changes, Firing};
 
+const NAME: &str = "alerts";
 /// Problems also begin and end as time passes, so they are not found by events alone.
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 const MAX_RETRY_DELAY: Duration = Duration::from_secs(300);
@@ -55,7 +56,7 @@ impl std::fmt::Debug for Alerts {
 #[async_trait]
 impl LeaderService for Alerts {
     fn name(&self) -> &'static str {
-        "alerts"
+        NAME
     }
 
     async fn run(&self, term: &Term, status: &StatusHandle) -> Result<(), ServiceError> {
@@ -131,8 +132,12 @@ async fn problems(term: &Term) -> Vec<Problem> {
         .list_nodes(tonic::Request::new(ListNodesRequest::default()))
         .await;
     let nodes = nodes.map(|it| it.into_inner().nodes).unwrap_or_default();
+    let view = term.store.view();
+    let mut of_leader = term.services.leader_problems(&view, &term.engines);
+    // A failed webhook cannot report itself.
+    of_leader.retain(|problem| problem.source != NAME);
     term.services
-        .problems(&term.store.view(), &nodes, &term.engines.loads())
+        .problems(&view, &nodes, &term.engines.loads(), of_leader)
 }
 
 /// Returns false if the store has closed.

@@ -187,6 +187,15 @@ impl Backups {
         let target = self
             .target(Some(&volume), "", skep_restic::Credentials::default())
             .await;
+        let now = OffsetDateTime::now_utc();
+        let next = policy.due.as_ref().and_then(|due| due.next_after(now));
+        let interval = next.and_then(|next| Duration::try_from(next - now).ok());
+        let cause =
+            format!("volume {volume}: a backup is overdue, because the last one is still running");
+        let _overdue = self
+            .0
+            .status
+            .degrade_after(interval.unwrap_or_default().max(SLOT_TIME), cause);
         let progress = Progress::none();
         let made = self.make_by(By::Schedule, &volume, &policy, target, &progress, stop);
         let mut made = std::pin::pin!(made);

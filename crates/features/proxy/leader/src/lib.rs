@@ -18,6 +18,7 @@ mod certify;
 mod challenge;
 mod closed_ports;
 mod dns;
+mod expiry;
 mod leaf;
 mod removed_traefik;
 mod report;

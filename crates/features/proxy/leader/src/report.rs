@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use serde::Serialize;
+use skep_objects::skep_v1::FrontCertificate;
 use skep_store::View;
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
@@ -40,13 +41,7 @@ impl ServiceNames {
         let addresses = sites.addresses().into_iter();
         let own = addresses.filter(|address| address.service_ids.contains(service));
         let place = |address: skep_routes::Address| {
-            let wildcard = address
-                .host
-                .split_once('.')
-                .map(|(_, parent)| format!("*.{parent}"));
-            let covers = |name: &String| *name == address.host || Some(name) == wildcard.as_ref();
-            let mut known = certificates.iter().rev();
-            let known = known.find(|it| it.names.iter().any(covers));
+            let known = certificate_for(&certificates, &address.host);
             let is_plain = address.url.starts_with("http://");
             let (certificate, expires) = match known.filter(|_| !is_plain) {
                 Some(known) if known.expires == i64::MAX => ("skep".to_owned(), String::new()),
@@ -69,6 +64,18 @@ impl ServiceNames {
             trouble: problems(view).remove(service).unwrap_or_default(),
         }
     }
+}
+
+/// The certificate that nodes serve for a domain, among [`stored::all`].
+pub(crate) fn certificate_for<'a>(
+    all: &'a [FrontCertificate],
+    domain: &str,
+) -> Option<&'a FrontCertificate> {
+    let wildcard = domain
+        .split_once('.')
+        .map(|(_, parent)| format!("*.{parent}"));
+    let covers = |name: &String| name == domain || Some(name) == wildcard.as_ref();
+    all.iter().rev().find(|it| it.names.iter().any(covers))
 }
 
 /// Routing problems, by the services' ids.

@@ -4,7 +4,7 @@ use async_trait::async_trait;
 use skep_manager::support::LeaderPart;
 use skep_manager::support::readers;
 use skep_manager::{LeaderService, Sessions, Term};
-use skep_objects::problems::{Level, Problem, Subject};
+use skep_objects::problems::{Problem, Subject};
 use skep_objects::swarmkit::{Service, Task};
 use skep_rpc::skep_v1::front_server::FrontServer as FrontGrpc;
 use skep_store::records::{Record as _, UnreadableRecord};
@@ -19,7 +19,7 @@ use crate::closed_ports::ClosedPorts;
 use crate::removed_traefik::RemovedTraefik;
 use crate::server::{FrontServer, FrontStates};
 use crate::stored::StoredCertificate;
-use crate::{certify, report, routing};
+use crate::{certify, expiry, report, routing};
 
 /// Builds the route table from labels, obtains certificates, and sends both to the nodes.
 #[derive(Debug)]
@@ -74,23 +74,21 @@ impl LeaderService for ProxyLeader {
 
     fn problems(&self, view: &View) -> Vec<Problem> {
         let problem = |(id, why): (String, String)| {
-            let name = view.service(&id)?.name().to_owned();
-            let text = format!("{name} is not routed as its labels specify");
-            let about = vec![Subject {
-                kind: "services".to_owned(),
-                id,
-                name,
-            }];
+            let name = view.service(&id)?.name();
             Some(Problem {
-                level: Level::Bad,
-                text,
+                check: "services".to_owned(),
+                source: "routes".to_owned(),
+                text: format!("{name} is not routed as its labels specify"),
                 why,
-                about,
+                advice: format!("to see its domains: `skep service inspect --pretty {name}`"),
+                about: vec![Subject::new("services", &id, name)],
+                ..Problem::default()
             })
         };
         report::problems(view)
             .into_iter()
             .filter_map(problem)
+            .chain(expiry::problems(view))
             .collect()
     }
 

@@ -7,6 +7,7 @@
 //! - `server`: sends the nodes their assignments, and receives their requests and reports.
 
 mod metrics;
+mod problems;
 mod run;
 mod server;
 mod service;
@@ -45,6 +46,8 @@ struct Heard {
     reports: BTreeMap<String, Reports>,
     /// The ports that replicas are sent to, by node.
     addrs: BTreeMap<String, SocketAddr>,
+    /// The volumes that have a problem, and since when.
+    problems_since: BTreeMap<String, tokio::time::Instant>,
     /// Volumes to look at.
     marked: BTreeSet<String>,
 }

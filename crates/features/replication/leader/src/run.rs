@@ -69,6 +69,7 @@ pub(crate) async fn run(
                 debug!(%error, "storing the replica set of a volume failed, retrying");
                 wake = Some(Instant::now() + WRITE_RETRY_DELAY);
             }
+            copies.note_problem(&id);
         }
         status.succeeded();
         tokio::select! {
@@ -144,7 +145,10 @@ impl Planner {
                 reports.retain(|node, _| assignment.replica_set.member(node).is_some());
                 heard.marked.insert(id.to_owned());
             }
-            None => drop(heard.reports.remove(id)),
+            None => {
+                heard.reports.remove(id);
+                heard.problems_since.remove(id);
+            }
         }
         drop(heard);
         self.copies

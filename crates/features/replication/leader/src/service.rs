@@ -4,6 +4,7 @@ use async_trait::async_trait;
 use skep_manager::metrics::MetricFamily;
 use skep_manager::support::LeaderPart;
 use skep_manager::{LeaderService, Sessions, Term};
+use skep_objects::problems::Problem;
 use skep_objects::swarmkit::{Task, Volume};
 use skep_rpc::skep_v1::copies_server::CopiesServer as CopiesGrpc;
 use skep_store::Store;
@@ -58,6 +59,13 @@ impl LeaderService for ReplicationLeader {
     fn task_warning(&self, task: &Task) -> Option<String> {
         task.volumes.first()?;
         self.0.get().ok()?.remarks(task)
+    }
+
+    fn leader_problems(&self) -> Vec<Problem> {
+        self.0
+            .get()
+            .map(|volumes| volumes.problems())
+            .unwrap_or_default()
     }
 
     fn metrics(&self) -> Vec<MetricFamily> {

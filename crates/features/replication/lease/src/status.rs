@@ -105,6 +105,17 @@ fn member(replica_set: &ReplicaSet, member: &Member, reports: &Reports, now: u64
     shown.into()
 }
 
+/// Whether a replica is receiving its first copy, and nothing has failed.
+#[must_use]
+pub fn is_first_copy(replica_set: &ReplicaSet, reports: &Reports) -> bool {
+    let members = || replica_set.members.iter();
+    let is_empty = |it: &Member| {
+        replica_set.primary() != Some(&it.node)
+            && snapshot_time_of(replica_set, &it.node, reports).is_none()
+    };
+    members().all(|it| problem_of(replica_set, it, reports).is_none()) && members().any(is_empty)
+}
+
 /// Why the volume is not as safe as it should be, if so.
 #[must_use]
 pub fn problem(replica_set: &ReplicaSet, copies: u8, reports: &Reports) -> Option<String> {

@@ -12,10 +12,11 @@ use tokio::time::Instant;
 
 use crate::http::call::{self, Call, Response};
 use crate::http::error::Result;
-use crate::http::tunnel;
 
-/// How often the load of nodes is sent: as often as they report it. What is wrong may depend on time alone.
+/// How often the load of nodes is sent: as often as they report it.
 const LOAD_PERIOD: Duration = Duration::from_secs(15);
+/// Problems also change with time and with the nodes' reports, while the store does not.
+const PROBLEMS_PERIOD: Duration = Duration::from_secs(5);
 /// How often the store is asked whether it has changed.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -32,7 +33,7 @@ fn states(swarm: SwarmNode) -> impl futures::Stream<Item = Value> + Send {
     let look = Look {
         swarm,
         ticks: tokio::time::interval(POLL_INTERVAL),
-        loads: Vec::new(),
+        next_problems: Instant::now(),
         next_load: Instant::now(),
         version: 0,
         told: None,
@@ -47,7 +48,7 @@ fn states(swarm: SwarmNode) -> impl futures::Stream<Item = Value> + Send {
 struct Look {
     swarm: SwarmNode,
     ticks: tokio::time::Interval,
-    loads: Vec<NodeLoad>,
+    next_problems: Instant,
     next_load: Instant,
     /// Of the store.
     version: u64,
@@ -60,17 +61,17 @@ impl Look {
             self.ticks.tick().await;
             let is_time = self.next_load <= Instant::now();
             let version = self.swarm.view().map_or(0, |view| view.version());
-            if !is_time && version == self.version {
+            if !is_time && Instant::now() < self.next_problems && version == self.version {
                 continue;
             }
-            self.version = version;
+            (self.version, self.next_problems) = (version, Instant::now() + PROBLEMS_PERIOD);
             let mut news = serde_json::Map::new();
             if is_time {
                 self.next_load = Instant::now() + LOAD_PERIOD;
-                self.loads = tunnel::loads(&self.swarm).await;
-                news.insert("load".to_owned(), self.loads.iter().map(shown).collect());
+                let loads = self.swarm.leader_report().await.unwrap_or_default().nodes;
+                news.insert("load".to_owned(), loads.iter().map(shown).collect());
             }
-            if let Ok(problems) = self.swarm.problems(&self.loads).await
+            if let Ok(problems) = self.swarm.problems().await
                 && self.told.as_ref() != Some(&problems)
             {
                 news.insert("problems".to_owned(), json!(problems));

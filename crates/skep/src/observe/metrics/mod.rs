@@ -17,6 +17,7 @@ use prometheus::TextEncoder;
 use skep_engine::Engine;
 use skep_manager::metrics::{self, MetricFamily};
 use skep_node::SwarmNode;
+use skep_objects::problems::{CHECKS, Level, Problem};
 use tokio::net::TcpListener;
 use tokio::sync::broadcast::error::RecvError;
 use tokio::task::JoinHandle;
@@ -141,7 +142,7 @@ fn names(socket: &Path) -> String {
 
 /// Metrics of the swarm: of this node, and of the manager in it.
 async fn swarm(node: &SwarmNode) -> Vec<MetricFamily> {
-    let info = node.info().await;
+    let (info, problems) = tokio::join!(node.info(), node.problems());
     let swarm = info.cluster.as_ref().map_or("", |c| c.id.as_str());
     let labels = [("node_id", info.node_id.as_str()), ("swarm_id", swarm)];
     let is_member = !info.node_id.is_empty();
@@ -157,6 +158,18 @@ async fn swarm(node: &SwarmNode) -> Vec<MetricFamily> {
             f64::from(u8::from(info.control_available)),
         ),
     ];
+    all.extend(problems.as_deref().map(problem_counts));
     all.extend(node.metrics());
     all
+}
+
+fn problem_counts(problems: &[Problem]) -> MetricFamily {
+    let count = |check| {
+        let bad = problems
+            .iter()
+            .filter(|it| it.level == Level::Bad && it.check == check);
+        (check, bad.fold(0.0, |count, _| count + 1.0))
+    };
+    let help = "Problems of the swarm that need an operator";
+    metrics::gauge_by("skep_problems", help, "check", CHECKS.map(count))
 }

@@ -131,6 +131,7 @@ impl Agent {
             worker: Arc::clone(&worker),
             prober: config.prober,
             engine: config.engine,
+            supervisor: config.services.supervisor,
             services: services.clone(),
             state: sender,
         };

@@ -35,6 +35,7 @@ pub(super) struct Sessions {
     pub(super) worker: Arc<Worker>,
     pub(super) prober: Arc<dyn Prober>,
     pub(super) engine: Arc<dyn HostEngine>,
+    pub(super) supervisor: skep_supervisor::Supervisor,
     pub(super) services: RunningServices,
     pub(super) state: watch::Sender<SessionState>,
 }
@@ -117,8 +118,12 @@ impl Sessions {
         };
         let describe = || self.describe();
         let probes = prober::attend(session.channel(), session.id().to_owned(), &*self.prober);
-        let engines =
-            host_engine::attend(session.channel(), session.id().to_owned(), &*self.engine);
+        let engines = host_engine::attend(
+            session.channel(),
+            session.id().to_owned(),
+            &*self.engine,
+            &self.supervisor,
+        );
         let services = self.services.run_session(ManagerSession {
             channel: session.channel(),
             id: session.id().to_owned(),

@@ -1,9 +1,10 @@
-//! Connects managers with the engines of other nodes, and stores the load that the nodes report.
+//! Connects managers with the engines of other nodes, and stores the load and health that the nodes report.
 //!
 //! Every skep agent keeps a stream open here. To reach a node's engine, a caller has the leader ask the node
 //! to open a tunnel, and gets its other end. A manager can already run any container on any node, so this
 //! grants it no new privilege.
 
+mod health;
 mod server;
 mod tunnel_io;
 
@@ -14,9 +15,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::{Mutex, MutexGuard};
+use skep_objects::problems::Problem;
 use skep_objects::skep_v1::{EngineRequest, HostLoad, NodeLoad, TunnelPart};
+use skep_store::View;
 use tokio::sync::{mpsc, oneshot};
 use tonic::{Status, Streaming};
+
+use self::health::NodeHealth;
 
 /// How long a node may take to open a tunnel.
 const TUNNEL_OPEN_TIMEOUT: Duration = Duration::from_secs(5);
@@ -39,6 +44,7 @@ struct State {
     /// The number distinguishes a stream from the node's previous one.
     attendants: BTreeMap<String, (u64, RequestStream)>,
     loads: BTreeMap<String, HostLoad>,
+    health: NodeHealth,
     /// Requests by their number, with the node that has to answer.
     awaited: BTreeMap<u64, (String, oneshot::Sender<NodeEnd>)>,
     last: u64,
@@ -78,7 +84,14 @@ impl Engines {
     }
 
     fn note(&self, node: &str, load: HostLoad) {
-        self.state().loads.insert(node.to_owned(), load);
+        let mut state = self.state();
+        state.loads.insert(node.to_owned(), load);
+        state.health.note_report(node);
+    }
+
+    /// The problems that the nodes have reported, and the nodes that no longer report.
+    pub(crate) fn problems(&self, view: &View) -> Vec<Problem> {
+        self.state().health.problems(view)
     }
 
     /// The last load that each node has reported.

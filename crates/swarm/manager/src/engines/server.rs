@@ -13,7 +13,11 @@ use tokio_util::sync::CancellationToken;
 use tonic::{Request, Response, Status, Streaming};
 
 use super::{Engines, NodeEnd};
-use crate::{dispatcher::Dispatcher, leader_part::LeaderPart};
+use crate::{
+    LeaderServices,
+    dispatcher::Dispatcher,
+    leader_part::{LateStore, LeaderPart},
+};
 
 /// The number of buffered parts of a connection: a slow reader slows down the writer.
 const MAX_WAITING_PARTS: usize = 8;
@@ -25,14 +29,23 @@ type Parts = Pin<Box<dyn Stream<Item = Result<TunnelPart, Status>> + Send>>;
 pub struct EnginesServer {
     engines: LeaderPart<Engines>,
     dispatcher: LeaderPart<Dispatcher>,
+    services: LeaderServices,
+    store: LateStore,
 }
 
 impl EnginesServer {
     /// Creates the service. Only nodes that have a session with the dispatcher may attend and serve.
-    pub fn new(engines: LeaderPart<Engines>, dispatcher: LeaderPart<Dispatcher>) -> Self {
+    pub fn new(
+        engines: LeaderPart<Engines>,
+        dispatcher: LeaderPart<Dispatcher>,
+        services: LeaderServices,
+        store: LateStore,
+    ) -> Self {
         Self {
             engines,
             dispatcher,
+            services,
+            store,
         }
     }
 }
@@ -116,8 +129,14 @@ impl engines_server::Engines for EnginesServer {
     }
 
     async fn loads(&self, _: Request<LoadsRequest>) -> Result<Response<LoadsResponse>, Status> {
-        let nodes = self.engines.get()?.loads();
-        Ok(Response::new(LoadsResponse { nodes }))
+        let engines = self.engines.get()?;
+        let problems = self
+            .services
+            .leader_problems(&self.store.get()?.view(), &engines);
+        Ok(Response::new(LoadsResponse {
+            nodes: engines.loads(),
+            problems: serde_json::to_string(&problems).unwrap_or_default(),
+        }))
     }
 }
 
@@ -125,7 +144,7 @@ fn missing() -> Status {
     Status::invalid_argument("the first message is missing")
 }
 
-/// Reads a node's load. When that ends, the node's stream ends.
+/// Reads a node's load and health. When that ends, the node's stream ends.
 struct Reader {
     engines: Arc<Engines>,
     node: String,
@@ -137,6 +156,10 @@ impl Reader {
         while let Ok(Some(message)) = said.message().await {
             if let Some(load) = message.load {
                 self.engines.note(&self.node, load);
+            }
+            if let Some(unhealthy) = message.unhealthy {
+                let health = &mut self.engines.state().health;
+                health.set_unhealthy(&self.node, unhealthy.services);
             }
         }
     }

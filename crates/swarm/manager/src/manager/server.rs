@@ -66,7 +66,7 @@ pub async fn serve(listener: Listener, services: Services, stop: CancellationTok
         store: store.clone(),
     };
     let ca = CaServer::new(store.clone());
-    let resources = ResourceServer::new(store, parts.dispatcher.clone());
+    let resources = ResourceServer::new(store.clone(), parts.dispatcher.clone());
     let (mut features, sessions) = (RoutesBuilder::default(), Sessions(parts.dispatcher.clone()));
     for service in parts.services.iter() {
         service.add_routes(&mut features, &sessions);
@@ -96,6 +96,8 @@ pub async fn serve(listener: Listener, services: Services, stop: CancellationTok
         .add_service(EnginesGrpc::new(EnginesServer::new(
             parts.engines,
             parts.dispatcher.clone(),
+            parts.services,
+            store,
         )))
         .add_service(NetworksGrpc::new(resources.clone()))
         .add_service(ResourceGrpc::new(resources))

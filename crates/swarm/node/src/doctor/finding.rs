@@ -16,7 +16,7 @@ pub enum Level {
 #[serde(rename_all = "PascalCase")]
 pub struct Finding {
     /// `quorum`, `ports`, `firewall`, `path`, `mtu`, `clocks`, `versions`, `certificates`, `disk`, `nodes`,
-    /// `subnets`, `networks`, `services`, `limits`, `store`, `features`.
+    /// `subnets`, `networks`, `services`, `limits`, `store`, `features`, `addresses`, `reports`, `volumes`.
     pub check: &'static str,
     /// The host name concerned.
     pub node: String,

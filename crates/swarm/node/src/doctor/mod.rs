@@ -1,7 +1,6 @@
 //! Implements `swarm doctor`: checks everything that a swarm needs, from this node and through all
 //! others, and explains the findings. See `docs/internals/doctor.md`.
 
-mod addresses;
 mod cluster;
 mod features;
 mod finding;
@@ -17,7 +16,7 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::time::Duration;
 
-use skep_objects::problems::Problem;
+use skep_objects::problems::{self, CHECKS, Problem};
 use skep_objects::skep_v1::{ExamineRequest, ExamineResponse};
 use skep_objects::swarmkit::{GetServiceRequest, HealthCheckRequest, Node, NodeRole, Peer, Task};
 use skep_rpc::{
@@ -37,8 +36,8 @@ const MANAGER_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long the examination of all nodes may take: the leader ends it well before.
 const EXAMINATION_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// Listing more names would not help.
-const MAX_SERVICES_NAMED: usize = 5;
+/// The doctor finds these problems itself, with a finding for each node.
+const DETAILED_CHECKS: [&str; 3] = ["quorum", "nodes", "features"];
 
 /// What is known about this node before other nodes are contacted.
 struct ExaminedNode {
@@ -106,8 +105,11 @@ impl SwarmNode {
             ));
         };
         if let Some(manager) = manager {
-            let (broken, examined) =
-                tokio::join!(quorum(&*manager, &node.name), examination(&*manager));
+            let (broken, examined, problems) = tokio::join!(
+                quorum(&*manager, &node.name),
+                examination(&*manager),
+                self.problems()
+            );
             found.extend(broken);
             found.extend(store::examine(
                 &*manager,
@@ -115,11 +117,10 @@ impl SwarmNode {
                 &node.name,
             ));
             let snapshot = manager.capture().0;
-            found.extend(addresses::examine(&snapshot.nodes, &snapshot.networks));
             let nodes = info::nodes(&*manager.control()).await;
             let nodes = nodes.unwrap_or(snapshot.nodes);
             found.extend(subnets::examine(&nodes, &snapshot.networks));
-            found.extend(self.services().await);
+            found.extend(problems.into_iter().flatten().filter_map(listed));
             match examined {
                 Ok(examined) => {
                     found.extend(self::examined(&nodes, &snapshot.tasks, &examined));
@@ -151,32 +152,30 @@ impl SwarmNode {
     }
 }
 
-impl SwarmNode {
-    /// Services that do not have their tasks, and why. That is seldom the swarm's fault.
-    async fn services(&self) -> Vec<Finding> {
-        let problems = self.problems(&[]).await.unwrap_or_default();
-        let is_about_services = |problem: &&Problem| {
-            problem
-                .about
-                .first()
-                .is_some_and(|one| one.kind == "services")
-        };
-        let of_services = problems.iter().filter(is_about_services);
-        let finding = |problem: &Problem| {
-            let text = match problem.why.as_str() {
-                "" => problem.text.clone(),
-                why => format!("{}: {why}", problem.text),
-            };
-            let names = problem.about.iter().map(|one| one.name.as_str());
-            let names: Vec<&str> = names.take(MAX_SERVICES_NAMED).collect();
-            let advice = format!(
-                "to see all their tasks: docker service ps {}",
-                names.join(" ")
-            );
-            Finding::warning("services", "swarm", text, &advice)
-        };
-        of_services.map(finding).collect()
+/// Turns an entry of the swarm's list of problems into a finding, unless the doctor has one with more detail.
+fn listed(problem: Problem) -> Option<Finding> {
+    if DETAILED_CHECKS.contains(&problem.check.as_str()) {
+        return None;
     }
+    let node = match &problem.about[..] {
+        [one] if one.kind == "nodes" => one.name.clone(),
+        _ => "swarm".to_owned(),
+    };
+    let check = CHECKS.into_iter().find(|check| *check == problem.check);
+    Some(Finding {
+        // A newer leader may know more kinds.
+        check: check.unwrap_or("services"),
+        node,
+        level: match problem.level {
+            problems::Level::Bad if !problem.is_recovering => Level::Problem,
+            problems::Level::Bad | problems::Level::Odd => Level::Warning,
+        },
+        text: match problem.why.as_str() {
+            "" => problem.text,
+            why => format!("{}: {why}", problem.text),
+        },
+        advice: problem.advice,
+    })
 }
 
 /// Asks the leader to examine all nodes, or explains why it cannot.

@@ -1,0 +1,91 @@
+//! Reports certificates that are served and about to expire.
+
+use skep_objects::problems::{Problem, Subject};
+use skep_store::{StoreObject as _, View};
+use time::OffsetDateTime;
+
+use crate::leaf::Leaf;
+use crate::report::certificate_for;
+use crate::{routing, stored};
+
+const WARNING_SECONDS: i64 = 14 * 24 * 60 * 60;
+
+/// A problem for each routed domain whose certificate needs attention.
+pub(crate) fn problems(view: &View) -> Vec<Problem> {
+    let (certificates, given) = (stored::all(view).all, stored::given(view));
+    let now = OffsetDateTime::now_utc().unix_timestamp();
+    if certificates
+        .iter()
+        .all(|it| it.expires - now > WARNING_SECONDS)
+    {
+        return Vec::new();
+    }
+    let mut addresses = routing::sites(view).0.addresses();
+    addresses.retain(|address| !address.url.starts_with("http://"));
+    let problem = |address: skep_routes::Address| {
+        let certificate = certificate_for(&certificates, &address.host)?;
+        let (leaf, is_given) = (Leaf::read(&certificate.chain)?, given.contains(certificate));
+        let services = address.service_ids.iter().filter_map(|id| view.service(id));
+        let tense = if leaf.end > now {
+            "expires"
+        } else {
+            "has expired"
+        };
+        let date = OffsetDateTime::from_unix_timestamp(leaf.end).ok()?.date();
+        is_expiring(&leaf, is_given, now).then(|| Problem {
+            check: "certificates".to_owned(),
+            text: format!("The certificate for {} {tense} on {date}", address.host),
+            why: match is_given {
+                true => "it is from a secret, which skep does not renew: replace that secret",
+                false => "it should have been renewed by now: see `skep service inspect --pretty`",
+            }
+            .to_owned(),
+            about: services
+                .map(|it| Subject::new("services", &it.id, it.name()))
+                .collect(),
+            source: address.host,
+            ..Problem::default()
+        })
+    };
+    let mut found: Vec<Problem> = addresses.into_iter().filter_map(problem).collect();
+    found.sort_by(|one, other| one.source.cmp(&other.source));
+    found.dedup();
+    found
+}
+
+/// A CA may issue certificates for less than 14 days. They are renewed with a third of their life left.
+fn is_expiring(leaf: &Leaf, is_given: bool, now: i64) -> bool {
+    let left = leaf.end - now;
+    left <= WARNING_SECONDS && (is_given || left < (leaf.end - leaf.begin) / 4)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_short_certificate_of_a_ca_is_reported_only_when_its_renewal_is_late() {
+        const DAY: i64 = 24 * 60 * 60;
+        for (days, left, is_given, expected) in [
+            (90, 15, false, false),
+            (90, 14, false, true),
+            (6, 2, false, false),
+            (6, 1, false, true),
+            (6, 5, true, true),
+            (365, 15, true, false),
+            (365, -1, true, true),
+        ] {
+            let leaf = Leaf {
+                names: Vec::new(),
+                begin: 0,
+                end: days * DAY,
+                issuer: String::new(),
+            };
+            assert_eq!(
+                is_expiring(&leaf, is_given, (days - left) * DAY),
+                expected,
+                "{left} of {days}"
+            );
+        }
+    }
+}
