@@ -1,7 +1,12 @@
 //! A node that cannot store a volume gets no task with it.
 
+use std::io::Write as _;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::time::Duration;
+
 use skep_testkit::database::{copy_in, status};
-use skep_testkit::{Cluster, eventually, images};
+use skep_testkit::{Cluster, Host, eventually, images};
 
 use crate::{SKEP, await_text, docker};
 
@@ -48,4 +53,81 @@ fn a_task_leaves_a_node_on_which_its_volume_fails() {
     .ok();
     await_text(client, nodes, "host4:Running");
     assert_eq!(node_in("writes"), 3);
+}
+
+/// Gives a host a small disk for its volumes. Returns the path of a file on it.
+fn small_disk(host: &Host) -> PathBuf {
+    let volumes = host.data_root().join("volumes");
+    let mut mount = Command::new("mount");
+    mount
+        .args(["-t", "tmpfs", "-o", "size=256m", "tmpfs"])
+        .arg(&volumes);
+    assert!(mount.status().unwrap().success());
+    volumes.join("filler")
+}
+
+fn fill(file: &Path) {
+    let mut file = std::fs::File::create(file).unwrap();
+    while file.write_all(&[1; 1 << 16]).is_ok() {}
+}
+
+#[test]
+fn a_full_disk_is_remembered_and_a_primary_recovers_from_one() {
+    let cluster = Cluster::standard().start(SKEP).unwrap();
+    let client = &cluster.hosts[0];
+    client
+        .docker_with_input(&["import", "-", "box"], &images::busybox().unwrap())
+        .ok();
+    let fillers = [3, 4].map(|worker| small_disk(&cluster.hosts[worker]));
+    let create = "service create -d --name one --stop-signal KILL --restart-delay 100ms --constraint node.hostname==host5 \
+        --mount source=notes,target=/n,volume-driver=skep,volume-opt=copies=2,volume-opt=every=2s box \
+        sh -c while~sleep~0.3;do~busybox~dd~if=/dev/urandom~of=/n/$RANDOM~bs=32k~count=1~conv=fsync;done";
+    fill(&fillers[0]);
+    docker(client, create).ok();
+    let await_standby = || {
+        eventually("there is a standby", || {
+            copy_in(&cluster, &status(client, "notes"), "can take over")
+        })
+    };
+    await_standby();
+
+    let update = "service update -d --update-failure-action continue";
+    let move_task = |from: &str, to: &str| {
+        let flags =
+            format!("--constraint-rm node.hostname=={from} --constraint-add node.hostname=={to}");
+        docker(client, &format!("{update} {flags} one")).ok();
+    };
+    move_task("host5", "host4");
+    let tasks = "service ps --no-trunc --format {{.CurrentState}}{{.Error}} one";
+    await_text(client, tasks, "replicated volume unavailable on 1 node");
+    // Longer than it takes to drop a replica and place the task again.
+    std::thread::sleep(Duration::from_secs(3));
+    let printed = docker(client, tasks).ok();
+    assert!(printed.matches("Rejected").count() <= 1, "{printed}");
+    let problem = status(client, "notes")["Problem"].to_string();
+    assert!(
+        problem.contains("the replica on host4 has failed"),
+        "{problem}"
+    );
+    move_task("host4", "host5");
+    await_text(client, tasks, "Running");
+    await_standby();
+
+    fill(&fillers[1]);
+    await_text(
+        client,
+        "volume inspect notes",
+        "the primary's file system has failed",
+    );
+    std::fs::remove_file(&fillers[1]).unwrap();
+    eventually("the volume is written to and replicated again", || {
+        let (id, status) = (
+            docker(&cluster.hosts[4], "ps -q").stdout,
+            status(client, "notes"),
+        );
+        let touched = docker(&cluster.hosts[4], &format!("exec {id} touch /n/again"));
+        (touched.code == 0 && status["Problem"].is_null())
+            .then_some(())
+            .ok_or(format!("{touched:?} {status}"))
+    });
 }

@@ -105,7 +105,8 @@ impl Situation<'_> {
             member.addr = node.addr.or(member.addr);
             // A new leader has no reports yet.
             if let Some(report) = self.reports.get(&member.node) {
-                member.has_failed = report.problem.is_some();
+                let problem = report.problem.clone();
+                member.failure = problem.map(|why| member.failure.take().unwrap_or(why));
             }
             !(member.is_leaving && self.is_gone(member))
         });
@@ -238,7 +239,10 @@ impl Situation<'_> {
         good.truncate(self.copies - 1);
         let mut has_dropped = false;
         for member in replica_set.members.iter_mut().filter(|it| !it.is_leaving) {
-            member.is_leaving = member.node != primary && !good.contains(&member.node);
+            // The scheduler knows only of members that have failed, and would choose that node again.
+            let is_remembered = self.task.is_none() && member.failure.is_some();
+            member.is_leaving =
+                member.node != primary && !good.contains(&member.node) && !is_remembered;
             has_dropped |= member.is_leaving;
         }
         if has_dropped {

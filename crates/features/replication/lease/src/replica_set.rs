@@ -44,9 +44,9 @@ pub struct Member {
     pub is_down: bool,
     /// It is to delete its replica, and is forgotten when it has.
     pub is_leaving: bool,
-    /// The node has reported that it cannot store the volume.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub has_failed: bool,
+    /// Why the node cannot store the volume, as it first reported it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub failure: Option<String>,
     /// When it last was the primary, the volume failed over to a replica with this snapshot time.
     pub taken_at: Option<u64>,
 }
@@ -94,7 +94,7 @@ impl ReplicaSet {
     pub fn unusable(&self) -> impl Iterator<Item = &Member> {
         self.members.iter().filter(|member| {
             let has_lease = [self.primary(), self.standby()].contains(&Some(&member.node));
-            member.has_failed && !(self.is_made && has_lease)
+            member.failure.is_some() && !(self.is_made && has_lease)
         })
     }
 

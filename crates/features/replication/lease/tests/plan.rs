@@ -118,6 +118,12 @@ fn a_failed_replica_is_unusable_and_a_problem_until_its_node_reports_otherwise()
     );
     swarm.reports.remove("c");
     assert_eq!(unusable(&mut swarm), ["c"], "a new leader keeps the mark");
+    swarm.task = None;
+    assert_eq!(
+        swarm.plan(),
+        "a* b c",
+        "it is remembered while the task has no node"
+    );
     swarm.report("c").problem = None;
     assert_eq!((unusable(&mut swarm), problem(&swarm)), (vec![], None));
     swarm.report("a").problem = Some("its disk is full".to_owned());

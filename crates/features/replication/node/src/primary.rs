@@ -65,6 +65,11 @@ impl Primary {
     pub fn step(&mut self, assignment: &VolumeAssignment) -> Result<Gate, String> {
         let volume = Arc::clone(&self.volume);
         self.send_to_members(assignment)?;
+        if self.can_recover_by_remount() {
+            warn!(volume.name = %volume.name, "file system of a replicated volume has failed, restarting its task to remount it");
+            // Without a watchdog it is fenced below.
+            volume.state.lock().watchdog = None;
+        }
         if self.original.resting().is_none() && volume.state.lock().watchdog.is_none() {
             volume.place.set_gate(Err(NO_LEASE.to_owned()));
             // The watchdog has done it, unless it failed or was killed.
@@ -72,7 +77,7 @@ impl Primary {
                 warn!(volume.name = %volume.name, "replicated volume fenced, because it might fail over to another node");
             }
             let cause = format!(
-                "volume {} is fenced: its lease expired, or its watchdog exited",
+                "volume {} is fenced: its lease expired, its watchdog exited, or its file system failed",
                 volume.name
             );
             self.fenced = Some(volume.context.status.degrade(cause));
@@ -112,13 +117,24 @@ impl Primary {
     }
 
     /// A file system that has shut down, for example on a full host disk, stays down until it is remounted.
+    fn has_failed(&self) -> bool {
+        let data = self.volume.place.data();
+        let is_read_only = |it: rustix::fs::StatVfs| it.f_flag.contains(StatVfsMountFlags::RDONLY);
+        self.original.resting().is_none()
+            && (image_disk::sync(&data).is_err()
+                || rustix::fs::statvfs(&data).is_ok_and(is_read_only))
+    }
+
+    /// Whether the file system has failed under a task that keeps running, and the host's disk has space again.
+    fn can_recover_by_remount(&self) -> bool {
+        let volume = &self.volume;
+        let is_suspect = std::mem::take(&mut volume.facts.lock().has_disk_error);
+        is_suspect && volume.has_space(0) && self.has_failed()
+    }
+
     fn unmount_if_failed(&self) -> Result<(), String> {
         let place = &self.volume.place;
-        let is_read_only = |it: rustix::fs::StatVfs| it.f_flag.contains(StatVfsMountFlags::RDONLY);
-        let has_failed = self.original.resting().is_none()
-            && place.users().is_empty()
-            && (image_disk::sync(&place.data()).is_err()
-                || rustix::fs::statvfs(place.data()).is_ok_and(is_read_only));
+        let has_failed = place.users().is_empty() && self.has_failed();
         if has_failed {
             place.set_gate(Err("it is being remounted".to_owned()));
             if place.users().is_empty() {

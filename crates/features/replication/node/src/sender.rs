@@ -4,6 +4,7 @@ use std::io::{self, Read as _};
 use std::sync::Arc;
 use std::time::Duration;
 
+use rustix::io::Errno;
 use skep_blocks::send::{Live as _, send};
 use skep_blocks::{BLOCK, Base, ImageReader, Parcel, Ranges, Snapshot, hashes};
 use skep_rpc::Backoff;
@@ -100,6 +101,10 @@ impl Sender {
         if self.stop.is_cancelled() {
             return;
         }
+        // Errors of the other node arrive as text.
+        let errno = outcome.as_ref().err().and_then(Errno::from_io_error);
+        let is_own = matches!(errno, Some(Errno::ROFS | Errno::IO | Errno::NOSPC));
+        facts.has_disk_error |= is_own;
         let (replica, whole) = facts.replicas.entry(self.node.clone()).or_default();
         match outcome {
             Ok(confirmed) => {
@@ -110,7 +115,10 @@ impl Sender {
             }
             Err(error) => {
                 debug!(volume.name = %self.volume.name, node.id = %self.node, %error, "replica update failed");
-                replica.failure = Some(error.to_string());
+                replica.failure = Some(match is_own {
+                    true => format!("the primary's file system has failed: {error}"),
+                    false => error.to_string(),
+                });
             }
         }
         drop(facts);

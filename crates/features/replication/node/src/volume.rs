@@ -81,6 +81,8 @@ pub(super) struct Facts {
     pub snapshot_time: Option<u64>,
     /// Why the last changes could not be applied.
     pub refusal: Option<String>,
+    /// Syncing or reading the image has failed since the reconciler last looked.
+    pub has_disk_error: bool,
     /// The replicas on other nodes, each with the time at which it had everything.
     pub replicas: BTreeMap<String, (ReplicaReport, Option<Duration>)>,
 }

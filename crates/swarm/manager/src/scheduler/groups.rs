@@ -136,8 +136,7 @@ impl Scheduler {
             self.forget(key, &task);
         }
         if let Some(refused) = refused {
-            let why = volumes.as_ref().and_then(|volumes| volumes.problem());
-            self.explain_group(key, refused, why.as_deref(), pass)?;
+            self.explain_group(key, refused, volumes.as_deref(), pass)?;
         }
         Ok(())
     }
@@ -148,7 +147,7 @@ impl Scheduler {
         &mut self,
         key: &GroupKey,
         refused: PlacementFailure,
-        volumes: Option<&str>,
+        volumes: Option<&VolumeChoices>,
         pass: &mut Pass<'_>,
     ) -> Result<(), TxError> {
         let now = pass.now;
@@ -174,9 +173,9 @@ impl Scheduler {
 }
 
 /// The explanation with what is wrong with the task's volumes.
-pub(super) fn with_problem(text: String, volumes: Option<&str>) -> String {
+pub(super) fn with_problem(text: String, volumes: Option<&VolumeChoices>) -> String {
     match volumes {
-        Some(problem) => format!("{text}: {problem}"),
+        Some(volumes) => volumes.explain(text),
         None => text,
     }
 }

@@ -49,8 +49,7 @@ impl Scheduler {
             refusals.add(refusal);
             let blocked = self.blocked_preassigned.entry(task.node_id.to_string());
             blocked.or_default().insert(id.to_owned());
-            let problem = volumes.as_ref().and_then(|volumes| volumes.problem());
-            let text = with_problem(refusals.explain(), problem.as_deref());
+            let text = with_problem(refusals.explain(), volumes.as_deref());
             pass.tx
                 .edit_task(id, |task| transitions::explain(task, &text, now))?;
             return Ok(());

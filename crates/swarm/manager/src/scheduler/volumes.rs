@@ -118,10 +118,19 @@ impl VolumeChoices {
         choices
     }
 
-    /// What is wrong with the volumes, for a task that gets no node.
-    pub fn problem(&self) -> Option<String> {
+    /// Adds what is wrong with the volumes to the text that says why a task gets no node.
+    pub fn explain(&self, mut text: String) -> String {
+        if self.mounts.is_empty() {
+            text = text.replace(
+                super::filter::NO_CSI_VOLUMES,
+                "replicated volume unavailable",
+            );
+        }
         let excluded = || self.replicated.iter().find_map(ReplicatedChoice::exclusion);
-        self.problem.clone().or_else(excluded)
+        match self.problem.clone().or_else(excluded) {
+            Some(problem) => format!("{text}: {problem}"),
+            None => text,
+        }
     }
 
     /// These choices restricted to each set of preferred nodes, the best set first.

@@ -52,8 +52,8 @@ pub fn can_have(node: &Node, wanted: &str) -> bool {
 
 /// Why a task cannot have a volume on a member that is [unusable](skep_lease::ReplicaSet::unusable).
 pub fn failed_on(volume: &str, member: &Member) -> String {
-    let host = &member.host;
-    format!("volume {volume} has failed on {host}, see `skep swarm doctor`")
+    let (host, why) = (&member.host, member.failure.as_deref().unwrap_or_default());
+    format!("volume {volume} has failed on {host}: {why}")
 }
 
 /// The architectures with enough nodes for this number of replicas, or why there is none.

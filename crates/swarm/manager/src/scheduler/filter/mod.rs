@@ -55,10 +55,13 @@ impl Refusal {
             Self::Platform => on("unsupported platform"),
             Self::HostPort => on("host-mode port already in use"),
             Self::MaxReplicas => "max replicas per node limit exceed".to_owned(),
-            Self::Volumes => on("cannot fulfill requested CSI volume mounts"),
+            Self::Volumes => on(NO_CSI_VOLUMES),
         }
     }
 }
+
+/// Docker's words for [`Refusal::Volumes`].
+pub(super) const NO_CSI_VOLUMES: &str = "cannot fulfill requested CSI volume mounts";
 
 /// The number of nodes for each reason.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
