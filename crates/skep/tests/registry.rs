@@ -321,19 +321,26 @@ fn a_tag_whose_content_is_lost_is_reported_until_it_is_deleted() {
     // From a file, so that no node has the image outside the registry.
     let archive = pusher.dir.join("root.tar");
     std::fs::write(&archive, images::busybox().unwrap()).unwrap();
-    let source = format!("tarball:{}", archive.display());
-    let target = format!("docker://{}/team/web:1", endpoints[1]);
-    printed(skopeo(
+    let copy = |host: &Host, from: &str, to: &str| {
+        let flags = ["copy", "--src-tls-verify=false", "--dest-tls-verify=false"];
+        printed(skopeo(host, &[&flags[..], &[from, to]].concat()));
+    };
+    let at = |host: usize, name: &str| format!("docker://{}/{name}", endpoints[host]);
+    let saved = format!("dir:{}", cluster.dir().join("saved").display());
+    copy(
         pusher,
-        &["copy", "--dest-tls-verify=false", &source, &target],
-    ));
+        &format!("tarball:{}", archive.display()),
+        &at(1, "team/web:1"),
+    );
+    copy(pusher, &at(1, "team/web:1"), &saved);
+    copy(pusher, &saved, &at(1, "team/other:1"));
     cluster.hosts[1].lose_power();
 
     let client = &cluster.hosts[0];
     let await_doctor = |is_lost: bool| {
         eventually("the doctor knows of the tag", || {
             let doctor = client.skep(&["swarm", "doctor"]).stdout;
-            let names_it = doctor.contains("has the registry's content for team/web:1");
+            let names_it = doctor.contains("team/web:1: start that node");
             (names_it == is_lost).then_some(()).ok_or(doctor)
         });
     };
@@ -352,4 +359,10 @@ fn a_tag_whose_content_is_lost_is_reported_until_it_is_deleted() {
     ]);
     printed(delete);
     await_doctor(false);
+
+    // The content comes back under another name.
+    login(client, &endpoints[0], "ann", PASSWORD).ok();
+    copy(client, &saved, &at(0, "team/web:2"));
+    let pulled = format!("dir:{}", cluster.dir().join("pulled").display());
+    copy(client, &at(0, "team/other:1"), &pulled);
 }

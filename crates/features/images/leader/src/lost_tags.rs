@@ -14,7 +14,7 @@ use crate::{ImageParts, part_of};
 /// Tags are checked at most this often. One counts as lost after two checks, because nodes need a moment to reconnect.
 const CHECK_DELAY: Duration = Duration::from_secs(4);
 /// More tags are counted, and not named.
-const MAX_NAMED: usize = 3;
+const MAX_NAMED: usize = 20;
 
 /// Keeps `status` degraded while there are such tags. Runs until the store is closed.
 pub(crate) async fn watch(parts: &ImageParts, status: &StatusHandle) {

@@ -36,6 +36,14 @@ impl Registry {
             let Some(digest) = digest else {
                 return Ok(None);
             };
+            // After a restore of the swarm, its content may have been pushed again under another name.
+            let lacks_it = |it: &Repository| !it.manifests.contains_key(&digest);
+            if is_tag(tag_or_digest)
+                && self.images.with_repository(&name, lacks_it) != Some(false)
+                && self.manifest_here(&digest).is_some()
+            {
+                self.bring_manifest(repository, &digest, 0).await?;
+            }
             match self
                 .images
                 .pushed_manifest(&name, &digest)
@@ -46,6 +54,26 @@ impl Registry {
             }
         }
         .boxed()
+    }
+
+    /// A manifest that any repository of this host has.
+    fn manifest_here(&self, digest: &str) -> Option<ServedManifest> {
+        let mut names = self.images.repository_names().into_iter();
+        names.find_map(|name| self.images.pushed_manifest(&name, digest).ok()?)
+    }
+
+    /// A blob that any repository of this host has, or else another host.
+    async fn blob_anywhere(&self, repository: &Reference, digest: &str) -> Option<ServedBlob> {
+        let has_it = |name: &String| self.images.with_repository(name, |it| it.has_blob(digest));
+        match self
+            .images
+            .repository_names()
+            .iter()
+            .any(|name| has_it(name) == Some(true))
+        {
+            true => self.images.served_blob(digest),
+            false => self.images.blob_elsewhere(repository, digest).await,
+        }
     }
 
     /// A blob that a repository has on another host.
@@ -61,7 +89,7 @@ impl Registry {
         .boxed()
     }
 
-    /// Fetches content that a manifest references and that was pushed to another host. Content that no host has stays
+    /// Fetches content that a manifest references and that was pushed to another host or repository. Content that no host has stays
     /// missing.
     pub(crate) fn bring_parts<'a>(
         &'a self,
@@ -79,7 +107,7 @@ impl Registry {
                 if self.images.with_repository(&name, has_it) == Some(true) {
                     continue;
                 }
-                if let Some(blob) = self.images.blob_elsewhere(repository, digest).await {
+                if let Some(blob) = self.blob_anywhere(repository, digest).await {
                     self.keep_blob(&name, digest, &blob).await?;
                 }
             }
@@ -104,7 +132,11 @@ impl Registry {
             let why = format!("indexes are nested more than {MAX_INDEX_DEPTH} levels deep");
             return Err(RegistryError::new(ErrorCode::ManifestInvalid, why));
         }
-        let Some(found) = self.images.manifest_elsewhere(repository, digest).await else {
+        let found = match self.manifest_here(digest) {
+            None => self.images.manifest_elsewhere(repository, digest).await,
+            here => here,
+        };
+        let Some(found) = found else {
             return Ok(());
         };
         let document = PushedDocument::parse(&found.content, Some(&found.media_type))?;
