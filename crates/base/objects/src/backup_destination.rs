@@ -64,6 +64,9 @@ fn bucket(text: &str) -> Result<Bucket, &'static str> {
         }
         Some(_) => return Err("the endpoint must use http or https"),
     };
+    if endpoint.as_ref().is_some_and(|it| it.ends_with("://")) {
+        return Err("the server is missing");
+    }
     let (name, prefix) = path.split_once('/').unwrap_or((path, ""));
     let is_name = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '-' | '_');
     if name.is_empty() || !name.chars().all(is_name) {

@@ -19,6 +19,18 @@ fn the_first_backup_of_a_new_volume_goes_to_the_destination_of_its_labels() {
     host.api("POST", "/volumes/create", Some(&volume)).unwrap();
     let answer = host.api("POST", "/volumes/data/backup", None).unwrap();
     assert!(folder.join("config").exists(), "{}", answer.text());
+
+    let folder = site.lab.dir().join("unscheduled");
+    skep(
+        host,
+        &format!(
+            "volume create --label skep.backup.to={} other",
+            folder.display()
+        ),
+    )
+    .ok();
+    skep(host, "volume backup other").ok();
+    assert!(folder.join("config").exists());
 }
 
 #[test]

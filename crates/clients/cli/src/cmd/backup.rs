@@ -124,7 +124,9 @@ async fn volumes_without_backup(context: &Context) -> Result<Vec<String>, CliErr
         for volume in answer["Volumes"].as_array().into_iter().flatten() {
             let name = text(volume, "/Name");
             let has_backup = !volume["Status"]["Backup"]["Last"].is_null();
-            if !volume["Status"]["Copies"].is_null() {
+            // A replica that is being created or removed may have no status.
+            let copies = text(volume, "/Options/copies");
+            if text(volume, "/Driver") == "skep" && !matches!(copies, "" | "1") {
                 *replicated.entry(name.to_owned()).or_default() |= has_backup;
             } else if !has_backup
                 && volume["Labels"]["com.docker.volume.anonymous"].is_null()

@@ -49,7 +49,10 @@ async fn run_to_end(engine: &Engine, container: &str, command: &str) -> Result<(
         code => {
             let code = code.map_or_else(|| "no code".to_owned(), |code| format!("code {code}"));
             let said = String::from_utf8_lossy(&said);
-            Err(format!("it ended with {code}: {}", said.trim()))
+            Err(match said.trim() {
+                "" => format!("it ended with {code}"),
+                said => format!("it ended with {code}: {said}"),
+            })
         }
     }
 }

@@ -12,7 +12,7 @@ mod restore;
 mod schedule;
 mod status;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
 
@@ -27,7 +27,7 @@ use skep_supervisor::{Degradation, StatusHandle, supervise};
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
-use self::policy::BackupPolicy;
+use self::policy::{BackupPolicy, Labels};
 use self::records::{Record, Records};
 
 pub use host::{BackupConfig, BackupHost, LastBackup};
@@ -131,8 +131,8 @@ struct Inner {
     busy: Mutex<BTreeMap<String, Timestamp>>,
     /// The backup policies from labels, by volume.
     policies: Mutex<BTreeMap<String, BackupPolicy>>,
-    /// The volumes whose labels have been read, also those without a policy.
-    volumes_read: Mutex<BTreeSet<String>>,
+    /// The backup labels that have been read, also of volumes without a policy.
+    labels: Mutex<BTreeMap<String, Labels>>,
     records: Records,
 }
 
@@ -157,7 +157,7 @@ impl Backups {
             failures: Mutex::default(),
             busy: Mutex::default(),
             policies: Mutex::default(),
-            volumes_read: Mutex::default(),
+            labels: Mutex::default(),
             records,
         }))
     }
@@ -196,18 +196,17 @@ impl Backups {
         destination: &str,
         credentials: Credentials,
     ) -> Result<Target> {
-        let policy = match volume {
-            Some(volume) => self.policy_named(volume).await,
-            None => None,
+        let labels = match volume {
+            Some(volume) => self.labels_of(volume).await,
+            None => Labels::new(),
         };
         let config = self.0.host.config();
-        let of_policy = policy
-            .as_ref()
-            .map(|policy| policy.destination.as_str())
-            .filter(|it| !it.is_empty());
+        let of_labels = labels
+            .get(skep_objects::BACKUP_TO_LABEL)
+            .map(|it| it.trim());
         let destination = Some(destination)
             .filter(|destination| !destination.is_empty())
-            .or(of_policy);
+            .or(of_labels.filter(|it| !it.is_empty()));
         let destination = destination.or(config.backup_to.as_deref());
         let destination = destination.ok_or(BackupFailure::NoDestination)?;
         let has = |name| credentials.get(name).is_some();

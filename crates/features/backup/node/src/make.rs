@@ -34,7 +34,8 @@ impl Backups {
         progress: &Progress,
         cancelled: CancellationToken,
     ) -> Result<Made> {
-        let policy = self.policy_named(volume).await;
+        let (labels, config) = (self.labels_of(volume).await, self.0.host.config());
+        let policy = BackupPolicy::read(&labels, config.backup_to.as_deref());
         let policy = policy.unwrap_or_default();
         self.make_by(By::User, volume, &policy, Ok(target), progress, cancelled)
             .await

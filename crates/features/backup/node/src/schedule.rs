@@ -126,7 +126,7 @@ impl Backups {
         }
         *known = read;
         drop(known);
-        *self.0.volumes_read.lock() = labels.into_keys().collect();
+        *self.0.labels.lock() = labels;
         self.update_metrics();
     }
 

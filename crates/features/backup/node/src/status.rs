@@ -5,7 +5,7 @@ use skep_objects::api::volume::Volume;
 use skep_restic::{Backup, Timestamp};
 use time::OffsetDateTime;
 
-use super::policy::BackupPolicy;
+use super::policy::{BackupPolicy, Labels};
 use super::{Backups, LastBackup};
 
 /// `Status.Backup` of a volume.
@@ -66,19 +66,21 @@ impl Backups {
 
     /// A new volume can be inspected or backed up before the scheduler has handled the event of its creation.
     fn policy_of(&self, volume: &Volume) -> Option<BackupPolicy> {
-        if self.0.volumes_read.lock().contains(&volume.name) {
+        if self.0.labels.lock().contains_key(&volume.name) {
             return self.0.policies.lock().get(&volume.name).cloned();
         }
         let config = self.0.host.config();
         BackupPolicy::read(volume.labels.as_ref()?, config.backup_to.as_deref())
     }
 
-    /// The policy of a volume. While its plugin fails, this is the last one known.
-    pub(super) async fn policy_named(&self, volume: &str) -> Option<BackupPolicy> {
-        match self.0.engine.volumes().inspect(volume).await {
-            Ok(found) => self.policy_of(&found),
-            Err(_) => self.0.policies.lock().get(volume).cloned(),
+    /// The labels of a volume, with those of its containers' mounts once they have been read.
+    pub(super) async fn labels_of(&self, volume: &str) -> Labels {
+        let known = self.0.labels.lock().get(volume).cloned();
+        if let Some(known) = known {
+            return known;
         }
+        let found = self.0.engine.volumes().inspect(volume).await;
+        found.ok().and_then(|it| it.labels).unwrap_or_default()
     }
 
     /// Updates the metrics and the service's status, for all volumes that have backups, or should.

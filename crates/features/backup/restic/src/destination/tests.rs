@@ -50,6 +50,7 @@ fn an_invalid_destination_is_refused() {
         "b",
         "s3:",
         "s3://",
+        "s3:/b",
         "s3:ftp://x/b",
         "sftp:",
         "sftp:nas",
