@@ -57,7 +57,7 @@ pub(super) fn problem(
             is_recovering: false,
         })
     };
-    let failed = failures(tasks, now);
+    let mut failed = failures(tasks, now);
     if service.update.contains("paused") {
         let what = match service.update.starts_with("rollback") {
             true => What::StoppedRollback,
@@ -68,6 +68,7 @@ pub(super) fn problem(
             .map_or(service.update_message.as_str(), |task| task.why.as_str());
         return found(Level::Bad, what, why, 0);
     }
+    failed.retain(|task| !is_superseded(task, tasks));
     let wanted_tasks = || tasks.iter().filter(|task| is_wanted(task));
     let has = wanted_tasks().filter(|task| match task.state.as_str() {
         "running" => service.is_job || is_steady(task, &failed, now),
@@ -137,6 +138,16 @@ fn failures<'a>(tasks: &[&'a TaskRow], now: i64) -> Vec<&'a TaskRow> {
     }
     failed.sort_by_key(|task| std::cmp::Reverse(task.at));
     failed
+}
+
+/// Whether a later task in its place was stopped on purpose. An update or a drain does not repeat an old failure.
+fn is_superseded(failed: &TaskRow, tasks: &[&TaskRow]) -> bool {
+    tasks.iter().any(|task| {
+        place(task) == place(failed)
+            && task.created > failed.created
+            && !is_wanted(task)
+            && matches!(task.state.as_str(), "running" | "shutdown")
+    })
 }
 
 /// Whether the task is meant to be there.

@@ -113,6 +113,22 @@ fn fencing_is_a_failure_of_a_service_only_if_it_repeats() {
 }
 
 #[test]
+fn a_planned_replacement_does_not_repeat_an_old_failure() {
+    let stopped = TaskRow {
+        desired: "shutdown".to_owned(),
+        ..task("db", 1, "shutdown", 3)
+    };
+    for next in ["preparing", "running"] {
+        let tasks = [
+            task("db", 1, "failed", 90),
+            stopped.clone(),
+            task("db", 1, next, 1),
+        ];
+        check(&[service("db", 1)], &tasks, &[]);
+    }
+}
+
+#[test]
 fn what_ends_after_a_minute_has_to_run_for_two() {
     let web = [service("web", 1)];
     let mut failed = task("web", 1, "failed", 60);
