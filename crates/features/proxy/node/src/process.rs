@@ -155,9 +155,11 @@ impl ProxyProcess {
             if self.exit.as_ref().is_some_and(ExitWatch::has_exited) {
                 self.schedule_restart();
             }
-            let slow = self
-                .status
-                .degrade_after(SLOW_REPLY, "its process does not respond");
+            let hang = || {
+                self.status
+                    .degrade_after(SLOW_REPLY, "its process does not respond")
+            };
+            let slow = self.failure.is_none().then(hang);
             retry = self.serve().err().map(|error| self.report_failure(&error));
             drop(slow);
             if retry.is_none() {

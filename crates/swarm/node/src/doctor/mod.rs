@@ -74,15 +74,7 @@ impl SwarmNode {
         let node = match &*self.membership() {
             MembershipState::Inactive => return Err(SwarmError::NotMember),
             MembershipState::Locked => return Err(SwarmError::Locked),
-            MembershipState::Broken(_, error) => {
-                let text = error.to_string();
-                return Ok(vec![Finding::problem(
-                    "certificates",
-                    &host::name(),
-                    text,
-                    "see above",
-                )]);
-            }
+            MembershipState::Broken(_, error) => return Ok(vec![broken_membership(error)]),
             MembershipState::Member(member) => {
                 let status = member.status.borrow();
                 ExaminedNode {
@@ -93,8 +85,8 @@ impl SwarmNode {
                 }
             }
         };
-        let manager = self.membership().manager().ok();
-        let mut found = Vec::new();
+        let manager = self.membership().manager();
+        let mut found = Vec::from_iter(store::not_ready(manager.as_ref().err(), &node.name));
         let mut targets = Vec::new();
         let own = |found: &mut Vec<Finding>| {
             let state_dir = &self.inner.config.state_dir;
@@ -104,7 +96,7 @@ impl SwarmNode {
                 &self.inner.config.features.reports(),
             ));
         };
-        if let Some(manager) = manager {
+        if let Ok(manager) = manager {
             let (broken, examined, problems) = tokio::join!(
                 quorum(&*manager, &node.name),
                 examination(&*manager),
@@ -150,6 +142,15 @@ impl SwarmNode {
         found.sort_by_key(|finding| std::cmp::Reverse(finding.level));
         Ok(found)
     }
+}
+
+fn broken_membership(error: &SwarmError) -> Finding {
+    Finding::problem(
+        "certificates",
+        &host::name(),
+        error.to_string(),
+        "see above",
+    )
 }
 
 /// Turns an entry of the swarm's list of problems into a finding, unless the doctor has one with more detail.

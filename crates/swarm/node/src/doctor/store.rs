@@ -1,6 +1,7 @@
 //! Checks the store replica of the queried manager.
 
 use super::finding::Finding;
+use crate::error::SwarmError;
 use crate::features::Features;
 use crate::manager::RunningManager;
 
@@ -22,4 +23,11 @@ pub(super) fn examine(
         Finding::problem("store", name, text, advice)
     });
     blocked.into_iter().chain(unreadable).collect()
+}
+
+/// A manager that is still starting cannot check the swarm, and must not seem to have.
+pub(super) fn not_ready(error: Option<&SwarmError>, name: &str) -> Option<Finding> {
+    let error = error.filter(|error| matches!(error, SwarmError::ManagerNotReady))?;
+    let advice = "the swarm was not checked: run the doctor again, or on another manager";
+    Some(Finding::problem("store", name, error.to_string(), advice))
 }
