@@ -14,6 +14,19 @@ import { formField, setUi, ui } from "./ui.js";
 const LABELS = Object.fromEntries(PROXY_SETTINGS.map(({ flag, label }) => [flag, label]));
 const FIELDS = Object.keys(LABELS);
 
+/** @type {{ [flag: string]: string | undefined }} */
+const TITLES = {
+  "acme-email": "ACME email",
+  "acme-server": "ACME server",
+  "acme-dns": "DNS-01 hook",
+  "http-labels": "Other proxies' labels",
+  "http-log": "Access log",
+  "http-trust": "Trusted proxies",
+  "http-proxy-protocol": "PROXY protocol",
+  "http-page": "Error page",
+  "http-connections": "Connection limit",
+};
+
 /**
  * The choices of the settings that have few.
  * @type {{ [flag: string]: string[][] | undefined }}
@@ -48,7 +61,7 @@ export const editProxySettings = () =>
       content: () => [
         effects("The reverse proxy on every node routes HTTPS requests to services by domain."),
         PROXY_SETTINGS.map(({ label, flag, help }) =>
-          formField(label, flag, OPTIONS[flag] ? { tag: "select", options: OPTIONS[flag] } : {}, help),
+          formField(TITLES[flag] ?? label, flag, OPTIONS[flag] ? { tag: "select", options: OPTIONS[flag] } : {}, help),
         ),
       ],
       isReady: () => changed().length > 0,

@@ -3,19 +3,28 @@
  * @module
  */
 
-import { post } from "./api.js";
+import { get, post, remove } from "./api.js";
 import { invalidate } from "./cache.js";
-import { notify, openDialog } from "./dialog.js";
+import { openDialog } from "./dialog.js";
 import { shellQuote } from "./format.js";
-import { BACKUP_LABEL, BACKUP_SETTINGS } from "./label-table.js";
+import * as names from "./label-table.js";
 import { formField, setUi, ui } from "./ui.js";
 
+const { BACKUP_LABEL, BACKUP_SETTINGS } = names;
 const COPIES = [
   ["", "none"],
   ["2", "on 2 nodes"],
   ["3", "on 3 nodes"],
 ];
 const LABELS = BACKUP_SETTINGS.map(({ label }) => label);
+/** @type {{ [label: string]: string | undefined }} */
+const TITLES = {
+  [names.BACKUP_LABEL]: "Backup schedule",
+  [names.BACKUP_TO_LABEL]: "Backup destination",
+  [names.BACKUP_KEEP_LABEL]: "Retention",
+  [names.BACKUP_BEFORE_LABEL]: "Before hook",
+  [names.BACKUP_AFTER_LABEL]: "After hook",
+};
 const FIELDS = ["name", "copies", "every", "size", ...LABELS];
 
 /** @param {string[]} fields @returns {[string, string][]} */
@@ -38,7 +47,7 @@ const content = () => [
   ui.copies &&
     formField("Maximum lag", "every", { placeholder: "10s" }, "A failover loses the writes of up to this time"),
   BACKUP_SETTINGS.filter(({ label }) => label === BACKUP_LABEL || hasSchedule()).map(({ label, help }) =>
-    formField(label, label, {}, help),
+    formField(TITLES[label] ?? label, label, {}, help),
   ),
 ];
 
@@ -61,14 +70,23 @@ export function openNewVolume(engine) {
     command,
     act: async () => {
       // A replicated volume belongs to the swarm, and the chosen node may be a worker.
-      const made = await post(`${ui.copies ? "" : engine}/volumes/create`, {
+      const volumes = `${ui.copies ? "" : engine}/volumes`;
+      const { Volumes: known } = await get(volumes);
+      // The API would return it unchanged.
+      if (known?.some((/** @type {any} */ it) => it.Name === ui.name.trim())) {
+        throw new Error(`A volume named ${ui.name.trim()} exists already.`);
+      }
+      const made = await post(`${volumes}/create`, {
         Name: ui.name.trim(),
         Driver: options().length > 0 ? "skep" : undefined,
         DriverOpts: Object.fromEntries(options()),
         Labels: Object.fromEntries(labels()),
       });
+      // Its labels cannot be corrected later. With other labels, it is not the one that this request has created.
+      const isOwn = labels().every(([label, value]) => made.Labels?.[label] === value);
+      if (made.Warnings && isOwn) await remove(`${volumes}/${encodeURIComponent(made.Name)}`);
       invalidate("/volumes");
-      for (const warning of made.Warnings ?? []) notify(warning, "odd");
+      if (made.Warnings) throw new Error(made.Warnings.join("; "));
       return `${made.Name} created.`;
     },
   });
