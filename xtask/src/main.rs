@@ -4,6 +4,7 @@ mod arm;
 mod bench;
 mod clients;
 mod compiler;
+mod conda;
 mod dashboard;
 mod debian;
 mod dependencies;
@@ -13,6 +14,7 @@ mod packages;
 mod peer;
 mod plugins;
 mod sim;
+mod soak;
 
 use std::process::{Command, ExitCode};
 
@@ -28,13 +30,15 @@ usage: cargo xtask COMMAND
   bench [NAME...]  the figures of docs/figures.md, beside the newest dockerd that runs here
   arm              tests of what differs between processors, for ARM64, run by qemu-user
   sim [N]          N simulated quorums (5000) with seeds never tried before, on all cores
+  soak [MINUTES]   a swarm under faults with new seeds, for 10 minutes; SKEP_SEED replays one,
+                   and with --mixed the workers start with the last release
   fuzz [NAME] [S]  feeds parsers with bytes that lead to new places in them, S (60) seconds each;
                    tests/skep-fuzz names them, --keep keeps what was found in its corpus
   package          a .deb, an .rpm and a .tar.gz in target/package; --profile P (dist), --target T
   vm COMMAND       ordinary servers in QEMU, with the packages tried on them; without COMMAND: what there is
   advisories       looks the dependencies up in the list of known flaws, which it fetches from GitHub
   proto            regenerates the Rust code of the .proto files
-  install          only installs what the tests need (Debian packages, as root; Python's into target)
+  install          only installs what the tests need (Debian packages, as root; Python's and conda-forge's into target)
 ";
 
 /// Fakes that tests of several crates share.
@@ -52,6 +56,7 @@ fn main() -> ExitCode {
         Some("fuzz") => fuzz::fuzz(&args[1..]),
         Some("bench") => bench::run(&args[1..]),
         Some("sim") => sim::run(&args[1..]),
+        Some("soak") => install().and_then(|()| soak::run(&args[1..])),
         Some("arm") => arm::test(),
         Some("package") => package::package(&args[1..]),
         Some("vm") => package::vm(&args[1..]),
@@ -111,6 +116,7 @@ fn format() -> Result<()> {
 fn install() -> Result<()> {
     packages::install()?;
     clients::install()?;
+    conda::install()?;
     // Tests of the move from Docker start it, and what it cannot do the installed one can.
     peer::fetch()?.context(
         "no dockerd of Debian sid or trixie runs here, and tests of the migration need one",

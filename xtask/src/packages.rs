@@ -8,7 +8,7 @@ use anyhow::{Result, bail};
 use crate::run;
 
 /// A program that tests start, and the package that brings it.
-const NEEDED: [(&str, &str); 26] = [
+const NEEDED: [(&str, &str); 29] = [
     ("ip", "iproute2"),
     ("nft", "nftables"),
     ("curl", "curl"),
@@ -34,6 +34,10 @@ const NEEDED: [(&str, &str); 26] = [
     ("../lib/openssh/sftp-server", "openssh-sftp-server"),
     ("pg_ctlcluster", "postgresql"),
     ("openssl", "openssl"),
+    // For the soak test: an ACME CA, and a volume plugin.
+    ("pebble", "pebble"),
+    ("rclone", "rclone"),
+    ("fusermount", "fuse3"),
     ("script", "bsdutils"),
     // The dashboard: a browser that is driven, and the types of its modules.
     ("chromium", "chromium"),
@@ -82,7 +86,7 @@ fn install_all(needed: &[(&str, &'static str)]) -> Result<()> {
         .env("RUNLEVEL", "1"))
 }
 
-fn is_installed(program: &str) -> bool {
+pub fn is_installed(program: &str) -> bool {
     let path = std::env::var("PATH").unwrap_or_default();
     path.split(':')
         .chain(["/usr/sbin", "/sbin"])

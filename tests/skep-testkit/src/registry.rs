@@ -13,7 +13,8 @@ use crate::wait::eventually;
 /// Debian's docker-registry in a namespace of the lab.
 #[derive(Debug)]
 pub struct Registry {
-    _process: ChildGuard,
+    /// Tests can pause it.
+    pub process: ChildGuard,
     /// `address:port`, as images name it.
     pub name: String,
 }
@@ -63,7 +64,7 @@ impl Registry {
                 "docker-registry: install Debian's package docker-registry (cargo xtask test does)",
             )?;
         let registry = Self {
-            _process: ChildGuard(child),
+            process: ChildGuard(child),
             name: format!("{address}:{port}"),
         };
         let server = registry.name.parse()?;

@@ -25,7 +25,10 @@ pub struct Host {
     /// The address of its `eth0`.
     pub address: Ipv4Addr,
     pub dir: PathBuf,
-    program: PathBuf,
+    /// The skep that its next daemon and [`Host::skep`] run.
+    pub program: PathBuf,
+    /// Variables for its next daemon.
+    pub environment: Vec<(String, String)>,
     cgroup: String,
     flags: Vec<String>,
     daemon: Option<Child>,
@@ -48,6 +51,7 @@ impl Host {
             address,
             dir,
             program: program.to_owned(),
+            environment: Vec::new(),
             cgroup,
             flags: flags.to_vec(),
             daemon: None,
@@ -108,6 +112,7 @@ impl Host {
             .args(["--cgroup-parent", &self.cgroup])
             .args(&self.flags)
             .args(flags)
+            .envs(self.environment.iter().cloned())
             .stdin(Stdio::null())
             .stdout(log.try_clone()?)
             .stderr(log);

@@ -1,0 +1,105 @@
+//! A swarm with all features in use, under a seeded schedule of operator actions and faults. Its guarantees are checked
+//! from outside after each step. See `docs/internals/soak.md`.
+
+#![allow(clippy::unwrap_used)] // helpers of tests panic as tests do
+
+mod actions;
+mod backups;
+mod clock;
+mod disks;
+mod faults;
+mod hygiene;
+mod invariants;
+mod outages;
+mod peers;
+mod probes;
+mod schedule;
+mod site;
+mod stack;
+
+use std::time::{Instant, SystemTime};
+
+use schedule::{Action, Step};
+use site::Site;
+
+/// The schedule of CI. It has a failover, a restart of the daemon under Traefik, a killed proxy, a drain and a job.
+const SEED: u64 = 40_410;
+const STEPS: u64 = 8;
+
+fn variable(name: &str) -> Option<u64> {
+    std::env::var(name).ok().map(|text| text.parse().unwrap())
+}
+
+/// Prints how to replay a run that fails.
+struct Replay<'a> {
+    seed: u64,
+    count: u64,
+    steps: &'a [Step],
+    current: usize,
+}
+
+impl Drop for Replay<'_> {
+    fn drop(&mut self) {
+        if std::thread::panicking() {
+            for (number, step) in self.steps.iter().enumerate() {
+                let mark = if number + 1 == self.current { ">" } else { " " };
+                eprintln!("{mark} {step:?}");
+            }
+            let flag = site::old_program().map_or("", |_| " --mixed");
+            eprintln!(
+                "SKEP_SEED={} SKEP_STEPS={} cargo xtask soak{flag}",
+                self.seed, self.count
+            );
+        }
+    }
+}
+
+#[test]
+fn the_guarantees_hold_under_faults() {
+    let seed = variable("SKEP_SEED").unwrap_or(SEED);
+    let count = variable("SKEP_STEPS").unwrap_or(STEPS);
+    let steps = schedule::draw(seed, count, site::old_program().is_some());
+    let mut replay = Replay {
+        seed,
+        count,
+        steps: &steps,
+        current: 0,
+    };
+    let begun = Instant::now();
+    let mut site = Site::start();
+    for step in &steps {
+        replay.current += 1;
+        let time = time::OffsetDateTime::now_utc().time();
+        eprintln!("seed {seed}, step {} at {time}: {step:?}", replay.current);
+        run(&mut site, step);
+    }
+    replay.current += 1;
+    invariants::await_quiet_doctor(&site);
+    hygiene::check_idle(&site);
+    site.remove_stack();
+    backups::check_all(&site);
+    hygiene::check_nothing_is_left(&site);
+    eprintln!("seed {seed} passed in {:.0?}", begun.elapsed());
+}
+
+fn run(site: &mut Site, step: &Step) {
+    let begun = SystemTime::now();
+    site.probes.take_failures();
+    match step {
+        Step::Action(action, client) => actions::run(site, *action, *client),
+        Step::Fault(fault, seconds) => faults::run(site, *fault, *seconds),
+    }
+    invariants::await_convergence(site);
+    let lost_requests = site.probes.take_failures();
+    match step {
+        // The first takes the service away, and the second a node with its ports.
+        Step::Action(Action::Redeploy | Action::Rejoin(_), _) => {}
+        Step::Action(..) => assert!(
+            lost_requests.is_empty(),
+            "requests were lost: {lost_requests:#?}"
+        ),
+        Step::Fault(..) => invariants::await_quiet_doctor(site),
+    }
+    invariants::check_safety(site, matches!(step, Step::Fault(..)).then_some(begun));
+    hygiene::check_logs(site, begun.elapsed().unwrap());
+}

@@ -1,0 +1,205 @@
+//! Draws the steps of a run from a seed. The timing within a step is not reproducible.
+
+use rand::rngs::StdRng;
+use rand::seq::IndexedRandom as _;
+use rand::{Rng as _, SeedableRng as _};
+
+use crate::site::{HOSTS, MANAGERS};
+
+const DAY: i32 = 24 * 60 * 60;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Step {
+    Action(Action, Client),
+    /// With the seconds until it is healed.
+    Fault(Fault, u64),
+}
+
+/// The command line that an action uses, and the index of the manager that it talks to.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Client {
+    Docker(usize),
+    Skep(usize),
+}
+
+/// What an operator does. Numbers are indices of hosts, except in `Scale`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Action {
+    DeployUnchanged,
+    DeployBuild,
+    DeployBad,
+    RollBack,
+    Scale(u64),
+    Drain(Target),
+    Prune(usize),
+    PromoteAndDemote(usize),
+    DemoteAndPromote(usize),
+    /// Removes a node from the swarm, and adds its host again.
+    Rejoin(usize),
+    RotateCa,
+    BackUp(usize),
+    Restore(usize),
+    RunJob,
+    ExhaustAddresses,
+    /// Removes the stack, and deploys it again.
+    Redeploy,
+    Upgrade(usize),
+}
+
+/// A host, by its index or by its role at the time of the step.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Target {
+    Host(usize),
+    Leader,
+    /// Of the database's volume.
+    Primary,
+    Standby,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Process {
+    Proxy,
+    Watchdog,
+    Shim,
+    BackupWorker,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Fault {
+    KillDaemon(Target),
+    StopDaemon(Target),
+    PauseDaemon(Target),
+    Kill(Process, Target),
+    Pause(Process, Target),
+    PowerLoss(Target),
+    PowerLossOfAll,
+    Partition(Target),
+    /// It still sends to the other hosts, and receives nothing from them.
+    OneWayPartition(Target),
+    FullDisk(Target),
+    DiskHangs(Target),
+    /// It returns errors until the host reboots.
+    DiskFails(Target),
+    /// Another program takes the reverse proxy's HTTPS port.
+    PortTaken(Target),
+    /// The time of day moves by this many seconds, and back.
+    ClockJump(Target, i32),
+    Outage(Peer, Outage),
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Peer {
+    Bucket,
+    Ca,
+    Registry,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Outage {
+    Down,
+    Hangs,
+    /// Every request gets status 200 and a web page.
+    Nonsense,
+}
+
+/// With `has_old_workers`, their upgrades are spread over the run.
+pub fn draw(seed: u64, count: u64, has_old_workers: bool) -> Vec<Step> {
+    let rng = &mut StdRng::seed_from_u64(seed);
+    let mut steps = Vec::new();
+    for _ in 0..count {
+        steps.push(match rng.random_bool(0.5) {
+            true => Step::Action(action(rng), client(rng)),
+            false => Step::Fault(fault(rng), *[1, 3, 8, 12, 12, 20, 60].choose(rng).unwrap()),
+        });
+    }
+    for worker in (MANAGERS..HOSTS).filter(|_| has_old_workers) {
+        let at = rng.random_range(0..=steps.len());
+        steps.insert(at, Step::Action(Action::Upgrade(worker), client(rng)));
+    }
+    // Whatever has happened, the swarm can still deploy.
+    steps.push(Step::Action(Action::DeployBuild, client(rng)));
+    steps
+}
+
+fn client(rng: &mut StdRng) -> Client {
+    let manager = rng.random_range(0..MANAGERS);
+    *[Client::Docker(manager), Client::Skep(manager)]
+        .choose(rng)
+        .unwrap()
+}
+
+fn target(rng: &mut StdRng) -> Target {
+    let host = Target::Host(rng.random_range(0..HOSTS));
+    *[host, host, Target::Leader, Target::Primary, Target::Standby]
+        .choose(rng)
+        .unwrap()
+}
+
+fn action(rng: &mut StdRng) -> Action {
+    let host = rng.random_range(0..HOSTS);
+    // Traefik runs on the first host, and needs it to be a manager.
+    let all = [
+        Action::DeployUnchanged,
+        Action::DeployBuild,
+        Action::DeployBad,
+        Action::RollBack,
+        Action::Scale(rng.random_range(3..=6)),
+        Action::Drain(target(rng)),
+        Action::Prune(host),
+        Action::PromoteAndDemote(rng.random_range(MANAGERS..HOSTS)),
+        Action::DemoteAndPromote(rng.random_range(1..MANAGERS)),
+        Action::Rejoin(rng.random_range(1..HOSTS)),
+        Action::RotateCa,
+        Action::BackUp(host),
+        Action::Restore(host),
+        Action::RunJob,
+        Action::ExhaustAddresses,
+        Action::Redeploy,
+    ];
+    *all.choose(rng).unwrap()
+}
+
+fn fault(rng: &mut StdRng) -> Fault {
+    let process = *[
+        Process::Proxy,
+        Process::Watchdog,
+        Process::Shim,
+        Process::BackupWorker,
+    ]
+    .choose(rng)
+    .unwrap();
+    let target = target(rng);
+    let owner = match process {
+        Process::Watchdog | Process::BackupWorker => Target::Primary,
+        Process::Proxy | Process::Shim => target,
+    };
+    let outage = *[Outage::Down, Outage::Hangs, Outage::Nonsense]
+        .choose(rng)
+        .unwrap();
+    let all = [
+        Fault::KillDaemon(target),
+        Fault::StopDaemon(target),
+        Fault::PauseDaemon(target),
+        Fault::Kill(process, owner),
+        Fault::Pause(process, owner),
+        Fault::PowerLoss(target),
+        Fault::PowerLossOfAll,
+        Fault::Partition(target),
+        Fault::OneWayPartition(target),
+        Fault::FullDisk(target),
+        Fault::DiskHangs(target),
+        Fault::PortTaken(target),
+        Fault::DiskFails(target),
+        Fault::ClockJump(target, *[-DAY, -600, 600, DAY].choose(rng).unwrap()),
+        Fault::Outage(Peer::Bucket, outage),
+        Fault::Outage(Peer::Ca, outage),
+        Fault::Outage(Peer::Registry, outage),
+    ];
+    *all.choose(rng).unwrap()
+}
+
+#[test]
+fn a_seed_always_gives_the_same_steps_and_another_seed_others() {
+    assert_eq!(draw(7, 50, false), draw(7, 50, false));
+    assert_ne!(draw(7, 50, false), draw(8, 50, false));
+}
