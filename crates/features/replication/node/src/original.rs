@@ -12,13 +12,18 @@ use skep_blocks::send::Live;
 use skep_blocks::{Range, Ranges};
 use skep_runtime::image_disk::written::Written;
 use skep_runtime::image_disk::{self, Frozen, LoopDevice, watchdog};
+use skep_supervisor::Degradation;
 
 use super::context::wall_clock;
+use super::volume::Volume;
 
 /// For a replica that has missed more, changes are no longer tracked: the images are compared instead.
 const MOST_MISSED: u64 = 4 << 30;
+/// A sync or freeze that takes longer is reported: the task's writes wait too.
+const DISK_TIMEOUT: Duration = Duration::from_secs(4);
 
 pub(super) struct Original {
+    volume: Arc<Volume>,
     pub image: PathBuf,
     data: PathBuf,
     pub size: u64,
@@ -70,7 +75,8 @@ pub(super) struct Round<'a> {
 
 impl Original {
     /// An image that is not mounted. `origin` is its snapshot time, if it has one.
-    pub fn at_rest(image: PathBuf, data: PathBuf, origin: Option<u64>) -> io::Result<Arc<Self>> {
+    pub fn at_rest(volume: &Arc<Volume>, origin: Option<u64>) -> io::Result<Arc<Self>> {
+        let (image, data) = (volume.place.image(), volume.place.data());
         let inner = Inner {
             disk: Disk::Resting(origin.unwrap_or_else(wall_clock)),
             origin,
@@ -78,6 +84,7 @@ impl Original {
             count: 0,
         };
         Ok(Arc::new(Self {
+            volume: Arc::clone(volume),
             size: std::fs::metadata(&image)?.len(),
             image,
             data,
@@ -87,12 +94,21 @@ impl Original {
     }
 
     /// An image that an earlier daemon has mounted.
-    pub fn in_use(image: PathBuf, data: PathBuf) -> io::Result<Arc<Self>> {
-        let original = Self::at_rest(image, data, None)?;
+    pub fn in_use(volume: &Arc<Volume>) -> io::Result<Arc<Self>> {
+        let original = Self::at_rest(volume, None)?;
         let device = original.device()?;
         let written = Written::watch(device.minor()?, original.size)?;
         original.inner.lock().disk = Disk::Mounted { device, written };
         Ok(original)
+    }
+
+    /// To be held during work that waits for the disk.
+    fn report_if_slow(&self) -> Degradation {
+        let cause = format!("volume {}: its disk does not respond", self.volume.name);
+        self.volume
+            .context
+            .status
+            .degrade_after(DISK_TIMEOUT, cause)
     }
 
     fn device(&self) -> io::Result<LoopDevice> {
@@ -255,6 +271,7 @@ impl<'a> Live for Round<'a> {
 
     fn sync(&self) -> io::Result<()> {
         let original = &self.follower.original;
+        let _slow = original.report_if_slow();
         let _turn = original.turn.lock();
         match original.is_mounted()? {
             true => image_disk::sync(&original.data),
@@ -264,6 +281,7 @@ impl<'a> Live for Round<'a> {
 
     fn settle(&self) -> io::Result<()> {
         let original = &self.follower.original;
+        let _slow = original.report_if_slow();
         let _turn = original.turn.lock();
         match &original.inner.lock().disk {
             Disk::Mounted { device, .. } => device.settle(),
@@ -273,6 +291,7 @@ impl<'a> Live for Round<'a> {
 
     fn stand_still(&self) -> io::Result<Self::Standstill> {
         let original: &'a Original = &self.follower.original;
+        let _slow = original.report_if_slow();
         let turn = original.turn.lock();
         let frozen = original.is_mounted()?.then(|| Frozen::new(&original.data));
         let frozen = frozen.transpose()?;

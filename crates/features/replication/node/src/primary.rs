@@ -39,17 +39,17 @@ pub(super) struct Primary {
 impl Primary {
     /// Takes the image as it is: a replica, what an earlier daemon has mounted, or what a crash has left.
     pub fn begin(volume: &Arc<Volume>) -> Result<Self, String> {
-        let (image, data) = (volume.place.image(), volume.place.data());
+        let data = volume.place.data();
         let watchdog =
             Watchdog::find(&volume.watchdog_socket(), &data).filter(|_| is_mounted(&data));
         let original = if watchdog.is_some() {
             volume.state.lock().watchdog = watchdog;
-            Original::in_use(image, data)
+            Original::in_use(volume)
         } else {
             unmount(volume)?;
             let _files = volume.files.lock();
             let replica = receiver::open(volume).map_err(|error| error.to_string())?;
-            Original::at_rest(image, data, replica.snapshot().map(|snapshot| snapshot.at))
+            Original::at_rest(volume, replica.snapshot().map(|snapshot| snapshot.at))
         };
         volume.facts.lock().refusal = None;
         Ok(Self {
