@@ -31,6 +31,8 @@ pub struct TaskRow {
     pub exit: i32,
     /// Equal for tasks of the same version of their service.
     pub version: String,
+    /// The run of a job that it belongs to.
+    pub iteration: u64,
 }
 
 impl TaskRow {
@@ -69,6 +71,7 @@ impl TaskRow {
                 .as_ref()
                 .map(|version| version.index.to_string())
                 .unwrap_or_default(),
+            iteration: task.job_iteration.as_ref().map_or(0, |it| it.index),
         }
     }
 
@@ -111,6 +114,7 @@ impl TaskRow {
                 .unwrap_or_default(),
             exit,
             version: version_of(&task.spec),
+            iteration: task.job_iteration.as_ref().map_or(0, |it| it.index),
         }
     }
 }

@@ -54,7 +54,7 @@ function countTasks(service) {
     if (!isWanted(task)) continue;
     all++;
     if (task.state === "running") running++;
-    if (task.state === "complete") done++;
+    if (task.state === "complete" && task.iteration === (service.JobStatus?.JobIteration?.Index ?? 0)) done++;
   }
   const wanted = kind.startsWith("global") ? all : replicas;
   return { running, done, wanted, isJob, isEnough: isJob ? done + running >= wanted : running >= wanted };

@@ -20,6 +20,8 @@ interface Task {
   exit: number;
   /** Tasks of one version of their service have the same. */
   version: string;
+  /** The run of a job that it belongs to. */
+  iteration: number;
 }
 
 /** The last hour of a container or a host: a row every so many seconds, the newest last. */

@@ -14,6 +14,8 @@ pub struct ServiceFacts {
     pub replicas: Option<u64>,
     /// Whether its tasks run to completion.
     pub is_job: bool,
+    /// The current run of a job.
+    pub iteration: u64,
     /// The state of its last update, in the API's words.
     pub update: String,
     pub update_message: String,
@@ -45,6 +47,7 @@ impl ServiceFacts {
             Some(Mode::GlobalJob(_)) => (None, true),
             None => (Some(1), false),
         };
+        let run = service.job_status.as_ref().and_then(|it| it.job_iteration);
         let update = service.update_status.as_ref();
         let update = update
             .map(convert::service::from_update_status)
@@ -54,6 +57,7 @@ impl ServiceFacts {
             name: name.map(|name| name.name.clone()).unwrap_or_default(),
             replicas,
             is_job,
+            iteration: run.map_or(0, |it| it.index),
             update: update.state,
             update_message: update.message,
         }
@@ -82,6 +86,10 @@ impl ServiceFacts {
             name: service.spec.name.clone(),
             replicas,
             is_job,
+            iteration: service
+                .job_status
+                .as_ref()
+                .map_or(0, |it| it.job_iteration.index),
             update: update.state,
             update_message: update.message,
         }

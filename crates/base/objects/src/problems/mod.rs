@@ -78,6 +78,30 @@ pub struct Problem {
     pub about: Vec<Subject>,
 }
 
+impl Problem {
+    /// Whether it is [`Level::Bad`], and still so.
+    #[must_use]
+    pub fn needs_operator(&self) -> bool {
+        self.level == Level::Bad && !self.is_recovering
+    }
+
+    /// All of it in one line, for where the subjects are not links.
+    #[must_use]
+    pub fn line(&self) -> String {
+        let names = || self.about.iter().map(|one| one.name.as_str());
+        let text = match self.about.len() > 1
+            && !names().any(|name| self.text.split([' ', ',']).any(|word| word == name))
+        {
+            true => format!("{} ({})", self.text, list(names())),
+            false => self.text.clone(),
+        };
+        match self.why.as_str() {
+            "" => text,
+            why => format!("{text}: {why}"),
+        }
+    }
+}
+
 impl Subject {
     #[must_use]
     pub fn new(kind: &str, id: &str, name: &str) -> Self {
@@ -102,7 +126,9 @@ pub fn problems(
     }
     let of_services = services.iter().filter_map(|service| {
         let tasks = by_service.get(service.id.as_str());
-        services::problem(service, tasks.map_or(&[][..], Vec::as_slice), now)
+        let mut tasks = tasks.cloned().unwrap_or_default();
+        tasks.retain(|task| !service.is_job || task.iteration == service.iteration);
+        services::problem(service, &tasks, now)
     });
     let mut found = nodes::problems(nodes);
     found.extend(groups::by_reason(of_services));

@@ -65,7 +65,9 @@ fn full(node: &NodeFacts) -> Problem {
             "The disk of {} is {} % full",
             node.name, node.disk_used_percent
         ),
-        why: "unused images and containers can be removed on the node's page".to_owned(),
+        why:
+            "remove unused images and containers, on the node's page or with `docker system prune`"
+                .to_owned(),
         about: vec![subject(node)],
         check: "disk".to_owned(),
         ..Problem::default()

@@ -1,6 +1,8 @@
 //! Whether a service has the tasks it should have. After a failure it is not healthy until it has run for a
 //! while: otherwise a service that keeps exiting after four seconds would flap between healthy and unhealthy.
 
+use std::collections::BTreeSet;
+
 use super::{Level, ServiceFacts};
 use crate::task_row::TaskRow;
 
@@ -63,22 +65,24 @@ pub(super) fn problem(
             true => What::StoppedRollback,
             false => What::StoppedUpdate,
         };
+        let newest = tasks.iter().max_by_key(|task| task.created);
         let why = failed
             .first()
+            .filter(|task| newest.is_some_and(|it| it.version == task.version))
             .map_or(service.update_message.as_str(), |task| task.why.as_str());
         return found(Level::Bad, what, why, 0);
     }
     failed.retain(|task| !is_superseded(task, tasks));
     let wanted_tasks = || tasks.iter().filter(|task| is_wanted(task));
     let has = wanted_tasks().filter(|task| match task.state.as_str() {
-        "running" => service.is_job || is_steady(task, &failed, now),
+        "running" => is_steady(task, &failed, now),
         "complete" => service.is_job,
         _ => false,
     });
     let runs = u64::try_from(has.count()).unwrap_or(u64::MAX);
     let wanted = service
         .replicas
-        .unwrap_or_else(|| u64::try_from(wanted_tasks().count()).unwrap_or(0));
+        .unwrap_or_else(|| nodes_with_task(service, tasks));
     if runs >= wanted {
         return None;
     }
@@ -105,10 +109,11 @@ pub(super) fn problem(
         } else {
             lacks
         };
-        let running = wanted_tasks().filter(|task| task.state == "running");
+        let running =
+            wanted_tasks().filter(|task| matches!(task.state.as_str(), "running" | "complete"));
         let problem = found(Level::Bad, what, &last.why, failed.len())?;
         return Some(ServiceProblem {
-            is_recovering: !service.is_job && running.count() as u64 >= wanted,
+            is_recovering: running.count() as u64 >= wanted,
             ..problem
         });
     }
@@ -125,6 +130,15 @@ pub(super) fn problem(
         _ => "its node does not start it",
     };
     found(Level::Odd, lacks, why, 0)
+}
+
+/// How many tasks a global service should have. A job's task that has failed for good is no longer wanted, but counts.
+fn nodes_with_task(service: &ServiceFacts, tasks: &[&TaskRow]) -> u64 {
+    let counted = tasks
+        .iter()
+        .filter(|task| is_wanted(task) || service.is_job && has_failed(task));
+    let nodes: BTreeSet<&str> = counted.map(|task| task.node.as_str()).collect();
+    nodes.len() as u64
 }
 
 /// The tasks that have failed, the last one first.

@@ -129,6 +129,32 @@ fn a_planned_replacement_does_not_repeat_an_old_failure() {
 }
 
 #[test]
+fn a_job_is_judged_by_its_current_run() {
+    let done = TaskRow {
+        desired: "complete".to_owned(),
+        iteration: 1,
+        ..task("job", 0, "complete", 60)
+    };
+    let failed = TaskRow {
+        iteration: 2,
+        ..task("job", 0, "failed", 10)
+    };
+    for replicas in [Some(1), None] {
+        let run = |iteration| {
+            [ServiceFacts {
+                is_job: true,
+                replicas,
+                iteration,
+                ..service("job", 1)
+            }]
+        };
+        let tasks = [done.clone(), failed.clone()];
+        check(&run(1), &tasks, &[]);
+        check(&run(2), &tasks, &[("A task of job failed", "says why")]);
+    }
+}
+
+#[test]
 fn what_ends_after_a_minute_has_to_run_for_two() {
     let web = [service("web", 1)];
     let mut failed = task("web", 1, "failed", 60);

@@ -67,10 +67,7 @@ impl Changes {
 
     /// As it is sent: chats show `text` or `content`, programs read the rest.
     pub fn message(&self) -> Value {
-        let begun = self.begun.iter().map(|problem| match problem.why.as_str() {
-            "" => format!("❌ {}", problem.text),
-            why => format!("❌ {}: {why}", problem.text),
-        });
+        let begun = self.begun.iter().map(|it| format!("❌ {}", it.line()));
         let over = self
             .over
             .iter()

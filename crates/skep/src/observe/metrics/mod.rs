@@ -17,7 +17,7 @@ use prometheus::TextEncoder;
 use skep_engine::Engine;
 use skep_manager::metrics::{self, MetricFamily};
 use skep_node::SwarmNode;
-use skep_objects::problems::{CHECKS, Level, Problem};
+use skep_objects::problems::{CHECKS, Problem};
 use tokio::net::TcpListener;
 use tokio::sync::broadcast::error::RecvError;
 use tokio::task::JoinHandle;
@@ -167,7 +167,7 @@ fn problem_counts(problems: &[Problem]) -> MetricFamily {
     let count = |check| {
         let bad = problems
             .iter()
-            .filter(|it| it.level == Level::Bad && it.check == check);
+            .filter(|it| it.needs_operator() && it.check == check);
         (check, bad.fold(0.0, |count, _| count + 1.0))
     };
     let help = "Problems of the swarm that need an operator";

@@ -16,7 +16,7 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::time::Duration;
 
-use skep_objects::problems::{self, CHECKS, Problem};
+use skep_objects::problems::{CHECKS, Problem};
 use skep_objects::skep_v1::{ExamineRequest, ExamineResponse};
 use skep_objects::swarmkit::{GetServiceRequest, HealthCheckRequest, Node, NodeRole, Peer, Task};
 use skep_rpc::{
@@ -140,6 +140,9 @@ impl SwarmNode {
         targets.retain(|(_, ip)| *ip != node.addr);
         found.extend(paths(targets).await);
         found.sort_by_key(|finding| std::cmp::Reverse(finding.level));
+        // A disk is judged both by its free bytes and by its share.
+        let mut disks = BTreeSet::new();
+        found.retain(|it| it.check != "disk" || disks.insert(it.node.clone()));
         Ok(found)
     }
 }
@@ -167,14 +170,12 @@ fn listed(problem: Problem) -> Option<Finding> {
         // A newer leader may know more kinds.
         check: check.unwrap_or("services"),
         node,
-        level: match problem.level {
-            problems::Level::Bad if !problem.is_recovering => Level::Problem,
-            problems::Level::Bad | problems::Level::Odd => Level::Warning,
+        level: if problem.needs_operator() {
+            Level::Problem
+        } else {
+            Level::Warning
         },
-        text: match problem.why.as_str() {
-            "" => problem.text,
-            why => format!("{}: {why}", problem.text),
-        },
+        text: problem.line(),
         advice: problem.advice,
     })
 }
