@@ -1,5 +1,5 @@
-//! Limits how often the same line is logged. Lines that differ only in their digits are the same: times, delays and
-//! counters change with every retry.
+//! Limits how often the same line is logged. Lines that differ only in their digits, or in the ids of tasks and containers,
+//! are the same: these change with every retry.
 
 use std::collections::HashMap;
 use std::hash::{DefaultHasher, Hasher as _};
@@ -10,6 +10,8 @@ const BURST: u64 = 10;
 const WINDOW: Duration = Duration::from_secs(60);
 /// With more different lines within a window, further ones are not limited.
 const MAX_LINES: usize = 1024;
+/// The ids of the swarm, and those of the engine.
+const ID_LENGTHS: [usize; 2] = [25, 64];
 
 /// The counts of recent lines, by their hash.
 #[derive(Debug, Default)]
@@ -34,10 +36,7 @@ pub(super) enum Verdict {
 
 impl Repeats {
     pub fn count(&mut self, line: &[u8], now: Instant) -> Verdict {
-        let mut hasher = DefaultHasher::new();
-        let text = line.iter().filter(|byte| !byte.is_ascii_digit());
-        text.for_each(|byte| hasher.write_u8(*byte));
-        let key = hasher.finish();
+        let key = key_of(line);
         if self.0.len() >= MAX_LINES && !self.0.contains_key(&key) {
             self.0.retain(|_, window| now < window.begun + WINDOW);
             if self.0.len() >= MAX_LINES {
@@ -65,6 +64,21 @@ impl Repeats {
     }
 }
 
+fn key_of(line: &[u8]) -> u64 {
+    let mut hasher = DefaultHasher::new();
+    let mut before: [&[u8]; 2] = [b""; 2];
+    let words = line.split(|byte| !byte.is_ascii_alphanumeric());
+    for word in words.filter(|word| !word.is_empty()) {
+        let is_lasting = matches!(before, [b"node" | b"service" | b"network", b"id"]);
+        if is_lasting || !ID_LENGTHS.contains(&word.len()) {
+            let letters = word.iter().filter(|byte| !byte.is_ascii_digit());
+            letters.for_each(|byte| hasher.write_u8(*byte));
+        }
+        before = [before[1], word];
+    }
+    hasher.finish()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -86,10 +100,19 @@ mod tests {
     }
 
     #[test]
+    fn the_tasks_of_a_crash_loop_are_one_line_and_nodes_are_not() {
+        let key = |kind: &str, letter: &str| {
+            key_of(format!("WARN {kind}.id=\"{}\"", letter.repeat(25)).as_bytes())
+        };
+        assert_eq!(key("task", "a"), key("task", "b"));
+        assert_ne!(key("node", "a"), key("node", "b"));
+    }
+
+    #[test]
     fn memory_is_bounded_and_a_flood_stays_limited() {
         let (mut repeats, now) = (Repeats::default(), Instant::now());
         (0..BURST).for_each(|_| _ = repeats.count(b"flood", now));
-        for length in 1..2 * MAX_LINES {
+        for length in 100..2 * MAX_LINES {
             assert_eq!(repeats.count(&vec![b'x'; length], now), Verdict::Write);
         }
         assert_eq!(repeats.0.len(), MAX_LINES);
