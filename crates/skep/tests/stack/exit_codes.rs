@@ -48,6 +48,14 @@ fn a_rollback_and_a_failed_job_are_errors_and_a_completed_service_is_none() {
     deploy(host, "sleep 1000").ok();
     skep(host, "service rollback -q s_web").ok();
 
+    let pausing = "service create -q --name paused --update-monitor 2s --restart-delay 100ms --stop-signal KILL box sleep 1000";
+    skep(host, pausing).ok();
+    for why in ["service update paused", "service paused keeps failing"] {
+        let refused = skep(host, "service update -q --args false paused").refused();
+        assert!(refused.contains(why), "{refused}");
+    }
+    skep(host, "service rm paused").ok();
+
     for mode in ["replicated", "replicated-job", "global-job"] {
         let line = format!("service create -q --mode {mode} --restart-condition none box false");
         let refused = skep(host, &line).refused();
@@ -56,4 +64,9 @@ fn a_rollback_and_a_failed_job_are_errors_and_a_completed_service_is_none() {
             "{mode}: {refused}"
         );
     }
+    let doctor = skep(host, "swarm doctor").stdout;
+    let failed = doctor
+        .lines()
+        .filter(|line| line.starts_with("problem   services"));
+    assert_eq!(failed.count(), 3, "{doctor}");
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 use skep_objects::TaskRow;
-use skep_objects::api::{decode, task::Task};
+use skep_objects::api::{decode, encode::parse_time, task::Task};
 
 /// `None` while a task is on its way. Otherwise the error of a task that has failed, if one has. A restart creates the
 /// next task at once, so a slot whose newest task has ended stays that way.
@@ -39,6 +39,27 @@ pub(super) fn outcome(service: &Value, tasks: &[Value]) -> Option<Result<(), Str
         Some(failed) => Some(Err(failed.err.clone())),
         None => (!is_job && newest.values().any(has_ended)).then_some(Ok(())),
     }
+}
+
+/// The error of a service whose spec had failed before it was sent again, and keeps failing. Such a request replaces no
+/// task, so there is no update that could pause.
+pub(super) fn repeated_failure(service: &Value, tasks: &[Value]) -> Option<String> {
+    if !service["UpdateStatus"].is_null() || service["PreviousSpec"].is_null() {
+        return None;
+    }
+    let created = |object: &Value, field: &str| parse_time(object[field].as_str()?);
+    let updated = created(service, "UpdatedAt")?;
+    let failed = tasks.iter().filter(|task| {
+        matches!(
+            task["Status"]["State"].as_str(),
+            Some("failed" | "rejected")
+        )
+    });
+    let (before, since): (Vec<_>, Vec<_>) =
+        failed.partition(|task| created(task, "CreatedAt") < Some(updated));
+    // One more failure may have been on its way.
+    let last = since.get(1).filter(|_| !before.is_empty())?;
+    last["Status"]["Err"].as_str().map(str::to_owned)
 }
 
 #[cfg(test)]

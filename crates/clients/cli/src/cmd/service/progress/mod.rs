@@ -107,16 +107,25 @@ impl ProgressView {
                 && since.elapsed() >= monitor(&service)
                 && !is_changing
             {
-                self.verify(&format!("Service {shown} converged"));
+                let verdict = self.verdict(&service, rollback);
+                if verdict.is_ok() || program::name() == "docker" {
+                    self.verify(&format!("Service {shown} converged"));
+                }
                 if let Some(end) = self.end.take() {
                     self.lines.print(&format!("rollback: {end}\n"));
                 }
-                return self.verdict(&service, rollback);
+                return verdict;
             }
             let (tasks, nodes) = fetch_tasks(context, id).await?;
             let is_well = self.update(&service, &tasks, &nodes);
             self.explain(&tasks);
             let outcome = (!is_well && !is_changing).then(|| ended::outcome(&service, &tasks));
+            if !is_well
+                && rollback == Rollback::IsFailure
+                && let Some(error) = ended::repeated_failure(&service, &tasks)
+            {
+                return Err(self.stopped(&format!("service {shown} keeps failing"), &error));
+            }
             match outcome.flatten() {
                 None => ended = None,
                 Some(_) if ended.get_or_insert_with(Instant::now).elapsed() < END_DELAY => {}
@@ -197,12 +206,18 @@ impl ProgressView {
         CliError::new(format!("{what}: {message}{}", why.unwrap_or_default()))
     }
 
-    /// Explains on a terminal why tasks fail, as long as they do.
+    /// Explains why tasks fail, as long as they do.
     fn explain(&mut self, tasks: &[Value]) {
         let now = why(tasks);
         if self.lines.is_terminal() && now != self.why {
             let line = now.as_ref().map(|why| format!("why: {why}"));
             self.lines.draw_over("why", &line.unwrap_or_default());
+        }
+        if let Some(why) = now
+            .as_ref()
+            .filter(|_| !self.lines.is_terminal() && now != self.why)
+        {
+            self.lines.print(&format!("why: {why}\n"));
         }
         if now.is_some() {
             self.why = now;
