@@ -49,14 +49,19 @@ export const taskCounts = (service) => findOnce(service.ID, "count", () => count
 function countTasks(service) {
   const { kind, replicas } = modeOf(service);
   const isJob = kind.endsWith("job");
+  const iteration = service.JobStatus?.JobIteration?.Index ?? 0;
   let [running, done, all] = [0, 0, 0];
+  const jobNodes = new Set();
   for (const task of swarm.tasksByService.get(service.ID) ?? []) {
+    if (isJob && task.iteration !== iteration) continue;
+    // A job's task that has failed for good is no longer wanted, but counts.
+    if (isJob && (isWanted(task) || /failed|rejected/.test(task.state))) jobNodes.add(task.node);
     if (!isWanted(task)) continue;
     all++;
     if (task.state === "running") running++;
-    if (task.state === "complete" && task.iteration === (service.JobStatus?.JobIteration?.Index ?? 0)) done++;
+    if (task.state === "complete") done++;
   }
-  const wanted = kind.startsWith("global") ? all : replicas;
+  const wanted = !kind.startsWith("global") ? replicas : isJob ? jobNodes.size : all;
   return { running, done, wanted, isJob, isEnough: isJob ? done + running >= wanted : running >= wanted };
 }
 
