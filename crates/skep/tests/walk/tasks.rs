@@ -94,7 +94,12 @@ fn after_a_power_failure_each_task_is_started_once() {
         .iter()
         .map(|task| task["ID"].to_string())
         .collect();
+    let running = Vec::from_iter(containers(&cluster.hosts[0]));
     cluster.hosts[0].lose_power();
+    // The state of a container is not synced: its file may be whole, empty or missing.
+    let folder = cluster.hosts[0].data_root().join("containers");
+    std::fs::write(folder.join(&running[0]).join("state.json"), "").unwrap();
+    std::fs::remove_file(folder.join(&running[1]).join("state.json")).unwrap();
     cluster.hosts[0].start().unwrap();
     let host = &cluster.hosts[0];
     eventually("three tasks run again", || match containers(host) {
@@ -106,4 +111,7 @@ fn after_a_power_failure_each_task_is_started_once() {
         .filter(|task| !before.contains(&task["ID"].to_string()))
         .collect();
     assert_eq!(new.len(), 3, "{new:#?}");
+    let format = "{{.State.Status}} {{.State.ExitCode}}";
+    let ended = host.docker(&["inspect", "-f", format, &running[0]]).ok();
+    assert_eq!(ended, "exited 255");
 }

@@ -58,12 +58,24 @@ impl RunState {
                     tracing::warn!(%error, "reading the state of a container failed; using the state saved at its start");
                     state
                 }
-                None => {
+                None => Self::after_power_loss(dir).unwrap_or_else(|| {
                     tracing::warn!(%error, "reading the state of a container failed; treating it as not running");
                     Self::default()
-                }
+                }),
             },
         }
+    }
+
+    /// An empty file is an unsynced write: the container was started shortly before a power loss. It is loaded as running,
+    /// so that it ends with its host like the others.
+    fn after_power_loss(dir: &Path) -> Option<Self> {
+        let file = std::fs::metadata(dir.join("state.json")).ok()?;
+        (file.len() == 0).then(|| Self {
+            running: true,
+            starts: 1,
+            started_at: file.modified().ok(),
+            ..Self::default()
+        })
     }
 
     /// The copy beside the shim.

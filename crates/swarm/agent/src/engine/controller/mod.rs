@@ -15,6 +15,7 @@ use parking_lot::Mutex;
 use skep_engine::ContainerStatus as EngineStatus;
 use skep_engine::{EngineError, HealthState, Phase, RemoveOptions};
 use skep_objects::ErrorKind;
+use skep_objects::problems::ENDED_WITH_HOST;
 use skep_objects::swarmkit::{ContainerStatus, LogSubscriptionOptions, PortStatus, Task};
 use skep_objects::timestamp;
 use tokio::sync::watch;
@@ -239,6 +240,15 @@ impl Controller for EngineController {
 
     async fn wait(&self) -> Result<(), TaskError> {
         let mut status = self.watch()?;
+        // The task has started it, so a power loss has taken the record of that.
+        let now = status.borrow().clone();
+        if now.phase == Phase::Created && !has_ended(&now) {
+            return Err(TaskError::Exit {
+                code: 255,
+                cause: Some(ENDED_WITH_HOST.to_owned()),
+                out_of_memory: false,
+            });
+        }
         // After a restart the daemon learns its networks from the tasks on disk.
         if let Err(error) = self.host.use_networks(&self.task()).await {
             warn!(%error, container.name = %self.name, "restoring the network of a running task failed");
