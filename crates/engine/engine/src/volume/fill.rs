@@ -56,6 +56,11 @@ impl Volumes {
             let place = dir.join(PLACE);
             std::fs::write(&place, subpath).map_err(EngineError::io("write", &place))?;
         }
+        // Otherwise a power loss could leave empty files in a volume that counts as filled.
+        if !is_empty(&filling) {
+            let synced = std::fs::File::open(&filling).and_then(|it| Ok(rustix::fs::syncfs(it)?));
+            synced.map_err(EngineError::io("sync", &filling))?;
+        }
         let filled = dir.join(FILLED);
         std::fs::rename(&filling, &filled).map_err(EngineError::io("rename", &filling))?;
         settle(&dir)
