@@ -6,7 +6,7 @@ use std::path::Path;
 use std::process::Command;
 
 use skep_testkit::database::{copy_in, status};
-use skep_testkit::{Cluster, eventually};
+use skep_testkit::{Cluster, Host, eventually};
 
 use crate::{await_schedule, back_up, backups, busybox, content, restored, skep};
 
@@ -35,7 +35,7 @@ fn restore_and_retention_follow_a_replicated_volume_between_nodes() {
         &cluster.hosts[found.0]
     };
     let (second, first) = (in_state("can take over"), in_state("writes"));
-    let await_task = |host: &skep_testkit::Host| {
+    let await_task = |host: &Host| {
         eventually("the task runs on the node", || {
             let running = skep(host, "ps -q").ok();
             (!running.is_empty()).then_some(()).ok_or(running)
@@ -45,11 +45,14 @@ fn restore_and_retention_follow_a_replicated_volume_between_nodes() {
     await_task(first);
     back_up(first, "data", "one");
     let two = back_up(first, "data", "two");
+    fail_one_backup(first, &place);
+    await_doctor(client, true);
 
     let constraint = format!("--constraint-add node.hostname=={}", second.name);
     skep(client, &format!("service update -d {constraint} db")).ok();
     await_task(second);
     let three = back_up(second, "data", "three");
+    await_doctor(client, false);
     assert_eq!(restored(first, "--from data"), "three");
     assert_eq!(backups(client, "data", ""), [two, three]);
 
@@ -60,7 +63,7 @@ fn restore_and_retention_follow_a_replicated_volume_between_nodes() {
         "three"
     );
     // A node without a replica finds the one history too.
-    let is_other = |host: &&skep_testkit::Host| host.name != first.name && host.name != second.name;
+    let is_other = |host: &&Host| host.name != first.name && host.name != second.name;
     let other = cluster.hosts.iter().find(is_other).unwrap();
     assert_eq!(restored(other, "--from data"), "four");
 
@@ -82,6 +85,24 @@ fn restore_and_retention_follow_a_replicated_volume_between_nodes() {
     back_up(first, "data", "five");
     replace_tags(&place);
     assert_eq!(restored(second, "--from data"), "five");
+}
+
+fn fail_one_backup(host: &Host, repository: &Path) {
+    let aside = repository.with_extension("aside");
+    fs::rename(repository, &aside).unwrap();
+    fs::write(repository, "").unwrap();
+    skep(host, "volume backup data").refused();
+    fs::remove_file(repository).unwrap();
+    fs::rename(aside, repository).unwrap();
+}
+
+fn await_doctor(manager: &Host, names_backup: bool) {
+    eventually("the doctor reports the primary's last backup", || {
+        let report = skep(manager, "swarm doctor").stdout;
+        let is_right = report.contains("checks passed")
+            && report.contains("volume backups degraded") == names_backup;
+        is_right.then_some(()).ok_or(report)
+    });
 }
 
 fn replace_tags(repository: &Path) {

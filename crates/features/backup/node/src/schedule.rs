@@ -62,7 +62,7 @@ pub(super) async fn run(backups: Backups, stop: CancellationToken) {
         tokio::select! {
             () = stop.cancelled() => break,
             () = tokio::time::sleep(pause) => {}
-            Ok(()) = gates.changed() => {}
+            Ok(()) = gates.changed() => backups.update_metrics(),
             Some(ended) = running.join_next() => {
                 if let Ok(volume) = ended {
                     busy.remove(&volume);

@@ -94,9 +94,11 @@ impl Backups {
         let mut failures = Vec::new();
         let last = all.into_iter().map(|(volume, record)| {
             let policy = policies.get(&volume);
-            let error = policy
-                .and_then(|it| it.problem.clone())
-                .or(record.problem());
+            // Only the primary backs a replicated volume up. An earlier one would repeat its last failure for ever.
+            let failure = record
+                .problem()
+                .filter(|_| !self.0.engine.volumes().is_closed(&volume));
+            let error = policy.and_then(|it| it.problem.clone()).or(failure);
             // The user who starts a manual backup sees its error directly.
             if let Some(error) = error.as_ref().filter(|_| policy.is_some()) {
                 failures.push(self.0.status.degrade(format!("volume {volume}: {error}")));
