@@ -2,6 +2,7 @@
 
 #![allow(clippy::unwrap_used)] // helpers of tests panic as tests do
 
+mod demotion;
 mod site;
 mod stacks;
 mod tasks;

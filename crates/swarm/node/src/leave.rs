@@ -1,5 +1,9 @@
 //! `swarm leave`, and the warnings for a user who wants a manager to leave.
 
+use std::time::Duration;
+
+use skep_objects::swarmkit::NodeRole;
+use skep_rpc::NodeIdentity;
 use tracing::{info, warn};
 
 use crate::error::SwarmError;
@@ -7,6 +11,8 @@ use crate::info::{nodes, reachability};
 use crate::manager::RunningManager;
 use crate::membership::MembershipState;
 use crate::swarm_node::SwarmNode;
+
+const DEMOTION_TIMEOUT: Duration = Duration::from_secs(5);
 
 const ATTEMPT: &str =
     "You are attempting to leave the swarm on a node that is participating as a manager. ";
@@ -20,15 +26,25 @@ impl SwarmNode {
     /// Leaves the swarm: tasks end, and the node forgets that it was a member.
     pub async fn leave(&self, force: bool) -> Result<(), SwarmError> {
         let _change = self.inner.change.lock().await;
-        let (is_manager, manager) = match &*self.membership() {
+        let (identity, manager) = match &*self.membership() {
             MembershipState::Inactive => return Err(SwarmError::NotMember),
             MembershipState::Locked if !force => return Err(SwarmError::LeaveLocked),
-            MembershipState::Locked | MembershipState::Broken(..) => (false, None),
-            MembershipState::Member(member) => {
-                (member.is_manager(), member.manager.borrow().clone())
-            }
+            MembershipState::Locked | MembershipState::Broken(..) => (None, None),
+            MembershipState::Member(member) => (
+                member.status.borrow().identity.clone(),
+                member.manager.borrow().clone(),
+            ),
         };
-        if is_manager && !force {
+        // A demoted node ends its manager before it has a worker's certificate.
+        let timeout = if manager.is_some() {
+            Duration::ZERO
+        } else {
+            DEMOTION_TIMEOUT
+        };
+        if !force
+            && let Some(identity) = identity
+            && !is_worker_within(&identity, timeout).await
+        {
             return Err(refuse(manager.as_deref()).await);
         }
         self.erase().await;
@@ -63,6 +79,12 @@ impl SwarmNode {
             warn!(%error, "removing the state of the swarm that was left from disk failed");
         }
     }
+}
+
+async fn is_worker_within(identity: &NodeIdentity, timeout: Duration) -> bool {
+    let mut credentials = identity.watch();
+    let worker = credentials.wait_for(|it| it.certificate().role() != NodeRole::Manager);
+    matches!(tokio::time::timeout(timeout, worker).await, Ok(Ok(_)))
 }
 
 /// The error for a manager, with what its leaving would mean.
