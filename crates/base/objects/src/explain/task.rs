@@ -126,7 +126,7 @@ fn known(text: &str) -> Option<String> {
     }
     match text {
         "container was removed" => Some("its container was removed on its node".to_owned()),
-        "assigned node no longer meets constraints" => {
+        crate::problems::CONSTRAINTS_UNMET => {
             Some("its node no longer meets its constraints".to_owned())
         }
         _ => None,

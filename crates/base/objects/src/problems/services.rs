@@ -72,7 +72,7 @@ pub(super) fn problem(
             .map_or(service.update_message.as_str(), |task| task.why.as_str());
         return found(Level::Bad, what, why, 0);
     }
-    failed.retain(|task| !is_superseded(task, tasks));
+    failed.retain(|task| !is_superseded(task, tasks) && !has_moved(task, tasks));
     let wanted_tasks = || tasks.iter().filter(|task| is_wanted(task));
     let has = wanted_tasks().filter(|task| match task.state.as_str() {
         "running" => is_steady(task, &failed, now),
@@ -162,6 +162,12 @@ fn is_superseded(failed: &TaskRow, tasks: &[&TaskRow]) -> bool {
             && !is_wanted(task)
             && matches!(task.state.as_str(), "running" | "shutdown")
     })
+}
+
+/// Whether a change of its node's labels has evicted a task, and it has a successor or needs none.
+fn has_moved(evicted: &TaskRow, tasks: &[&TaskRow]) -> bool {
+    let is_later = |task: &&TaskRow| task.slot == evicted.slot && task.created > evicted.created;
+    evicted.err == super::CONSTRAINTS_UNMET && (evicted.slot == 0 || tasks.iter().any(is_later))
 }
 
 /// Whether the task is meant to be there.

@@ -129,6 +129,17 @@ fn a_planned_replacement_does_not_repeat_an_old_failure() {
 }
 
 #[test]
+fn a_move_by_node_labels_is_a_problem_only_without_a_successor() {
+    let evicted = TaskRow {
+        err: CONSTRAINTS_UNMET.to_owned(),
+        ..task("web", 1, "rejected", 10)
+    };
+    let web = [service("web", 1)];
+    check(&web, &[evicted.clone(), task("web", 1, "running", 3)], &[]);
+    check(&web, &[evicted], &[("web has failed", "says why")]);
+}
+
+#[test]
 fn a_job_is_judged_by_its_current_run() {
     let done = TaskRow {
         desired: "complete".to_owned(),
