@@ -1,7 +1,7 @@
 //! Groups problems that several services share, with one line for each cause.
 
 use super::services::{ServiceProblem, What};
-use super::{Problem, Subject};
+use super::{Problem, Subject, Symptom};
 
 /// Listing more names would not help.
 const MAX_NAMED: usize = 5;
@@ -63,7 +63,20 @@ fn together(group: &[ServiceProblem]) -> Problem {
             .iter()
             .map(|problem| Subject::new("services", &problem.id, &problem.name))
             .collect(),
+        symptoms: group.iter().flat_map(symptoms).collect(),
     }
+}
+
+/// An outage includes the lesser symptom, so that a partial recovery is no news.
+fn symptoms(problem: &ServiceProblem) -> impl Iterator<Item = (String, Symptom)> {
+    let all: &[Symptom] = match (&problem.what, problem.times) {
+        (What::Lacks { runs: 0, .. }, 0) => &[Symptom::TasksWait, Symptom::AllTasksWait],
+        (What::Lacks { runs: 0, .. }, _) => &[Symptom::TasksFail, Symptom::AllTasksFail],
+        (What::Lacks { .. }, 0) => &[Symptom::TasksWait],
+        (What::Lacks { .. } | What::FailedJob, _) => &[Symptom::TasksFail],
+        (What::StoppedUpdate | What::StoppedRollback, _) => &[Symptom::UpdateStopped],
+    };
+    all.iter().map(|symptom| (problem.id.clone(), *symptom))
 }
 
 /// Joins names as `a, b and c`. Many are counted: `a, b, c, d, e and 7 more`.

@@ -78,6 +78,19 @@ pub struct Problem {
     /// The remedy, unless `why` has it.
     pub advice: String,
     pub about: Vec<Subject>,
+    /// The subjects' ids, each with a way in which it has the problem. A new one is worth another alert.
+    #[serde(skip)]
+    pub symptoms: Vec<(String, Symptom)>,
+}
+
+/// A way in which a service lacks tasks.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Symptom {
+    TasksFail,
+    TasksWait,
+    AllTasksFail,
+    AllTasksWait,
+    UpdateStopped,
 }
 
 impl Problem {

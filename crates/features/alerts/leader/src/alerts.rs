@@ -1,9 +1,9 @@
-//! Decides which alerts to send: each problem once, and once more when it is resolved.
+//! Decides which alerts to send: each problem once, again if it gets worse, and once more when it is resolved.
 
 use std::collections::BTreeSet;
 
 use serde_json::{Value, json};
-use skep_objects::problems::{Level, Problem, Subject};
+use skep_objects::problems::{Level, Problem, Subject, Symptom};
 
 /// The alerts that were sent and are not resolved yet.
 #[derive(Debug, Default, Clone, PartialEq, Eq)]
@@ -15,6 +15,7 @@ struct Alert {
     subject: Subject,
     check: String,
     source: String,
+    symptom: Option<Symptom>,
 }
 
 /// Problems that are new, and subjects that have none any more.
@@ -25,10 +26,15 @@ pub struct Changes {
 }
 
 fn alerts(problem: &Problem) -> impl Iterator<Item = Alert> {
-    problem.about.iter().map(|subject| Alert {
-        subject: subject.clone(),
-        check: problem.check.clone(),
-        source: problem.source.clone(),
+    problem.about.iter().flat_map(move |subject| {
+        let own = problem.symptoms.iter().filter(|(id, _)| *id == subject.id);
+        let symptoms = own.map(|(_, symptom)| Some(*symptom)).chain([None]);
+        symptoms.map(|symptom| Alert {
+            subject: subject.clone(),
+            check: problem.check.clone(),
+            source: problem.source.clone(),
+            symptom,
+        })
     })
 }
 
@@ -41,11 +47,24 @@ impl Firing {
 
     /// The changes to send, and the state after they were sent.
     pub fn compare(&self, problems: &[Problem]) -> (Changes, Self) {
-        let now: BTreeSet<Alert> = bad(problems).flat_map(alerts).collect();
+        let mut now: BTreeSet<Alert> = bad(problems).flat_map(alerts).collect();
+        // Until a service recovers, symptoms that come and go are sent once.
+        let acute = bad(problems).filter(|problem| !problem.is_recovering);
+        let acute: BTreeSet<Alert> = acute.flat_map(alerts).collect();
+        let lasts = |alert: &&Alert| {
+            acute.contains(&Alert {
+                symptom: None,
+                ..(*alert).clone()
+            })
+        };
+        now.extend(self.0.iter().filter(lasts).cloned());
         let subjects = |all: &BTreeSet<Alert>| -> BTreeSet<Subject> {
             all.iter().map(|alert| alert.subject.clone()).collect()
         };
-        let is_new = |problem: &&Problem| alerts(problem).any(|it| !self.0.contains(&it));
+        let is_new = |problem: &&Problem| {
+            let mut unsent = alerts(problem).filter(|it| !self.0.contains(it));
+            unsent.any(|it| it.symptom.is_none() || !problem.is_recovering)
+        };
         let changes = Changes {
             begun: bad(problems).filter(is_new).cloned().collect(),
             over: &subjects(&self.0) - &subjects(&now),
@@ -125,6 +144,33 @@ mod tests {
             firing.compare(&[of("proxy")]).0.is_empty(),
             "it is not resolved yet"
         );
+    }
+
+    #[test]
+    fn a_service_that_gets_worse_is_sent_again_and_one_that_flaps_is_not() {
+        use Symptom::{AllTasksFail, AllTasksWait, TasksFail, TasksWait};
+        let mut firing = Firing::default();
+        for (step, (symptoms, is_recovering, is_sent)) in [
+            (&[TasksWait][..], false, true),
+            (&[TasksWait, AllTasksWait], false, true),
+            (&[TasksWait], false, false),
+            (&[TasksWait, AllTasksWait], false, false),
+            (&[TasksFail, AllTasksFail], true, false),
+            (&[TasksFail, AllTasksFail], false, false),
+            (&[TasksWait, AllTasksWait], false, true),
+        ]
+        .into_iter()
+        .enumerate()
+        {
+            let web = Problem {
+                symptoms: symptoms.iter().map(|it| ("web".to_owned(), *it)).collect(),
+                is_recovering,
+                ..problem(Level::Bad, "services", &["web"])
+            };
+            let changes;
+            (changes, firing) = firing.compare(&[web]);
+            assert_eq!(!changes.is_empty(), is_sent, "step {step}");
+        }
     }
 
     #[test]
