@@ -37,7 +37,7 @@ fn managers(nodes: &[NodeFacts]) -> Option<Problem> {
     let is_gone = |node: &&NodeFacts| node.is_reachable == Some(false) || node.state == "down";
     let gone: Vec<&NodeFacts> = all.clone().filter(is_gone).collect();
     let names = super::groups::list(gone.iter().map(|node| node.name.as_str()));
-    let spare = (all.count().saturating_sub(1) / 2).saturating_sub(gone.len());
+    let spare = (all.count().saturating_sub(1) / 2).checked_sub(gone.len());
     (!gone.is_empty()).then(|| Problem {
         level: Level::Bad,
         text: match gone.len() {
@@ -45,9 +45,10 @@ fn managers(nodes: &[NodeFacts]) -> Option<Problem> {
             _ => format!("The managers {names} do not answer"),
         },
         why: match spare {
-            0 => "if one more is lost, nothing can be changed until it is back".to_owned(),
-            1 => "the swarm can lose 1 more manager and still be changed".to_owned(),
-            _ => format!("the swarm can lose {spare} more managers and still be changed"),
+            None => "the quorum is lost, and nothing can be changed until it is back".to_owned(),
+            Some(0) => "if one more is lost, nothing can be changed until it is back".to_owned(),
+            Some(1) => "the swarm can lose 1 more manager and still be changed".to_owned(),
+            Some(spare) => format!("the swarm can lose {spare} more managers and still be changed"),
         },
         about: gone.into_iter().map(subject).collect(),
         check: "quorum".to_owned(),
