@@ -44,7 +44,7 @@ interface Problem {
   check: string;
   source: string;
   /** The objects that have it. */
-  about: { kind: "services" | "nodes" | "volumes" | "networks"; id: string; name: string }[];
+  about: { kind: "services" | "nodes" | "volumes" | "networks" | "secrets"; id: string; name: string }[];
 }
 
 interface Column<T> {

@@ -51,10 +51,10 @@ pub enum Level {
     Odd,
 }
 
-/// A service, node, volume or network that has a problem.
+/// An object that has a problem.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Subject {
-    /// `services`, `nodes`, `volumes` or `networks`, as in the paths of the API.
+    /// `services`, `nodes`, `volumes`, `networks` or `secrets`, as in the paths of the API.
     pub kind: String,
     pub id: String,
     pub name: String,

@@ -6,13 +6,13 @@ use time::OffsetDateTime;
 
 use crate::leaf::Leaf;
 use crate::report::certificate_for;
-use crate::{routing, stored};
+use crate::{routing, secrets, stored};
 
 const WARNING_SECONDS: i64 = 14 * 24 * 60 * 60;
 
 /// A problem for each routed domain whose certificate needs attention.
 pub(crate) fn problems(view: &View) -> Vec<Problem> {
-    let (certificates, given) = (stored::all(view).all, stored::given(view));
+    let (certificates, given) = (stored::all(view).all, secrets::certificates(view));
     let now = OffsetDateTime::now_utc().unix_timestamp();
     if certificates
         .iter()
@@ -24,7 +24,8 @@ pub(crate) fn problems(view: &View) -> Vec<Problem> {
     addresses.retain(|address| !address.url.starts_with("http://"));
     let problem = |address: skep_routes::Address| {
         let certificate = certificate_for(&certificates, &address.host)?;
-        let (leaf, is_given) = (Leaf::read(&certificate.chain)?, given.contains(certificate));
+        let leaf = Leaf::read(&certificate.chain)?;
+        let secret = given.iter().find(|(_, it)| it == certificate);
         let services = address.service_ids.iter().filter_map(|id| view.service(id));
         let tense = if leaf.end > now {
             "expires"
@@ -32,14 +33,16 @@ pub(crate) fn problems(view: &View) -> Vec<Problem> {
             "has expired"
         };
         let date = OffsetDateTime::from_unix_timestamp(leaf.end).ok()?.date();
-        is_expiring(&leaf, is_given, now).then(|| Problem {
+        is_expiring(&leaf, secret.is_some(), now).then(|| Problem {
             check: "certificates".to_owned(),
             text: format!("The certificate for {} {tense} on {date}", address.host),
-            why: match is_given {
-                true => "it is from a secret, which skep does not renew: replace that secret",
-                false => "it should have been renewed by now: see `skep service inspect --pretty`",
-            }
-            .to_owned(),
+            why: match secret {
+                Some((name, _)) => format!(
+                    "it is from the secret {name}, which skep does not renew: add a new one"
+                ),
+                None => "it should have been renewed by now: see `skep service inspect --pretty`"
+                    .to_owned(),
+            },
             about: services
                 .map(|it| Subject::new("services", &it.id, it.name()))
                 .collect(),

@@ -23,6 +23,7 @@ mod leaf;
 mod removed_traefik;
 mod report;
 mod routing;
+mod secrets;
 mod server;
 mod service;
 mod stored;

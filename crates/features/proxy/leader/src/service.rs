@@ -19,7 +19,7 @@ use crate::closed_ports::ClosedPorts;
 use crate::removed_traefik::RemovedTraefik;
 use crate::server::{FrontServer, FrontStates};
 use crate::stored::StoredCertificate;
-use crate::{certify, expiry, report, routing};
+use crate::{certify, expiry, report, routing, secrets};
 
 /// Builds the route table from labels, obtains certificates, and sends both to the nodes.
 #[derive(Debug)]
@@ -89,6 +89,7 @@ impl LeaderService for ProxyLeader {
             .into_iter()
             .filter_map(problem)
             .chain(expiry::problems(view))
+            .chain(secrets::problems(view))
             .collect()
     }
 

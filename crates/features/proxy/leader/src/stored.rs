@@ -1,18 +1,16 @@
-//! Certificates in the store: one record for each set of names, and secrets that users gave.
+//! Certificates in the store: one record for each set of names.
 
 use std::collections::BTreeSet;
 
 use prost::Message as _;
 use sha2::{Digest as _, Sha256};
-use skep_objects::CERTIFICATE_LABEL;
 use skep_objects::ids::new_id;
 use skep_objects::skep_v1::{FrontCertificate, FrontCertificates};
-use skep_objects::swarmkit::Secret;
 use skep_store::records::{Content, Encoding, Record};
-use skep_store::{Store, StoreObject as _, Tx, View};
+use skep_store::{Store, Tx, View};
 use time::OffsetDateTime;
 
-use super::leaf::Leaf;
+use super::secrets;
 
 /// A certificate with its key, as protobuf.
 #[derive(Debug)]
@@ -47,7 +45,7 @@ pub(super) fn all(view: &View) -> FrontCertificates {
     let now = OffsetDateTime::now_utc().unix_timestamp();
     let mut ordered: Vec<_> = named(view).into_iter().map(|(_, it)| it).collect();
     ordered.sort_by_key(|it| (it.expires > now, it.expires != i64::MAX, it.expires));
-    ordered.extend(given(view));
+    ordered.extend(secrets::certificates(view).into_iter().map(|(_, it)| it));
     FrontCertificates { all: ordered }
 }
 
@@ -69,41 +67,6 @@ pub(super) fn key(names: &[String]) -> String {
 
 pub(super) fn is_same_set(one: &[String], other: &[String]) -> bool {
     one.iter().all(|it| other.contains(it)) && other.iter().all(|it| one.contains(it))
-}
-
-/// Secrets with a certificate and its key. skep does not renew them.
-pub(super) fn given(view: &View) -> Vec<FrontCertificate> {
-    let read = view
-        .secrets()
-        .filter(|secret| is_certificate(secret))
-        .filter_map(|secret| {
-            let data = &secret.spec.as_ref()?.data;
-            let text = String::from_utf8(data.clone()).ok();
-            let leaf = text.as_deref().and_then(Leaf::read);
-            let (Some(text), Some(leaf)) = (text, leaf) else {
-                tracing::warn!(
-                    secret.name = secret.name(),
-                    "a secret is labelled as a certificate, but contains no PEM certificate"
-                );
-                return None;
-            };
-            Some(FrontCertificate {
-                names: leaf.names,
-                chain: text.clone(),
-                key: text,
-                expires: leaf.end,
-                is_challenge: false,
-            })
-        });
-    read.collect()
-}
-
-pub(super) fn is_certificate(secret: &Secret) -> bool {
-    let annotations = secret
-        .spec
-        .as_ref()
-        .and_then(|spec| spec.annotations.as_ref());
-    annotations.is_some_and(|it| it.labels.contains_key(CERTIFICATE_LABEL))
 }
 
 /// Removes records, by their names.

@@ -7,7 +7,7 @@ use skep_routes::{CertificateRequest, Issuer};
 use skep_store::View;
 
 use super::leaf::Leaf;
-use super::stored;
+use super::{secrets, stored};
 
 /// The certificates that are missing or have less than a third of their lifetime left. User-supplied ones are not
 /// renewed, and a self-signed one suffices for public domains only while there is no CA.
@@ -21,8 +21,9 @@ pub(super) fn missing<'a>(
         .into_iter()
         .map(|(_, certificate)| certificate);
     let fresh = stored.filter(|it| renewal(it) > now);
-    let given = stored::given(view)
+    let given = secrets::certificates(view)
         .into_iter()
+        .map(|(_, certificate)| certificate)
         .filter(|it| it.expires > now);
     let mut known = BTreeSet::new();
     let mut made_here = BTreeSet::new();

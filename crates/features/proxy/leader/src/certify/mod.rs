@@ -96,7 +96,7 @@ fn is_new_setting(event: &Event) -> bool {
 /// Whether an event can change which certificates there are.
 fn concerns(event: &Event) -> bool {
     StoredCertificate::name_in(event).is_some()
-        || matches!(event.object(), Some(Object::Secret(secret)) if stored::is_certificate(secret))
+        || matches!(event.object(), Some(Object::Secret(secret)) if crate::secrets::is_certificate(secret))
 }
 
 /// Makes or orders the certificate that is due. Returns how long there is nothing to do.
