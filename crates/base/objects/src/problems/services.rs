@@ -72,7 +72,7 @@ pub(super) fn problem(
             .map_or(service.update_message.as_str(), |task| task.why.as_str());
         return found(Level::Bad, what, why, 0);
     }
-    failed.retain(|task| !is_superseded(task, tasks) && !has_moved(task, tasks));
+    failed.retain(|task| !is_superseded(task, tasks));
     let wanted_tasks = || tasks.iter().filter(|task| is_wanted(task));
     let has = wanted_tasks().filter(|task| match task.state.as_str() {
         "running" => is_steady(task, &failed, now),
@@ -144,7 +144,7 @@ fn nodes_with_task(service: &ServiceFacts, tasks: &[&TaskRow]) -> u64 {
 /// The tasks that have failed, the last one first.
 fn failures<'a>(tasks: &[&'a TaskRow], now: i64) -> Vec<&'a TaskRow> {
     let mut failed = tasks.to_vec();
-    failed.retain(|task| has_failed(task));
+    failed.retain(|task| has_failed(task) && !has_moved(task, tasks));
     let is_fenced = |task: &TaskRow| task.err.contains(super::FENCED);
     let recent = failed.iter().filter(|task| now - task.at < MEMORY_MS);
     if recent.filter(|task| is_fenced(task)).count() < REPEATED_FENCING {
@@ -164,10 +164,11 @@ fn is_superseded(failed: &TaskRow, tasks: &[&TaskRow]) -> bool {
     })
 }
 
-/// Whether a change of its node's labels has evicted a task, and it has a successor or needs none.
-fn has_moved(evicted: &TaskRow, tasks: &[&TaskRow]) -> bool {
-    let is_later = |task: &&TaskRow| task.slot == evicted.slot && task.created > evicted.created;
-    evicted.err == super::CONSTRAINTS_UNMET && (evicted.slot == 0 || tasks.iter().any(is_later))
+/// The loss of a host, or a change of its labels, says nothing about a service, unless the task's slot stays empty.
+fn has_moved(task: &TaskRow, tasks: &[&TaskRow]) -> bool {
+    let is_later = |other: &&TaskRow| other.slot == task.slot && other.created > task.created;
+    (task.err == super::CONSTRAINTS_UNMET || task.err.contains(super::ENDED_WITH_HOST))
+        && (task.slot == 0 || tasks.iter().any(is_later))
 }
 
 /// Whether the task is meant to be there.
@@ -175,11 +176,8 @@ fn is_wanted(task: &TaskRow) -> bool {
     matches!(task.desired.as_str(), "running" | "ready" | "complete")
 }
 
-/// The loss of a host is a problem of that node, and says nothing about the service.
 fn has_failed(task: &TaskRow) -> bool {
-    matches!(task.state.as_str(), "failed" | "rejected")
-        && task.desired != "remove"
-        && !task.err.contains(super::ENDED_WITH_HOST)
+    matches!(task.state.as_str(), "failed" | "rejected") && task.desired != "remove"
 }
 
 /// Tasks replace each other within a slot, or within a node if each node has one.

@@ -77,7 +77,9 @@ fn the_loss_of_a_host_is_no_failure_of_its_service() {
         ..task("db", 1, "failed", seconds)
     };
     let db = [service("db", 1)];
-    check(&db, &[lost(60), task("db", 1, "running", 20), lost(5)], &[]);
+    check(&db, &[lost(60), lost(30), task("db", 1, "running", 5)], &[]);
+    // Its restart policy does not replace it.
+    check(&db, &[lost(60)], &[("db has failed", "says why")]);
     let stuck = TaskRow {
         err: "its volume is missing".into(),
         ..task("db", 1, "preparing", 40)
