@@ -266,6 +266,13 @@ fn nodes_that_are_gone_or_full_are_named() {
         "{}",
         found[0].why
     );
+    let two_lost = [
+        nodes[0].clone(),
+        node("m2", "down", Some(false), 0),
+        nodes[2].clone(),
+    ];
+    let why = &problems(&two_lost, &[], &[], NOW)[0].why;
+    assert!(why.starts_with("the quorum is lost"), "{why}");
 }
 
 #[test]
