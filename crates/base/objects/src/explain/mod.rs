@@ -9,7 +9,7 @@ mod refusal;
 mod task;
 
 pub use refusal::refusal;
-pub use task::{OUT_OF_MEMORY, TaskFailure};
+pub use task::{CONSTRAINTS_UNMET, OUT_OF_MEMORY, TaskFailure};
 
 /// The part of a text between two marks.
 fn between<'a>(text: &'a str, begin: &str, end: &str) -> Option<&'a str> {

@@ -6,6 +6,8 @@ use crate::swarmkit::{Task, task_status::RuntimeStatus};
 /// The message of a task whose container the kernel killed for exceeding its memory limit. Docker has no field
 /// for this.
 pub const OUT_OF_MEMORY: &str = "out of memory";
+/// The error of a task whose node no longer meets its constraints, in Docker's words.
+pub const CONSTRAINTS_UNMET: &str = "assigned node no longer meets constraints";
 
 /// What is known of a failure.
 #[derive(Debug, Clone, Copy, Default)]
@@ -126,9 +128,7 @@ fn known(text: &str) -> Option<String> {
     }
     match text {
         "container was removed" => Some("its container was removed on its node".to_owned()),
-        crate::problems::CONSTRAINTS_UNMET => {
-            Some("its node no longer meets its constraints".to_owned())
-        }
+        CONSTRAINTS_UNMET => Some("its node no longer meets its constraints".to_owned()),
         _ => None,
     }
 }

@@ -16,8 +16,6 @@ pub use self::facts::{NodeFacts, ServiceFacts};
 pub use self::groups::list;
 use crate::task_row::TaskRow;
 
-/// The error of a task whose node no longer meets its constraints, in Docker's words.
-pub const CONSTRAINTS_UNMET: &str = "assigned node no longer meets constraints";
 /// The error of a container that was running when its host went down.
 pub const ENDED_WITH_HOST: &str = "the container ended with its host";
 /// The error of a container that was killed to make sure that a replicated volume has one writer.

@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 
 use super::{Level, ServiceFacts};
+use crate::explain::CONSTRAINTS_UNMET;
 use crate::task_row::TaskRow;
 
 /// How long a failure is remembered while all tasks run.
@@ -167,7 +168,7 @@ fn is_superseded(failed: &TaskRow, tasks: &[&TaskRow]) -> bool {
 /// The loss of a host, or a change of its labels, says nothing about a service, unless the task's slot stays empty.
 fn has_moved(task: &TaskRow, tasks: &[&TaskRow]) -> bool {
     let is_later = |other: &&TaskRow| other.slot == task.slot && other.created > task.created;
-    (task.err == super::CONSTRAINTS_UNMET || task.err.contains(super::ENDED_WITH_HOST))
+    (task.err == CONSTRAINTS_UNMET || task.err.contains(super::ENDED_WITH_HOST))
         && (task.slot == 0 || tasks.iter().any(is_later))
 }
 

@@ -133,7 +133,7 @@ fn a_planned_replacement_does_not_repeat_an_old_failure() {
 #[test]
 fn a_move_by_node_labels_is_a_problem_only_without_a_successor() {
     let evicted = TaskRow {
-        err: CONSTRAINTS_UNMET.to_owned(),
+        err: crate::explain::CONSTRAINTS_UNMET.to_owned(),
         ..task("web", 1, "rejected", 10)
     };
     let web = [service("web", 1)];

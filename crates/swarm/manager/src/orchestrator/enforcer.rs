@@ -13,7 +13,7 @@ use crate::scheduler::generic::GenericPool;
 use crate::transitions::{self, Owner};
 
 const MESSAGE: &str = "task rejected by constraint enforcer";
-const ERROR: &str = skep_objects::problems::CONSTRAINTS_UNMET;
+const ERROR: &str = skep_objects::explain::CONSTRAINTS_UNMET;
 
 /// The constraint enforcer's stage.
 #[derive(Debug, Default)]
