@@ -13,6 +13,8 @@ use tracing::{debug, info, warn};
 pub const FAILURE_GRACE: Duration = Duration::from_secs(10);
 /// More causes are counted, and not named.
 const MAX_CAUSES: usize = 3;
+/// Limits the size of a report.
+const MAX_OBJECTS: usize = 1_000;
 
 /// The health of a service.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -31,6 +33,8 @@ pub struct ServiceStatus {
     pub state: ServiceState,
     pub last_success: Option<SystemTime>,
     pub restarts: u64,
+    /// The causes of [`Degradation::about`], by `kind/id`.
+    pub objects: BTreeMap<String, String>,
 }
 
 /// The handle by which a service reports its status. A cheap clone.
@@ -62,6 +66,8 @@ struct State {
     /// Each cause with the time from which it counts.
     degradations: BTreeMap<u64, (Instant, String)>,
     next_degradation: u64,
+    /// The objects that degradations concern.
+    objects: BTreeMap<u64, Vec<String>>,
     last_success: Option<SystemTime>,
     restarts: u64,
 }
@@ -169,7 +175,12 @@ impl StatusHandle {
             .values()
             .filter(|it| it.0 <= Instant::now());
         let due: Vec<&str> = due.map(|(_, cause)| cause.as_str()).collect();
+        let objects = state.objects.iter().flat_map(|(key, objects)| {
+            let (_, cause) = &state.degradations[key];
+            objects.iter().map(|it| (it.clone(), cause.clone()))
+        });
         ServiceStatus {
+            objects: objects.take(MAX_OBJECTS).collect(),
             name: self.0.name,
             state: match failure.filter(|it| it.since.elapsed() >= FAILURE_GRACE) {
                 Some(failure) => ServiceState::Failed(failure.last_error.clone()),
@@ -182,9 +193,24 @@ impl StatusHandle {
     }
 }
 
+impl Degradation {
+    /// Also shows the cause on an object, at once. `kind` is `tasks`, `services` or `volumes`.
+    pub fn about(self, kind: &str, id: &str) -> Self {
+        let mut state = self.0.0.state.lock();
+        let objects = state.objects.entry(self.1).or_default();
+        objects.push(format!("{kind}/{id}"));
+        drop(state);
+        self.0.notify();
+        self
+    }
+}
+
 impl Drop for Degradation {
     fn drop(&mut self) {
-        self.0.0.state.lock().degradations.remove(&self.1);
+        let mut state = self.0.0.state.lock();
+        state.degradations.remove(&self.1);
+        state.objects.remove(&self.1);
+        drop(state);
         self.0.notify();
     }
 }

@@ -42,4 +42,6 @@ pub use sys::names::use_built_in_name_sources;
 pub use container::{CreateError, available_capabilities, emulated_architectures};
 
 pub use sys::privilege::make_files_as;
-pub use sys::socket::{receive as receive_message, send as send_message, unread_by_peer};
+pub use sys::socket::{
+    prefer_second_listener, receive as receive_message, send as send_message, unread_by_peer,
+};

@@ -107,12 +107,16 @@ fn a_scheduled_backup_without_usable_credentials_shows_why_and_waits() {
         &format!("--backup-credentials={}", credentials.display()),
     ])
     .unwrap();
+    host.skep(&["volume", "create", "--label=skep.backup=@weekly", "rare"])
+        .ok();
+    let error = status(host, "rare")["Error"].to_string();
+    assert!(error.contains("chmod 600"), "before it is due: {error}");
     let schedule = "--label=skep.backup=@every 2s";
     host.skep(&["volume", "create", schedule, "data"]).ok();
     let mut attempts = std::collections::BTreeSet::new();
     eventually("two attempts have failed", || {
         let status = status(host, "data");
-        if status["Error"].to_string().contains("chmod 600") {
+        if status["Error"].to_string().contains("chmod 600") && status["LastTry"].is_string() {
             attempts.insert(status["LastTry"].to_string());
         }
         (attempts.len() > 1).then_some(()).ok_or(status.to_string())

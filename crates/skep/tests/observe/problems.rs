@@ -8,6 +8,8 @@ use std::process::Stdio;
 use skep_testkit::database::{copy_in, status};
 use skep_testkit::{ChildGuard, Cluster, Host, eventually, get_in, images};
 
+const WEB_ERRORS: &str = "service ps --no-trunc --format {{.Error}} web";
+
 fn skep(host: &Host, line: &str) -> String {
     host.skep(&line.split_whitespace().collect::<Vec<_>>()).ok()
 }
@@ -49,6 +51,13 @@ fn await_none(host: &Host, check: &str) {
     });
 }
 
+fn await_output(host: &Host, line: &str, text: &str) {
+    eventually(&format!("`{line}` shows {text:?}"), || {
+        let output = skep(host, line);
+        output.contains(text).then_some(()).ok_or(output)
+    });
+}
+
 #[test]
 fn a_follower_lists_what_workers_and_the_leader_know() {
     let cluster = Cluster::standard().daemon_flag("--metrics-addr=0.0.0.0:9323");
@@ -65,7 +74,15 @@ fn a_follower_lists_what_workers_and_the_leader_know() {
     let create = "service create -q --update-monitor 1ms --stop-signal KILL";
     skep(
         follower,
-        &format!("{create} --name web --http web.test:81 box sleep 1000"),
+        &format!("{create} --name web --http web.test:81 box httpd -f"),
+    );
+    await_output(follower, WEB_ERRORS, "nothing listens on port 81 of web");
+    let waited = skep(follower, "service update --label-add again web");
+    assert!(
+        waited.contains(
+            "warning: nothing listens on port 81 of web: check the port in its label, and that"
+        ),
+        "{waited}"
     );
     eventually("the route answers with an error", || {
         let mut curl = worker.inside("curl");
@@ -83,12 +100,17 @@ fn a_follower_lists_what_workers_and_the_leader_know() {
             .ok_or(format!("{answer:?}"))
     });
     await_problem(follower, "features", "nothing listens on port 81 of web");
+    skep(
+        follower,
+        "service update -d --label-add skep.http=web.test:80 web",
+    );
+    a_task_is_paused(&cluster);
     a_certificate_is_about_to_expire(follower);
     skep(follower, "service rm web");
     await_none(follower, "features");
+    a_network_is_full(follower);
 
-    let mount =
-        "source=data,target=/data,volume-driver=skep,volume-opt=copies=2,volume-opt=size=32m";
+    let mount = "source=data,target=/data,volume-driver=skep,volume-opt=copies=2,volume-opt=size=32m,volume-label=skep.backup=@daily";
     skep(
         follower,
         &format!("{create} --constraint node.role==worker --mount {mount} box sleep 1000"),
@@ -96,6 +118,7 @@ fn a_follower_lists_what_workers_and_the_leader_know() {
     let (standby, _) = eventually("there is a standby", || {
         copy_in(&cluster, &status(follower, "data"), "can take over")
     });
+    await_output(follower, "volume inspect data", "no backup destination");
     cluster.hosts[standby].lose_power();
     await_problem(
         &cluster.hosts[0],
@@ -104,6 +127,36 @@ fn a_follower_lists_what_workers_and_the_leader_know() {
     );
     cluster.hosts[standby].start().unwrap();
     await_none(&cluster.hosts[0], "volumes");
+}
+
+fn a_task_is_paused(cluster: &Cluster) {
+    let follower = &cluster.hosts[0];
+    await_none(follower, "features");
+    let container = |host| Some(skep(host, "ps -q --filter name=web")).filter(|id| !id.is_empty());
+    let (host, id) = cluster
+        .hosts
+        .iter()
+        .find_map(|host| Some((host, container(host)?)))
+        .unwrap();
+    skep(host, &format!("pause {id}"));
+    await_output(follower, WEB_ERRORS, "the container is paused");
+    await_problem(follower, "features", "docker unpause web.1.");
+    skep(host, &format!("unpause {id}"));
+    await_none(follower, "features");
+}
+
+fn a_network_is_full(host: &Host) {
+    skep(
+        host,
+        "network create -d overlay --subnet 10.77.0.0/29 small",
+    );
+    skep(
+        host,
+        "service create -d --name many --network small --replicas 9 --stop-signal KILL box sleep 1000",
+    );
+    await_problem(host, "addresses", "The network small is full");
+    skep(host, "service rm many");
+    await_none(host, "addresses");
 }
 
 fn a_certificate_is_about_to_expire(host: &Host) {
@@ -128,4 +181,5 @@ fn a_certificate_is_about_to_expire(host: &Host) {
         "certificates",
         "The certificate for web.test expires on",
     );
+    await_output(host, WEB_ERRORS, "The certificate for web.test expires on");
 }

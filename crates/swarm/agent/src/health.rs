@@ -1,4 +1,4 @@
-//! Tells the leader which background services of this node are degraded or have failed.
+//! Tells the leader which background services of this node are degraded or have failed, and which objects that concerns.
 
 use std::time::{Duration, UNIX_EPOCH};
 
@@ -32,6 +32,7 @@ fn report(status: ServiceStatus) -> ServiceReport {
         cause,
         last_success: last_success.map_or(0, |it| it.as_secs().cast_signed()),
         restarts: status.restarts,
+        objects: status.objects.into_iter().collect(),
     }
 }
 
@@ -41,7 +42,7 @@ pub(crate) async fn send_changes(supervisor: &Supervisor, stream: &mpsc::Sender<
     loop {
         let changed = supervisor.changed();
         let mut now = service_reports(supervisor);
-        now.retain(|service| service.state() != State::Running);
+        now.retain(|service| service.state() != State::Running || !service.objects.is_empty());
         for service in &mut now {
             // These change without being news.
             (service.last_success, service.restarts) = (0, 0);

@@ -45,6 +45,7 @@ mod worker;
 pub use agent::{Agent, AgentConfig, DRAIN_TIMEOUT};
 pub use dependencies::Dependencies;
 
+pub use engine::sockets::is_listening;
 pub use engine::{EngineExecutor, EngineExecutorConfig};
 pub use executor::{Controller, Executor, TaskError};
 pub use health::service_reports;

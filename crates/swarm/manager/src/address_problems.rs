@@ -1,12 +1,14 @@
-//! Finds networks without a subnet, and nodes without an address on the ingress network.
+//! Finds networks that are full or have no subnet, and nodes without an address on the ingress network.
 
+use std::collections::BTreeSet;
 use std::time::{Duration, SystemTime};
 
 use skep_objects::problems::{Problem, Subject, list};
-use skep_objects::swarmkit::{Meta, Network, NetworkAttachment, Node};
+use skep_objects::swarmkit::{Meta, Network, NetworkAttachment, Node, TaskState};
 use skep_objects::timestamp::system_time;
 use skep_store::{StoreObject as _, View};
 
+use crate::allocator::POOL_IS_FULL;
 use crate::is_overlay;
 use crate::volumes::replicated::host;
 
@@ -18,12 +20,25 @@ pub(crate) fn of(view: &View, now: SystemTime) -> Vec<Problem> {
         let created = meta.as_ref().and_then(|meta| meta.created_at.as_ref());
         created.is_none_or(|created| system_time(created) + ALLOCATION_TIME <= now)
     };
-    let mut found = Vec::new();
+    let (mut found, full) = (Vec::new(), full_subnets(view));
     for network in view
         .networks()
         .filter(|it| is_overlay(it) && is_due(&it.meta))
     {
         let name = network.name();
+        let configs = network.ipam.iter().flat_map(|ipam| &ipam.configs);
+        let subnet = configs
+            .map(|it| &it.subnet)
+            .find(|it| full.contains(it.as_str()));
+        found.extend(subnet.map(|subnet| Problem {
+            check: "addresses".to_owned(),
+            source: "tasks".to_owned(),
+            text: format!("The network {name} is full"),
+            why: format!("tasks wait for an address in {subnet}"),
+            advice: "remove services from it, or create it again with a larger --subnet".to_owned(),
+            about: vec![Subject::new("networks", &network.id, name)],
+            ..Problem::default()
+        }));
         if network.driver_state.is_none() {
             found.push(Problem {
                 check: "addresses".to_owned(),
@@ -53,6 +68,17 @@ pub(crate) fn of(view: &View, now: SystemTime) -> Vec<Problem> {
         }
     }
     found
+}
+
+/// The subnets that the errors of waiting tasks name.
+fn full_subnets(view: &View) -> BTreeSet<&str> {
+    let waiting = view
+        .tasks()
+        .filter(|task| task.wanted_state() <= TaskState::Complete);
+    let errors = waiting.filter_map(|task| Some(task.status.as_ref()?.err.as_str()));
+    errors
+        .filter_map(|error| Some(error.split_once(POOL_IS_FULL)?.1))
+        .collect()
 }
 
 fn has_address(node: &Node, network: &Network) -> bool {

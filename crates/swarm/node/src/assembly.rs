@@ -47,6 +47,7 @@ impl Assembly {
         let config = EngineExecutorConfig {
             prefer_local_images: self.prefer_local_images,
             extras: self.extras.clone(),
+            supervisor: self.features.node.supervisor.clone(),
         };
         let executor = EngineExecutor::new(engine.clone(), engine.images().clone(), config);
         let node = SwarmNode::open(SwarmConfig {

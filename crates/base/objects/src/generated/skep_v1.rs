@@ -243,7 +243,7 @@ pub struct ProbeReport {
     pub services: ::prost::alloc::vec::Vec<ServiceReport>,
 }
 /// The status of a background service.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ServiceReport {
     #[prost(string, tag = "1")]
     pub name: ::prost::alloc::string::String,
@@ -257,6 +257,12 @@ pub struct ServiceReport {
     pub last_success: i64,
     #[prost(uint64, tag = "5")]
     pub restarts: u64,
+    /// Causes by the object that they concern: `tasks/ID`, `services/ID` or `volumes/NAME`. A running service may have some too.
+    #[prost(btree_map = "string, string", tag = "6")]
+    pub objects: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
 }
 /// Nested message and enum types in `ServiceReport`.
 pub mod service_report {
@@ -367,7 +373,7 @@ pub struct EngineAttendance {
     #[prost(message, optional, tag = "3")]
     pub unhealthy: ::core::option::Option<UnhealthyServices>,
 }
-/// The background services of a node that are degraded or have failed.
+/// The background services of a node that are degraded, have failed, or report on an object.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct UnhealthyServices {
     #[prost(message, repeated, tag = "1")]

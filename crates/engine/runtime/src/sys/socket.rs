@@ -91,3 +91,37 @@ pub fn unread_by_peer(socket: BorrowedFd<'_>) -> io::Result<usize> {
     }
     Ok(usize::try_from(count).unwrap_or(0))
 }
+
+/// Sends all new connections to a port that two listeners share to the one that joined second. With one listener, it
+/// has no effect. See `SO_ATTACH_REUSEPORT_CBPF` in [socket(7)](https://man7.org/linux/man-pages/man7/socket.7.html).
+///
+/// # Errors
+/// The socket does not have `SO_REUSEPORT`.
+pub fn prefer_second_listener(listener: BorrowedFd<'_>) -> io::Result<()> {
+    const RETURN_CONSTANT: u16 = 0x06;
+    let mut instruction = libc::sock_filter {
+        code: RETURN_CONSTANT,
+        jt: 0,
+        jf: 0,
+        k: 1,
+    };
+    let program = libc::sock_fprog {
+        len: 1,
+        filter: &raw mut instruction,
+    };
+    let size = libc::socklen_t::try_from(size_of_val(&program)).map_err(io::Error::other)?;
+    // SAFETY: the program and its one instruction outlive the call, which copies them.
+    let result = unsafe {
+        libc::setsockopt(
+            listener.as_raw_fd(),
+            libc::SOL_SOCKET,
+            libc::SO_ATTACH_REUSEPORT_CBPF,
+            (&raw const program).cast(),
+            size,
+        )
+    };
+    if result < 0 {
+        return Err(io::Error::last_os_error());
+    }
+    Ok(())
+}

@@ -25,6 +25,8 @@ const MAX_CONCURRENT: usize = 2;
 const SLOT_TIME: Duration = Duration::from_secs(5 * 60);
 /// The clock may be changed or the host suspended, so due times are checked again at this interval.
 const MAX_SLEEP: Duration = Duration::from_secs(60 * 60);
+/// How often a credentials file that cannot be used is read again.
+const CREDENTIALS_INTERVAL: Duration = Duration::from_secs(5);
 /// The delay before the first retry. It triples with each further failure.
 const RETRY_DELAY: time::Duration = time::Duration::minutes(5);
 /// How long backups may take to stop when the daemon shuts down.
@@ -41,7 +43,19 @@ pub(super) async fn run(backups: Backups, stop: CancellationToken) {
     let mut busy = BTreeMap::new();
     backups.run_pending_hooks().await;
     backups.read(&sources);
+    let mut credentials_error = None;
     loop {
+        let scheduled = backups
+            .0
+            .policies
+            .lock()
+            .values()
+            .find(|it| it.due.is_some())
+            .cloned();
+        let error = scheduled.and_then(|policy| backups.credentials_error(&policy));
+        if std::mem::replace(&mut credentials_error, error) != credentials_error {
+            backups.update_metrics();
+        }
         let due = backups.due(started, &busy).await;
         let now = OffsetDateTime::now_utc();
         let next = due.first().map(|(time, _)| *time);
@@ -58,7 +72,10 @@ pub(super) async fn run(backups: Backups, stop: CancellationToken) {
         };
         let pause = pause.max(until_free_slot(&busy, Instant::now()));
         // What has just been started is still the first one.
-        let pause = pause.clamp(Duration::from_millis(200), MAX_SLEEP);
+        let longest = credentials_error
+            .as_ref()
+            .map_or(MAX_SLEEP, |_| CREDENTIALS_INTERVAL);
+        let pause = pause.clamp(Duration::from_millis(200), longest);
         tokio::select! {
             () = stop.cancelled() => break,
             () = tokio::time::sleep(pause) => {}

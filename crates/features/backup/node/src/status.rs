@@ -6,7 +6,7 @@ use skep_restic::{Backup, Timestamp};
 use time::OffsetDateTime;
 
 use super::policy::{BackupPolicy, Labels};
-use super::{Backups, LastBackup};
+use super::{Backups, LastBackup, credentials};
 
 /// `Status.Backup` of a volume.
 #[derive(Debug, Serialize)]
@@ -43,8 +43,17 @@ impl Backups {
         let policy = policy.unwrap_or_default();
         let now = OffsetDateTime::now_utc();
         let next = self.next_run(&volume.name, &policy, now).await;
+        // Only the primary backs a replicated volume up. The leader passes its error on.
+        let is_replica = self.0.engine.volumes().is_closed(&volume.name);
+        let error = match is_replica {
+            true => volume
+                .status
+                .as_ref()
+                .and_then(|it| Some(it["Backup"]["Error"].as_str()?.to_owned())),
+            false => record.problem().or_else(|| self.credentials_error(&policy)),
+        };
         let status = Status {
-            error: policy.problem.or(record.problem()),
+            error: policy.problem.or(error),
             to: match policy.destination.is_empty() {
                 true => record.destination,
                 false => policy.destination,
@@ -53,7 +62,11 @@ impl Backups {
             keep: policy.keep,
             last_try: record.begun,
             last: record.backup,
-            next: next.ok().flatten().map(Timestamp::from),
+            next: next
+                .ok()
+                .flatten()
+                .filter(|_| !is_replica)
+                .map(Timestamp::from),
             running_since: self.0.busy.lock().get(&volume.name).copied(),
         };
         // Plugins say other things there.
@@ -62,6 +75,13 @@ impl Backups {
             let status = serde_json::to_value(status).unwrap_or_default();
             all.insert("Backup".to_owned(), status);
         }
+    }
+
+    /// Why the scheduled backups of a policy will not start.
+    pub(super) fn credentials_error(&self, policy: &BackupPolicy) -> Option<String> {
+        policy.due.as_ref()?;
+        let file = self.0.host.config().backup_credentials.clone()?;
+        Some(credentials::read(&file).err()?.to_string())
     }
 
     /// A new volume can be inspected or backed up before the scheduler has handled the event of its creation.
@@ -97,11 +117,13 @@ impl Backups {
             // Only the primary backs a replicated volume up. An earlier one would repeat its last failure for ever.
             let failure = record
                 .problem()
+                .or_else(|| self.credentials_error(policy?))
                 .filter(|_| !self.0.engine.volumes().is_closed(&volume));
             let error = policy.and_then(|it| it.problem.clone()).or(failure);
             // The user who starts a manual backup sees its error directly.
             if let Some(error) = error.as_ref().filter(|_| policy.is_some()) {
-                failures.push(self.0.status.degrade(format!("volume {volume}: {error}")));
+                let failure = self.0.status.degrade(format!("volume {volume}: {error}"));
+                failures.push(failure.about("volumes", &volume));
             }
             let time = record
                 .backup

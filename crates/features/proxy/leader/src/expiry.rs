@@ -1,7 +1,11 @@
 //! Reports certificates that are served and about to expire.
 
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
 use skep_objects::problems::{Problem, Subject};
-use skep_store::{StoreObject as _, View};
+use skep_store::{Store, StoreObject as _, View};
 use time::OffsetDateTime;
 
 use crate::leaf::Leaf;
@@ -9,6 +13,31 @@ use crate::report::certificate_for;
 use crate::{routing, secrets, stored};
 
 const WARNING_SECONDS: i64 = 14 * 24 * 60 * 60;
+
+const CACHE_TIME: Duration = Duration::from_secs(2);
+
+/// The [`problems`] by service. They are cached, because every task of a list asks for them.
+#[derive(Debug, Default)]
+pub(crate) struct ExpiryWarnings(Mutex<(Option<Instant>, BTreeMap<String, String>)>);
+
+impl ExpiryWarnings {
+    pub fn of(&self, store: &Store, service: &str) -> Option<String> {
+        let (read_at, warnings) = &mut *self.0.lock();
+        if read_at.is_none_or(|at| at.elapsed() > CACHE_TIME) {
+            warnings.clear();
+            for problem in problems(&store.view()) {
+                warnings.extend(
+                    problem
+                        .about
+                        .iter()
+                        .map(|it| (it.id.clone(), problem.line())),
+                );
+            }
+            *read_at = Some(Instant::now());
+        }
+        warnings.get(service).cloned()
+    }
+}
 
 /// A problem for each routed domain whose certificate needs attention.
 pub(crate) fn problems(view: &View) -> Vec<Problem> {

@@ -16,6 +16,7 @@ use tokio_stream::wrappers::WatchStream;
 use tonic::{Request, Response, Status, Streaming};
 
 use super::closed_ports;
+use super::expiry::ExpiryWarnings;
 use super::routing::RouteState;
 
 /// An unreachable node delays an order by at most this long.
@@ -30,6 +31,7 @@ pub struct FrontStates {
     /// The version that each node serves.
     nodes: Mutex<BTreeMap<String, u64>>,
     acknowledged: watch::Sender<()>,
+    expiring: ExpiryWarnings,
 }
 
 /// Its parts are compared by pointer: a node gets those that it does not have.
@@ -89,6 +91,7 @@ impl FrontStates {
             names: watch::Sender::default(),
             nodes: Mutex::default(),
             acknowledged: watch::Sender::default(),
+            expiring: ExpiryWarnings::default(),
         })
     }
 
@@ -97,9 +100,10 @@ impl FrontStates {
         self.names.subscribe()
     }
 
-    /// What is wrong with the routes of a service.
+    /// What is wrong with the routes or the certificates of a service.
     pub fn problem(&self, service: &str) -> Option<String> {
-        self.names.borrow().as_ref()?.problems.get(service).cloned()
+        let of_routes = self.names.borrow().as_ref()?.problems.get(service).cloned();
+        of_routes.or_else(|| self.expiring.of(&self.store, service))
     }
 
     pub(super) fn set_names(&self, names: RouteState) {

@@ -2,7 +2,7 @@
 
 use std::io;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener};
-use std::os::fd::OwnedFd;
+use std::os::fd::{AsFd as _, OwnedFd};
 use std::os::unix::fs::PermissionsExt as _;
 use std::os::unix::net::UnixListener;
 use std::os::unix::process::CommandExt as _;
@@ -62,7 +62,7 @@ pub(super) fn kill(socket: &Path) {
     }
 }
 
-/// Listens for both families, also while an older process of ours still does.
+/// Listens for both families. If an older process of ours still listens, it gets no more connections.
 pub(super) fn listen(port: u16) -> io::Result<TcpListener> {
     let bind = |domain: Domain, address: SocketAddr| -> io::Result<TcpListener> {
         let socket = Socket::new(domain, Type::STREAM, None)?;
@@ -73,6 +73,9 @@ pub(super) fn listen(port: u16) -> io::Result<TcpListener> {
         socket.set_reuse_port(true)?;
         socket.bind(&address.into())?;
         socket.listen(BACKLOG)?;
+        if let Err(error) = skep_runtime::prefer_second_listener(socket.as_fd()) {
+            tracing::debug!(port, %error, "new connections are shared with the previous reverse proxy");
+        }
         Ok(TcpListener::from(socket))
     };
     match bind(Domain::IPV6, (Ipv6Addr::UNSPECIFIED, port).into()) {
@@ -81,5 +84,30 @@ pub(super) fn listen(port: u16) -> io::Result<TcpListener> {
             bind(Domain::IPV4, (Ipv4Addr::UNSPECIFIED, port).into())
         }
         bound => bound,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::TcpStream;
+
+    use super::*;
+
+    #[test]
+    fn the_newest_listener_gets_all_connections_in_each_upgrade() {
+        let mut old = listen(0).unwrap();
+        let port = old.local_addr().unwrap().port();
+        let accepted_by = |listener: &TcpListener| {
+            listener.set_nonblocking(true).unwrap();
+            let connect = |_| TcpStream::connect((Ipv4Addr::LOCALHOST, port)).unwrap();
+            let _clients: Vec<_> = (0..20).map(connect).collect();
+            listener.incoming().take_while(Result::is_ok).count()
+        };
+        for _ in 0..3 {
+            assert_eq!(accepted_by(&old), 20);
+            let new = listen(port).unwrap();
+            assert_eq!(accepted_by(&new), 20);
+            old = new;
+        }
     }
 }

@@ -4,10 +4,14 @@
 //!
 //! - `tables`: merges both into the routing table.
 //! - `process`: a thread that starts, updates and stops the proxy process; `launch`: how it is started;
-//!   `access_log`: the file that it writes.
+//!   `access_log`: the file that it writes; `previous`: the one that it replaces in an upgrade.
+//! - `listeners`, `failed_routes`: report routes that do not work, before and after a request fails.
 
 mod access_log;
+mod failed_routes;
 mod launch;
+mod listeners;
+mod previous;
 mod process;
 mod tables;
 
@@ -25,6 +29,7 @@ use tokio::sync::{Mutex, watch};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Status;
 
+use listeners::ListenerChecks;
 use process::{Served, Update};
 use tables::Tables;
 
@@ -35,6 +40,8 @@ const TABLE_TIMEOUT: Duration = Duration::from_secs(10);
 
 struct ReverseProxy {
     tables: Mutex<Tables>,
+    /// None in tests without an engine.
+    listeners: Option<parking_lot::Mutex<ListenerChecks>>,
     /// None if its thread could not be started.
     updates: Option<Arc<mpsc::Sender<Update>>>,
     served: watch::Receiver<Served>,
@@ -56,6 +63,7 @@ pub fn start(context: &ServiceContext<'_>, status: StatusHandle) -> Arc<dyn Node
     let (serves, served) = watch::channel(Served::default());
     Arc::new(ReverseProxy {
         tables: Mutex::default(),
+        listeners: Some(ListenerChecks::new(context.engine.clone(), status.clone()).into()),
         updates: process::spawn(config.exec_root.clone(), Some(log), serves, status.clone()),
         served,
         executor: Arc::clone(context.executor),
@@ -96,7 +104,24 @@ impl ReverseProxy {
     /// Sends the changes. The caller holds the tables' lock, so that updates stay in order.
     fn tell(&self, tables: &mut Tables) {
         for update in tables.take_updates() {
+            self.check_listeners(tables, &update);
             self.send(update);
+        }
+    }
+
+    fn check_listeners(&self, tables: &Tables, update: &Update) {
+        let Some(mut checks) = self.listeners.as_ref().map(parking_lot::Mutex::lock) else {
+            return;
+        };
+        match update {
+            Update::Table(table) => {
+                checks.retain(|backend| tables.has_backend(backend));
+                for backend in table.services.keys() {
+                    checks.set(backend, tables.ports_of(backend));
+                }
+            }
+            Update::Tasks { service, .. } => checks.set(service, tables.ports_of(service)),
+            _ => {}
         }
     }
 
@@ -140,6 +165,9 @@ impl ReverseProxy {
             self.send(Update::Certificates(all.collect()));
         }
         if let Some(sites) = state.sites {
+            let backends = sites.backends.iter();
+            let services = backends.map(|(name, it)| (name.clone(), it.service_ids.clone()));
+            self.send(Update::Services(services.collect()));
             // What endpoint tables say meanwhile is newer, and waits.
             let mut tables = self.tables.lock().await;
             let set = tables.set_sites(sites);
@@ -208,6 +236,7 @@ mod tests {
         let channel = Channel::from_shared(address).unwrap().connect_lazy();
         let proxy = Arc::new(ReverseProxy {
             tables: Mutex::default(),
+            listeners: None,
             updates: None,
             served: watch::channel(Served::default()).1,
             executor: Arc::new(FakeExecutor::default()),

@@ -55,6 +55,9 @@ pub enum Reply {
         /// The services whose tasks refuse connections, with the port.
         #[serde(default)]
         refusing: BTreeMap<String, u16>,
+        /// The services whose tasks cannot be reached at all.
+        #[serde(default)]
+        unreachable: BTreeSet<String>,
     },
     /// In Prometheus' text format.
     #[serde(rename = "figures")]

@@ -1,10 +1,12 @@
 //! The proxy process: one worker per CPU, and a thread for the daemon's commands.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::net::TcpListener;
 use std::os::fd::{AsFd as _, OwnedFd};
 use std::os::unix::net::{UnixListener, UnixStream};
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use tokio::sync::watch;
 
@@ -109,16 +111,31 @@ impl Controller {
         Ok(())
     }
 
-    /// The services on whose port nothing listens. The daemon waits for the answer, so checks end at a deadline.
-    fn refusing(&self) -> std::collections::BTreeMap<String, u16> {
-        const TIMEOUT: std::time::Duration = std::time::Duration::from_millis(250);
-        let (serving, begun) = (self.shared.serving(), std::time::Instant::now());
-        let services = serving
+    /// Checks the services of which a request has failed. The daemon waits for the answer, so checks end at a deadline.
+    fn describe(&self) -> Reply {
+        const TIMEOUT: Duration = Duration::from_millis(250);
+        let (serving, begun) = (self.shared.serving(), Instant::now());
+        let (mut refusing, mut unreachable) = (BTreeMap::new(), BTreeSet::new());
+        for service in serving
             .services
             .values()
-            .take_while(|_| begun.elapsed() < TIMEOUT);
-        let ports = services.filter_map(|it| Some((it.name.clone(), it.refusing_port(TIMEOUT)?)));
-        ports.collect()
+            .take_while(|_| begun.elapsed() < TIMEOUT)
+        {
+            let name = || service.name.clone();
+            match service.connect_error(TIMEOUT) {
+                Some((task, io::ErrorKind::ConnectionRefused)) => {
+                    _ = refusing.insert(name(), task.port())
+                }
+                Some(_) => _ = unreachable.insert(name()),
+                None => {}
+            }
+        }
+        Reply::Description {
+            ports: self.ports.borrow().keys().copied().collect(),
+            version: self.version.clone(),
+            refusing,
+            unreachable,
+        }
     }
 
     fn execute(&self, command: Command, descriptor: Option<OwnedFd>) -> io::Result<Reply> {
@@ -143,15 +160,7 @@ impl Controller {
             Command::Close(port) => self.ports.send_modify(|ports| {
                 ports.remove(&port);
             }),
-            Command::Describe => {
-                let ports = self.ports.borrow().keys().copied().collect();
-                let version = self.version.clone();
-                return Ok(Reply::Description {
-                    ports,
-                    version,
-                    refusing: self.refusing(),
-                });
-            }
+            Command::Describe => return Ok(self.describe()),
             Command::Metrics => return Ok(Reply::Metrics(self.shared.metrics())),
             Command::Shutdown => {
                 self.shutdown.send_replace(true);

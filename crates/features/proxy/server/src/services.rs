@@ -114,20 +114,20 @@ impl Service {
         self.is_unreachable.store(true, Ordering::Relaxed);
     }
 
-    /// After [`Self::note_unreachable`]: the tasks' port, for as long as nothing listens on it. Connects to the next
+    /// After [`Self::note_unreachable`]: a task's address with the error, for as long as connecting fails. Tries the next
     /// task, and blocks for up to `timeout`.
-    pub fn refusing_port(&self, timeout: Duration) -> Option<u16> {
+    pub fn connect_error(&self, timeout: Duration) -> Option<(SocketAddr, ErrorKind)> {
         if !self.is_unreachable.load(Ordering::Relaxed) {
             return None;
         }
         let task = self.pick(&Failing::default(), None, &[]);
-        let refusing = task.map(|task| task.upstream.address).filter(|address| {
-            let connected = TcpStream::connect_timeout(address, timeout);
-            connected.is_err_and(|error| error.kind() == ErrorKind::ConnectionRefused)
+        let failed = task.map(|task| task.upstream.address).and_then(|address| {
+            let error = TcpStream::connect_timeout(&address, timeout).err()?;
+            Some((address, error.kind()))
         });
         self.is_unreachable
-            .store(refusing.is_some(), Ordering::Relaxed);
-        refusing.map(|address| address.port())
+            .store(failed.is_some(), Ordering::Relaxed);
+        failed
     }
 
     /// Marks it as replaced by a newer table.
@@ -254,10 +254,13 @@ mod tests {
         let address = socket.local_addr().unwrap().as_socket().unwrap();
         let service = Service::new("web", &table::Service::default(), Arc::default());
         service.set_tasks([address]);
-        let port = || service.refusing_port(Duration::from_secs(5));
+        let port = || service.connect_error(Duration::from_secs(5));
         assert_eq!(port(), None);
         service.note_unreachable();
-        assert_eq!([port(), port()], [Some(address.port()); 2]);
+        assert_eq!(
+            [port(), port()],
+            [Some((address, ErrorKind::ConnectionRefused)); 2]
+        );
         socket.listen(1).unwrap();
         assert_eq!(port(), None);
     }

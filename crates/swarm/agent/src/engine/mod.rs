@@ -9,7 +9,7 @@ mod mounts;
 mod plugin;
 mod pull;
 mod replicated;
-mod sockets;
+pub(crate) mod sockets;
 mod volumes;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -25,6 +25,7 @@ use skep_objects::skep_v1::{EndpointsMessage, NetworkEndpoints};
 use skep_objects::swarmkit::node_spec::Availability;
 use skep_objects::swarmkit::task_spec::Runtime;
 use skep_objects::swarmkit::{EncryptionKey, Node, NodeDescription, Task};
+use skep_supervisor::Supervisor;
 use tokio::sync::{Mutex as AsyncMutex, OwnedMutexGuard, watch};
 use tracing::{debug, warn};
 
@@ -43,6 +44,8 @@ pub struct EngineExecutorConfig {
     pub prefer_local_images: bool,
     /// The features beyond Docker that services may use on this node (`--service-extras`).
     pub extras: AllowedExtras,
+    /// Where paused tasks are reported.
+    pub supervisor: Supervisor,
 }
 
 /// An [`Executor`] that uses an [`Engine`]. Clones are cheap.
@@ -57,6 +60,7 @@ struct Host {
     engine: Engine,
     puller: Puller,
     extras: AllowedExtras,
+    supervisor: Supervisor,
     volumes: NodeVolumes,
     volume_tasks: Arc<VolumeTasks>,
     /// Tasks with a controller, and the overlay networks that each uses.
@@ -82,6 +86,7 @@ impl EngineExecutor {
             engine,
             puller: Puller::new(images, config.prefer_local_images),
             extras: config.extras,
+            supervisor: config.supervisor,
             live: Mutex::default(),
             plugin_tasks: Mutex::default(),
             networks: Mutex::default(),

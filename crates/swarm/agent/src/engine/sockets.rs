@@ -71,6 +71,11 @@ pub(super) async fn connections(pid: i32) -> u64 {
     Sockets::read(pid).await.served() as u64
 }
 
+/// Whether something listens on a TCP port, other than on loopback, in the network namespace of this process.
+pub async fn is_listening(pid: i32, port: u16) -> bool {
+    Sockets::read(pid).await.listening.contains(&port)
+}
+
 /// Parses a line: local address, local port and state.
 fn parse(line: &str) -> Option<(&str, u16, u8)> {
     let mut words = line.split_ascii_whitespace().skip(1);

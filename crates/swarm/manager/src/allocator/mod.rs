@@ -28,6 +28,7 @@ use self::leases::Leases;
 use self::networks::Networks;
 pub(crate) use self::pools::Pools;
 use self::ports::PortTable;
+pub(crate) use self::subnet::POOL_IS_FULL;
 use crate::clock::Moment;
 use crate::named::changes_readers;
 use crate::oversized;

@@ -8,11 +8,14 @@ use std::net::IpAddr;
 
 use super::cidr::Cidr;
 
+/// Docker's text, which the subnet follows.
+pub(crate) const POOL_IS_FULL: &str = "no available IP addresses on this pool: ";
+
 /// Why an address cannot be taken.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum AddressError {
     /// The subnet has no free address.
-    #[error("no available IP addresses on this pool: {0}")]
+    #[error("{POOL_IS_FULL}{0}")]
     Exhausted(Cidr),
     /// The requested address is outside the subnet.
     #[error("address {0} is not in subnet {1}")]

@@ -2,8 +2,12 @@
 
 use std::{fmt, sync::Arc};
 
+use skep_lease::replica_set::STATUS_NOTE;
+use skep_lease::{ReplicaSet, VolumeRecord as _};
+use skep_objects::records::notes;
 use skep_objects::swarmkit::*;
 use skep_rpc::{NodeIdentity, swarmkit::control_server::Control};
+use skep_store::StoreObject as _;
 use skep_store::Tx;
 use tonic::{Request, Response, Status};
 
@@ -11,6 +15,8 @@ use super::{
     cluster, config, error::ControlError, extension, members::Members, network, node, secret,
     service, task, volume,
 };
+use crate::engines::{Engines, ObjectCauses};
+use crate::leader_part::LeaderPart;
 use crate::{ca, leader_part::LateStore, service::LeaderServices};
 
 /// The leader's control API.
@@ -21,6 +27,21 @@ pub struct ControlServer {
     /// The identity for requests to external CAs. None in tests without such CAs.
     identity: Option<NodeIdentity>,
     services: LeaderServices,
+    /// The nodes' reports. None in tests without nodes.
+    engines: Option<LeaderPart<Engines>>,
+}
+
+/// Adds what the primary of a replicated volume reports of its backups to the volume's status.
+fn add_backup_error(volume: &mut Volume, causes: &ObjectCauses) {
+    let replica_set = ReplicaSet::of(volume).ok().flatten();
+    let error = replica_set.and_then(|it| causes.of_volume(volume.name(), it.primary()?));
+    if let Some(error) = error
+        && let Some(Ok(mut status)) =
+            notes::get(volume, STATUS_NOTE).map(serde_json::from_str::<serde_json::Value>)
+    {
+        status["Backup"]["Error"] = error.as_str().into();
+        notes::set(volume, STATUS_NOTE, Some(&status.to_string()));
+    }
 }
 
 impl fmt::Debug for ControlServer {
@@ -39,6 +60,7 @@ impl ControlServer {
             members,
             identity: None,
             services: LeaderServices::default(),
+            engines: None,
         }
     }
 
@@ -49,20 +71,42 @@ impl ControlServer {
         self
     }
 
+    /// Shows what the nodes report on the objects that it concerns.
+    #[must_use]
+    pub(crate) fn with_engines(mut self, engines: LeaderPart<Engines>) -> Self {
+        self.engines = Some(engines);
+        self
+    }
+
+    fn object_causes(&self) -> ObjectCauses {
+        let engines = self.engines.as_ref().and_then(|it| it.get().ok());
+        let known = engines.zip(self.store.get().ok());
+        known.map_or_else(ObjectCauses::default, |(engines, store)| {
+            engines.object_causes(&store.view())
+        })
+    }
+
     fn describe(&self, volumes: &mut [Volume]) {
+        let causes = self.object_causes();
         for volume in volumes {
             self.services
                 .iter()
                 .for_each(|it| it.describe_volume(volume));
+            add_backup_error(volume, &causes);
         }
     }
 
-    /// Writes the features' warnings where `docker service ps` shows errors.
+    /// Writes the features' and the nodes' warnings where `docker service ps` shows errors.
     fn explain(&self, tasks: &mut [Task]) {
+        let causes = self.object_causes();
         for task in tasks {
             let status = task.status.as_ref();
             if status.is_some_and(|it| it.state() == TaskState::Running && it.err.is_empty())
-                && let Some(warning) = self.services.iter().find_map(|it| it.task_warning(task))
+                && let Some(warning) = self
+                    .services
+                    .iter()
+                    .find_map(|it| it.task_warning(task))
+                    .or_else(|| causes.of_task(task).cloned())
             {
                 task.status.get_or_insert_default().err = warning.as_str().into();
             }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use skep_objects::problems::{Problem, Subject, list};
 use skep_objects::skep_v1::{ServiceReport, service_report::State};
-use skep_objects::swarmkit::{Node, node_status};
+use skep_objects::swarmkit::{Node, Task, node_status};
 use skep_store::View;
 use tokio::time::Instant;
 
@@ -26,6 +26,30 @@ struct Reported {
     unhealthy: Vec<ServiceReport>,
 }
 
+/// Causes by `kind/id`, and by the node that reports them.
+#[derive(Debug, Default)]
+pub(crate) struct ObjectCauses(BTreeMap<String, BTreeMap<String, String>>);
+
+impl ObjectCauses {
+    /// What a task's node says about it, or else any node about its service.
+    pub fn of_task(&self, task: &Task) -> Option<&String> {
+        if self.0.is_empty() {
+            return None;
+        }
+        let own = self.0.get(&format!("tasks/{}", task.id));
+        own.and_then(|by_node| by_node.get(task.node_id.as_str()))
+            .or_else(|| {
+                let by_node = self.0.get(&format!("services/{}", task.service_id))?;
+                by_node.values().next()
+            })
+    }
+
+    /// Other nodes may have another volume of this name.
+    pub fn of_volume(&self, name: &str, node: &str) -> Option<&String> {
+        self.0.get(&format!("volumes/{name}"))?.get(node)
+    }
+}
+
 impl NodeHealth {
     fn of(&mut self, node: &str) -> &mut Reported {
         self.0.entry(node.to_owned()).or_insert_with(|| Reported {
@@ -42,6 +66,23 @@ impl NodeHealth {
         self.of(node).unhealthy = services;
     }
 
+    /// What the nodes that are ready say about objects.
+    pub fn object_causes(&self, view: &View) -> ObjectCauses {
+        let mut causes = ObjectCauses::default();
+        for (id, reported) in &self.0 {
+            let is_ready = |_: &_| {
+                view.node(id)
+                    .is_some_and(|it| state(it) == node_status::State::Ready)
+            };
+            let services = reported.unhealthy.iter().filter(is_ready);
+            for (object, cause) in services.flat_map(|it| &it.objects) {
+                let by_node = causes.0.entry(object.clone()).or_default();
+                by_node.insert(id.clone(), cause.clone());
+            }
+        }
+        causes
+    }
+
     /// Nodes with the same cause share a problem. A node that is down is a problem already.
     pub fn problems(&mut self, view: &View) -> Vec<Problem> {
         let reports = |node: &Node| state(node) == node_status::State::Ready && !is_dockerd(node);
@@ -54,7 +95,11 @@ impl NodeHealth {
             if reported.at.elapsed() > SILENCE {
                 silent.push(subject());
             }
-            for service in &reported.unhealthy {
+            for service in reported
+                .unhealthy
+                .iter()
+                .filter(|it| it.state() != State::Running)
+            {
                 let is_degraded = service.state() == State::Degraded;
                 let key = (service.name.clone(), is_degraded, service.cause.clone());
                 by_cause.entry(key).or_default().push(subject());
@@ -69,7 +114,7 @@ impl NodeHealth {
                     text: format!("{name} {state} on {}", names(&about)),
                     source: name,
                     why,
-                    advice: "skep keeps retrying; see the daemon log there".to_owned(),
+                    advice: "the daemon log there may have details".to_owned(),
                     about,
                     ..Problem::default()
                 }

@@ -8,6 +8,7 @@ mod health;
 mod server;
 mod tunnel_io;
 
+pub(crate) use health::ObjectCauses;
 pub use server::EnginesServer;
 
 use std::collections::BTreeMap;
@@ -92,6 +93,11 @@ impl Engines {
     /// The problems that the nodes have reported, and the nodes that no longer report.
     pub(crate) fn problems(&self, view: &View) -> Vec<Problem> {
         self.state().health.problems(view)
+    }
+
+    /// What the nodes have reported about tasks, services and volumes.
+    pub(crate) fn object_causes(&self, view: &View) -> ObjectCauses {
+        self.state().health.object_causes(view)
     }
 
     /// The last load that each node has reported.

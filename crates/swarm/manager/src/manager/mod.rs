@@ -90,7 +90,8 @@ impl Manager {
         );
         let control = ControlServer::new(late.clone(), Arc::new(quorum.clone()))
             .with_identity(config.identity.clone())
-            .with_services(config.services.clone());
+            .with_services(config.services.clone())
+            .with_engines(parts.engines.clone());
         let (stop_serving, tasks) = (CancellationToken::new(), TaskTracker::new());
         let services = server::Services {
             identity: config.identity.clone(),

@@ -13,12 +13,7 @@ pub(super) fn examine(node: &str, services: &[ServiceReport]) -> Vec<Finding> {
     let finding = |service: &ServiceReport| match problem(service) {
         Some(problem) => {
             let text = format!("{problem}{}", history(service));
-            Finding::problem(
-                CHECK,
-                node,
-                text,
-                "skep keeps retrying; see this node's daemon log",
-            )
+            Finding::problem(CHECK, node, text, "this node's daemon log may have details")
         }
         None => Finding::ok(
             CHECK,

@@ -1,7 +1,10 @@
 //! A service's domains and their certificates, for `service inspect --pretty`.
 
+use std::time::SystemTime;
+
 use serde_json::Value;
 use skep_client::escape;
+use skep_objects::api::encode::rfc3339_nano;
 
 use crate::cmd::objects::text;
 use crate::context::Context;
@@ -23,15 +26,19 @@ pub(super) async fn lines(context: &Context, service: &Value) -> String {
     let Ok(names) = context.client.get(&path).await else {
         return String::new();
     };
-    describe(&names)
+    describe(&names, &rfc3339_nano(SystemTime::now().into()))
 }
 
-fn describe(names: &Value) -> String {
+/// `now` is in RFC 3339 and UTC, as the dates of certificates.
+fn describe(names: &Value, now: &str) -> String {
     let mut out = String::new();
     for route in names["Places"].as_array().into_iter().flatten() {
         let certificate = match (text(route, "/Certificate"), text(route, "/Expires")) {
             ("", _) => String::new(),
             ("skep", "") => " (self-signed certificate)".to_owned(),
+            (issuer, end) if end < now => {
+                format!(" (certificate issued by {issuer}, expired {end})")
+            }
             (issuer, end) => format!(" (certificate issued by {issuer}, expires {end})"),
         };
         out.push_str(&format!(" {}{certificate}\n", text(route, "/Address")));
@@ -64,6 +71,10 @@ mod tests {
         let expected = "Domains:\n https://a.test (self-signed certificate)\n \
             https://a.example.com (certificate issued by X, expires 2027-01-01T00:00:00Z)\n http://b.test\n\
             Routing error:\n no certificate\n";
-        assert_eq!(describe(&names), expected);
+        assert_eq!(describe(&names, "2026-12-31T23:00:00.5Z"), expected);
+        assert_eq!(
+            describe(&names, "2027-01-02T00:00:00Z"),
+            expected.replace("expires", "expired")
+        );
     }
 }

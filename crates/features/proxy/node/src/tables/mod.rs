@@ -8,6 +8,7 @@ use skep_objects::skep_v1::{
 };
 use skep_proxy::table::Table;
 
+use super::listeners::RoutedPort;
 use super::process::Update;
 
 #[derive(Debug, Default)]
@@ -107,18 +108,43 @@ impl Tables {
         updates.collect()
     }
 
+    /// Whether there is a backend of this name.
+    pub fn has_backend(&self, name: &str) -> bool {
+        self.backends.contains_key(name)
+    }
+
+    /// The tasks of a backend, with the port that it uses.
+    pub fn ports_of(&self, backend: &str) -> BTreeSet<RoutedPort> {
+        let tasks = self
+            .backends
+            .get(backend)
+            .into_iter()
+            .flat_map(|it| self.routed(it));
+        let ports = tasks.map(|(task, port)| RoutedPort {
+            task_id: task.task_id.clone(),
+            task_name: task.name.clone(),
+            port,
+        });
+        ports.collect()
+    }
+
     fn tasks_of(&self, backend: &FrontBackend) -> BTreeSet<SocketAddr> {
+        let addresses = self.routed(backend).filter_map(|(task, port)| {
+            let address: IpAddr = task.addresses.first()?.parse().ok()?;
+            Some(SocketAddr::new(address, port))
+        });
+        addresses.collect()
+    }
+
+    fn routed(&self, backend: &FrontBackend) -> impl Iterator<Item = (&TaskEndpoint, u16)> {
         let is_meant = |task: &&TaskEndpoint| {
             task.in_rotation && backend.service_ids.contains(&task.service_id)
         };
-        let tasks = self.tasks.values().filter(is_meant);
-        let addresses = tasks.filter_map(|task| {
-            let address: IpAddr = task.addresses.first()?.parse().ok()?;
+        self.tasks.values().filter(is_meant).filter_map(|task| {
             let ports = [backend.port, task.exposed_port, backend.published_port];
             let port = ports.into_iter().find(|port| *port != 0)?;
-            Some(SocketAddr::new(address, u16::try_from(port).ok()?))
-        });
-        addresses.collect()
+            Some((task, u16::try_from(port).ok()?))
+        })
     }
 }
 

@@ -18,6 +18,7 @@ use skep_objects::ErrorKind;
 use skep_objects::problems::ENDED_WITH_HOST;
 use skep_objects::swarmkit::{ContainerStatus, LogSubscriptionOptions, PortStatus, Task};
 use skep_objects::timestamp;
+use skep_supervisor::Degradation;
 use tokio::sync::watch;
 use tracing::{Instrument, debug, warn};
 
@@ -32,6 +33,8 @@ use crate::phase::log_phase;
 use skep_template::task::task_name;
 
 const DEFAULT_STOP_GRACE: Duration = Duration::from_secs(10);
+/// A shorter pause, such as that of `docker commit`, is not a problem.
+const PAUSE_GRACE: Duration = Duration::from_secs(5);
 
 /// Controls one container.
 pub(super) struct EngineController {
@@ -72,6 +75,18 @@ impl EngineController {
         let task = self.task();
         let spec = container_spec(&task).and_then(|s| s.stop_grace_period.as_ref());
         spec.map_or(DEFAULT_STOP_GRACE, timestamp::duration)
+    }
+
+    /// A paused container still counts as running, but does no work.
+    fn report_pause(&self) -> Degradation {
+        let cause = format!(
+            "the container is paused: run `docker unpause {}` on its node",
+            self.name
+        );
+        let status = self.host.supervisor.register("task");
+        status
+            .degrade_after(PAUSE_GRACE, cause)
+            .about("tasks", &self.task().id)
     }
 
     async fn stop(&self) -> Result<(), TaskError> {
@@ -257,9 +272,15 @@ impl Controller for EngineController {
         let decided = |s: &EngineStatus| {
             has_ended(s) || s.health == HealthState::Unhealthy || s.starts != starts
         };
-        let seen = match status.wait_for(decided).await {
-            Ok(seen) => seen.clone(),
-            Err(_) => return Err(TaskError::Fatal("container was removed".to_owned())),
+        let seen = loop {
+            let is_paused = status.borrow().phase == Phase::Paused;
+            let _reported = is_paused.then(|| self.report_pause());
+            let changed = |s: &EngineStatus| decided(s) || (s.phase == Phase::Paused) != is_paused;
+            match status.wait_for(changed).await {
+                Ok(seen) if decided(&seen) => break seen.clone(),
+                Ok(_) => {}
+                Err(_) => return Err(TaskError::Fatal("container was removed".to_owned())),
+            }
         };
         if has_ended(&seen) {
             self.host.forget_sockets(&self.task().id);

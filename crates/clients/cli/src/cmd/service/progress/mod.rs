@@ -114,6 +114,9 @@ impl ProgressView {
                 if let Some(end) = self.end.take() {
                     self.lines.print(&format!("rollback: {end}\n"));
                 }
+                if program::name() != "docker" {
+                    self.warn(&fetch_tasks(context, id).await?.0);
+                }
                 return verdict;
             }
             let (tasks, nodes) = fetch_tasks(context, id).await?;
@@ -221,6 +224,13 @@ impl ProgressView {
         }
         if now.is_some() {
             self.why = now;
+        }
+    }
+
+    /// Prints in full what is wrong with tasks that run: their lines have room only for its beginning.
+    fn warn(&mut self, tasks: &[Value]) {
+        for warning in why::warnings(tasks) {
+            self.lines.print(&format!("warning: {warning}\n"));
         }
     }
 

@@ -1,6 +1,8 @@
 //! Explains why a service's tasks are not running, in addition to Docker's text. Invoked as `docker`, the program
 //! prints only Docker's text.
 
+use std::collections::BTreeSet;
+
 use serde_json::Value;
 use skep_objects::TaskRow;
 use skep_objects::api::{decode, task::Task};
@@ -14,6 +16,17 @@ pub(super) fn why(tasks: &[Value]) -> Option<String> {
         "docker" => None,
         _ => last_reason(tasks),
     }
+}
+
+/// What is wrong with the tasks that run.
+pub(super) fn warnings(tasks: &[Value]) -> BTreeSet<&str> {
+    let running = tasks
+        .iter()
+        .filter(|task| text(task, "/Status/State") == "running");
+    running
+        .map(|task| text(task, "/Status/Err"))
+        .filter(|it| !it.is_empty())
+        .collect()
 }
 
 /// The reason of the last failure, where there is more to say than Docker does.

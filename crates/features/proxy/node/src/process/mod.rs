@@ -1,6 +1,8 @@
 //! The thread that manages the proxy process: starts it for the first route, sends it updates, and stops it after
 //! the last route is removed.
 
+mod messages;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::net::SocketAddr;
@@ -15,8 +17,11 @@ use skep_supervisor::process::{ExitWatch, Restarts};
 use skep_supervisor::{Degradation, StatusHandle};
 use tokio::sync::{oneshot, watch};
 
+pub(super) use self::messages::{Served, Update};
 use super::access_log::AccessLog;
+use super::failed_routes::FailedRoutes;
 use super::launch::{kill, listen, remove, start};
+use super::previous::PreviousProcess;
 
 /// The retry delay after a failure: another program may have had the port.
 const RETRY_DELAY: Duration = Duration::from_secs(5);
@@ -24,35 +29,6 @@ const RETRY_DELAY: Duration = Duration::from_secs(5);
 const PROBE_INTERVAL: Duration = Duration::from_secs(5);
 /// A process that takes longer to answer is reported, well before it is given up and killed.
 const SLOW_REPLY: Duration = Duration::from_secs(3);
-
-#[derive(Debug)]
-pub(super) enum Update {
-    Table(Box<Table>),
-    /// A service's tasks have changed.
-    Tasks {
-        service: String,
-        tasks: BTreeSet<SocketAddr>,
-    },
-    Certificates(Vec<Certificate>),
-    /// HTTP-01 challenge responses, by token. With everything before, it is this version of the
-    /// managers' state.
-    Challenges {
-        challenges: BTreeMap<String, String>,
-        version: u64,
-    },
-    /// This node leaves the swarm: the process exits, and its ports are free.
-    Close(oneshot::Sender<()>),
-    /// The process may have exited.
-    Check,
-}
-
-/// The result of applying the managers' state to the reverse proxy.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(super) struct Served {
-    pub version: u64,
-    /// Ports that cannot be listened on.
-    pub closed_ports: Vec<u32>,
-}
 
 #[derive(Debug, thiserror::Error)]
 enum ProcessError {
@@ -78,6 +54,7 @@ pub(super) fn spawn(
     let (sender, updates) = mpsc::channel();
     let sender = Arc::new(sender);
     let process = ProxyProcess {
+        previous: PreviousProcess::new(&home),
         home,
         log: AccessLog::new(log),
         sender: Arc::downgrade(&sender),
@@ -90,7 +67,7 @@ pub(super) fn spawn(
         restarts: Restarts::new(status.clone()),
         pending: Pending::default(),
         failure: None,
-        refusing: Vec::new(),
+        failed_routes: FailedRoutes::default(),
         status,
     };
     let thread = std::thread::Builder::new().name("reverse proxy".to_owned());
@@ -107,8 +84,8 @@ struct ProxyProcess {
     status: StatusHandle,
     /// What failed in the last try to start or update the process.
     failure: Option<(String, Degradation)>,
-    /// One for each service whose tasks refuse connections.
-    refusing: Vec<Degradation>,
+    failed_routes: FailedRoutes,
+    previous: PreviousProcess,
     home: PathBuf,
     log: AccessLog,
     /// None until the managers have sent a state: an existing process keeps serving.
@@ -138,7 +115,9 @@ impl ProxyProcess {
         loop {
             let update = match (retry, self.control.is_some()) {
                 (Some(delay), _) => updates.recv_timeout(delay),
-                (None, true) => updates.recv_timeout(PROBE_INTERVAL),
+                (None, true) => {
+                    updates.recv_timeout(self.previous.remaining().unwrap_or(PROBE_INTERVAL))
+                }
                 (None, false) => updates.recv().map_err(|_| RecvTimeoutError::Disconnected),
             };
             let mut is_probe = update.is_err();
@@ -162,6 +141,9 @@ impl ProxyProcess {
             let slow = self.failure.is_none().then(hang);
             retry = self.serve().err().map(|error| self.report_failure(&error));
             drop(slow);
+            if self.previous.remaining() == Some(Duration::ZERO) {
+                self.previous.end();
+            }
             if retry.is_none() {
                 self.failure = None;
             }
@@ -223,6 +205,7 @@ impl ProxyProcess {
         let exit = ExitWatch::spawn(&self.home.join(SOCKET), wake);
         self.exit = Some(exit.map_err(ProcessError::Start)?);
         self.control = Some(control);
+        self.previous.schedule_end();
         Ok(())
     }
 
@@ -240,6 +223,7 @@ impl ProxyProcess {
                 }
                 self.pending.tasks.insert(service, tasks);
             }
+            Update::Services(services) => self.failed_routes.services = services,
             Update::Certificates(certificates) => {
                 self.certificates = Some(certificates);
                 self.pending.certificates = true;
@@ -302,7 +286,7 @@ impl ProxyProcess {
         file.transpose().map(drop).map_err(ProcessError::Log)
     }
 
-    /// The process that is there, if it is of this version; else a new one, while the old one finishes its requests.
+    /// The process that is there, if it is of this version; else a new one, while the old one keeps serving.
     fn reach(&mut self) -> Result<Control, ProcessError> {
         let socket = self.home.join(SOCKET);
         if let Ok(mut control) = Control::connect(&socket) {
@@ -313,7 +297,7 @@ impl ProxyProcess {
             }
             match described {
                 Err(error) if is_timeout(&error) => kill(&socket),
-                _ => drop(control.send(&Command::Shutdown)),
+                _ => self.previous.replace().map_err(ProcessError::Start)?,
             }
         }
         start(&socket).map_err(ProcessError::Start)?;
@@ -325,20 +309,16 @@ impl ProxyProcess {
             return Ok(());
         };
         let Reply::Description {
-            ports, refusing, ..
+            ports,
+            refusing,
+            unreachable,
+            ..
         } = control.send(&Command::Describe)?
         else {
             return Ok(());
         };
-        let cause = |(route, port)| {
-            format!(
-                "nothing listens on port {port} of {route}: check the port in its label, and that the program listens on all addresses"
-            )
-        };
-        self.refusing = refusing
-            .into_iter()
-            .map(|it| self.status.degrade(cause(it)))
-            .collect();
+        self.failed_routes
+            .set(&self.status, &refusing, &unreachable);
         let entries = self.table.iter().flat_map(|table| table.entries.keys());
         let wanted: BTreeSet<u16> = entries.copied().collect();
         for port in ports.difference(&wanted) {
@@ -362,6 +342,7 @@ impl ProxyProcess {
     /// Stops the process, also one that an earlier daemon started.
     fn end(&mut self) -> Result<(), ProcessError> {
         let socket = self.home.join(SOCKET);
+        self.previous.end();
         self.exit = None;
         let known = self.control.take();
         let known = known.or_else(|| Control::connect(&socket).ok());
@@ -373,7 +354,7 @@ impl ProxyProcess {
         }
         remove(&socket);
         self.pending = Pending::default();
-        self.refusing.clear();
+        self.failed_routes = FailedRoutes::default();
         self.served.closed_ports.clear();
         Ok(())
     }
