@@ -15,11 +15,11 @@ mod peer;
 mod plugins;
 mod sim;
 mod soak;
+mod suite;
 
 use std::process::{Command, ExitCode};
 
 use anyhow::{Context, Result, bail};
-use compiler::Purpose;
 
 const HELP: &str = "\
 usage: cargo xtask COMMAND
@@ -52,7 +52,7 @@ fn main() -> ExitCode {
     let result = match args.first().map(String::as_str) {
         Some("check") => check(),
         Some("fmt") => format(),
-        Some("test") => test(&args[1..]),
+        Some("test") => suite::test(&args[1..]),
         Some("fuzz") => fuzz::fuzz(&args[1..]),
         Some("bench") => bench::run(&args[1..]),
         Some("sim") => sim::run(&args[1..]),
@@ -122,47 +122,6 @@ fn install() -> Result<()> {
         "no dockerd of Debian sid or trixie runs here, and tests of the migration need one",
     )?;
     plugins::install()
-}
-
-fn test(filter: &[String]) -> Result<()> {
-    install()?;
-    if filter.is_empty() {
-        cargo(&["fmt", "--all", "--check"])?;
-        dashboard::check()?;
-        dependencies::check()?;
-    }
-    // Built once, and by one command, so that tests which start the program find it fresh.
-    let build = ["build", "--workspace", "--all-targets", "--features", FAKES];
-    run_linting(&build, filter.is_empty())?;
-    let nextest = Command::new("cargo")
-        .args(["nextest", "--version"])
-        .output();
-    let mut args = match nextest {
-        Ok(output) if output.status.success() => {
-            vec!["nextest", "run", "--workspace", "--no-fail-fast"]
-        }
-        _ => vec!["test", "--workspace", "--no-fail-fast"],
-    };
-    args.extend(["--features", FAKES]);
-    args.extend(filter.iter().map(String::as_str));
-    run_linting(&args, filter.is_empty())?;
-    match filter {
-        [] => arm::test_if_at_hand(),
-        _ => Ok(()),
-    }
-}
-
-/// Runs cargo, and clippy with it where all code is looked at: what it warns of is an error.
-fn run_linting(args: &[&str], lints: bool) -> Result<()> {
-    let mut command = Command::new("cargo");
-    command.args(args);
-    // Many tests wait for something else than a processor. A flag of the caller's counts more.
-    let processors = std::thread::available_parallelism().map_or(1, |count| count.get());
-    command.env("NEXTEST_TEST_THREADS", (3 * processors).to_string());
-    if lints {
-        compiler::stand_in(&mut command, Purpose::Lint)?;
-    }
-    run(&mut command)
 }
 
 fn cargo(args: &[&str]) -> Result<()> {
