@@ -10,5 +10,7 @@ pub mod process;
 mod status;
 mod supervisor;
 
-pub use status::{Degradation, FAILURE_GRACE, ServiceState, ServiceStatus, StatusHandle};
+pub use status::{
+    Degradation, FAILURE_GRACE, ObjectCause, ServiceState, ServiceStatus, StatusHandle, StatusParts,
+};
 pub use supervisor::{ServiceError, Supervisor, supervise};

@@ -33,8 +33,23 @@ pub struct ServiceStatus {
     pub state: ServiceState,
     pub last_success: Option<SystemTime>,
     pub restarts: u64,
-    /// The causes of [`Degradation::about`], by `kind/id`.
-    pub objects: BTreeMap<String, String>,
+}
+
+/// A service's status without the causes that concern objects, and those causes.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct StatusParts {
+    pub own: ServiceStatus,
+    pub objects: Vec<ObjectCause>,
+}
+
+/// The cause of a [`Degradation::about`] an object.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ObjectCause {
+    /// `kind/id`.
+    pub object: String,
+    pub cause: String,
+    /// Its delay has passed.
+    pub is_due: bool,
 }
 
 /// The handle by which a service reports its status. A cheap clone.
@@ -168,19 +183,35 @@ impl StatusHandle {
 
     #[must_use]
     pub fn status(&self) -> ServiceStatus {
+        self.status_of(&self.0.state.lock(), |_| true)
+    }
+
+    pub(crate) fn parts(&self) -> StatusParts {
         let state = self.0.state.lock();
-        let failure = state.failure.as_ref();
-        let due = state
-            .degradations
-            .values()
-            .filter(|it| it.0 <= Instant::now());
-        let due: Vec<&str> = due.map(|(_, cause)| cause.as_str()).collect();
         let objects = state.objects.iter().flat_map(|(key, objects)| {
-            let (_, cause) = &state.degradations[key];
-            objects.iter().map(|it| (it.clone(), cause.clone()))
+            let (due, cause) = &state.degradations[key];
+            objects.iter().map(|object| ObjectCause {
+                object: object.clone(),
+                cause: cause.clone(),
+                is_due: *due <= Instant::now(),
+            })
         });
-        ServiceStatus {
+        StatusParts {
+            own: self.status_of(&state, |key| !state.objects.contains_key(key)),
             objects: objects.take(MAX_OBJECTS).collect(),
+        }
+    }
+
+    /// `counts` selects the degradations by their keys.
+    fn status_of(&self, state: &State, counts: impl Fn(&u64) -> bool) -> ServiceStatus {
+        let failure = state.failure.as_ref();
+        let mut due: Vec<&str> = Vec::new();
+        for (key, (time, cause)) in &state.degradations {
+            if counts(key) && *time <= Instant::now() && !due.contains(&cause.as_str()) {
+                due.push(cause);
+            }
+        }
+        ServiceStatus {
             name: self.0.name,
             state: match failure.filter(|it| it.since.elapsed() >= FAILURE_GRACE) {
                 Some(failure) => ServiceState::Failed(failure.last_error.clone()),

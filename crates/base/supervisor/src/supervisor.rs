@@ -10,7 +10,7 @@ use skep_backoff::Backoff;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-use crate::status::{Entry, ServiceStatus, StatusHandle};
+use crate::status::{Entry, ServiceStatus, StatusHandle, StatusParts};
 
 const FIRST_DELAY: Duration = Duration::from_millis(50);
 /// Short, because the lease of a replicated volume may wait for a stream to reconnect.
@@ -42,6 +42,14 @@ impl Supervisor {
     pub fn statuses(&self) -> Vec<ServiceStatus> {
         let mut all: Vec<_> = self.handles().iter().map(StatusHandle::status).collect();
         all.sort_by_key(|status| status.name);
+        all
+    }
+
+    /// The same, with the causes that concern objects apart.
+    #[must_use]
+    pub fn parts(&self) -> Vec<StatusParts> {
+        let mut all: Vec<_> = self.handles().iter().map(StatusHandle::parts).collect();
+        all.sort_by_key(|parts| parts.own.name);
         all
     }
 

@@ -23,8 +23,7 @@ fn count(host: &Host, check: &str) -> Option<u32> {
         .find_map(|line| line.strip_prefix(&name)?.parse().ok())
 }
 
-/// Waits until all three show the problem.
-fn await_problem(host: &Host, check: &str, text: &str) {
+fn await_in_feed(host: &Host, text: &str) {
     let mut curl = host.inside("curl");
     curl.args(["-sN", "--max-time", "60", "--unix-socket"])
         .arg(host.socket());
@@ -36,6 +35,11 @@ fn await_problem(host: &Host, check: &str, text: &str) {
         lines.any(|line| is_listed(line.unwrap())),
         "the feed lacks {text:?}"
     );
+}
+
+/// Waits until all three show the problem.
+fn await_problem(host: &Host, check: &str, text: &str) {
+    await_in_feed(host, text);
     assert!(count(host, check) > Some(0), "{check}");
     let doctor = host.skep(&["swarm", "doctor"]);
     assert!(
@@ -141,6 +145,8 @@ fn a_task_is_paused(cluster: &Cluster) {
     skep(host, &format!("pause {id}"));
     await_output(follower, WEB_ERRORS, "the container is paused");
     await_problem(follower, "features", "docker unpause web.1.");
+    // Not a problem of its node, whose first alert would hide those of other services.
+    await_in_feed(follower, "web does not work on");
     skep(host, &format!("unpause {id}"));
     await_none(follower, "features");
 }

@@ -66,6 +66,7 @@ fn the_guarantees_hold_under_faults() {
         current: 0,
     };
     let begun = Instant::now();
+    eprintln!("seed {seed}: starting the swarm and its workload");
     let mut site = Site::start();
     for step in &steps {
         replay.current += 1;

@@ -1,11 +1,12 @@
 //! Tells the leader which background services of this node are degraded or have failed, and which objects that concerns.
 
+use std::collections::BTreeSet;
 use std::time::{Duration, UNIX_EPOCH};
 
 use skep_objects::skep_v1::{
     EngineAttendance, ServiceReport, UnhealthyServices, service_report::State,
 };
-use skep_supervisor::{ServiceState, ServiceStatus, Supervisor};
+use skep_supervisor::{ServiceState, ServiceStatus, StatusParts, Supervisor};
 use tokio::sync::mpsc;
 
 /// Services are looked at this often at most, and reported if they are unhealthy twice in a row.
@@ -32,25 +33,51 @@ fn report(status: ServiceStatus) -> ServiceReport {
         cause,
         last_success: last_success.map_or(0, |it| it.as_secs().cast_signed()),
         restarts: status.restarts,
-        objects: status.objects.into_iter().collect(),
+        ..ServiceReport::default()
     }
+}
+
+/// A report for each unhealthy service, and one for each cause that concerns an object. The latter counts as running
+/// until it is due.
+fn unhealthy(supervisor: &Supervisor) -> Vec<ServiceReport> {
+    let mut reports = Vec::new();
+    for StatusParts { own, objects } in supervisor.parts() {
+        reports.extend(objects.into_iter().map(|it| {
+            ServiceReport {
+                name: own.name.to_owned(),
+                state: if it.is_due {
+                    State::Degraded
+                } else {
+                    State::Running
+                }
+                .into(),
+                objects: [(it.object, it.cause)].into(),
+                ..ServiceReport::default()
+            }
+        }));
+        if own.state != ServiceState::Running {
+            // These change without being news.
+            reports.push(report(ServiceStatus {
+                last_success: None,
+                restarts: 0,
+                ..own
+            }));
+        }
+    }
+    reports
 }
 
 /// Sends the unhealthy services, and then each change, until the stream is closed.
 pub(crate) async fn send_changes(supervisor: &Supervisor, stream: &mpsc::Sender<EngineAttendance>) {
-    let (mut sent, mut before) = (None, Vec::<ServiceReport>::new());
+    let (mut sent, mut before) = (None, BTreeSet::new());
+    let key = |it: &ServiceReport| (it.name.clone(), it.objects.keys().next().cloned());
     loop {
         let changed = supervisor.changed();
-        let mut now = service_reports(supervisor);
-        now.retain(|service| service.state() != State::Running || !service.objects.is_empty());
-        for service in &mut now {
-            // These change without being news.
-            (service.last_success, service.restarts) = (0, 0);
-        }
+        let now = unhealthy(supervisor);
         let mut services = now.clone();
-        services.retain(|service| before.iter().any(|it| it.name == service.name));
+        services.retain(|service| before.contains(&key(service)));
         let is_settled = services.len() == now.len();
-        before = now;
+        before = now.iter().map(key).collect();
         let unhealthy = Some(UnhealthyServices { services });
         if unhealthy != sent && (is_settled || sent.is_some()) {
             sent.clone_from(&unhealthy);

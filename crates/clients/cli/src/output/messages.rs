@@ -1,6 +1,7 @@
 //! Prints messages about several objects. On a terminal each object has a line that is updated.
 //! Elsewhere each message is printed on a line of its own, without progress bars.
 
+use std::collections::BTreeMap;
 use std::io::{IsTerminal as _, Write};
 use std::os::fd::AsFd;
 
@@ -17,6 +18,8 @@ pub(crate) struct Messages {
     columns: fn() -> u16,
     /// The objects whose lines can be updated, from the top.
     ids: Vec<String>,
+    /// The last message about each object, if repeated ones are dropped.
+    last: Option<BTreeMap<String, String>>,
 }
 
 impl std::fmt::Debug for Messages {
@@ -63,6 +66,7 @@ impl Messages {
             is_terminal,
             columns: || DEFAULT_COLUMNS,
             ids: Vec::new(),
+            last: None,
         }
     }
 
@@ -75,9 +79,25 @@ impl Messages {
         let bar = self.extent(extent);
         if self.is_terminal {
             self.draw_over(id, &format!("{id}: {text} {bar}"));
-        } else if bar.is_empty() {
+        } else if bar.is_empty() && !self.is_repeated(id, text) {
             self.write(&format!("{id}: {text}\n"));
         }
+    }
+
+    /// Outside a terminal, a message is printed only if it differs from the last one about its object.
+    pub(crate) fn without_repeats(self) -> Self {
+        Self {
+            last: Some(BTreeMap::new()),
+            ..self
+        }
+    }
+
+    fn is_repeated(&mut self, id: &str, text: &str) -> bool {
+        let last = self
+            .last
+            .as_mut()
+            .and_then(|it| it.insert(id.to_owned(), text.to_owned()));
+        last.is_some_and(|last| last == text)
     }
 
     /// Prints a permanent line. Earlier lines are no longer updated.

@@ -13,6 +13,7 @@ use skep_supervisor::{Degradation, ServiceError, StatusHandle};
 use tokio::time::Instant;
 
 use crate::alerts::{Changes, Firing};
+use crate::recent_reports::RecentReports;
 
 const NAME: &str = "alerts";
 /// Problems also begin and end as time passes, so they are not found by events alone.
@@ -77,6 +78,7 @@ impl Alerts {
     async fn send_while_set(&self, term: &Term, status: &StatusHandle, mut firing: Option<Firing>) {
         let mut backoff = Backoff::polling(CHECK_INTERVAL, MAX_RETRY_DELAY);
         let mut failure: Option<Failure> = None;
+        let mut reported = RecentReports::default();
         loop {
             tokio::time::sleep(CHECK_INTERVAL).await;
             let Some(url) = webhook(&term.store.view()) else {
@@ -91,7 +93,7 @@ impl Alerts {
             {
                 continue;
             }
-            let problems = problems(term).await;
+            let problems = reported.keep(problems(term).await, Instant::now());
             let before = firing.get_or_insert_with(|| Firing::of_previous_leader(&problems));
             let (changes, now) = before.compare(&problems);
             if !changes.is_empty() {

@@ -52,7 +52,7 @@ impl FailedRoutes {
 /// The cause, with its remedy.
 pub(super) fn no_listener(port: u16, name: &str) -> String {
     format!(
-        "nothing listens on port {port} of {name}: check the port in its label, and that the program listens on all addresses"
+        "nothing listens on port {port} of {name}: check the port in its label, and that the program listens on all addresses. If it only starts slowly, give it a health check"
     )
 }
 

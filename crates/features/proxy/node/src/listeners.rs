@@ -3,10 +3,11 @@
 //! It reads a container's sockets, and does not connect: programs log such connections, or serve only one.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use skep_agent::is_listening;
 use skep_engine::Engine;
+use skep_objects::api::encode::parse_time;
 use skep_rpc::Backoff;
 use skep_supervisor::StatusHandle;
 use tokio::task::AbortHandle;
@@ -15,6 +16,10 @@ use super::failed_routes::no_listener;
 
 /// A program may take this long to start. Until then the cause is shown only on its task.
 const START_GRACE: Duration = Duration::from_secs(60);
+/// Later, it may close its listener for this long, as when it reloads or its task stops.
+const RESTART_GRACE: Duration = Duration::from_secs(5);
+/// The kernel has no event for a listener that opens or closes.
+const CHECK_INTERVAL: Duration = Duration::from_secs(30);
 
 /// A task in rotation, with a port that a route leads to.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -28,7 +33,7 @@ pub(super) struct RoutedPort {
 pub(super) struct ListenerChecks {
     engine: Engine,
     status: StatusHandle,
-    /// By backend. A check that has ended stays, so that it is not repeated.
+    /// By backend.
     checks: BTreeMap<String, BTreeMap<RoutedPort, Check>>,
 }
 
@@ -67,22 +72,38 @@ impl ListenerChecks {
 
     fn start(&self, routed: &RoutedPort) -> Option<Check> {
         let container = self.engine.watch_container(&routed.task_name).ok()?;
-        let (routed, status) = (routed.clone(), self.status.clone());
-        // The kernel has no event for a new listener.
+        let (engine, status, routed) = (self.engine.clone(), self.status.clone(), routed.clone());
         let check = async move {
             let service = routed.task_name.split('.').next().unwrap_or_default();
-            let mut pauses = Backoff::polling(Duration::from_millis(100), Duration::from_secs(5));
             let pid = || container.borrow().pid;
-            let mut reported = None;
-            while !is_listening(pid(), routed.port).await {
-                reported.get_or_insert_with(|| {
-                    let report =
-                        status.degrade_after(START_GRACE, no_listener(routed.port, service));
-                    report.about("tasks", &routed.task_id)
-                });
-                tokio::time::sleep(pauses.next_delay()).await;
+            loop {
+                let mut pauses =
+                    Backoff::polling(Duration::from_millis(100), Duration::from_secs(5));
+                let mut reported = None;
+                while !is_listening(pid(), routed.port).await {
+                    if reported.is_none() {
+                        let grace =
+                            START_GRACE.saturating_sub(uptime(&engine, &routed.task_name).await);
+                        let report = status.degrade_after(
+                            grace.max(RESTART_GRACE),
+                            no_listener(routed.port, service),
+                        );
+                        reported = Some(report.about("tasks", &routed.task_id));
+                    }
+                    tokio::time::sleep(pauses.next_delay()).await;
+                }
+                drop(reported);
+                tokio::time::sleep(CHECK_INTERVAL).await;
             }
         };
         Some(Check(tokio::spawn(check).abort_handle()))
     }
+}
+
+async fn uptime(engine: &Engine, container: &str) -> Duration {
+    let inspected = engine.inspect(container, false).await.ok();
+    let started = inspected.and_then(|it| parse_time(&it.state.started_at));
+    started
+        .and_then(|it| SystemTime::from(it).elapsed().ok())
+        .unwrap_or_default()
 }

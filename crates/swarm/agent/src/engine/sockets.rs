@@ -2,6 +2,8 @@
 //! Read from `/proc/PID/net/tcp`: [proc_pid_net(5)](https://man7.org/linux/man-pages/man5/proc_pid_net.5.html).
 
 use std::collections::BTreeSet;
+use std::fs::File;
+use std::io::{BufRead as _, BufReader};
 use std::time::Duration;
 
 use skep_rpc::Backoff;
@@ -73,7 +75,23 @@ pub(super) async fn connections(pid: i32) -> u64 {
 
 /// Whether something listens on a TCP port, other than on loopback, in the network namespace of this process.
 pub async fn is_listening(pid: i32, port: u16) -> bool {
-    Sockets::read(pid).await.listening.contains(&port)
+    let find = move |file| {
+        let Ok(file) = File::open(format!("/proc/{pid}/net/{file}")) else {
+            return false;
+        };
+        // Listeners come first. Small reads spare the kernel most of the host's connections.
+        let lines = BufReader::with_capacity(256, file)
+            .lines()
+            .map_while(Result::ok)
+            .skip(1);
+        let mut listeners = lines.map_while(|line| {
+            let (address, own, state) = parse(&line)?;
+            (state == LISTEN).then(|| own == port && !is_loopback(address))
+        });
+        listeners.any(|is_it| is_it)
+    };
+    let found = tokio::task::spawn_blocking(move || ["tcp", "tcp6"].into_iter().any(find));
+    found.await.unwrap_or(true)
 }
 
 /// Parses a line: local address, local port and state.

@@ -5,10 +5,11 @@ use std::time::Duration;
 
 use skep_objects::problems::{Problem, Subject, list};
 use skep_objects::skep_v1::{ServiceReport, service_report::State};
-use skep_objects::swarmkit::{Node, Task, node_status};
+use skep_objects::swarmkit::{Node, node_status};
 use skep_store::View;
 use tokio::time::Instant;
 
+use super::object_reports::{ObjectCauses, ObjectProblems};
 use crate::is_dockerd;
 use crate::volumes::replicated::{host, state};
 
@@ -24,30 +25,6 @@ struct Reported {
     /// Of the last report, or of when the node was last seen not to be ready.
     at: Instant,
     unhealthy: Vec<ServiceReport>,
-}
-
-/// Causes by `kind/id`, and by the node that reports them.
-#[derive(Debug, Default)]
-pub(crate) struct ObjectCauses(BTreeMap<String, BTreeMap<String, String>>);
-
-impl ObjectCauses {
-    /// What a task's node says about it, or else any node about its service.
-    pub fn of_task(&self, task: &Task) -> Option<&String> {
-        if self.0.is_empty() {
-            return None;
-        }
-        let own = self.0.get(&format!("tasks/{}", task.id));
-        own.and_then(|by_node| by_node.get(task.node_id.as_str()))
-            .or_else(|| {
-                let by_node = self.0.get(&format!("services/{}", task.service_id))?;
-                by_node.values().next()
-            })
-    }
-
-    /// Other nodes may have another volume of this name.
-    pub fn of_volume(&self, name: &str, node: &str) -> Option<&String> {
-        self.0.get(&format!("volumes/{name}"))?.get(node)
-    }
 }
 
 impl NodeHealth {
@@ -76,8 +53,7 @@ impl NodeHealth {
             };
             let services = reported.unhealthy.iter().filter(is_ready);
             for (object, cause) in services.flat_map(|it| &it.objects) {
-                let by_node = causes.0.entry(object.clone()).or_default();
-                by_node.insert(id.clone(), cause.clone());
+                causes.add(object, id, cause);
             }
         }
         causes
@@ -89,6 +65,7 @@ impl NodeHealth {
         self.0
             .retain(|id, _| view.node(id).is_some_and(|node| reports(node)));
         let (mut silent, mut by_cause) = (Vec::new(), BTreeMap::<_, Vec<Subject>>::new());
+        let mut of_objects = ObjectProblems::default();
         for node in view.nodes().filter(|node| reports(node)) {
             let subject = || Subject::new("nodes", &node.id, host(node));
             let reported = self.of(&node.id);
@@ -100,6 +77,10 @@ impl NodeHealth {
                 .iter()
                 .filter(|it| it.state() != State::Running)
             {
+                if !service.objects.is_empty() {
+                    of_objects.add(view, node, service);
+                    continue;
+                }
                 let is_degraded = service.state() == State::Degraded;
                 let key = (service.name.clone(), is_degraded, service.cause.clone());
                 by_cause.entry(key).or_default().push(subject());
@@ -127,7 +108,10 @@ impl NodeHealth {
             about: silent,
             ..Problem::default()
         });
-        unhealthy.chain(silent).collect()
+        unhealthy
+            .chain(of_objects.into_problems())
+            .chain(silent)
+            .collect()
     }
 }
 

@@ -5,10 +5,11 @@
 //! grants it no new privilege.
 
 mod health;
+mod object_reports;
 mod server;
 mod tunnel_io;
 
-pub(crate) use health::ObjectCauses;
+pub(crate) use object_reports::ObjectCauses;
 pub use server::EnginesServer;
 
 use std::collections::BTreeMap;

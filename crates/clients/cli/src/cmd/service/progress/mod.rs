@@ -47,7 +47,8 @@ pub(crate) async fn wait(
     let mut follower = ProgressView {
         lines: match quiet {
             true => Messages::nowhere(),
-            false => Messages::stdout(),
+            false if program::name() == "docker" => Messages::stdout(),
+            false => Messages::stdout().without_repeats(),
         },
         mode: None,
         converged: None,
