@@ -111,6 +111,9 @@ impl Site {
             // Those of former tasks are kept for a while.
             host.docker(&["container", "prune", "-f"]).ok();
         }
+        // The others have the image, but only the first has its tag.
+        first.docker(&["image", "prune", "-af"]).ok();
+        first.docker(&["image", "inspect", "shop"]).ok();
         for host in &self.cluster.hosts[1..] {
             let pruned = host.docker(&["image", "prune", "-af"]).ok();
             assert!(pruned.contains("deleted: sha256:"), "{pruned}");

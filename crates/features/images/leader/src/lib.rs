@@ -135,7 +135,9 @@ impl ImageParts {
             let names = ImageNames::new(&image.names);
             let (service, called) = needed.iter().find(|(_, image)| names.include(image))?;
             let parts: Vec<Part> = names.digests().filter_map(part_of).collect();
-            if holders.has_other(node, &parts, now) {
+            // Other nodes have it by digest only, and the next deployment may look for its tag.
+            let loses_tag = image.goes && needed.iter().any(|(_, it)| names.has_local_tag_of(it));
+            if !loses_tag && holders.has_other(node, &parts, now) {
                 if image.goes {
                     holders.let_go(node, &parts, now);
                 }

@@ -18,6 +18,8 @@ pub(super) fn image_of(spec: &TaskSpec) -> Option<&str> {
 pub(super) struct ImageNames {
     digests: BTreeSet<String>,
     tags: BTreeSet<String>,
+    /// It was pulled or pushed, and so has a digest with a repository.
+    has_repository: bool,
 }
 
 impl ImageNames {
@@ -25,6 +27,7 @@ impl ImageNames {
     pub fn new(names: &[String]) -> Self {
         let mut all = Self::default();
         for name in names {
+            all.has_repository |= name.contains('@');
             match digest_in(name) {
                 Some(digest) => _ = all.digests.insert(digest),
                 None => all.tags.extend(full_tag(name)),
@@ -39,6 +42,12 @@ impl ImageNames {
             Some(digest) => self.digests.contains(&digest),
             None => full_tag(image).is_some_and(|tag| self.tags.contains(&tag)),
         }
+    }
+
+    /// Whether it was built or loaded on the node, and is a task's image under the tag that the task's spec has.
+    pub fn has_local_tag_of(&self, image: &str) -> bool {
+        let tag = image.split('@').next().and_then(full_tag);
+        !self.has_repository && self.include(image) && tag.is_some_and(|it| self.tags.contains(&it))
     }
 
     pub fn digests(&self) -> impl Iterator<Item = &str> {
@@ -85,5 +94,20 @@ mod tests {
         ] {
             assert_eq!(names.include(&image), is_meant, "{image}");
         }
+    }
+
+    #[test]
+    fn a_tag_is_local_unless_a_registry_has_the_image() {
+        let digest = format!("sha256:{}", "1".repeat(64));
+        let (tag, image) = (
+            "docker.io/library/shop:1".to_owned(),
+            format!("shop:1@{digest}"),
+        );
+        let built = ImageNames::new(&[tag.clone(), digest.clone()]);
+        assert!(built.has_local_tag_of(&image));
+        assert!(!built.has_local_tag_of(&format!("shop:2@{digest}")));
+        assert!(!built.has_local_tag_of(&format!("shop:1@sha256:{}", "2".repeat(64))));
+        let pulled = ImageNames::new(&[tag, format!("docker.io/library/shop@{digest}")]);
+        assert!(!pulled.has_local_tag_of(&image));
     }
 }
