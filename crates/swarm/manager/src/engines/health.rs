@@ -16,9 +16,12 @@ use crate::volumes::replicated::{host, state};
 /// Nodes report their load every 15 seconds.
 const SILENCE: Duration = Duration::from_secs(45);
 
-/// The reports of one term, by node.
+/// The reports of one term.
 #[derive(Debug, Default)]
-pub(super) struct NodeHealth(BTreeMap<String, Reported>);
+pub(super) struct NodeHealth {
+    nodes: BTreeMap<String, Reported>,
+    of_objects: ObjectProblems,
+}
 
 #[derive(Debug)]
 struct Reported {
@@ -29,10 +32,12 @@ struct Reported {
 
 impl NodeHealth {
     fn of(&mut self, node: &str) -> &mut Reported {
-        self.0.entry(node.to_owned()).or_insert_with(|| Reported {
-            at: Instant::now(),
-            unhealthy: Vec::new(),
-        })
+        self.nodes
+            .entry(node.to_owned())
+            .or_insert_with(|| Reported {
+                at: Instant::now(),
+                unhealthy: Vec::new(),
+            })
     }
 
     pub fn note_report(&mut self, node: &str) {
@@ -46,7 +51,7 @@ impl NodeHealth {
     /// What the nodes that are ready say about objects.
     pub fn object_causes(&self, view: &View) -> ObjectCauses {
         let mut causes = ObjectCauses::default();
-        for (id, reported) in &self.0 {
+        for (id, reported) in &self.nodes {
             let is_ready = |_: &_| {
                 view.node(id)
                     .is_some_and(|it| state(it) == node_status::State::Ready)
@@ -62,21 +67,17 @@ impl NodeHealth {
     /// Nodes with the same cause share a problem. A node that is down is a problem already.
     pub fn problems(&mut self, view: &View) -> Vec<Problem> {
         let reports = |node: &Node| state(node) == node_status::State::Ready && !is_dockerd(node);
-        self.0
+        self.nodes
             .retain(|id, _| view.node(id).is_some_and(|node| reports(node)));
         let (mut silent, mut by_cause) = (Vec::new(), BTreeMap::<_, Vec<Subject>>::new());
-        let mut of_objects = ObjectProblems::default();
+        let mut of_objects = std::mem::take(&mut self.of_objects);
         for node in view.nodes().filter(|node| reports(node)) {
             let subject = || Subject::new("nodes", &node.id, host(node));
             let reported = self.of(&node.id);
             if reported.at.elapsed() > SILENCE {
                 silent.push(subject());
             }
-            for service in reported
-                .unhealthy
-                .iter()
-                .filter(|it| it.state() != State::Running)
-            {
+            for service in &reported.unhealthy {
                 if !service.objects.is_empty() {
                     of_objects.add(view, node, service);
                     continue;
@@ -86,6 +87,8 @@ impl NodeHealth {
                 by_cause.entry(key).or_default().push(subject());
             }
         }
+        let about_objects = of_objects.take();
+        self.of_objects = of_objects;
         let unhealthy = by_cause
             .into_iter()
             .map(|((name, is_degraded, why), about)| {
@@ -108,10 +111,7 @@ impl NodeHealth {
             about: silent,
             ..Problem::default()
         });
-        unhealthy
-            .chain(of_objects.into_problems())
-            .chain(silent)
-            .collect()
+        unhealthy.chain(about_objects).chain(silent).collect()
     }
 }
 

@@ -1,13 +1,18 @@
 //! What the nodes report about tasks, services and volumes: as errors on those objects, and as problems.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use skep_objects::problems::{Problem, Subject, list};
-use skep_objects::skep_v1::ServiceReport;
+use skep_objects::skep_v1::{ServiceReport, service_report::State};
 use skep_objects::swarmkit::{Node, Task};
 use skep_store::{StoreObject as _, View};
+use tokio::time::Instant;
 
 use crate::volumes::replicated::host;
+
+/// A cause that returns within this time, as on a task's replacement, is a problem before it is due.
+const MEMORY: Duration = Duration::from_secs(30);
 
 /// Causes by `kind/id`, and by the node that reports them.
 #[derive(Debug, Default)]
@@ -38,10 +43,14 @@ impl ObjectCauses {
     }
 }
 
-/// Each service or volume has its own problems, so that one does not hide another's alert. By subject and source,
-/// with the hosts that report it.
+/// Each service or volume has its own problems, so that one does not hide another's alert.
 #[derive(Debug, Default)]
-pub(super) struct ObjectProblems(BTreeMap<(Subject, String), (Problem, Vec<String>)>);
+pub(super) struct ObjectProblems {
+    /// By subject and source, with the hosts that report it.
+    found: BTreeMap<(Subject, String), (Problem, Vec<String>)>,
+    /// When each was last a problem.
+    listed: BTreeMap<(Subject, String), Instant>,
+}
 
 impl ObjectProblems {
     pub fn add(&mut self, view: &View, node: &Node, report: &ServiceReport) {
@@ -59,6 +68,10 @@ impl ObjectProblems {
                 "volumes" => (format!("{} degraded", report.name), node.id.clone()),
                 _ => (format!("{} does not work", subject.name), cause.clone()),
             };
+            let listed = self.listed.get(&(subject.clone(), source.clone()));
+            if report.state() == State::Running && listed.is_none_or(|at| at.elapsed() > MEMORY) {
+                continue;
+            }
             let problem = Problem {
                 check: "features".to_owned(),
                 source: source.clone(),
@@ -68,22 +81,57 @@ impl ObjectProblems {
                 ..Problem::default()
             };
             let (_, hosts) = self
-                .0
+                .found
                 .entry((subject, source))
                 .or_insert((problem, Vec::new()));
             hosts.push(host(node).to_owned());
         }
     }
 
-    pub fn into_problems(self) -> impl Iterator<Item = Problem> {
-        self.0.into_values().map(|(problem, mut hosts)| {
-            hosts.dedup();
-            let text = format!(
-                "{} on {}",
-                problem.text,
-                list(hosts.iter().map(String::as_str))
-            );
-            Problem { text, ..problem }
-        })
+    /// The problems that were added since the last call.
+    pub fn take(&mut self) -> impl Iterator<Item = Problem> + use<> {
+        self.listed.retain(|_, at| at.elapsed() <= MEMORY);
+        self.listed
+            .extend(self.found.keys().map(|key| (key.clone(), Instant::now())));
+        std::mem::take(&mut self.found)
+            .into_values()
+            .map(|(problem, mut hosts)| {
+                hosts.dedup();
+                let text = format!(
+                    "{} on {}",
+                    problem.text,
+                    list(hosts.iter().map(String::as_str))
+                );
+                Problem { text, ..problem }
+            })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use skep_store::Store;
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_cause_that_is_not_due_only_continues_a_problem() {
+        let (store, mut problems) = (Store::in_memory(), ObjectProblems::default());
+        let mut count = |state: State| {
+            let report = ServiceReport {
+                state: state.into(),
+                objects: ["volumes/a", "volumes/b"]
+                    .map(|it| (it.to_owned(), "cause".to_owned()))
+                    .into(),
+                ..ServiceReport::default()
+            };
+            problems.add(&store.view(), &Node::default(), &report);
+            problems.take().count()
+        };
+        assert_eq!(
+            [State::Running, State::Degraded, State::Running].map(&mut count),
+            [0, 2, 2]
+        );
+        tokio::time::sleep(MEMORY * 2).await;
+        assert_eq!(count(State::Running), 0);
     }
 }
