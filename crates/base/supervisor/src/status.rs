@@ -48,7 +48,7 @@ pub struct ObjectCause {
     /// `kind/id`.
     pub object: String,
     pub cause: String,
-    /// Its delay has passed.
+    /// False until the delay of [`StatusHandle::degrade_after`] has passed.
     pub is_due: bool,
 }
 

@@ -44,7 +44,7 @@ pub struct EngineExecutorConfig {
     pub prefer_local_images: bool,
     /// The features beyond Docker that services may use on this node (`--service-extras`).
     pub extras: AllowedExtras,
-    /// Where paused tasks are reported.
+    /// Lists each paused task as a degraded background service.
     pub supervisor: Supervisor,
 }
 
