@@ -52,6 +52,7 @@ mod tests {
             cause: "no route".into(),
             last_success: 60,
             restarts: 2,
+            ..ServiceReport::default()
         };
         let states = [
             State::Running.into(),
