@@ -60,6 +60,15 @@ pub struct TaskEndpoint {
     /// What its image exposes, if the reverse proxy routes to it and no label names a port.
     #[prost(uint32, tag = "13")]
     pub exposed_port: u32,
+    /// The container's host name, if the service sets one.
+    #[prost(string, tag = "14")]
+    pub hostname: ::prost::alloc::string::String,
+    /// The stack of its service, if any.
+    #[prost(string, tag = "15")]
+    pub stack: ::prost::alloc::string::String,
+    /// It is supposed to run now, and is not running or healthy yet.
+    #[prost(bool, tag = "16")]
+    pub is_starting: bool,
 }
 /// A node's own address on a network (the ingress network has one for each node).
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

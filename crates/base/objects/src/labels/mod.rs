@@ -13,6 +13,10 @@ pub use warnings::warnings;
 
 /// The prefix of skep's own labels.
 pub const PREFIX: &str = "skep.";
+/// Docker's label for the stack of an object.
+pub const STACK: &str = "com.docker.stack.namespace";
+/// Docker's label for the service of a container.
+pub const SERVICE_ID: &str = "com.docker.swarm.service.id";
 
 /// What a label can be on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

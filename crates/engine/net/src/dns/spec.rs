@@ -16,4 +16,8 @@ pub struct DnsSpec {
     /// The container may not reach the outside, so the host's servers are not asked for it: unknown names are
     /// answered with NXDOMAIN.
     pub no_forward: bool,
+    /// The container's stack, in lower case, or empty. Names in it take precedence over those of other stacks.
+    pub stack: String,
+    /// The container's service, or empty. The container also finds those of its tasks that are starting.
+    pub service_id: String,
 }

@@ -90,6 +90,16 @@ impl Zone {
     fn find<T>(&self, f: impl Fn(&NetworkNames) -> Option<T>) -> Option<T> {
         self.directory.find(&self.view().networks, f)
     }
+
+    /// What the container's own stack has under a name on any of its networks, or else anything by that name.
+    fn addresses(&self, spec: &DnsSpec, name: &str) -> Option<Vec<IpAddr>> {
+        let with_peers = |names: &NetworkNames, mut addresses: Vec<IpAddr>| {
+            addresses.extend(names.starting_tasks(&spec.service_id, name));
+            Some(addresses)
+        };
+        self.find(|names| with_peers(names, names.resolve_in_stack(&spec.stack, name)?))
+            .or_else(|| self.find(|names| with_peers(names, names.resolve(name)?)))
+    }
 }
 
 impl Lookup for Zone {
@@ -98,7 +108,7 @@ impl Lookup for Zone {
         let mut links = view.spec.links.iter().filter(|link| link.0 == name);
         links
             .find_map(|(_, target)| self.find(|names| names.resolve(target)))
-            .or_else(|| self.find(|names| names.resolve(name)))
+            .or_else(|| self.addresses(&view.spec, name))
     }
 
     fn reverse(&self, ip: IpAddr) -> Option<String> {

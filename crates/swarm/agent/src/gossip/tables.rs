@@ -132,7 +132,7 @@ fn task(endpoint: &AnnouncedEndpoint, record: &EndpointRecord) -> TaskEndpoint {
         is_dockerd: endpoint.is_dockerd,
         // Networks that this node cannot share are not in the gossip.
         ipsec_only: false,
-        exposed_port: 0,
+        ..TaskEndpoint::default()
     }
 }
 

@@ -11,13 +11,15 @@ use skep_objects::{
     },
 };
 use skep_store::{StoreObject, View};
-use skep_template::task::task_name;
+use skep_template::task::{TaskContext, task_name};
 
 use crate::named::readers;
 
 pub use skep_objects::{DATA_PATH_LABEL, WIREGUARD_LABEL};
 /// The prefix of the service labels that nodes receive.
 const NODE_LABEL_PREFIX: &str = "skep.";
+/// The kernel's limit.
+const MAX_HOSTNAME_BYTES: usize = 64;
 
 #[derive(Debug, Default)]
 pub struct NetworkTable {
@@ -83,7 +85,34 @@ pub fn task_endpoint(view: &View, task: &Task, network: &str) -> Option<TaskEndp
         exposed_port: exposed_port(task),
         in_rotation: serves && !needs_ipsec,
         ipsec_only: serves && needs_ipsec,
+        hostname: hostname_of(task, node.map(Arc::as_ref)).unwrap_or_default(),
+        stack: stack_of(task).cloned().unwrap_or_default(),
+        is_starting: up
+            && matches!(
+                task.wanted_state(),
+                TaskState::Running | TaskState::Complete
+            )
+            && task.observed_state() < TaskState::Running,
     })
+}
+
+/// The host name that the task's node gives its container.
+fn hostname_of(task: &Task, node: Option<&Node>) -> Option<String> {
+    let Runtime::Container(container) = task.spec.as_ref()?.runtime.as_ref()? else {
+        return None;
+    };
+    let context = TaskContext {
+        task,
+        node: node?.description.as_ref()?,
+        payload: None,
+    };
+    let name = context.expand(&container.hostname).ok();
+    name.filter(|name| name.len() <= MAX_HOSTNAME_BYTES)
+}
+
+fn stack_of(task: &Task) -> Option<&String> {
+    let labels = &task.service_annotations.as_ref()?.labels;
+    labels.get(skep_objects::labels::STACK)
 }
 
 /// The task's name and aliases on a network. A container outside services has the names that its

@@ -6,6 +6,7 @@ use std::time::Instant;
 use skep_net::DnsSpec;
 use skep_objects::api::container::HostConfig;
 use skep_objects::api::network::EndpointSettings;
+use skep_objects::labels;
 
 use super::gateway_networks::{GatewayNetworks, published_at};
 use super::plan::NetworkPlan;
@@ -91,7 +92,10 @@ impl Networking {
         let internal = |name: &String, settings: &EndpointSettings| {
             self.network_of(name, settings).is_ok_and(|n| n.internal)
         };
+        let label = |name| record.config.labels.as_ref()?.get(name).cloned();
         DnsSpec {
+            stack: label(labels::STACK).unwrap_or_default().to_lowercase(),
+            service_id: label(labels::SERVICE_ID).unwrap_or_default(),
             upstreams: record
                 .host_config
                 .dns

@@ -16,10 +16,29 @@ enum NameOwner {
     Task(String),
 }
 
+/// Who gets an answer.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+enum Scope {
+    Everyone,
+    /// The containers of the stack with this name.
+    Stack(Box<str>),
+    /// The tasks of the service with this id.
+    Service(Box<str>),
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+struct Key {
+    scope: Scope,
+    /// In lower case.
+    name: String,
+    /// Used only if the scope has no other record of the name.
+    is_fallback: bool,
+}
+
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 struct OwnedNames {
-    /// Names in lower case with their addresses. A name may exist without an address.
-    names: Vec<(String, Vec<IpAddr>)>,
+    /// A name may exist without an address.
+    names: Vec<(Key, Vec<IpAddr>)>,
     reverse: Vec<(IpAddr, String)>,
 }
 
@@ -36,7 +55,7 @@ pub(crate) struct NetworkNames {
     /// The network's own name: `<container>.<network>` is found too.
     network: String,
     names_by_owner: BTreeMap<NameOwner, OwnedNames>,
-    forward: BTreeMap<String, NameTargets>,
+    forward: BTreeMap<Key, NameTargets>,
     reverse: BTreeMap<IpAddr, BTreeMap<NameOwner, String>>,
 }
 
@@ -110,9 +129,35 @@ impl NetworkNames {
         };
         let vips: Vec<IpAddr> = parse_ips(&service.virtual_ips).collect();
         let round_robin = service.mode == ResolutionMode::Dnsrr as i32 || vips.is_empty();
-        for name in task.aliases.iter().chain([&service.name]) {
-            owned.add(&format!("tasks.{name}"), serving);
-            owned.add(name, if round_robin { serving } else { &vips });
+        let stack = Scope::Stack(task.stack.to_lowercase().into());
+        let peers = Scope::Service(task.service_id.as_str().into());
+        let names = || task.aliases.iter().chain([&service.name]);
+        for name in names() {
+            let tasks = format!("tasks.{name}");
+            let addresses = if round_robin { serving } else { &vips };
+            owned.add(&tasks, serving);
+            owned.add(name, addresses);
+            // The service's name in the stack file is found by its prefix.
+            let is_alias =
+                *name != service.name && format!("{}_{name}", task.stack) != service.name;
+            if is_alias && !task.stack.is_empty() {
+                owned.add_in(&stack, &tasks, serving, false);
+                owned.add_in(&stack, name, addresses, false);
+            }
+            if task.is_starting {
+                owned.add_in(&peers, &tasks, &own, false);
+            }
+            if task.is_starting && round_robin {
+                owned.add_in(&peers, name, &own, false);
+            }
+        }
+        // A host name that is also the service's name must not bypass the rotation.
+        let is_distinct = !names().any(|name| name.eq_ignore_ascii_case(&task.hostname));
+        if is_distinct && (task.in_rotation || task.is_starting) {
+            owned.add_in(&Scope::Everyone, &task.hostname, &own, task.is_starting);
+            if !task.stack.is_empty() {
+                owned.add_in(&stack, &task.hostname, &own, task.is_starting);
+            }
         }
         self.set(owner, owned);
     }
@@ -169,9 +214,39 @@ impl NetworkNames {
 
     /// The addresses of a lower-case name; `None` if it is not one of this network's.
     pub fn resolve(&self, name: &str) -> Option<Vec<IpAddr>> {
-        let qualified = || name.strip_suffix(&self.network)?.strip_suffix('.');
-        let entry = self.forward.get(name);
-        let entry = entry.or_else(|| self.forward.get(qualified()?))?;
+        self.find(&Scope::Everyone, name)
+    }
+
+    /// The same among the services and tasks of one stack. A service is found even while it has no task.
+    pub fn resolve_in_stack(&self, stack: &str, name: &str) -> Option<Vec<IpAddr>> {
+        if stack.is_empty() {
+            return None;
+        }
+        let service = match name.strip_prefix("tasks.") {
+            Some(name) => format!("tasks.{stack}_{name}"),
+            None => format!("{stack}_{name}"),
+        };
+        self.resolve(&service)
+            .or_else(|| self.find(&Scope::Stack(stack.into()), name))
+    }
+
+    /// The starting tasks of a service, if the name stands for that service's tasks.
+    pub fn starting_tasks(&self, service_id: &str, name: &str) -> Vec<IpAddr> {
+        self.find(&Scope::Service(service_id.into()), name)
+            .unwrap_or_default()
+    }
+
+    fn find(&self, scope: &Scope, name: &str) -> Option<Vec<IpAddr>> {
+        let unqualified = name.strip_suffix(&self.network);
+        let names = [Some(name), unqualified.and_then(|it| it.strip_suffix('.'))];
+        let mut keys = names.into_iter().flatten().flat_map(|name| {
+            [false, true].map(|is_fallback| Key {
+                scope: scope.clone(),
+                name: name.to_owned(),
+                is_fallback,
+            })
+        });
+        let entry = keys.find_map(|key| self.forward.get(&key))?;
         Some(entry.addresses.keys().copied().collect())
     }
 
@@ -184,8 +259,17 @@ impl NetworkNames {
 
 impl OwnedNames {
     fn add(&mut self, name: &str, addresses: &[IpAddr]) {
+        self.add_in(&Scope::Everyone, name, addresses, false);
+    }
+
+    fn add_in(&mut self, scope: &Scope, name: &str, addresses: &[IpAddr], is_fallback: bool) {
         if !name.is_empty() {
-            self.names.push((name.to_lowercase(), addresses.to_vec()));
+            let key = Key {
+                scope: scope.clone(),
+                name: name.to_lowercase(),
+                is_fallback,
+            };
+            self.names.push((key, addresses.to_vec()));
         }
     }
 }
