@@ -107,7 +107,7 @@ impl Security {
             let answer = answer.clone();
             tokio::spawn(async move {
                 let mut client = Client {
-                    address: peer.ip(),
+                    address: peer.ip().to_canonical(),
                     node: None,
                 };
                 let Some(acceptor) = acceptor else {
@@ -138,7 +138,7 @@ impl Security {
 }
 
 pub async fn listen(address: SocketAddr) -> Result<TcpListener, io::Error> {
-    TcpListener::bind(address).await
+    skep_rpc::socket::listen(address).await
 }
 
 /// The names by which clients reach a port of this host.

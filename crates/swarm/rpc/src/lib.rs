@@ -29,7 +29,7 @@ mod node_link;
 mod peer;
 mod remotes;
 mod server;
-mod socket;
+pub mod socket;
 mod status;
 
 pub use authorize::{AuthorizeLayer, Caller, ClusterTrust, caller_of};

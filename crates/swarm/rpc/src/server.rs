@@ -31,6 +31,7 @@ const LOCAL_BUFFER_BYTES: usize = 64 << 10;
 #[derive(Debug)]
 pub struct Listener {
     tcp: TcpListener,
+    addr: SocketAddr,
     local: mpsc::Receiver<DuplexStream>,
     dialer: LocalDialer,
 }
@@ -59,14 +60,20 @@ impl LocalDialer {
 impl Listener {
     /// Binds the manager port.
     pub async fn bind(addr: SocketAddr) -> io::Result<Self> {
-        let tcp = TcpListener::bind(addr).await?;
+        let tcp = socket::listen(addr).await?;
+        let addr = SocketAddr::new(addr.ip(), tcp.local_addr()?.port());
         let (dialer, local) = LocalDialer::pair();
-        Ok(Self { tcp, local, dialer })
+        Ok(Self {
+            tcp,
+            addr,
+            local,
+            dialer,
+        })
     }
 
     /// The address in use. It has the real port if port 0 was requested.
     pub fn local_addr(&self) -> io::Result<SocketAddr> {
-        self.tcp.local_addr()
+        Ok(self.addr)
     }
 
     /// The dialer for this process's own agent and API.
@@ -104,7 +111,7 @@ async fn accept(
             accepted = listener.tcp.accept() => match accepted {
                 Ok((stream, addr)) => {
                     let acceptor = TlsAcceptor::from(identity.current().server_config());
-                    tokio::spawn(handshake(acceptor, stream, addr, sender.clone()));
+                    tokio::spawn(handshake(acceptor, stream, socket::canonical(addr), sender.clone()));
                 }
                 Err(error) => {
                     // The usual cause is a lack of file descriptors. A pause avoids a busy loop.

@@ -1,19 +1,43 @@
-//! The TCP options of all connections between nodes.
+//! The TCP sockets of connections between nodes.
 //!
-//! They make the kernel notice a broken link within three seconds, by segments and probes without
+//! Their options make the kernel notice a broken link within three seconds, by segments and probes without
 //! an answer. The peer's kernel answers even while its process is busy, so load does not look like
 //! a failure. HTTP/2 pings would need the process, and dockerd's server closes connections that
 //! send many.
 
 use std::io;
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::Duration;
 
 use socket2::{SockRef, TcpKeepalive};
-use tokio::net::TcpStream;
+use tokio::net::{TcpListener, TcpSocket, TcpStream};
 
 const KEEPALIVE_IDLE: Duration = Duration::from_secs(1);
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(1);
 const UNACKNOWLEDGED_TIMEOUT: Duration = Duration::from_secs(3);
+
+const BACKLOG: u32 = 1024;
+
+/// Binds a port. As in Docker, `0.0.0.0` stands for all addresses of both families.
+pub async fn listen(addr: SocketAddr) -> io::Result<TcpListener> {
+    // A kernel without IPv6 has no such socket.
+    let both = (addr.ip() == Ipv4Addr::UNSPECIFIED).then(TcpSocket::new_v6);
+    let Some(Ok(socket)) = both else {
+        return TcpListener::bind(addr).await;
+    };
+    SockRef::from(&socket).set_only_v6(false)?;
+    socket.set_reuseaddr(true)?;
+    socket.bind((Ipv6Addr::UNSPECIFIED, addr.port()).into())?;
+    socket.listen(BACKLOG)
+}
+
+/// The address as IPv4 if it is one. A socket for both families reports it in IPv6's form.
+pub fn canonical(addr: SocketAddr) -> SocketAddr {
+    match addr.ip().to_canonical() {
+        ip if ip.is_ipv4() => SocketAddr::new(ip, addr.port()),
+        _ => addr,
+    }
+}
 
 pub(crate) fn tune(stream: &TcpStream) -> io::Result<()> {
     stream.set_nodelay(true)?;
