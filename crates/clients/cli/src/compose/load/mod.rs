@@ -94,6 +94,9 @@ pub(crate) fn load(options: &LoadOptions) -> Result<StackFile, CliError> {
     }
     if let Some(Value::Object(services)) = file.get_mut("services") {
         check_services(services, options, dialect, &variables)?;
+        if !options.is_shown {
+            ignored_keys::refuse_host_addresses(services)?;
+        }
         warnings.extend(ignored_keys::remove_host_addresses(services));
         if !options.is_shown || dialect == Dialect::Compose {
             ignored_keys::merge_equal_ports(services);

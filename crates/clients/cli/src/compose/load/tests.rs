@@ -165,10 +165,26 @@ fn a_name_with_dots_is_one_of_the_service() {
 
 #[test]
 fn a_port_is_published_once_whatever_address_it_was_for() {
-    let file = "services: {a: {image: x, ports: ['127.0.0.1:80:80', '[::1]:80:80', '80:80/udp', {target: 80, published: '80'}]}}";
+    let file = "services: {a: {image: x, ports: ['0.0.0.0:80:80', '[::]:80:80', '80:80/udp', {target: 80, published: '80'}]}}";
     let (all, _) = loaded(&[("compose.yml", file)], LoadOptions::default()).unwrap();
     let ports = all[0]["EndpointSpec"]["Ports"].as_array().unwrap();
     assert_eq!(ports.len(), 2, "{ports:?}");
+}
+
+#[test]
+fn a_port_for_one_address_is_refused() {
+    for port in [
+        "'127.0.0.1:5432:80'",
+        "'[::1]:5432:80/udp'",
+        "'192.0.2.1::80'",
+        "{target: 80, published: 5432, mode: host, host_ip: 127.0.0.1}",
+        "{target: 80, host_ip: localhost}",
+    ] {
+        let file = format!("services: {{a: {{image: x, ports: [{port}]}}}}");
+        let refusal = loaded(&[("compose.yml", &file)], LoadOptions::default()).unwrap_err();
+        let wanted = "service a: port 80 cannot be published on ";
+        assert!(refusal.starts_with(wanted), "{port}: {refusal}");
+    }
 }
 
 #[test]

@@ -26,7 +26,7 @@ services:
     ports:
       - target: ${TARGET:-80}
         published: ${PUBLISHED:-8080}
-      - "127.0.0.1:9000:9000"
+      - "0.0.0.0:9000:9000"
     volumes:
       - /srv/data/:/data
       - ./conf/:/conf:ro

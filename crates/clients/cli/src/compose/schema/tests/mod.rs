@@ -95,7 +95,7 @@ fn verdict(dir: &Path, known: &SpecifiedKey) -> String {
     };
     let names = |text: &String| {
         let words = |key: &str| text.split([' ', ',', '\n', ':']).any(|word| word == key);
-        words(&shown) || words(&other) || shown == "ports.host_ip" && text.contains("192.0.2.1")
+        words(&shown) || words(&other)
     };
     if warnings.iter().any(names) {
         return "ignored".to_owned();
