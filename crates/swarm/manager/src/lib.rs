@@ -47,6 +47,7 @@ pub use ca::server_certificate::certify_server;
 pub use ca::signer::SignError;
 pub use endpoints::is_dockerd;
 pub use founding::certify_founder;
+pub use logbroker::DeliveryProgress;
 pub use manager::{Manager, ManagerConfig, ManagerError, ManagerExit, NewCluster};
 pub use orchestrator::rebalance::RebalanceRequest;
 pub use records::RecordClient;

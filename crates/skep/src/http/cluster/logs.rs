@@ -5,14 +5,12 @@ use std::time::SystemTime;
 
 use futures::{StreamExt, stream};
 use proto::task_spec::Runtime;
-use skep_engine::{BoxStream, LogRecord, StreamKind};
-use skep_node::{SwarmError, SwarmNode};
+use skep_engine::{LogRecord, StreamKind};
 use skep_objects::swarmkit as proto;
-use skep_rpc::{BootstrapError, kind_of, rpc_text, swarmkit::logs_client::LogsClient};
 
-use super::lookup;
+use super::{log_subscription, lookup};
 use crate::http::call::{self, Call, Response};
-use crate::http::error::{ApiError, Result};
+use crate::http::error::Result;
 use crate::http::frames::Framing;
 use crate::http::logs::{LineStyle, options};
 
@@ -66,7 +64,7 @@ async fn lines(call: &Call, selector: proto::LogSelector, tty: bool) -> Result<R
             until: wanted.until.map(Into::into),
         }),
     };
-    let messages = subscribe(&call.api.swarm, request).await?;
+    let messages = log_subscription::open(call.api.swarm.clone(), request).await?;
     let framing = Framing::of(tty);
     let frames = messages.flat_map(move |batch| {
         let frames: Vec<_> = match batch {
@@ -83,22 +81,6 @@ async fn lines(call: &Call, selector: proto::LogSelector, tty: bool) -> Result<R
         stream::iter(frames.into_iter().map(Ok::<_, Infallible>))
     });
     Ok(call::stream(framing.content_type(call.version), frames))
-}
-
-/// Asks the managers' log broker, by way of the manager in this process. The nodes send their lines to it.
-async fn subscribe(
-    node: &SwarmNode,
-    request: proto::SubscribeLogsRequest,
-) -> Result<BoxStream<Result<proto::SubscribeLogsMessage>>> {
-    let refuse = |s: tonic::Status| ApiError::new(kind_of(s.code()), rpc_text(&s));
-    let channel = skep_rpc::connect_local(&node.local_dialer()?);
-    let channel = channel.map_err(|e| SwarmError::from(BootstrapError::from(e)))?;
-    let mut client = LogsClient::new(channel).max_decoding_message_size(usize::MAX);
-    let answer = client.subscribe_logs(request).await.map_err(refuse)?;
-    let messages = answer.into_inner();
-    Ok(Box::pin(
-        messages.map(move |message| message.map_err(refuse)),
-    ))
 }
 
 /// A line with the attributes that `details` shows, by which the command line names the task.

@@ -7,6 +7,7 @@ mod configs;
 mod engines;
 mod feed;
 mod filters;
+mod log_subscription;
 mod logs;
 pub mod lookup;
 pub mod networks;

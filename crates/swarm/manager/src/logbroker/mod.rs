@@ -19,4 +19,5 @@ mod subscription;
 mod tests;
 
 pub use broker::LogBroker;
+pub use delivery_progress::DeliveryProgress;
 pub use server::{LogBrokerServer, LogsServer};
