@@ -12,6 +12,7 @@ export const SHM_SIZE_LABEL = "skep.shm-size";
 export const SECURITY_OPT_LABEL = "skep.security-opt";
 export const PLACEMENT_STRATEGY_LABEL = "skep.placement.strategy";
 export const REBALANCE_LABEL = "skep.rebalance";
+export const LOST_AFTER_LABEL = "skep.lost-after";
 export const AUTOSCALE_MIN_LABEL = "skep.autoscale.min";
 export const AUTOSCALE_MAX_LABEL = "skep.autoscale.max";
 export const AUTOSCALE_CPU_LABEL = "skep.autoscale.cpu";

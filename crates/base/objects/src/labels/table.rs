@@ -51,6 +51,8 @@ table! {
             "`spread`, `binpack` or `random`. The swarm's is the default for all services";
         REBALANCE_LABEL = "skep.rebalance", [Service, Swarm], rebalance, "", "",
             "`auto` rebalances replicated services whenever a node joins, returns or changes";
+        LOST_AFTER_LABEL = "skep.lost-after", [Service, Swarm], duration, "lost-after", "",
+            "How long a node that is down keeps its tasks, such as `10m`. The swarm's, which the flag sets, is the default for all services";
     }
     "Autoscaling", "services.md" {
         AUTOSCALE_MIN_LABEL = "skep.autoscale.min", [Service], count, "", "",

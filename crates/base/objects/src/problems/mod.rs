@@ -58,6 +58,9 @@ pub struct Subject {
     pub name: String,
 }
 
+/// How the status message of a node begins while a second host uses its identity. That host's address follows.
+pub const CLONED_NODE: &str = "a second host with this node's identity is refused:";
+
 /// One problem, of one or several services or nodes that have it for the same reason.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
@@ -137,11 +140,15 @@ pub fn problems(
     for task in tasks {
         by_service.entry(&task.service).or_default().push(task);
     }
+    let down = nodes.iter().filter(|node| node.state == "down");
+    let down: BTreeMap<&str, &str> = down.map(|node| (&*node.id, &*node.name)).collect();
     let of_services = services.iter().filter_map(|service| {
         let tasks = by_service.get(service.id.as_str());
         let mut tasks = tasks.cloned().unwrap_or_default();
         tasks.retain(|task| !service.is_job || task.iteration == service.iteration);
-        services::problem(service, &tasks, now)
+        // The task of a global service waits for its node, and is not missing anywhere else.
+        tasks.retain(|task| service.replicas.is_some() || !down.contains_key(&*task.node));
+        services::problem(service, &tasks, &down, now)
     });
     let mut found = nodes::problems(nodes);
     found.extend(groups::by_reason(of_services));

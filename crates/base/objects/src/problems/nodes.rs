@@ -17,13 +17,16 @@ pub(super) fn problems(nodes: &[NodeFacts]) -> Vec<Problem> {
                 [node] => format!("{} is down", node.name),
                 _ => format!("{} nodes are down", down.len()),
             },
-            why: "tasks are rescheduled to other nodes that have capacity".to_owned(),
+            why: "no heartbeat arrives, and stateless tasks move to other nodes".to_owned(),
+            advice: "check the host, its daemon and its connection to the managers' port 2377/tcp"
+                .to_owned(),
             about: down.into_iter().map(subject).collect(),
             check: "nodes".to_owned(),
             ..Problem::default()
         });
     }
     let ready = nodes.iter().filter(|node| node.state == "ready");
+    found.extend(ready.clone().filter_map(cloned));
     found.extend(
         ready
             .filter(|node| node.disk_used_percent > FULL_PERCENT)
@@ -52,6 +55,19 @@ fn managers(nodes: &[NodeFacts]) -> Option<Problem> {
         },
         about: gone.into_iter().map(subject).collect(),
         check: "quorum".to_owned(),
+        ..Problem::default()
+    })
+}
+
+fn cloned(node: &NodeFacts) -> Option<Problem> {
+    let address = node.message.strip_prefix(super::CLONED_NODE)?.trim();
+    Some(Problem {
+        level: Level::Bad,
+        text: format!("Two hosts have the identity of {}", node.name),
+        why: format!("the one at {address} is refused, and may be a cloned machine"),
+        advice: format!("at {address}, run `docker swarm leave --force` and join again"),
+        about: vec![subject(node)],
+        check: "certificates".to_owned(),
         ..Problem::default()
     })
 }

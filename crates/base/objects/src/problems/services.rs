@@ -1,9 +1,10 @@
 //! Whether a service has the tasks it should have. After a failure it is not healthy until it has run for a
 //! while: otherwise a service that keeps exiting after four seconds would flap between healthy and unhealthy.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Level, ServiceFacts};
+use crate::LOST_AFTER_LABEL;
 use crate::explain::CONSTRAINTS_UNMET;
 use crate::task_row::TaskRow;
 
@@ -44,9 +45,11 @@ pub(super) enum What {
     StoppedRollback,
 }
 
+/// `down` has the names of the nodes that are down, by id.
 pub(super) fn problem(
     service: &ServiceFacts,
     tasks: &[&TaskRow],
+    down: &BTreeMap<&str, &str>,
     now: i64,
 ) -> Option<ServiceProblem> {
     let found = |level, what, why: &str, times| {
@@ -76,7 +79,7 @@ pub(super) fn problem(
     failed.retain(|task| !is_superseded(task, tasks));
     let wanted_tasks = || tasks.iter().filter(|task| is_wanted(task));
     let has = wanted_tasks().filter(|task| match task.state.as_str() {
-        "running" => is_steady(task, &failed, now),
+        "running" => is_steady(task, &failed, now) && !down.contains_key(&*task.node),
         "complete" => service.is_job,
         _ => false,
     });
@@ -88,20 +91,15 @@ pub(super) fn problem(
         return None;
     }
     let lacks = What::Lacks { runs, wanted };
-    let waits = |task: &&&TaskRow| {
-        // Not since its last status: the reason may keep changing.
-        let age = now - task.created;
-        match task.node.as_str() {
-            _ if task.err.is_empty() => false,
-            // The task that it replaces has to stop first.
-            "" if task.err.ends_with(super::VOLUME_IN_USE) => age > SLOW_MS,
-            "" => true,
-            _ => {
-                age > STUCK_MS && matches!(task.state.as_str(), "preparing" | "ready" | "starting")
-            }
-        }
-    };
-    if let Some(waiting) = wanted_tasks().find(waits) {
+    let mut started = wanted_tasks().filter(|task| matches!(&*task.state, "starting" | "running"));
+    if let Some(node) = started.find_map(|task| down.get(&*task.node)) {
+        let why = format!(
+            "it waits for {node}, which is down: it has a local volume, no other node can run it, or \
+             {LOST_AFTER_LABEL} is set. To give up that task: docker node update --availability drain {node}"
+        );
+        return found(Level::Bad, lacks, &why, 0);
+    }
+    if let Some(waiting) = wanted_tasks().find(|task| is_blocked(task, now)) {
         return found(Level::Bad, lacks, &waiting.why, 0);
     }
     if let Some(last) = failed.first() {
@@ -131,6 +129,19 @@ pub(super) fn problem(
         _ => "its node does not start it",
     };
     found(Level::Odd, lacks, why, 0)
+}
+
+/// Whether the task waits for something that needs an operator.
+fn is_blocked(task: &TaskRow, now: i64) -> bool {
+    // Not since its last status: the reason may keep changing.
+    let age = now - task.created;
+    match task.node.as_str() {
+        _ if task.err.is_empty() => false,
+        // The task that it replaces has to stop first.
+        "" if task.err.ends_with(super::VOLUME_IN_USE) => age > SLOW_MS,
+        "" => true,
+        _ => age > STUCK_MS && matches!(task.state.as_str(), "preparing" | "ready" | "starting"),
+    }
 }
 
 /// How many tasks a global service should have. A job's task that has failed for good is no longer wanted, but counts.

@@ -2,7 +2,7 @@
 //! only.
 //!
 //! - [`sessions`]: which nodes have a session, and which are down. [`hosts`]: whether the host of a
-//!   silent node is there.
+//!   silent node is there. [`clones`]: two hosts with one identity.
 //! - [`router`]: follows the store once for all nodes, and passes each event on to the streams of
 //!   the nodes concerned.
 //! - [`assignment_set`], [`assignments`]: a node's tasks and what they need.
@@ -12,6 +12,7 @@
 
 pub mod assignment_set;
 pub mod assignments;
+mod clones;
 pub mod hosts;
 pub mod limits;
 pub mod liveness;
@@ -81,6 +82,7 @@ pub struct Dispatcher {
     cluster: watch::Sender<Arc<ClusterInfo>>,
     managers: watch::Receiver<Vec<WeightedPeer>>,
     statuses: StatusWriter,
+    clones: clones::Clones,
     stop: CancellationToken,
     tasks: TaskTracker,
 }
@@ -110,6 +112,7 @@ impl Dispatcher {
             ))),
             managers,
             statuses: StatusWriter::default(),
+            clones: clones::Clones::default(),
             stop: CancellationToken::new(),
             tasks: TaskTracker::new(),
             store,

@@ -67,6 +67,8 @@ impl Dispatcher {
         let Some(stored) = view.node(node) else {
             return Err(Status::not_found("node not found"));
         };
+        let address = caller.remote_addr.as_deref().map_or("", host_of);
+        self.refuse_clone(stored, address, offered)?;
         if let Some(description) = &description {
             check_description(description)?;
             if stored.description.as_ref() != Some(description) {
@@ -75,11 +77,6 @@ impl Dispatcher {
         }
         let session = self.sessions().register(node, offered, Instant::now())?;
         self.rearm.notify_one();
-        let address = caller
-            .remote_addr
-            .as_deref()
-            .map(host_of)
-            .unwrap_or_default();
         let result = self
             .store
             .update(|tx| mark_ready(tx, node, address, description))

@@ -7,7 +7,7 @@ use skep_store::{Event, Object, View};
 use super::service::Mode;
 use super::slot_reconciler::TaskSlot;
 use super::{Orchestrator, rebalance, slot, slot_reconciler};
-use crate::named::changes_readers;
+use crate::named::{changes_readers, labels_of_swarm};
 use crate::node_change;
 
 impl Orchestrator {
@@ -36,6 +36,7 @@ impl Orchestrator {
             }
             Event::Removed(_) => {
                 self.starts.remove(&task.id);
+                self.kept.remove(&task.id);
                 // A service that is being removed waits for its tasks to be deleted.
                 let service = view.service(&task.service_id);
                 if service.is_none_or(|service| service.pending_delete) {
@@ -53,7 +54,8 @@ impl Orchestrator {
                     && old.observed_state() != TaskState::Running;
                 (task.has_stopped() && !old.has_stopped())
                     || (ran && self.awaits_running(&task.service_id))
-                    || (is_updating && slot::is_unplaceable(task) != slot::is_unplaceable(old))
+                    || (self.awaits_running(&task.service_id)
+                        && slot::is_unplaceable(task) != slot::is_unplaceable(old))
                     || task.wanted_state() != old.wanted_state()
             }
             Event::Updated { .. } | Event::Committed(_) => false,
@@ -65,7 +67,12 @@ impl Orchestrator {
 
     /// Whether the service waits for a task to run.
     fn awaits_running(&self, service: &str) -> bool {
-        self.updates.contains_key(service) || self.rebalancer.watches(service)
+        self.updates.contains_key(service) || self.is_moving(service)
+    }
+
+    /// Whether tasks of the service are to move to other nodes.
+    pub(super) fn is_moving(&self, service: &str) -> bool {
+        self.rebalancer.watches(service) || self.drains.watches(service)
     }
 
     pub(super) fn observe_node(&mut self, event: &Event, node: &Node, view: &View) {
@@ -80,6 +87,9 @@ impl Orchestrator {
         for task in view.tasks_by_node(&node.id) {
             self.mark_slot(&task.service_id, slot_reconciler::task_slot(task));
         }
+        for (service, slot) in std::mem::take(&mut self.without_node) {
+            self.mark_slot(&service, slot);
+        }
         let id = Text::from(node.id.as_str());
         for service in view.services() {
             if Mode::of(service).is_global() {
@@ -90,18 +100,24 @@ impl Orchestrator {
         }
     }
 
-    /// The cluster's labels set the default for rebalancing, and select which tools' labels define routes. So a
+    /// The cluster's labels set defaults for rebalancing and for nodes that are down, and select which tools' labels define routes. So a
     /// change marks all services.
     pub(super) fn observe_cluster(&mut self, event: &Event, cluster: &Cluster, view: &View) {
         if let Event::Updated {
             old: Object::Cluster(old),
             ..
         } = event
-            && (rebalance::labels(old) != rebalance::labels(cluster) || changes_readers(event))
+            && (rebalance::labels(old) != rebalance::labels(cluster)
+                || lost_after(old) != lost_after(cluster)
+                || changes_readers(event))
         {
             for service in view.services() {
                 self.mark(&service.id, false);
             }
         }
     }
+}
+
+fn lost_after(cluster: &Cluster) -> Option<&String> {
+    labels_of_swarm(cluster)?.get(skep_objects::LOST_AFTER_LABEL)
 }

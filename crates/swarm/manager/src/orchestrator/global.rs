@@ -10,11 +10,11 @@ use super::service::{self, Mode};
 use super::slot::{self, SlotKey, Tasks};
 use crate::pass::Pass;
 
-/// Whether the service's tasks may stay on the node.
+/// Whether the service's tasks may stay on the node. They wait for one that is down.
 #[must_use]
 pub fn keeps_tasks(node: Option<&Node>, service: &Service) -> bool {
     node.is_some_and(|node| {
-        !service::is_invalid(Some(node))
+        service::availability(node) != Availability::Drain
             && service::meets_constraints(node, &service::task_spec(service))
     })
 }
@@ -24,7 +24,9 @@ pub fn keeps_tasks(node: Option<&Node>, service: &Service) -> bool {
 #[must_use]
 pub fn takes_tasks(node: Option<&Node>, service: &Service) -> bool {
     keeps_tasks(node, service)
-        && node.is_some_and(|node| service::availability(node) == Availability::Active)
+        && node.is_some_and(|node| {
+            service::availability(node) == Availability::Active && !service::is_down(node)
+        })
 }
 
 /// Creates and stops tasks. Returns the slots that an update may replace.

@@ -5,6 +5,7 @@
 //! each marked service once, however many events it had:
 //!
 //! - [`restart`] replaces tasks that stopped.
+//! - [`down_nodes`] and [`drain`] delay that for tasks whose node is down or drained.
 //! - [`replicated`], [`global`] and [`jobs`] add and remove slots.
 //! - [`update`] replaces outdated tasks.
 //! - [`rebalance`] moves tasks from crowded nodes to others, if that is enabled.
@@ -13,6 +14,8 @@
 //! ([`slot_reconciler`]).
 
 pub mod autoscale;
+mod down_nodes;
+mod drain;
 mod enforcer;
 mod events;
 mod global;
@@ -23,6 +26,7 @@ pub mod rebalance;
 mod replacements;
 mod replicated;
 pub mod restart;
+mod room;
 pub mod service;
 pub mod slot;
 mod slot_reconciler;
@@ -35,13 +39,14 @@ use skep_objects::swarmkit::{Service, Task, TaskState};
 use skep_store::records::Record as _;
 use skep_store::{Event, Object, TxError, View};
 
+use self::drain::Drains;
 pub use self::enforcer::ConstraintEnforcer;
 pub use self::node_watch::NodeWatch;
 pub use self::reaper::TaskReaper;
 use self::rebalance::Rebalancer;
 use self::restart::StartWindow;
 use self::service::Mode;
-use self::slot_reconciler::{Mark, TimerTarget};
+use self::slot_reconciler::{Mark, TaskSlot, TimerTarget};
 use self::update::UpdatableSlots;
 use crate::clock::{Moment, MonotonicTime};
 use crate::pass::{Pass, Stage};
@@ -64,6 +69,11 @@ pub struct Orchestrator {
     /// Progress of replicated jobs, by service.
     jobs: HashMap<String, jobs::JobProgress>,
     rebalancer: Rebalancer,
+    drains: Drains,
+    /// The live tasks that have stayed on a node while it was down, with the time of their last timer.
+    kept: HashMap<String, MonotonicTime>,
+    /// The slots whose task stays on such a node because no other node is eligible.
+    without_node: BTreeSet<(String, TaskSlot)>,
 }
 
 impl Orchestrator {
@@ -75,7 +85,11 @@ impl Orchestrator {
             going => return self.remove_tasks(id, going.as_deref(), pass),
         };
         let mode = Mode::of(&service);
-        let moving = self.rebalancer.finish_moves(&service, mode, pass)?;
+        let mut moving = self.drains.advance(&service, pass)?;
+        let due = moving.values().min();
+        self.timers
+            .extend(due.map(|at| (*at, id.to_owned(), TimerTarget::Whole)));
+        moving.extend(self.rebalancer.finish_moves(&service, mode, pass)?);
         let tasks = pass.tx.tasks_by_service(id).cloned().collect();
         self.replace_stopped(&service, mode, tasks, pass)?;
         match mode {
@@ -141,6 +155,7 @@ impl Orchestrator {
     ) -> Result<(), TxError> {
         self.updates.remove(id);
         self.jobs.remove(id);
+        self.drains.forget(id);
         self.rebalancer.forget(id, pass)?;
         let tasks: Vec<Arc<Task>> = pass.tx.tasks_by_service(id).cloned().collect();
         if tasks.is_empty() && service.is_some() {

@@ -124,7 +124,7 @@ impl TaskReaper {
 
 /// The number of tasks to keep in a slot. None if all are kept. Restart attempts are counted from
 /// these tasks.
-fn history_limit(view: &View, max_attempts: u64) -> Option<usize> {
+pub fn history_limit(view: &View, max_attempts: u64) -> Option<usize> {
     let limit = view
         .the_cluster()
         .and_then(|cluster| cluster.spec.as_ref()?.orchestration)

@@ -5,11 +5,14 @@ use std::sync::Arc;
 use skep_objects::swarmkit::{Service, Task, TaskState};
 use skep_store::TxError;
 
+use super::down_nodes::Stay;
 use super::restart::StartWindow;
 use super::service::Mode;
 use super::slot::Tasks;
 use super::slot_reconciler::TimerTarget;
-use super::{Orchestrator, global, jobs, restart, service, slot, slot_reconciler};
+use super::{
+    Orchestrator, down_nodes, drain, global, jobs, restart, service, slot, slot_reconciler,
+};
 use crate::pass::Pass;
 
 impl Orchestrator {
@@ -26,6 +29,9 @@ impl Orchestrator {
             let node = node.as_deref();
             let lost = !task.node_id.is_empty() && service::is_invalid(node);
             if !task.has_stopped() && !lost {
+                continue;
+            }
+            if lost && self.lets_stay(service, mode, &task, pass) {
                 continue;
             }
             if task.observed_state() == TaskState::Complete && mode.is_job() {
@@ -53,11 +59,43 @@ impl Orchestrator {
                 restart::stop(pass, &task.id)?;
                 continue;
             }
+            // A task that has waited for its node because of its data must not leave it after a reboot.
+            let is_bound = self.kept.remove(&task.id).is_some()
+                && down_nodes::has_local_volume(&task)
+                && global::takes_tasks(node, service);
             let replacement = restart::restart(pass, service, &task, mode)?;
+            if is_bound && !mode.is_global() {
+                bind_replacement(&task, mode, pass)?;
+            }
             self.starts.extend(replacement);
             self.starts.remove(&task.id);
         }
         Ok(())
+    }
+
+    /// Whether the task stays on its node for now, although that is down or drained.
+    fn lets_stay(&mut self, service: &Service, mode: Mode, task: &Task, pass: &Pass<'_>) -> bool {
+        let Some(stay) = down_nodes::stay(service, task, pass.tx, pass.now) else {
+            return drain::waits_for_replacement(service, task, pass.tx);
+        };
+        let timer = self
+            .kept
+            .entry(task.id.clone())
+            .or_insert(pass.now.monotonic);
+        let (id, slot) = (service.id.clone(), slot_reconciler::task_slot(task));
+        match stay {
+            Stay::For(time) => {
+                // A slot that is reconciled often must not collect timers that each set the next one.
+                let due = pass.now.monotonic + time;
+                if *timer <= pass.now.monotonic || *timer > due {
+                    *timer = due;
+                    self.timers.insert((due, id, TimerTarget::Slot(slot)));
+                }
+            }
+            Stay::UntilChange if mode.is_global() => {}
+            Stay::UntilChange => drop(self.without_node.insert((id, slot))),
+        }
+        true
     }
 
     fn start_of(&mut self, task: &Task, mode: Mode, pass: &Pass<'_>) -> StartWindow {
@@ -96,4 +134,15 @@ impl Orchestrator {
         }
         Ok(())
     }
+}
+
+/// Gives the task's replacement the same node.
+fn bind_replacement(task: &Task, mode: Mode, pass: &mut Pass<'_>) -> Result<(), TxError> {
+    let tasks = slot::slot_of(pass.tx, task, mode);
+    let is_new = |it: &&Arc<Task>| slot::is_live(it) && it.node_id.is_empty();
+    if let Some(new) = tasks.iter().find(is_new) {
+        let bind = |new: &mut Task| new.node_id = task.node_id.clone();
+        pass.tx.edit_task(&new.id, bind)?;
+    }
+    Ok(())
 }

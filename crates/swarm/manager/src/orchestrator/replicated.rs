@@ -5,9 +5,10 @@ use std::collections::BTreeMap;
 use skep_objects::swarmkit::{Service, TaskState};
 use skep_store::TxError;
 
-use super::restart;
+use super::reaper::history_limit;
 use super::service::{self, Mode};
 use super::slot::{self, SlotKey, Tasks};
+use super::{global, restart};
 use crate::pass::Pass;
 
 /// Creates and removes slots. Returns the remaining ones with the tasks that an update may replace.
@@ -18,6 +19,8 @@ pub fn reconcile(
     changed: bool,
 ) -> Result<Vec<(SlotKey, Tasks)>, TxError> {
     let mode = Mode::Replicated { replicas };
+    // A service that is stopped keeps its task history, and with it the logs.
+    let keeps_history = replicas == 0 && history_limit(pass.tx, 0) != Some(0);
     let mut live: Vec<(SlotKey, Tasks)> = Vec::new();
     let mut dead: BTreeMap<SlotKey, Tasks> = BTreeMap::new();
     for (key, tasks) in slot::slots(pass.tx, &service.id, mode) {
@@ -29,11 +32,15 @@ pub fn reconcile(
     let replicas = usize::try_from(replicas).unwrap_or(usize::MAX);
     if live.len() > replicas {
         slot::sort_for_scale_down(&mut live);
-        for (key, _) in live.drain(replicas..) {
+        for (key, tasks) in live.drain(replicas..) {
             if pass.is_full() {
                 break;
             }
-            give_up(pass, service, mode, &key)?;
+            if keeps_history {
+                global::shut_down(pass, &tasks)?;
+            } else {
+                give_up(pass, service, mode, &key)?;
+            }
         }
     }
     let missing = replicas - live.len();
@@ -50,7 +57,7 @@ pub fn reconcile(
         let task = service::new_task(service, &key, TaskState::Running, pass.tx, pass.now);
         pass.tx.create_task(task)?;
     }
-    if changed {
+    if changed && !keeps_history {
         remove_dead(pass, dead)?;
     }
     Ok(live)

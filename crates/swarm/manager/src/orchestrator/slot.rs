@@ -6,7 +6,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use skep_objects::Text;
-use skep_objects::swarmkit::{Service, Task, TaskState, update_status::UpdateState};
+use skep_objects::swarmkit::{
+    Service, ServiceSpec, Task, TaskState, service_spec, update_status::UpdateState,
+};
 use skep_objects::timestamp::unix_nanos;
 use skep_store::View;
 
@@ -129,7 +131,7 @@ pub fn updatable(tasks: &Tasks, service: &Service, mode: Mode) -> Tasks {
     }
     if tasks
         .last()
-        .is_some_and(|newest| predates_rollback(newest, service))
+        .is_some_and(|newest| predates_rollback(newest, service) || predates_stop(newest, service))
     {
         return Vec::new();
     }
@@ -145,6 +147,17 @@ pub fn updatable(tasks: &Tasks, service: &Service, mode: Mode) -> Tasks {
         }
         _ => Vec::new(),
     }
+}
+
+/// Whether the service was scaled to 0 after the task was created. Scaling up starts all replicas, even those that
+/// had stopped for good before.
+fn predates_stop(task: &Task, service: &Service) -> bool {
+    let is_stopped = |spec: &Option<ServiceSpec>| {
+        let mode = spec.as_ref().and_then(|spec| spec.mode.as_ref());
+        matches!(mode, Some(service_spec::Mode::Replicated(it)) if it.replicas == 0)
+    };
+    is_stopped(&service.spec)
+        || is_stopped(&service.previous_spec) && task.spec_version != service.spec_version
 }
 
 /// Whether a rollback in progress began after the task was created. A rollback restores all

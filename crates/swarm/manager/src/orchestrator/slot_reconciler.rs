@@ -14,7 +14,7 @@ use skep_store::TxError;
 use super::service::Mode;
 use super::slot::{self, SlotKey, Tasks};
 use super::update::{self, UpdatableSlots};
-use super::{Orchestrator, global, jobs};
+use super::{Orchestrator, drain, global, jobs};
 use crate::pass::Pass;
 
 /// A slot independent of the service's mode: its number and an empty node id, or 0 and the node id.
@@ -83,7 +83,7 @@ impl Orchestrator {
     /// Records that the whole service was reconciled. From now on its events need only their slots,
     /// unless there is work left for other slots.
     pub(super) fn note_reconciled(&mut self, id: &str) {
-        if self.rebalancer.watches(id) || self.marked.contains_key(id) {
+        if self.is_moving(id) || self.marked.contains_key(id) {
             self.reconciled.remove(id);
         } else {
             self.reconciled.insert(id.to_owned());
@@ -112,6 +112,12 @@ impl Orchestrator {
         for place in &mark.slots {
             let key = slot_key(place, mode);
             let tasks = slot::tasks_at(pass.tx, id, &key);
+            if tasks
+                .iter()
+                .any(|task| drain::waits_for_replacement(&service, task, pass.tx))
+            {
+                return Ok(false);
+            }
             self.replace_stopped(&service, mode, tasks, pass)?;
             let tasks = slot::tasks_at(pass.tx, id, &key);
             self.start_ready(&service, mode, &tasks, pass)?;
@@ -168,9 +174,9 @@ fn current(
     pass: &mut Pass<'_>,
 ) -> Result<Option<Tasks>, TxError> {
     match mode {
-        Mode::Replicated { .. } => {
+        Mode::Replicated { replicas } => {
             let current = slot::updatable(tasks, service, mode);
-            let is_there = !current.is_empty() || was_given_up(tasks);
+            let is_there = !current.is_empty() || replicas == 0 || was_given_up(tasks);
             Ok(is_there.then_some(current))
         }
         Mode::Global => global::reconcile_slot(pass, service, key, tasks).map(Some),

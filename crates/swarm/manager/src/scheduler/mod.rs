@@ -31,6 +31,7 @@ pub use self::eligible_nodes::EligibilityCache;
 pub use self::groups::{MAX_PREFERENCES, preferences, requirements};
 use self::nodes::Cluster;
 use self::volume_groups::VolumeGroups;
+pub use self::volumes::cluster_mounts;
 use crate::clock::Moment;
 use crate::node_change;
 use crate::oversized;

@@ -40,12 +40,12 @@ fn every_node_has_one_task_and_new_nodes_get_one() {
 }
 
 #[test]
-fn drained_and_lost_nodes_lose_their_task_and_get_it_back() {
+fn a_drained_node_loses_its_task_and_one_that_is_down_keeps_it() {
     let mut sim = swarm(3);
     sim.set_availability("n1", Availability::Drain);
     sim.set_node_state("n2", node_status::State::Down);
     sim.settle();
-    assert_eq!(nodes(&sim), ["n3"]);
+    assert_eq!(nodes(&sim), ["n2", "n3"]);
     sim.set_availability("n1", Availability::Active);
     sim.set_node_state("n2", node_status::State::Ready);
     sim.settle();

@@ -4,6 +4,8 @@
 
 mod allocation;
 mod autoscale;
+mod down_nodes;
+mod drain;
 mod global;
 mod history;
 mod jobs;
@@ -13,6 +15,7 @@ mod rebalance;
 mod replicated;
 mod restart;
 mod sim;
+mod stopped;
 mod stranded;
 mod update;
 mod volumes;

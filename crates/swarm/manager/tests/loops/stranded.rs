@@ -7,16 +7,7 @@ use skep_objects::swarmkit::{
     update_config::UpdateOrder, update_status::UpdateState,
 };
 
-use crate::sim::{Sim, image, service, set_image};
-
-fn swarm(replicas: u64, change: impl FnOnce(&mut ServiceSpec)) -> Sim {
-    let mut sim = Sim::new(3);
-    let mut web = service("web", "nginx:1", replicas);
-    change(web.spec.as_mut().unwrap());
-    sim.write(|tx| tx.create_service(web));
-    sim.settle();
-    sim
-}
+use crate::sim::{Sim, image, set_image};
 
 fn reserve(spec: &mut ServiceSpec, cpus: i64) {
     let resources = spec
@@ -42,7 +33,7 @@ fn with_image(sim: &Sim, wanted: &str) -> Vec<String> {
 
 #[test]
 fn a_node_without_room_does_not_hold_up_the_others() {
-    let mut sim = swarm(0, |spec| spec.mode = Some(Mode::Global(GlobalService {})));
+    let mut sim = Sim::with_web(0, |spec| spec.mode = Some(Mode::Global(GlobalService {})));
     sim.write(|tx| {
         tx.edit_node("n2", |node| {
             let description = node.description.get_or_insert_default();
@@ -86,7 +77,7 @@ fn a_node_without_room_does_not_hold_up_the_others() {
 
 #[test]
 fn one_replica_without_a_place_does_not_hold_up_the_others() {
-    let mut sim = swarm(3, |spec| {
+    let mut sim = Sim::with_web(3, |spec| {
         let task = spec.task.get_or_insert_default();
         task.placement.get_or_insert_default().max_replicas = 1;
         spec.update = Some(UpdateConfig {
@@ -120,7 +111,7 @@ fn one_replica_without_a_place_does_not_hold_up_the_others() {
 
 #[test]
 fn a_spec_that_fits_nowhere_does_not_take_the_service_down() {
-    let mut sim = swarm(8, |_| ());
+    let mut sim = Sim::with_web(8, |_| ());
     sim.update_service("web", |spec| {
         let task = spec.task.get_or_insert_default();
         let placement = task.placement.get_or_insert_default();
@@ -133,7 +124,7 @@ fn a_spec_that_fits_nowhere_does_not_take_the_service_down() {
 
 #[test]
 fn with_start_first_old_tasks_run_on_where_new_ones_find_no_place() {
-    let mut sim = swarm(5, |spec| {
+    let mut sim = Sim::with_web(5, |spec| {
         let mut update = UpdateConfig {
             parallelism: 1,
             ..Default::default()
@@ -153,7 +144,7 @@ fn with_start_first_old_tasks_run_on_where_new_ones_find_no_place() {
 
 #[test]
 fn a_place_that_the_old_task_still_has_is_waited_for() {
-    let mut sim = swarm(3, |spec| {
+    let mut sim = Sim::with_web(3, |spec| {
         let task = spec.task.get_or_insert_default();
         task.placement.get_or_insert_default().max_replicas = 1;
         let Some(Runtime::Container(container)) = &mut task.runtime else {

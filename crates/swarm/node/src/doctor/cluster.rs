@@ -47,7 +47,7 @@ fn state(node: &Node) -> Finding {
             "nodes",
             &name,
             format!("{word} {}", status.message).trim_end().to_owned(),
-            "its daemon is not running, or cannot reach the managers' port 2377/tcp; its tasks move \
+            "its daemon is not running, or cannot reach the managers' port 2377/tcp; its stateless tasks move \
              to other nodes where they can. If the host is permanently lost: docker node rm --force NODE",
         ),
     }

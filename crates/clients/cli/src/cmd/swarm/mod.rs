@@ -34,6 +34,7 @@ const SPEC_FLAGS: &str = "
 --http-page string
 --http-proxy-protocol string
 --http-trust string
+--lost-after string
 --max-snapshots uint
 --placement-strategy string
 --snapshot-interval uint=10000

@@ -41,7 +41,9 @@ pub(super) fn apply(spec: &mut Value, matches: &Matches) -> Result<(), CliError>
 /// Applies the flags that set labels of the swarm. An empty value removes a setting.
 pub(super) fn set_labels(spec: &mut Value, matches: &Matches) -> Result<(), CliError> {
     // The strategy's flag is shared with services.
-    for label in labels::all().filter(|it| it.on == [Kind::Swarm]) {
+    for label in labels::all()
+        .filter(|it| it.on.contains(&Kind::Swarm) && it.name != skep_objects::STRATEGY_LABEL)
+    {
         let Some(value) = matches.given_text(label.flag) else {
             continue;
         };

@@ -50,7 +50,7 @@ fn status(view: &View, id: &str, down: &BTreeSet<&str>) -> ServiceStatus {
         if job && current && task.observed_state() == TaskState::Complete {
             status.completed_tasks += 1;
         }
-        if counts_as_desired(task, job) && current {
+        if counts_as_desired(task, job) && current && !down.contains(task.node_id.as_str()) {
             wanted_global += 1;
         }
     }

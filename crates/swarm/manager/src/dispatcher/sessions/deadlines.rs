@@ -5,9 +5,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::time::Instant;
+use tracing::warn;
 
 use super::Sessions;
-use super::entry::State;
+use super::entry::{Entry, State};
 
 /// If a check of the deadlines comes later than planned by this much, the manager itself was held
 /// up.
@@ -33,12 +34,18 @@ impl Sessions {
             }
         }
         let mut expired = Vec::new();
+        let mut has_counted = false;
         while let Some(Reverse((queued, _))) = self.queue.peek()
             && *queued <= now
         {
             let Some(Reverse((queued, node))) = self.queue.pop() else {
                 break;
             };
+            let is_due = |entry: &Entry| entry.deadline.max(entry.excused_until) <= now;
+            if !has_counted && node != self.own && self.nodes.get(&node).is_some_and(is_due) {
+                has_counted = true;
+                self.excuse_silent_majority(now);
+            }
             let Some(entry) = self.nodes.get_mut(&node) else {
                 continue;
             };
@@ -46,6 +53,7 @@ impl Sessions {
                 continue;
             }
             entry.queued = None;
+            entry.deadline = entry.deadline.max(entry.excused_until);
             if entry.deadline <= now && node == self.own {
                 entry.deadline = now + self.timing.grace;
             } else if entry.deadline <= now && entry.state == State::Up {
@@ -55,6 +63,34 @@ impl Sessions {
             self.queue_deadline(&node);
         }
         expired
+    }
+
+    /// If several nodes are silent, and they are most of the others, the fault is probably at this manager or its
+    /// switch. They get as long as after a change of leader. Their next call does not end that time, because their
+    /// sessions may have broken.
+    fn excuse_silent_majority(&mut self, now: Instant) {
+        let timing = self.timing;
+        let others = self.nodes.iter_mut();
+        let others = others.filter(|(node, entry)| **node != self.own && entry.state == State::Up);
+        let (silent, heard): (Vec<_>, Vec<_>) = others
+            .map(|(_, entry)| entry)
+            .partition(|entry| entry.is_silent(&timing, now));
+        // A heartbeat period that a user has set applies exactly.
+        if timing.ask.is_none() || silent.len() < 2 || silent.len() <= heard.len() {
+            return;
+        }
+        if silent
+            .iter()
+            .all(|entry| entry.called + timing.unknown > now && entry.excused_until <= now)
+        {
+            warn!(
+                nodes = silent.len(),
+                "most nodes are silent at once, so this manager may be cut off; they keep their tasks for now"
+            );
+        }
+        for entry in silent {
+            entry.excused_until = entry.called + timing.unknown;
+        }
     }
 
     /// Queues the node's deadline, unless the queue already has an earlier entry.

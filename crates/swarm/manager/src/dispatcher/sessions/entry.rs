@@ -25,6 +25,10 @@ pub(super) struct Entry {
     pub(super) called: Instant,
     /// Whether its host answered in this session.
     pub(super) host_answers: bool,
+    /// Whether the stream of its session is open.
+    pub(super) is_connected: bool,
+    /// It is not down before this time, because it was silent together with most others.
+    pub(super) excused_until: Instant,
     /// The node's valid entry in the queue. It is never later than the deadline.
     pub(super) queued: Option<Instant>,
     pub(super) registrations: Rate,
@@ -44,6 +48,8 @@ impl Entry {
             deadline,
             called: now,
             host_answers: false,
+            is_connected: false,
+            excused_until: now,
             queued: None,
             registrations: Rate::default(),
             descriptions: Rate::default(),
@@ -56,6 +62,11 @@ impl Entry {
             true => timing.reconnect,
             false => timing.grace,
         }
+    }
+
+    /// Whether a heartbeat is overdue.
+    pub(super) fn is_silent(&self, timing: &Timing, now: Instant) -> bool {
+        now >= self.called + timing.period * 2
     }
 
     pub(super) fn go_down(&mut self) {

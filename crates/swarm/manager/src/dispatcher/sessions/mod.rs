@@ -6,6 +6,7 @@
 //! - The leader's own node is never down, since the leader runs there.
 //! - A node whose host answers may be silent for longer, and one whose host does not for less
 //!   ([`silence`]).
+//! - If most nodes are silent at once, the leader itself is probably cut off, and they get a long period.
 //! - If the leader itself was held up, nodes get their whole grace period again.
 //! - After a change of leader, nodes of the previous leader get a long period to find the new one.
 //!   Once most have found it, the others get only as long as nodes whose connection ended.
@@ -167,6 +168,7 @@ impl Sessions {
         };
         entry.state = State::Up;
         entry.called = now;
+        entry.is_connected = true;
         entry.deadline = now + entry.max_silence(&self.timing);
         self.queue_deadline(node);
         if self.inherited.note(node) {
@@ -244,6 +246,15 @@ impl Sessions {
         current.cloned().ok_or(SessionError::NotRegistered)
     }
 
+    /// Whether the node has another session than the offered one, which is connected and sends heartbeats.
+    pub fn is_in_use(&self, node: &str, offered: &str, now: Instant) -> bool {
+        self.nodes.get(node).is_some_and(|entry| {
+            entry.session.as_ref().is_some_and(|it| *it.id != *offered)
+                && entry.is_connected
+                && !entry.is_silent(&self.timing, now)
+        })
+    }
+
     /// Whether the node is down.
     pub fn is_down(&self, node: &str) -> bool {
         self.nodes
@@ -261,6 +272,7 @@ impl Sessions {
             .as_ref()
             .is_some_and(|current| *current.id == *session);
         if current && entry.state == State::Up {
+            entry.is_connected = false;
             entry.deadline = entry.deadline.max(now + self.timing.reconnect);
         }
     }

@@ -204,3 +204,54 @@ fn a_node_s_own_session_does_not_let_it_describe_itself_without_end() {
     let later = start + RATE_WINDOW + MS;
     assert!(sessions.admit_description("n", later).is_ok());
 }
+
+#[test]
+fn nodes_that_are_silent_together_get_longer_if_they_are_most() {
+    // All other nodes, the silent ones among them, and when these are down.
+    let long = Timing::DEFAULT.unknown;
+    for (all, silent, after) in [(1, 1, GRACE), (2, 2, long), (4, 2, GRACE), (5, 3, long)] {
+        let (mut sessions, start) = sessions();
+        let nodes: Vec<String> = (0..all).map(|n| format!("n{n}")).collect();
+        let open = |node: &String| sessions.register(node, "", start).unwrap();
+        let open: Vec<Session> = nodes.iter().map(open).collect();
+        let mut now = start;
+        let lost = loop {
+            now += 100 * MS;
+            for (node, session) in nodes.iter().zip(&open).skip(silent) {
+                sessions.beat(node, &session.id, now).unwrap();
+            }
+            let lost = sessions.expire(now, now);
+            if !lost.is_empty() {
+                break lost;
+            }
+        };
+        assert_eq!(
+            (lost.len(), now - start),
+            (silent, after),
+            "{silent} of {all}"
+        );
+    }
+}
+
+#[test]
+fn the_last_node_to_return_from_a_common_break_is_not_down() {
+    let (mut sessions, start) = sessions();
+    let late = sessions.register("a", "", start).unwrap();
+    sessions.register("b", "", start).unwrap();
+    assert_eq!(sessions.expire(start + GRACE, start + GRACE), nobody());
+    let at = start + 5 * GRACE;
+    sessions.register("b", "", at).unwrap();
+    sessions.host_is_absent("a", &late.id, at, at);
+    assert_eq!(sessions.expire(at, at), nobody());
+}
+
+#[test]
+fn a_node_is_in_use_while_its_connection_is_open_and_not_silent() {
+    let (mut sessions, start) = sessions();
+    let session = sessions.register("n", "", start).unwrap();
+    assert!(sessions.is_in_use("n", "", start));
+    assert!(!sessions.is_in_use("n", &session.id, start));
+    assert!(!sessions.is_in_use("n", "", start + GRACE));
+    sessions.disconnected("n", &session.id, start);
+    assert!(!sessions.is_in_use("n", "", start));
+}

@@ -20,10 +20,10 @@ use skep_store::records::{Empty, Record};
 use skep_store::{TxError, View};
 
 use self::moves::{MoveOutcome, calm_tasks, outcome, plan_move, time_left};
-use super::restart;
 use super::service::{self, Mode};
 use super::slot::{self, SlotKey, Tasks};
 use super::update::is_task_outdated;
+use super::{drain, restart};
 use crate::clock::MonotonicTime;
 use crate::pass::Pass;
 
@@ -262,6 +262,7 @@ fn tasks_of_move(
     let mut live = tasks.iter().filter(|task| slot::is_live(task));
     let (old, new, none) = (live.next()?, live.next()?, live.next());
     let is_move = none.is_none()
+        && !drain::waits_for_replacement(service, old, pass.tx)
         && !is_task_outdated(service, old, pass)
         && !is_task_outdated(service, new, pass);
     is_move.then(|| (Arc::clone(old), Arc::clone(new)))

@@ -11,12 +11,12 @@ use skep_store::View;
 
 use super::plan::NodeShare;
 use super::{MOVE_TIMEOUT, plan};
+use crate::orchestrator::room::has_room;
 use crate::orchestrator::service::{self, Mode};
 use crate::orchestrator::slot::{self, Tasks};
 use crate::orchestrator::update::is_task_outdated;
 use crate::pass::Pass;
-use crate::scheduler::filter::Requirements;
-use crate::scheduler::{nodes, preferences, requirements};
+use crate::scheduler::{preferences, requirements};
 
 pub(super) enum MoveOutcome {
     Pending,
@@ -90,7 +90,10 @@ pub(super) fn calm_tasks(service: &Service, mode: Mode, pass: &Pass<'_>) -> Opti
         .collect();
     let calm = u64::try_from(live.len()).ok()? == replicas
         && live.iter().all(|task| {
-            task.observed_state() == TaskState::Running && !is_task_outdated(service, task, pass)
+            let node = pass.tx.node(&task.node_id).map(Arc::as_ref);
+            task.observed_state() == TaskState::Running
+                && !service::is_invalid(node)
+                && !is_task_outdated(service, task, pass)
         });
     live.sort_by_key(|task| task.slot);
     calm.then_some(live)
@@ -101,7 +104,8 @@ pub(super) fn plan_move(service: &Service, tasks: &Tasks, view: &View) -> Option
     if tasks.iter().any(|task| !task.volumes.is_empty()) {
         return None;
     }
-    let requirements = requirements(tasks.first()?);
+    let like = tasks.first()?;
+    let requirements = requirements(like);
     let counts = counts(tasks.iter());
     let shares: Vec<NodeShare<'_>> = view
         .nodes()
@@ -114,7 +118,7 @@ pub(super) fn plan_move(service: &Service, tasks: &Tasks, view: &View) -> Option
         .collect();
     let spec = service::task_spec(service);
     let found = plan::next_move(&shares, &preferences(&spec), &mut |node| {
-        has_room(node, &counts, &requirements, view)
+        has_room(node, like, &requirements, view)
     });
     found.map(|(from, _)| from.to_owned())
 }
@@ -125,25 +129,4 @@ fn counts<'a>(tasks: impl Iterator<Item = &'a Arc<Task>>) -> BTreeMap<Text, u32>
         *counts.entry(task.node_id.clone()).or_default() += 1;
     }
     counts
-}
-
-/// Whether the node has room for another task of the service.
-fn has_room(
-    node: &Node,
-    counts: &BTreeMap<Text, u32>,
-    requirements: &Requirements,
-    view: &View,
-) -> bool {
-    let Some(node) = view.node(&node.id) else {
-        return false;
-    };
-    let mut cluster = nodes::Cluster::default();
-    let at = cluster.set_node(Arc::clone(node));
-    for task in view.tasks_by_node(&node.id) {
-        cluster.apply_task(task);
-    }
-    let here = counts.get(node.id.as_str()).copied().unwrap_or(0);
-    cluster
-        .node(at)
-        .is_some_and(|state| requirements.refusal(state, here).is_none())
 }

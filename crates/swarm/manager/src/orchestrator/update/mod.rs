@@ -125,11 +125,7 @@ pub fn advance(
     let outdated = seen.slots.iter();
     let outdated = outdated.filter(|(_, tasks)| is_outdated(service, tasks, pass));
     let outdated: Vec<&SlotKey> = outdated.map(|(key, _)| key).collect();
-    let in_progress = matches!(
-        state(service),
-        UpdateState::Updating | UpdateState::RollbackStarted
-    );
-    if outdated.is_empty() && !in_progress {
+    if outdated.is_empty() && !is_in_progress(service) {
         return Ok((None, Vec::new(), None));
     }
     let mut service = service.clone();
@@ -154,6 +150,14 @@ pub fn advance(
         return Ok((None, started, None));
     }
     Ok((Some(progress), started, wake))
+}
+
+/// Whether an update or a rollback has begun and not ended.
+pub fn is_in_progress(service: &Service) -> bool {
+    matches!(
+        state(service),
+        UpdateState::Updating | UpdateState::RollbackStarted
+    )
 }
 
 /// Whether the update is paused, so that outdated slots stay as they are until a user decides.

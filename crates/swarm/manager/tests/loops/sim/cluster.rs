@@ -1,6 +1,6 @@
 //! Changes and checks of the simulated cluster.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use skep_manager::parts::slot;
@@ -46,6 +46,11 @@ impl Sim {
             }
         }
         nodes
+    }
+
+    /// The ids of the tasks that should run.
+    pub fn live_ids(&self, service: &str) -> BTreeSet<String> {
+        self.live(service).iter().map(|it| it.id.clone()).collect()
     }
 
     pub fn count_running(&self, service: &str) -> usize {

@@ -160,6 +160,16 @@ impl Sim {
         sim
     }
 
+    /// Three nodes that run the service `web`.
+    pub fn with_web(replicas: u64, change: impl FnOnce(&mut ServiceSpec)) -> Self {
+        let mut sim = Self::new(3);
+        let mut web = service("web", "nginx:1", replicas);
+        change(web.spec.as_mut().unwrap());
+        sim.write(|tx| tx.create_service(web));
+        sim.settle();
+        sim
+    }
+
     pub fn now(&self) -> Moment {
         let wall = SystemTime::UNIX_EPOCH + Duration::from_secs(1_000_000_000) + self.now;
         Moment {

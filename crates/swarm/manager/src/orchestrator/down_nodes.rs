@@ -1,0 +1,91 @@
+//! How long a node that is down keeps its tasks.
+//!
+//! A task that was told to stop cannot be taken back when its node returns. So it is not stopped while a
+//! replacement would be useless, or would start without the task's data.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use skep_objects::swarmkit::node_spec::Availability;
+use skep_objects::swarmkit::{Mount, Node, Service, Task, TaskState, mount, task_spec::Runtime};
+use skep_objects::{LOST_AFTER_LABEL, go_duration};
+use skep_store::View;
+
+use super::room::has_room;
+use super::service::{self, Mode};
+use crate::clock::Moment;
+use crate::named::{labels, labels_of_swarm};
+use crate::scheduler::{cluster_mounts, requirements};
+
+/// For a task with a local volume. It is enough for a reboot.
+const LOCAL_VOLUME_WAIT: Duration = Duration::from_secs(5 * 60);
+/// How often other nodes are checked for room, which depends on all their tasks.
+const ROOM_CHECK_PERIOD: Duration = Duration::from_secs(5);
+
+/// How long a task stays on its node.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Stay {
+    /// It is looked at again after this time.
+    For(Duration),
+    /// Until a node or the service changes.
+    UntilChange,
+}
+
+/// None if the task's node is not down, or if the task is to be replaced now.
+pub fn stay(service: &Service, task: &Task, view: &View, now: Moment) -> Option<Stay> {
+    let node = view.node(&task.node_id)?;
+    let is_kept = service::is_down(node)
+        && service::availability(node) != Availability::Drain
+        && matches!(task.observed_state(), TaskState::Starting | TaskState::Running)
+        // These volumes leave a node that is down by themselves.
+        && cluster_mounts(task, view).is_empty();
+    if !is_kept {
+        return None;
+    }
+    if Mode::of(service).is_global() {
+        return Some(Stay::UntilChange);
+    }
+    let since = node.meta.as_ref().and_then(|meta| meta.updated_at.as_ref());
+    let waited = since.map_or(Duration::ZERO, |since| now.since(since));
+    match lost_after(service, task, view).saturating_sub(waited) {
+        Duration::ZERO => stay_for_lack_of_nodes(task, view),
+        left => Some(Stay::For(left)),
+    }
+}
+
+fn stay_for_lack_of_nodes(task: &Task, view: &View) -> Option<Stay> {
+    let requirements = requirements(task);
+    let is_eligible = |node: &&Arc<Node>| requirements.kind.accepts(node);
+    let mut eligible = view.nodes().filter(is_eligible).peekable();
+    if eligible.peek().is_none() {
+        return Some(Stay::UntilChange);
+    }
+    let fits = eligible.any(|node| has_room(node, task, &requirements, view));
+    (!fits).then_some(Stay::For(ROOM_CHECK_PERIOD))
+}
+
+/// The service's label decides. The swarm's does not shorten the time of a task with a local volume.
+fn lost_after(service: &Service, task: &Task, view: &View) -> Duration {
+    let of_swarm = view.the_cluster().and_then(|it| labels_of_swarm(it));
+    let [own, of_swarm] = [labels(service), of_swarm]
+        .map(|labels| go_duration::parse_length(labels?.get(LOST_AFTER_LABEL)?));
+    let of_volume = has_local_volume(task).then_some(LOCAL_VOLUME_WAIT);
+    own.or(of_swarm.max(of_volume)).unwrap_or_default()
+}
+
+/// Whether the task has a named volume on its node's disk. With options, the local driver mounts other storage, such
+/// as NFS.
+pub fn has_local_volume(task: &Task) -> bool {
+    let runtime = task.spec.as_ref().and_then(|spec| spec.runtime.as_ref());
+    let Some(Runtime::Container(container)) = runtime else {
+        return false;
+    };
+    let is_local = |mount: &Mount| {
+        let options = mount.volume_options.as_ref();
+        let driver = options.and_then(|options| options.driver_config.as_ref());
+        mount.r#type() == mount::Type::Volume
+            && !mount.source.is_empty()
+            && driver.is_none_or(|it| matches!(&*it.name, "" | "local") && it.options.is_empty())
+    };
+    container.mounts.iter().any(is_local)
+}

@@ -1,0 +1,211 @@
+//! Tests of the tasks that a node keeps while it is down.
+
+use std::time::Duration;
+
+use skep_objects::LOST_AFTER_LABEL;
+use skep_objects::swarmkit::node_spec::Availability;
+use skep_objects::swarmkit::node_status::State::{Down, Ready};
+use skep_objects::swarmkit::{
+    Driver, GlobalService, Mount, ServiceSpec, TaskState, mount, service_spec::Mode,
+    task_spec::Runtime,
+};
+
+use crate::sim::Sim;
+
+const SECOND: Duration = Duration::from_secs(1);
+const MINUTE: Duration = Duration::from_secs(60);
+
+fn mount_volume(spec: &mut ServiceSpec, source: &str, driver: Driver) {
+    let Some(Runtime::Container(container)) = &mut spec.task.get_or_insert_default().runtime else {
+        panic!("not a container");
+    };
+    container.mounts.push(Mount {
+        r#type: mount::Type::Volume.into(),
+        source: source.into(),
+        target: "/data".into(),
+        volume_options: Some(mount::VolumeOptions {
+            driver_config: Some(driver),
+            ..Default::default()
+        }),
+        ..Default::default()
+    });
+}
+
+fn local_volume(spec: &mut ServiceSpec) {
+    mount_volume(spec, "data", Driver::default());
+}
+
+fn lost_after(spec: &mut ServiceSpec, time: &str) {
+    let labels = &mut spec.annotations.get_or_insert_default().labels;
+    labels.insert(LOST_AFTER_LABEL.into(), time.into());
+}
+
+fn set_default(sim: &Sim, time: &str) {
+    let id = sim.view().the_cluster().unwrap().id.clone();
+    sim.write(|tx| {
+        tx.edit_cluster(&id, |cluster| {
+            let about = cluster
+                .spec
+                .get_or_insert_default()
+                .annotations
+                .get_or_insert_default();
+            about.labels.insert(LOST_AFTER_LABEL.into(), time.into());
+        })
+    });
+}
+
+/// Marks the node of a task as down, and returns it.
+fn cut(sim: &mut Sim) -> String {
+    let node = sim.live("web")[0].node_id.to_string();
+    sim.set_node_state(&node, Down);
+    node
+}
+
+#[track_caller]
+fn check_moves_after(mut sim: Sim, time: Duration) {
+    let before = sim.live_ids("web");
+    let node = cut(&mut sim);
+    if !time.is_zero() {
+        sim.advance(time / 2);
+        sim.change_leader();
+        sim.advance(time / 2 - SECOND);
+        assert_eq!(sim.live_ids("web"), before);
+        sim.advance(2 * SECOND);
+    }
+    sim.settle();
+    let live = sim.live("web");
+    assert_eq!(live.len(), 1);
+    assert_ne!(live[0].node_id, *node);
+    assert_eq!(live[0].observed_state(), TaskState::Running);
+}
+
+#[test]
+fn a_task_without_local_data_moves_at_once() {
+    let nfs = Driver {
+        name: "local".into(),
+        options: [("type".into(), "nfs".into())].into(),
+    };
+    check_moves_after(Sim::with_web(1, |_| ()), Duration::ZERO);
+    for (source, driver) in [("", Driver::default()), ("data", nfs)] {
+        let sim = Sim::with_web(1, |spec| mount_volume(spec, source, driver));
+        check_moves_after(sim, Duration::ZERO);
+    }
+}
+
+#[test]
+fn labels_and_local_volumes_set_how_long_a_task_waits() {
+    // The service's label, the swarm's, whether there is a volume, and the minutes that result.
+    for (own, default, has_volume, minutes) in [
+        ("10m", "", false, 10),
+        ("", "2m", false, 2),
+        ("0s", "2m", false, 0),
+        ("", "", true, 5),
+        ("", "1m", true, 5),
+        ("", "20m", true, 20),
+        ("1m", "", true, 1),
+    ] {
+        let sim = Sim::with_web(1, |spec| {
+            lost_after(spec, own);
+            if has_volume {
+                local_volume(spec);
+            }
+        });
+        set_default(&sim, default);
+        check_moves_after(sim, minutes * MINUTE);
+    }
+}
+
+#[test]
+fn a_task_that_cannot_run_elsewhere_is_there_when_its_node_returns() {
+    let changes: [fn(&mut ServiceSpec); 3] = [
+        |spec| spec.mode = Some(Mode::Global(GlobalService {})),
+        |spec| {
+            let placement = spec
+                .task
+                .get_or_insert_default()
+                .placement
+                .get_or_insert_default();
+            placement.constraints = vec!["node.id==n2".into()];
+        },
+        |spec| {
+            spec.task
+                .get_or_insert_default()
+                .placement
+                .get_or_insert_default()
+                .max_replicas = 1
+        },
+    ];
+    for change in changes {
+        let mut sim = Sim::with_web(3, change);
+        let before = sim.live_ids("web");
+        let node = cut(&mut sim);
+        sim.advance(30 * MINUTE);
+        sim.set_node_state(&node, Ready);
+        sim.advance(MINUTE);
+        assert_eq!(sim.live_ids("web"), before);
+        assert_eq!(sim.count_running("web"), 3);
+    }
+}
+
+#[test]
+fn a_waiting_task_moves_when_another_node_can_run_it() {
+    let mut sim = Sim::with_web(1, |spec| {
+        let placement = spec
+            .task
+            .get_or_insert_default()
+            .placement
+            .get_or_insert_default();
+        placement.constraints = vec!["node.labels.db==yes".into()];
+    });
+    sim.set_label("n1", "db", "yes");
+    sim.settle();
+    cut(&mut sim);
+    sim.advance(MINUTE);
+    sim.set_label("n3", "db", "yes");
+    sim.settle();
+    assert_eq!(sim.live("web")[0].node_id, "n3");
+}
+
+#[test]
+fn draining_a_node_that_is_down_ends_the_wait() {
+    let mut sim = Sim::with_web(1, local_volume);
+    let node = cut(&mut sim);
+    sim.advance(MINUTE);
+    sim.set_availability(&node, Availability::Drain);
+    check_moves_after(sim, Duration::ZERO);
+}
+
+#[test]
+fn after_a_reboot_a_task_restarts_where_its_volume_is() {
+    let mut sim = Sim::with_web(1, local_volume);
+    let (task, home) = (
+        sim.live("web")[0].id.clone(),
+        sim.live("web")[0].node_id.to_string(),
+    );
+    // The scheduler would prefer the other nodes.
+    let mut busy = crate::sim::service("busy", "nginx:1", 3);
+    let placement = busy
+        .spec
+        .as_mut()
+        .unwrap()
+        .task
+        .get_or_insert_default()
+        .placement
+        .get_or_insert_default();
+    placement.constraints = vec![format!("node.id=={home}")];
+    sim.write(|tx| tx.create_service(busy));
+    sim.settle();
+    cut(&mut sim);
+    sim.advance(MINUTE);
+    sim.set_node_state(&home, Ready);
+    sim.settle();
+    sim.write(|tx| {
+        tx.edit_task(&task, |it| {
+            it.status
+                .get_or_insert_default()
+                .set_state(TaskState::Failed)
+        })
+    });
+    sim.advance(MINUTE);
+    assert_eq!(sim.running("web"), [(home, 1)].into());
+}
