@@ -1,5 +1,6 @@
 //! A container's network namespace, with netlink sockets into it that any thread can use.
 
+use std::os::fd::OwnedFd;
 use std::path::Path;
 
 use skep_netlink::nft::NftSocket;
@@ -27,6 +28,8 @@ pub(crate) struct Sandbox {
     /// For tasks that are on the routing mesh.
     pub mesh: TaskRules,
     pub dns: Option<DnsServer>,
+    /// The sockets of an earlier daemon's name server, until this one starts its own.
+    pub inherited_dns: Option<[OwnedFd; 2]>,
 }
 
 fn open_sockets() -> Result<(RouteSocket, NftSocket), NetError> {
@@ -58,6 +61,7 @@ impl Sandbox {
             vips: [true, false].map(|v4| VipTable::new(v4, is_fresh)),
             mesh: TaskRules::default(),
             dns: None,
+            inherited_dns: None,
         })
     }
 

@@ -14,6 +14,7 @@ use crate::endpoint::EndpointSpec;
 use crate::endpoint_table::TableChange;
 use crate::error::NetError;
 use crate::host_namespace::HostNamespace;
+use crate::ingress::TaskInterface;
 use crate::swarm_networks::SwarmNetworks;
 use crate::vip::{ServiceChanges, Services, VipTable};
 
@@ -223,8 +224,14 @@ impl TableSync<'_> {
             return Ok(());
         };
         let forwarded = self.swarm.forwarded_ports_of(spec);
-        let (nft, addresses) = (&mut sandbox.nft, &spec.addresses);
-        let applied = sandbox.mesh.apply(nft, ifname, addresses, ports, forwarded);
+        let interface = TaskInterface {
+            name: ifname,
+            addresses: &spec.addresses,
+            mtu: self.swarm.mtu_of(&spec.network_id)?.path,
+        };
+        let applied = sandbox
+            .mesh
+            .apply(&mut sandbox.nft, interface, ports, forwarded);
         applied.map_err(|error| {
             let needs = match error.is(libc::EOPNOTSUPP) {
                 true => " (published ports of services need Linux 5.16 with CONFIG_NETFILTER_EGRESS and CONFIG_NF_TABLES_NETDEV)",

@@ -76,6 +76,8 @@ impl Hook {
     pub const ROUTE_OUTPUT: Hook = Hook::new("route", OUTPUT, -150);
     /// `type filter hook output priority filter`.
     pub const OUTPUT: Hook = Hook::new("filter", OUTPUT, 0);
+    /// `type filter hook postrouting priority filter`: a packet has its final route.
+    pub const POSTROUTING: Hook = Hook::new("filter", POSTROUTING, 0);
     /// `type filter hook forward priority filter`.
     pub const FORWARD: Hook = Hook::new("filter", FORWARD, 0);
     /// `type filter hook input priority filter`.

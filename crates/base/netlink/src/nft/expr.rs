@@ -142,6 +142,13 @@ pub(super) enum Expr {
         set: String,
         reg: u32,
     },
+    /// Lowers TCP's maximum segment size to register 1.
+    SetMss,
+    /// Applies the stateful object of this type and name.
+    Object {
+        kind: u32,
+        name: &'static str,
+    },
 }
 
 pub(super) fn put_data(m: &mut Message, value: &[u8]) {
@@ -178,6 +185,8 @@ impl Expr {
             Expr::Reject { .. } => "reject",
             Expr::FibType { .. } => "fib",
             Expr::DynSet { .. } => "dynset",
+            Expr::SetMss => "exthdr",
+            Expr::Object { .. } => "objref",
         }
     }
 
@@ -257,6 +266,8 @@ impl Expr {
                 // 1: update.
                 numbers(m, &[(3, 1), (4, *reg)]);
             }
+            Expr::SetMss => put_mss(m),
+            Expr::Object { kind, name } => put_object(m, *kind, name),
         }
     }
 }
@@ -267,6 +278,17 @@ fn put_nat(m: &mut Message, kind: u32, family: Family, addr: u32, port: Option<u
     if let Some(port) = port {
         m.put_u32_be(5, port);
     }
+}
+
+/// The two bytes at offset 2 of TCP option 2.
+fn put_mss(m: &mut Message) {
+    m.put_u8(2, 2);
+    numbers(m, &[(3, 2), (4, 2), (6, 1), (7, REG1)]);
+}
+
+fn put_object(m: &mut Message, kind: u32, name: &str) {
+    m.put_u32_be(1, kind);
+    m.put_str(2, name);
 }
 
 fn put_reject(m: &mut Message, family: Family, reset: bool) {

@@ -25,7 +25,7 @@ impl Transaction {
         Self::default()
     }
 
-    fn push(
+    pub(super) fn push(
         &mut self,
         kind: u16,
         flags: u16,

@@ -15,7 +15,10 @@ const DST: u16 = 1;
 const OIF: u16 = 4;
 const GATEWAY: u16 = 5;
 const METRIC: u16 = 6;
+const METRICS: u16 = 8;
 const TABLE: u16 = 15;
+/// `RTAX_MTU`.
+const METRIC_MTU: u16 = 2;
 
 const TABLE_MAIN: u32 = 254;
 const PROTO_STATIC: u8 = 4;
@@ -40,6 +43,8 @@ pub struct Route {
     pub v4: bool,
     /// Whether the destination is this host.
     pub local: bool,
+    /// The largest packet; 0 is the link's MTU. It is not read from the kernel.
+    pub mtu: u32,
 }
 
 impl Route {
@@ -55,20 +60,15 @@ impl Route {
             metric: 1024,
             v4: false,
             local: true,
+            mtu: 0,
         }
     }
 
     /// The default route over a gateway.
     pub fn default_via(gateway: IpAddr, index: u32) -> Route {
-        let v4 = gateway.is_ipv4();
         Route {
-            to: None,
             gateway: Some(gateway),
-            index,
-            table: 0,
-            metric: 0,
-            v4,
-            local: false,
+            ..Route::default_by(index, gateway.is_ipv4())
         }
     }
 
@@ -82,6 +82,7 @@ impl Route {
             metric: 0,
             v4,
             local: false,
+            mtu: 0,
         }
     }
 
@@ -136,6 +137,9 @@ impl Route {
         if self.metric != 0 {
             m.put_u32(METRIC, self.metric);
         }
+        if self.mtu != 0 {
+            m.nest(METRICS, |m| m.put_u32(METRIC_MTU, self.mtu));
+        }
         m
     }
 }
@@ -189,5 +193,6 @@ pub(super) fn parse(reply: &Reply) -> Option<Route> {
         metric: attrs.find(METRIC).and_then(|a| a.u32()).unwrap_or(0),
         v4,
         local: false,
+        mtu: 0,
     })
 }

@@ -100,6 +100,7 @@ impl Networks {
     /// A swarm member does this later, because the networks of its tasks are unknown until the agent or
     /// the managers describe them.
     pub(crate) async fn sweep(&self, background: &Arc<Background>) {
+        self.resume_names().await;
         if !self.0.dir.join("swarm").exists() {
             self.sweep_now().await;
             return;
@@ -120,6 +121,19 @@ impl Networks {
                 }
             }
         });
+    }
+
+    /// Lets name servers answer the queries that have waited, once all running containers have their networks again.
+    pub(crate) async fn resume_names(&self) {
+        if self
+            .containers()
+            .is_ok_and(|it| !it.has_unknown_endpoints())
+        {
+            // They go on by themselves after a timeout.
+            let _ = self
+                .kernel("resume name servers", Net::names_restored)
+                .await;
+        }
     }
 
     async fn sweep_now(&self) {

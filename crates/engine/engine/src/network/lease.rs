@@ -13,6 +13,7 @@ use super::endpoint_settings::{
     endpoint_options, link_local, names, settings, shape, swarm_address,
 };
 use super::record::NetworkRecord;
+use super::shared_wire::is_shared_wire;
 use crate::error::{EngineError, Result};
 
 /// The container that joins a network.
@@ -81,6 +82,9 @@ impl Networks {
             false if !network.address_pools.is_empty() => {
                 self.addresses_by_plugin(&network, &ipam, &mut mac).await?
             }
+            false if is_shared_wire(&network) && ipam.is_empty() => {
+                self.take_unused_addresses(&network).await?
+            }
             false => self.take_addresses(&network, &ipam)?,
         };
         let has_none = network.is_isolated() || network.is_routed_wire();
@@ -106,7 +110,7 @@ impl Networks {
     }
 
     /// Takes an address of each family, those that are asked for if there are such.
-    fn take_addresses(
+    pub(super) fn take_addresses(
         &self,
         network: &NetworkRecord,
         ipam: &EndpointIpamConfig,

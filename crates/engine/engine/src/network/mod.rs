@@ -24,6 +24,7 @@ mod prune;
 mod publishing;
 mod queries;
 mod record;
+mod shared_wire;
 mod swarm;
 mod swarm_plugin;
 mod swarm_record;

@@ -1,10 +1,12 @@
 //! The name server of one container: sockets in its namespace, served by the daemon's runtime.
 //!
 //! The sockets have ports of the kernel's choice, since the container may want port 53 itself;
-//! rules in the namespace lead 127.0.0.11:53 to them.
+//! rules in the namespace lead 127.0.0.11:53 to them. If another process keeps them open while the daemon restarts,
+//! queries wait in them, and the next daemon answers.
 
 use std::io;
 use std::net::SocketAddr;
+use std::os::fd::{AsFd, OwnedFd};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -17,6 +19,7 @@ use tokio::runtime::Handle;
 use tokio::sync::Semaphore;
 use tokio::task::AbortHandle;
 use tokio::time::timeout;
+use tokio_util::sync::CancellationToken;
 
 use super::answer::{Decision, decide, encode, error};
 use super::forward::Forwarder;
@@ -31,10 +34,15 @@ const MAX_CONNECTIONS: usize = 64;
 /// The limit for concurrently forwarded queries of one container.
 const MAX_FORWARDED: usize = 256;
 
+/// How long inherited sockets wait for the names of networks that may never be restored.
+const RESTORE_TIMEOUT: Duration = Duration::from_secs(3);
+
 /// A running name server; it stops when dropped.
 #[derive(Debug)]
 pub(crate) struct DnsServer {
     zone: Arc<Zone>,
+    udp: Arc<UdpSocket>,
+    tcp: Arc<TcpListener>,
     tasks: [AbortHandle; 2],
 }
 
@@ -59,16 +67,20 @@ pub(crate) struct DnsStarter {
     pub directory: Arc<Directory>,
     pub forwarder: Arc<Forwarder>,
     pub runtime: Handle,
+    /// Cancelled when the names of all running containers are known again after a restart.
+    pub restored: CancellationToken,
 }
 
 impl DnsStarter {
-    /// Starts the server of a namespace, with rules that lead port 53 to it.
+    /// Starts the server of a namespace, with rules that lead port 53 to it. `inherited` are the sockets of an
+    /// earlier daemon.
     pub fn start(
         &self,
         netns: &Netns,
         nft: &mut NftSocket,
         spec: &DnsSpec,
         networks: Vec<String>,
+        inherited: Option<[OwnedFd; 2]>,
     ) -> Result<DnsServer, NetError> {
         let view = View {
             spec: spec.clone(),
@@ -78,21 +90,18 @@ impl DnsStarter {
             attempt: "bind 127.0.0.11".into(),
             source,
         };
-        let (udp, tcp) = netns.run(|| {
-            let address = SocketAddr::new(EMBEDDED.into(), 0);
-            let udp = std::net::UdpSocket::bind(address).map_err(failed)?;
-            let tcp = std::net::TcpListener::bind(address).map_err(failed)?;
-            udp.set_nonblocking(true).map_err(failed)?;
-            tcp.set_nonblocking(true).map_err(failed)?;
-            Ok::<_, NetError>((udp, tcp))
-        })??;
+        let restored = inherited.is_some().then(|| self.restored.clone());
+        let (udp, tcp) = match inherited {
+            Some([udp, tcp]) => (udp.into(), tcp.into()),
+            None => netns.run(bind)?.map_err(failed)?,
+        };
         let ports = [
             (Protocol::Udp, udp.local_addr().map_err(failed)?.port()),
             (Protocol::Tcp, tcp.local_addr().map_err(failed)?.port()),
         ];
         let _guard = self.runtime.enter();
-        let udp = UdpSocket::from_std(udp).map_err(failed)?;
-        let tcp = TcpListener::from_std(tcp).map_err(failed)?;
+        let udp = Arc::new(UdpSocket::from_std(udp).map_err(failed)?);
+        let tcp = Arc::new(TcpListener::from_std(tcp).map_err(failed)?);
         let zone = Arc::new(Zone::new(self.directory.clone(), view));
         let waiting = Semaphore::new(MAX_FORWARDED);
         let shared = Arc::new(ServerState {
@@ -102,19 +111,54 @@ impl DnsStarter {
             waiting,
         });
         let tasks = [
-            self.runtime
-                .spawn(serve_udp(Arc::new(udp), shared.clone()))
-                .abort_handle(),
-            self.runtime.spawn(serve_tcp(tcp, shared)).abort_handle(),
+            self.spawn(restored.clone(), serve_udp(udp.clone(), shared.clone())),
+            self.spawn(restored, serve_tcp(tcp.clone(), shared)),
         ];
-        let server = DnsServer { zone, tasks };
+        let server = DnsServer {
+            zone,
+            udp,
+            tcp,
+            tasks,
+        };
         let redirected = nft.commit(redirect(&ports));
         redirected.map_err(NetError::netlink("redirect DNS queries to the daemon"))?;
         Ok(server)
     }
+
+    /// An answer before `restored` could deny a name that exists.
+    fn spawn(
+        &self,
+        restored: Option<CancellationToken>,
+        serve: impl Future<Output = ()> + Send + 'static,
+    ) -> AbortHandle {
+        let task = self.runtime.spawn(async move {
+            if let Some(restored) = restored {
+                let _ = timeout(RESTORE_TIMEOUT, restored.cancelled()).await;
+            }
+            serve.await;
+        });
+        task.abort_handle()
+    }
+}
+
+fn bind() -> io::Result<(std::net::UdpSocket, std::net::TcpListener)> {
+    let address = SocketAddr::new(EMBEDDED.into(), 0);
+    let udp = std::net::UdpSocket::bind(address)?;
+    let tcp = std::net::TcpListener::bind(address)?;
+    udp.set_nonblocking(true)?;
+    tcp.set_nonblocking(true)?;
+    Ok((udp, tcp))
 }
 
 impl DnsServer {
+    /// Copies of the sockets, for UDP and TCP.
+    pub fn sockets(&self) -> io::Result<[OwnedFd; 2]> {
+        Ok([
+            self.udp.as_fd().try_clone_to_owned()?,
+            self.tcp.as_fd().try_clone_to_owned()?,
+        ])
+    }
+
     pub fn set_spec(&self, spec: &DnsSpec) {
         self.zone.set_view(View {
             spec: spec.clone(),
@@ -179,7 +223,7 @@ fn asked_limit(packet: &[u8]) -> u16 {
     hickory_proto::op::Message::from_vec(packet).map_or(512, |m| m.max_payload())
 }
 
-async fn serve_tcp(listener: TcpListener, shared: Arc<ServerState>) {
+async fn serve_tcp(listener: Arc<TcpListener>, shared: Arc<ServerState>) {
     let permits = Arc::new(Semaphore::new(MAX_CONNECTIONS));
     loop {
         let Ok(permit) = permits.clone().acquire_owned().await else {

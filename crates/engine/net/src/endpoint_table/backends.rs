@@ -42,12 +42,23 @@ impl NetworkTable {
         addresses.filter(IpAddr::is_ipv4).collect()
     }
 
-    /// A service with its backends of one family.
+    /// Whether tasks of the service are on the network. They are for a while after it was removed.
+    pub fn has_tasks(&self, service_id: &str) -> bool {
+        self.tasks_by_service.contains_key(service_id)
+    }
+
+    /// A service with its backends of one family. One that was removed has no addresses.
     pub fn balanced(&self, service_id: &str, v4: bool) -> Option<BalancedService> {
-        let service = self.services.get(service_id)?;
+        let service = self.services.get(service_id);
+        if service.is_none() && !self.has_tasks(service_id) {
+            return None;
+        }
         let of_family = |ip: &IpAddr| ip.is_ipv4() == v4;
+        let vips = service
+            .into_iter()
+            .flat_map(|it| parse_ips(&it.virtual_ips));
         let mut out = BalancedService {
-            vips: parse_ips(&service.virtual_ips).filter(of_family).collect(),
+            vips: vips.filter(of_family).collect(),
             ..BalancedService::default()
         };
         let tasks = self.tasks_by_service.get(service_id).into_iter().flatten();
@@ -57,7 +68,7 @@ impl NetworkTable {
                 if task.node_lost {
                     out.lost.insert(ip);
                 }
-                if task.in_rotation {
+                if task.in_rotation && service.is_some() {
                     out.backends.push(ip);
                 }
             }

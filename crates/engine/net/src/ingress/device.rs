@@ -2,7 +2,7 @@
 
 use std::os::fd::AsFd;
 
-use skep_netlink::route::{Link, LinkKind, NewLink, Route};
+use skep_netlink::route::{LinkKind, NewLink, Route};
 use skep_netlink::sysctl;
 
 use super::{IngressSpec, routing};
@@ -10,7 +10,7 @@ use crate::endpoint_table::mac_for;
 use crate::error::NetError;
 use crate::host_namespace::HostNamespace;
 use crate::interface_names::alias;
-use crate::overlay::OverlayNamespace;
+use crate::overlay::{Mtu, OverlayNamespace};
 
 /// Name of the end inside the network's namespace.
 const INNER: &str = "host";
@@ -25,21 +25,23 @@ pub(crate) fn ensure_interface(
     host: &mut HostNamespace,
     spec: &IngressSpec,
     namespace: &mut OverlayNamespace,
-    mtu: u32,
+    mtu: Mtu,
 ) -> Result<(), NetError> {
     let name = name(&host.instance);
     let failed = || NetError::netlink(format!("create ingress interface {name}"));
     let mac = mac_for(spec.node_addresses.iter().map(|c| c.addr));
     let bridge = namespace.bridge_for(&spec.node_addresses);
     // The hardware address tells tasks who to answer: another one needs another interface.
-    let is_current = |link: &Link| link.mac == mac && link.mtu == mtu;
-    let is_connected = namespace
-        .route
-        .link(INNER)
-        .map_err(failed())?
-        .is_some_and(|l| l.master == bridge);
-    let existing = host.route.link(&name).map_err(failed())?;
-    if !(is_connected && existing.as_ref().is_some_and(is_current)) {
+    let outer = host.route.link(&name).map_err(failed())?;
+    let outer = outer.filter(|link| link.mac == mac);
+    let inner = namespace.route.link(INNER).map_err(failed())?;
+    if let (Some(outer), Some(inner)) = (outer, inner.filter(|link| link.master == bridge)) {
+        for (route, link) in [(&mut host.route, outer), (&mut namespace.route, inner)] {
+            if link.mtu != mtu.link {
+                route.set_mtu(link.index, mtu.link).map_err(failed())?;
+            }
+        }
+    } else {
         host.route.delete_link(&name).map_err(failed())?;
         namespace.route.delete_link(INNER).map_err(failed())?;
         let kind = LinkKind::Veth {
@@ -48,7 +50,7 @@ pub(crate) fn ensure_interface(
             peer_netns: Some(host.netns.as_fd()),
         };
         let new = NewLink {
-            mtu: Some(mtu),
+            mtu: Some(mtu.link),
             master: bridge,
             up: true,
             ..NewLink::new(INNER, kind)
@@ -57,10 +59,15 @@ pub(crate) fn ensure_interface(
         let mark = alias(&host.instance, &spec.network_id);
         host.route.set_alias(&name, &mark).map_err(failed())?;
     }
-    configure(&name, spec, host)
+    configure(&name, spec, host, mtu)
 }
 
-fn configure(name: &str, spec: &IngressSpec, host: &mut HostNamespace) -> Result<(), NetError> {
+fn configure(
+    name: &str,
+    spec: &IngressSpec,
+    host: &mut HostNamespace,
+    mtu: Mtu,
+) -> Result<(), NetError> {
     let v6 = spec.node_addresses.iter().any(|a| !a.is_ipv4());
     host.netns.run(|| {
         if v6 {
@@ -80,9 +87,11 @@ fn configure(name: &str, spec: &IngressSpec, host: &mut HostNamespace) -> Result
     route.set_up(index, true).map_err(failed())?;
     for address in &spec.node_addresses {
         let added = match address.is_ipv4() {
-            true => routing::ensure(route, &host.instance, index, *address),
+            true => routing::ensure(route, &host.instance, index, *address, mtu.path),
             // The subnet is unique to the swarm.
-            false => route.add_address(index, *address),
+            false => route
+                .add_address(index, *address)
+                .and_then(|()| route.set_route(&mtu.route_to(*address, index))),
         };
         added.map_err(failed())?;
     }

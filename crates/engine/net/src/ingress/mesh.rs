@@ -25,12 +25,13 @@ pub(crate) struct Ingress {
 }
 
 impl Ingress {
-    /// `rules` says whether there are to be rules, for IPv4 and for IPv6.
-    pub fn new(instance: &str, rules: [bool; 2], spec: &IngressSpec) -> Ingress {
+    /// `rules` says whether there are to be rules, for IPv4 and for IPv6. `mtu` is the largest packet that
+    /// fits the data path.
+    pub fn new(instance: &str, rules: [bool; 2], spec: &IngressSpec, mtu: u32) -> Ingress {
         let interface = device::name(instance);
         let table = |v4: bool| {
             let own = spec.node_addresses.iter().find(|a| a.is_ipv4() == v4)?;
-            rules[usize::from(!v4)].then(|| MeshTable::new(instance, &interface, *own))
+            rules[usize::from(!v4)].then(|| MeshTable::new(instance, &interface, *own, mtu))
         };
         let tables = [true, false].into_iter().filter_map(table);
         Ingress {

@@ -33,7 +33,7 @@ pub(crate) use mesh_port::ingress_ports;
 pub use routing::PROXY_UID;
 pub(crate) use routing::remove_policy_rules;
 pub(crate) use rules::remove_tables;
-pub(crate) use task::{LAST_RESORT_METRIC, TaskRules, prepare_task};
+pub(crate) use task::{LAST_RESORT_METRIC, TaskInterface, TaskRules, prepare_task};
 
 /// This node's place on the ingress network.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -37,6 +37,7 @@ pub(super) fn ensure(
     instance: &str,
     index: u32,
     own: Cidr,
+    mtu: u32,
 ) -> Result<(), NetlinkError> {
     let (table, dummy) = (table_of(instance), Cidr::host(INTERFACE_ADDRESS.into()));
     let mut selectors = vec![
@@ -62,6 +63,7 @@ pub(super) fn ensure(
     route.add_address(index, dummy)?;
     route.set_route(&Route {
         table,
+        mtu,
         ..Route::on_link(own.network(), index)
     })?;
     selectors.into_iter().try_for_each(|selector| {

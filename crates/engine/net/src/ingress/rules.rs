@@ -5,7 +5,9 @@ use std::net::IpAddr;
 
 use skep_netlink::balance::{Balancer, Share};
 use skep_netlink::conntrack::{Flow, UDP};
-use skep_netlink::nft::{Chain, Family, Hook, Key, NftSocket, Rule, Table, Transaction};
+use skep_netlink::nft::{
+    Chain, Family, FlowTimeouts, Hook, Key, NftSocket, Rule, Table, Transaction,
+};
 use skep_netlink::{Cidr, NetlinkError, Protocol};
 
 use super::dockerd::DockerdTasks;
@@ -23,9 +25,14 @@ pub(crate) struct MeshTable {
     interface: String,
     /// The node's address on the ingress network.
     own: Cidr,
+    /// The largest packet that fits the data path.
+    mtu: u32,
     /// `None` until this run has written the table once.
     applied: Option<BTreeMap<MeshPort, Target>>,
     of_service: BTreeMap<String, BTreeSet<MeshPort>>,
+    /// Ports that are no longer published, by their last service. Its tasks may still have connections, whose packets
+    /// need their mark.
+    closing: BTreeMap<String, BTreeSet<MeshPort>>,
     balancer: Balancer<MeshPort>,
     dockerd_tasks: DockerdTasks,
 }
@@ -45,14 +52,16 @@ fn table_of(instance: &str, v4: bool) -> Table {
 }
 
 impl MeshTable {
-    pub fn new(instance: &str, interface: &str, own: Cidr) -> MeshTable {
+    pub fn new(instance: &str, interface: &str, own: Cidr, mtu: u32) -> MeshTable {
         MeshTable {
             table: table_of(instance, own.is_ipv4()),
             v4: own.is_ipv4(),
             own,
+            mtu,
             interface: interface.to_owned(),
             applied: None,
             of_service: BTreeMap::new(),
+            closing: BTreeMap::new(),
             balancer: Balancer::new(Key::Port, true),
             dockerd_tasks: DockerdTasks::default(),
         }
@@ -79,6 +88,7 @@ impl MeshTable {
     pub fn lose(&mut self) {
         self.applied = None;
         self.of_service.clear();
+        self.closing.clear();
     }
 
     pub fn remove(&mut self, nft: &mut NftSocket) -> Result<(), NetlinkError> {
@@ -99,6 +109,7 @@ impl MeshTable {
         let all = || {
             let mut ids = table.service_ids();
             ids.extend(self.of_service.keys().cloned());
+            ids.extend(self.closing.keys().cloned());
             ids
         };
         let is_first = self.applied.is_none();
@@ -113,12 +124,13 @@ impl MeshTable {
             .collect();
         // dockerd's mesh has no IPv6.
         let has_other_dockerds = self.v4 && self.dockerd_tasks.follow(table, &ids);
-        if had == wanted && !is_first && !has_other_dockerds {
+        let unmarked = self.close_ports(table, &ids, &had, &wanted);
+        if had == wanted && unmarked.is_empty() && !is_first && !has_other_dockerds {
             return Ok(None);
         }
         let mut tx = Transaction::new();
         if is_first {
-            self.write_frame(&mut tx);
+            self.write_frame(&mut tx, FlowTimeouts::probe(nft));
         }
         if self.v4 && (is_first || has_other_dockerds) {
             self.dockerd_tasks.write(&mut tx, &self.table);
@@ -126,7 +138,7 @@ impl MeshTable {
         let gone = had.keys().filter(|port| !wanted.contains_key(port));
         if self.v4 {
             let new = wanted.keys().filter(|port| !had.contains_key(port));
-            routing::change_ports(&mut tx, &self.table, gone.clone(), new);
+            routing::change_ports(&mut tx, &self.table, unmarked.iter(), new);
         }
         let mut shares: BTreeMap<MeshPort, Option<Share>> =
             gone.map(|port| (*port, None)).collect();
@@ -138,9 +150,34 @@ impl MeshTable {
             return Err(error);
         }
         self.balancer.accept(plan);
-        let stale = self.stale(&had, &wanted);
+        let stale = self.stale(table, &had, &wanted);
         self.note(&had, wanted);
         Ok(stale)
+    }
+
+    /// Notes the ports that these services have lost. Returns those that no task can have a connection on any more.
+    fn close_ports(
+        &mut self,
+        table: &NetworkTable,
+        ids: &BTreeSet<String>,
+        had: &BTreeMap<MeshPort, Target>,
+        wanted: &BTreeMap<MeshPort, Target>,
+    ) -> BTreeSet<MeshPort> {
+        for (port, target) in had.iter().filter(|(port, _)| !wanted.contains_key(port)) {
+            self.closing
+                .entry(target.owner.clone())
+                .or_default()
+                .insert(*port);
+        }
+        self.closing.retain(|_, ports| {
+            ports.retain(|port| !wanted.contains_key(port));
+            !ports.is_empty()
+        });
+        let ended = ids.iter().filter(|id| !table.has_tasks(id));
+        ended
+            .filter_map(|id| self.closing.remove(id))
+            .flatten()
+            .collect()
     }
 
     /// The ports that the host has now.
@@ -178,7 +215,7 @@ impl MeshTable {
         }
     }
 
-    fn write_frame(&mut self, tx: &mut Transaction) {
+    fn write_frame(&mut self, tx: &mut Transaction, timeouts: FlowTimeouts) {
         let (t, ing) = (&self.table, self.interface.as_str());
         tx.reset_table(t);
         self.balancer.write_frame(tx, t, self.v4);
@@ -195,9 +232,10 @@ impl MeshTable {
                 [self.balancer.rule_for(t.rule().daddr_is_local())],
             );
         }
+        let mut sources = timeouts.write(tx, t, &t.rule().oifname(true, ing).ct_dnat());
         // The node itself, 127.0.0.1 too; other clients keep their address.
         let own = t.rule().oifname(true, ing).saddr_is_local();
-        let mut sources = vec![own.snat_to(self.own.addr)];
+        sources.push(own.snat_to(self.own.addr));
         if self.v4 {
             DockerdTasks::write_frame(tx, t);
             sources.push(DockerdTasks::rule(t, ing, self.own.addr));
@@ -208,6 +246,8 @@ impl MeshTable {
         let from = || -> Rule { t.rule().iifname(true, ing) };
         let to = || -> Rule { t.rule().oifname(true, ing) };
         let forward = [
+            from().clamp_mss(self.mtu),
+            to().clamp_mss(self.mtu),
             from().ct_known().ret(),
             from().drop(),
             to().ct_known().ret(),
@@ -227,13 +267,20 @@ impl MeshTable {
     /// Which connections are to be deleted after this change, if any.
     fn stale(
         &self,
+        table: &NetworkTable,
         had: &BTreeMap<MeshPort, Target>,
         wanted: &BTreeMap<MeshPort, Target>,
     ) -> Option<FlowFilter> {
         let mut retired_by_port: BTreeMap<(u8, u16), BTreeMap<IpAddr, RetirementReason>> =
             BTreeMap::new();
         for (port, old) in had {
-            let retired = retired(&old.service, wanted.get(port).map(|new| &*new.service));
+            let closed = (!wanted.contains_key(port)).then(|| {
+                let mut service = table.balanced(&old.owner, self.v4).unwrap_or_default();
+                service.backends.clear();
+                service
+            });
+            let new = wanted.get(port).map(|new| &*new.service);
+            let retired = retired(&old.service, new.or(closed.as_ref()));
             let retired: BTreeMap<IpAddr, RetirementReason> = retired.into_iter().collect();
             if !retired.is_empty() {
                 retired_by_port.insert(port.key_of_flow(), retired);

@@ -7,13 +7,15 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use skep_netlink::nft::{
-    Chain, Element, Family, Field, Hook, NftSocket, Set, Table, Transaction, Value,
+    Chain, Element, Family, Field, FlowTimeouts, Hook, NftSocket, Set, Table, Transaction,
+    UDP_FLOW_TIMEOUT, Value,
 };
 use skep_netlink::route::{Neighbour, Route, RouteSocket, Rule, Selector};
 use skep_netlink::{Cidr, Mac, NetlinkError, Netns, Protocol, sysctl};
 
 use super::dockerd::ForwardedPorts;
 use crate::error::NetError;
+use crate::overlay::Mtu;
 
 const PORTS: &str = "ports";
 const FLOWS: &str = "uflows";
@@ -22,8 +24,7 @@ const ROUTES: u32 = 1000;
 const PRIORITY: u32 = 100;
 /// Metric of a default route that is used only if there is no other.
 pub(crate) const LAST_RESORT_METRIC: u32 = 65000;
-/// How long a UDP flow is known without packets, and how many at once.
-const FLOW_MS: u64 = 180_000;
+/// How many UDP flows are known at once.
 const FLOW_COUNT: u32 = 65535;
 const TCP: u8 = Protocol::Tcp.number();
 const UDP: u8 = Protocol::Udp.number();
@@ -37,6 +38,15 @@ pub(crate) struct TaskRules {
     ports: Option<BTreeSet<(Protocol, u16)>>,
     /// What dockerd nodes forward; nothing as long as there are none.
     forwarded: ForwardedPorts,
+}
+
+/// A task's interface on the ingress network.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct TaskInterface<'a> {
+    pub name: &'a str,
+    pub addresses: &'a [Cidr],
+    /// The largest packet that fits the data path.
+    pub mtu: u32,
 }
 
 /// The value and mask bits that map a packet mark to a node's address.
@@ -74,6 +84,7 @@ pub(crate) fn prepare_task(
     route: &mut RouteSocket,
     (ifname, index): (&str, u32),
     addresses: &[Cidr],
+    mtu: Mtu,
 ) -> Result<(), NetError> {
     let invalid = || NetError::Invalid {
         what: "ingress endpoint without IPv4 address",
@@ -100,12 +111,13 @@ pub(crate) fn prepare_task(
             .map_err(failed())?;
         let default = Route {
             table: ROUTES,
+            mtu: mtu.of_routes(address.is_ipv4()),
             ..Route::default_via(via, index)
         };
         route.set_route(&default).map_err(failed())?;
         if !address.is_ipv4() {
             // An answer needs some route before its mark can choose the right one, and
-            // docker_gwbridge has no IPv6 as a rule.
+            // docker_gwbridge has no IPv6 as a rule. `write_guard` refuses all other use of it.
             let last = Route {
                 metric: LAST_RESORT_METRIC,
                 ..Route::default_via(via, index)
@@ -131,16 +143,15 @@ impl TaskRules {
     pub fn apply(
         &mut self,
         nft: &mut NftSocket,
-        ifname: &str,
-        addresses: &[Cidr],
+        interface: TaskInterface<'_>,
         wanted: BTreeSet<(Protocol, u16)>,
         forwarded: ForwardedPorts,
     ) -> Result<(), NetlinkError> {
-        self.open(nft, ifname, addresses, wanted)?;
-        let own = addresses.iter().find(|address| address.is_ipv4());
+        self.open(nft, interface, wanted)?;
+        let own = interface.addresses.iter().find(|address| address.is_ipv4());
         if let Some(own) = own.filter(|_| self.forwarded != forwarded) {
             let mut tx = Transaction::new();
-            forwarded.write(&mut tx, &table(*own), ifname, own.addr);
+            forwarded.write(&mut tx, &table(*own), interface.name, own.addr);
             nft.commit(tx)?;
             self.forwarded = forwarded;
         }
@@ -150,17 +161,17 @@ impl TaskRules {
     fn open(
         &mut self,
         nft: &mut NftSocket,
-        ifname: &str,
-        addresses: &[Cidr],
+        interface: TaskInterface<'_>,
         wanted: BTreeSet<(Protocol, u16)>,
     ) -> Result<(), NetlinkError> {
         if self.ports.as_ref() == Some(&wanted) {
             return Ok(());
         }
-        let outcome = nft.commit(self.change(ifname, addresses, &wanted, true));
+        let timeouts = FlowTimeouts::probe(nft);
+        let outcome = nft.commit(self.change(interface, &wanted, timeouts, true));
         if self.ports.is_none() && outcome.is_err() {
             // Without conntrack zones, two identical-looking connections are treated as one, as usual.
-            nft.commit(self.change(ifname, addresses, &wanted, false))?;
+            nft.commit(self.change(interface, &wanted, timeouts, false))?;
         } else {
             outcome?;
         }
@@ -170,16 +181,18 @@ impl TaskRules {
 
     fn change(
         &self,
-        ifname: &str,
-        addresses: &[Cidr],
+        interface: TaskInterface<'_>,
         wanted: &BTreeSet<(Protocol, u16)>,
+        timeouts: FlowTimeouts,
         zones: bool,
     ) -> Transaction {
+        let (ifname, addresses) = (interface.name, interface.addresses);
         let mut tx = Transaction::new();
         for address in addresses {
             let t = table(*address);
             if self.ports.is_none() {
-                write_frame(&mut tx, &t, ifname, *address);
+                write_frame(&mut tx, &t, interface, *address, timeouts);
+                write_guard(&mut tx, &t, interface, *address);
                 if zones {
                     write_zones(&mut tx, &t, ifname);
                 }
@@ -215,7 +228,14 @@ fn table(address: Cidr) -> Table {
     Table::new(family, "skep-task")
 }
 
-fn write_frame(tx: &mut Transaction, t: &Table, ifname: &str, own: Cidr) {
+fn write_frame(
+    tx: &mut Transaction,
+    t: &Table,
+    interface: TaskInterface<'_>,
+    own: Cidr,
+    timeouts: FlowTimeouts,
+) {
+    let ifname = interface.name;
     let addr = Field::address(own.is_ipv4());
     tx.reset_table(t);
     tx.add_set(t, &Set::plain(PORTS, &[Field::Proto, Field::Port]));
@@ -224,16 +244,18 @@ fn write_frame(tx: &mut Transaction, t: &Table, ifname: &str, own: Cidr) {
         &Set::dynamic(
             FLOWS,
             &[addr, Field::Port, Field::Port],
-            FLOW_MS,
+            u64::from(UDP_FLOW_TIMEOUT) * 1000,
             FLOW_COUNT,
         ),
     );
     // A client's next connection may arrive through another node; each packet identifies its node.
-    let arrival = [
+    let mut arrival = vec![
         t.rule().ct_reply(false).ct_mark_from_source_mac(),
         t.rule().mark_from_ct(),
-        t.rule().l4proto(UDP).remember_flow(FLOWS),
+        t.rule().l4proto(UDP).remember_flow(FLOWS, false),
+        t.rule().clamp_mss(interface.mtu),
     ];
+    arrival.extend(timeouts.write(tx, t, &t.rule()));
     tx.set_chain(t, &Chain::regular("from-ingress"), arrival);
     let jump = t.rule().iifname(true, ifname).jump("from-ingress");
     tx.set_chain(t, &Chain::base("pre", Hook::MANGLE), [jump]);
@@ -243,22 +265,44 @@ fn write_frame(tx: &mut Transaction, t: &Table, ifname: &str, own: Cidr) {
         .rule()
         .l4proto(UDP)
         .saddr(false, own_only)
-        .answers_flow(FLOWS);
+        .answers_flow(FLOWS)
+        .remember_flow(FLOWS, true);
     tx.set_chain(
         t,
         &Chain::base("rawout", Hook::RAW_OUTPUT),
         [answer.set_saddr(own.addr)],
     );
     let marked = t.rule().ct_reply(true).ct_marked().mark_from_ct();
+    let marked = marked.clamp_mss(interface.mtu);
     tx.set_chain(t, &Chain::base("out", Hook::ROUTE_OUTPUT), [marked]);
     // The ingress network is shared by all services, so only published ports are reachable over it.
     let from = || t.rule().iifname(true, ifname);
     let mut input = vec![from().ct_known().ret(), from().service_in(PORTS).ret()];
-    if !own.is_ipv4() {
-        input.push(from().l4proto(ICMPV6).ret());
-    }
+    // Errors have no conntrack zone, so they are not related to their connection.
+    input.push(match own.is_ipv4() {
+        true => from().icmp_unreachable().ret(),
+        false => from().l4proto(ICMPV6).ret(),
+    });
     input.push(from().drop());
     tx.set_chain(t, &Chain::base("input", Hook::INPUT), input);
+}
+
+/// Stops the packets that could never be answered.
+fn write_guard(tx: &mut Transaction, t: &Table, interface: TaskInterface<'_>, own: Cidr) {
+    if own.is_ipv4() {
+        // An answer for a client that has been forgotten would leave the host from the ingress address.
+        let stray = t.rule().saddr(true, Cidr::host(own.addr));
+        let stray = stray.oifname(false, interface.name).oifname(false, "lo");
+        tx.set_chain(t, &Chain::base("guard", Hook::POSTROUTING), [stray.drop()]);
+    } else {
+        // The default route over the ingress network is only for answers. Programs try IPv4 once they are refused.
+        let outward = || {
+            let leaves = t.rule().oifname(true, interface.name);
+            leaves.ct_reply(false).daddr(false, own)
+        };
+        let refusals = [outward().reset_tcp(), outward().unreachable()];
+        tx.set_chain(t, &Chain::base("guard", Hook::OUTPUT), refusals);
+    }
 }
 
 /// Puts connections through different nodes into separate conntrack zones. A client may use one source

@@ -7,7 +7,9 @@
 
 mod networks;
 mod parent;
+mod probe;
 mod spec;
 
 pub(crate) use networks::Macvlans;
+pub(crate) use probe::Prober;
 pub use spec::{IpvlanFlag, IpvlanMode, MacvlanMode, MacvlanSpec, ParentedLink};

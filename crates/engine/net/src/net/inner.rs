@@ -84,6 +84,7 @@ impl Inner {
                 directory: Arc::default(),
                 forwarder: Arc::new(forwarder),
                 runtime: runtime.clone(),
+                restored: tokio_util::sync::CancellationToken::new(),
             },
         };
         Ok(Arc::new_cyclic(|inner| Inner {

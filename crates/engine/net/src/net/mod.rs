@@ -7,6 +7,7 @@ mod key_rotation;
 mod sweep;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::os::fd::OwnedFd;
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -166,9 +167,58 @@ impl Net {
             .change(|state| state.local.open_ports(&mut state.host, owner, ports))
     }
 
+    /// Whether no other host uses an address of a macvlan or ipvlan network. Other nodes then leave it alone for some
+    /// seconds. It takes 300 ms.
+    pub fn claim_address(
+        &self,
+        network_id: &str,
+        ip: std::net::Ipv4Addr,
+    ) -> Result<bool, NetError> {
+        let (netns, parent) = self.0.change(|state| {
+            let unknown = || NetError::UnknownNetwork(network_id.to_owned());
+            let spec = state.local.macvlans.get(network_id).ok_or_else(unknown)?;
+            Ok((state.host.netns.clone(), spec.parent_name()))
+        })?;
+        let prober = netns.run(|| crate::macvlan::Prober::open(&parent))?;
+        prober
+            .and_then(|it| it.claim(ip))
+            .map_err(|source| NetError::Socket {
+                attempt: format!("probe {ip} on {parent}"),
+                source,
+            })
+    }
+
     /// Starts the name server of a namespace, at 127.0.0.11, or changes its settings.
     pub fn serve_dns(&self, netns: &str, spec: &DnsSpec) -> Result<(), NetError> {
         self.0.change(|state| state.serve_dns(netns, spec))
+    }
+
+    /// Copies of the sockets of a namespace's name server, for a process that outlives the daemon.
+    pub fn dns_sockets(&self, netns: &str) -> Result<Option<[OwnedFd; 2]>, NetError> {
+        self.0.change(|state| {
+            let server = state.containers.sandbox(netns)?.dns.as_ref();
+            let sockets = server.map(|server| server.sockets()).transpose();
+            sockets.map_err(|source| NetError::Socket {
+                attempt: "copy the sockets of a name server".into(),
+                source,
+            })
+        })
+    }
+
+    /// Has [`Net::serve_dns`] use such sockets. Their queries wait for [`Net::names_restored`].
+    pub fn inherit_dns_sockets(&self, netns: &str, sockets: [OwnedFd; 2]) -> Result<(), NetError> {
+        self.0.change(|state| {
+            state.containers.sandbox(netns)?.inherited_dns = Some(sockets);
+            Ok(())
+        })
+    }
+
+    /// Says that all running containers are connected again after a restart.
+    pub fn names_restored(&self) -> Result<(), NetError> {
+        self.0.change(|state| {
+            state.dns.restored.cancel();
+            Ok(())
+        })
     }
 
     /// Sets this node's place in the swarm, or `None` when it left (overlays and ingress go).

@@ -17,7 +17,7 @@ pub(crate) use journal::Journal;
 pub(crate) use namespace::OverlayNamespace;
 pub(crate) use segments::Way;
 pub use spec::{OverlaySpec, OverlaySubnet, SwarmSpec};
-pub(crate) use tunnel::Tunnel;
+pub(crate) use tunnel::{MIN_IPV6_MTU, Mtu, Tunnel};
 
 /// An overlay network that the managers described.
 #[derive(Debug)]

@@ -68,6 +68,9 @@ impl Segment {
         let mark = tunnel.mark();
         if let Some(link) = route.link(&name)? {
             if link.alias == mark && link.is_up {
+                if link.mtu != tunnel.mtu {
+                    route.set_mtu(link.index, tunnel.mtu)?;
+                }
                 self.vxlan = Some(link.index);
                 return Ok(());
             }

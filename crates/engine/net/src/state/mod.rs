@@ -161,8 +161,9 @@ impl State {
         match &sandbox.dns {
             Some(server) => server.set_spec(spec),
             None => {
+                let inherited = sandbox.inherited_dns.take();
                 let (netns, nft) = (&sandbox.netns, &mut sandbox.nft);
-                sandbox.dns = Some(self.dns.start(netns, nft, spec, networks)?);
+                sandbox.dns = Some(self.dns.start(netns, nft, spec, networks, inherited)?);
             }
         }
         Ok(())

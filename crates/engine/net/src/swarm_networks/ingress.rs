@@ -22,12 +22,12 @@ impl SwarmNetworks {
         spec: &IngressSpec,
         rules: [bool; 2],
     ) -> Result<(), NetError> {
-        let mtu = self.tunnel_of(&spec.network_id)?.mtu;
+        let mtu = self.mtu_of(&spec.network_id)?;
         let namespace = self.open_namespace(&spec.network_id)?;
         ensure_interface(host, spec, namespace, mtu)?;
         match &mut self.ingress {
             Some(ingress) => ingress.set_spec(spec),
-            None => self.ingress = Some(Ingress::new(&host.instance, rules, spec)),
+            None => self.ingress = Some(Ingress::new(&host.instance, rules, spec, mtu.path)),
         }
         Ok(())
     }

@@ -21,7 +21,7 @@ use crate::host_namespace::HostNamespace;
 use crate::ingress::Ingress;
 use crate::overlay::wireguard::{NodeKey, WireGuard, tunnel};
 use crate::overlay::{
-    ETHERNET_MTU, IpsecKey, Journal, Overlay, SwarmSpec, Tunnel, find_data_path,
+    ETHERNET_MTU, IpsecKey, Journal, MIN_IPV6_MTU, Mtu, Overlay, SwarmSpec, Tunnel, find_data_path,
     raise_neighbour_limits,
 };
 use crate::vip::{ServiceChanges, Services};
@@ -130,11 +130,29 @@ impl SwarmNetworks {
     }
 
     pub fn tunnel_of(&self, network_id: &str) -> Result<Tunnel, NetError> {
+        let mut tunnel = self.tunnel_over(network_id, ETHERNET_MTU)?;
+        let overlay = self.overlays.get(network_id).into_iter();
+        let mut subnets = overlay.flat_map(|overlay| &overlay.spec.subnets);
+        if subnets.any(|it| !it.subnet.is_ipv4()) {
+            tunnel.mtu = tunnel.mtu.max(MIN_IPV6_MTU);
+        }
+        Ok(tunnel)
+    }
+
+    pub fn mtu_of(&self, network_id: &str) -> Result<Mtu, NetError> {
+        Ok(Mtu {
+            link: self.tunnel_of(network_id)?.mtu,
+            path: self.tunnel_over(network_id, self.underlay_mtu)?.mtu,
+        })
+    }
+
+    /// `default_mtu` is that of the underlay, unless the network's options say otherwise.
+    fn tunnel_over(&self, network_id: &str, default_mtu: u32) -> Result<Tunnel, NetError> {
         let unknown = || NetError::UnknownNetwork(network_id.to_owned());
         let node = self.spec.as_ref().ok_or(NetError::NoSwarm)?;
         let spec = &self.overlays.get(network_id).ok_or_else(unknown)?.spec;
         let mtu = match spec.underlay_mtu {
-            0 => self.underlay_mtu,
+            0 => default_mtu,
             mtu => mtu,
         };
         Ok(if spec.encrypted {

@@ -82,19 +82,27 @@ impl SwarmNetworks {
         sandbox: &mut Sandbox,
         spec: &EndpointSpec,
     ) -> Result<AttachedEndpoint, NetError> {
-        let mtu = self.tunnel_of(&spec.network_id)?.mtu;
+        let mtu = self.mtu_of(&spec.network_id)?;
         let is_ingress = self.is_ingress(&spec.network_id);
         let namespace = self.open_namespace(&spec.network_id)?;
         let bridge = namespace.bridge_for(&spec.addresses);
         let mut outer = OuterEnd {
             route: &mut namespace.route,
             bridge: bridge.ok_or_else(|| NetError::UnknownNetwork(spec.network_id.clone()))?,
-            mtu,
+            mtu: mtu.link,
             port: BridgePort::default(),
         };
         let attached = attach(&host.instance, spec, sandbox, &mut outer)?;
         let endpoint = &attached.endpoint;
         namespace.add_local(&endpoint.peer_ifname, endpoint.mac)?;
+        for address in spec.addresses.iter().filter(|_| mtu.is_reduced()) {
+            let limited = sandbox
+                .route
+                .set_route(&mtu.route_to(*address, attached.index));
+            limited.map_err(NetError::netlink(format!(
+                "set the MTU of the route to {address}"
+            )))?;
+        }
         if is_ingress {
             let interface = (endpoint.ifname.as_str(), attached.index);
             prepare_task(
@@ -102,6 +110,7 @@ impl SwarmNetworks {
                 &mut sandbox.route,
                 interface,
                 &spec.addresses,
+                mtu,
             )?;
         }
         Ok(attached)

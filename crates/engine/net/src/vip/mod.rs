@@ -13,9 +13,11 @@ mod retired_backends;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use skep_netlink::NetlinkError;
 use skep_netlink::balance::{Balancer, Share};
-use skep_netlink::nft::{Chain, Family, Hook, Key, NftSocket, Table, Transaction, Value};
+use skep_netlink::nft::{
+    Chain, Family, FlowTimeouts, Hook, Key, NftSocket, Table, Transaction, Value,
+};
+use skep_netlink::{Cidr, NetlinkError};
 
 use self::retired_backends::stale_flows;
 pub(crate) use self::retired_backends::{RetirementReason, retired};
@@ -80,7 +82,10 @@ impl VipTable {
         changes: ServiceChanges,
     ) -> Result<Option<FlowFilter>, NetlinkError> {
         let (mut had, mut wanted) = (Services::new(), Services::new());
+        // The tasks of a removed service finish their connections.
+        let mut remaining = Services::new();
         for (id, new) in changes {
+            remaining.extend(new.clone().map(|service| (id.clone(), service)));
             let new = new.filter(|service| !service.vips.is_empty());
             let old = self.applied.as_ref().and_then(|all| all.get(&id));
             if old == new.as_ref() {
@@ -98,7 +103,7 @@ impl VipTable {
         }
         let mut tx = Transaction::new();
         if !self.is_written {
-            self.write_frame(&mut tx);
+            self.write_frame(&mut tx, FlowTimeouts::probe(nft));
         }
         let gone = had.keys().filter(|id| !wanted.contains_key(*id));
         let mut shares: BTreeMap<String, Option<Share>> =
@@ -110,7 +115,7 @@ impl VipTable {
         nft.commit(tx)?;
         self.is_written = true;
         self.balancer.accept(plan);
-        let stale = stale_flows(&had, &wanted);
+        let stale = stale_flows(&had, &remaining);
         let applied = self.applied.get_or_insert_default();
         for id in had.keys() {
             applied.remove(id);
@@ -130,13 +135,20 @@ impl VipTable {
         Ok(None)
     }
 
-    fn write_frame(&mut self, tx: &mut Transaction) {
+    fn write_frame(&mut self, tx: &mut Transaction, timeouts: FlowTimeouts) {
         let t = &self.table;
         tx.reset_table(t);
         self.balancer.write_frame(tx, t, self.v4);
         // The second turns connection tracking on where no rule translates.
         let rules = [self.balancer.rule(t), t.rule().ct_reply(true).ret()];
         tx.set_chain(t, &Chain::base("output", Hook::DNAT_OUTPUT), rules);
+        // Queries to the name server are translated too, and need no longer timeout.
+        let mut balanced = t.rule().ct_dnat();
+        if self.v4 {
+            balanced = balanced.daddr(false, Cidr::new([127, 0, 0, 0].into(), 8));
+        }
+        let rules = timeouts.write(tx, t, &balanced);
+        tx.set_chain(t, &Chain::base("timeouts", Hook::SNAT), rules);
     }
 }
 

@@ -4,6 +4,8 @@
 
 mod client_ports;
 mod dockerd;
+mod late_answers;
+mod mtu;
 mod node;
 mod shared_subnet;
 #[path = "../support/mod.rs"]
@@ -277,6 +279,8 @@ fn ipv6_clients_are_seen_too() {
                 assert_eq!(ask(host, node), format!("t0 {own}"), "{node}");
             }
         }
+        // The route for answers leads nowhere else.
+        ask_refused(&namespace, "[2001:db8::200]:99");
         let busy = swarm.nodes[0].host.run(|| UdpSocket::bind("[::]:8080"));
         assert!(busy.is_err());
         swarm.set_rotation("ing", "t0", false);

@@ -159,6 +159,15 @@ impl Swarm {
         table.set_tasks.last_mut().unwrap()
     }
 
+    /// Tells all nodes that a service is gone. Its tasks stay.
+    pub fn remove_service(&self, network: &str, id: &str) {
+        self.tell(NetworkEndpoints {
+            network_id: network.into(),
+            removed_services: vec![id.into()],
+            ..NetworkEndpoints::default()
+        });
+    }
+
     pub fn remove_task(&mut self, network: &str, id: &str) {
         self.table(network).set_tasks.retain(|t| t.task_id != id);
     }
@@ -199,12 +208,15 @@ impl Swarm {
         let tasks = self.tables[network].set_tasks.iter();
         let set_tasks: Vec<_> = tasks.filter(|t| t.task_id == id).cloned().collect();
         let removed = set_tasks.is_empty().then(|| id.to_owned());
-        let change = NetworkEndpoints {
+        self.tell(NetworkEndpoints {
             network_id: network.into(),
             set_tasks,
             removed_tasks: removed.into_iter().collect(),
             ..NetworkEndpoints::default()
-        };
+        });
+    }
+
+    fn tell(&self, change: NetworkEndpoints) {
         let message = EndpointsMessage {
             networks: vec![change],
             ..EndpointsMessage::default()

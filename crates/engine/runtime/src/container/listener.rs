@@ -15,9 +15,9 @@ use std::time::Duration;
 use oci_spec::runtime::LinuxSeccomp;
 use rustix::net::sockopt::{self, Timeout};
 use rustix::net::{AddressFamily, SocketAddrUnix, SocketFlags, SocketType};
-use rustix::process::{Pid, PidfdFlags, PidfdGetfdFlags};
 
 use super::error::{Context, CreateError, on};
+use crate::sys::proc::take_descriptor;
 use crate::sys::socket;
 
 /// Timeout for the seccomp agent to accept a listener.
@@ -111,14 +111,4 @@ fn connect(path: &Path) -> rustix::io::Result<OwnedFd> {
     sockopt::set_socket_timeout(&socket, Timeout::Send, Some(CONNECT_TIMEOUT))?;
     rustix::net::connect(&socket, &SocketAddrUnix::new(path)?)?;
     Ok(socket)
-}
-
-fn take_descriptor(pid: i32, number: i32) -> std::io::Result<OwnedFd> {
-    let pid = Pid::from_raw(pid).ok_or(rustix::io::Errno::SRCH)?;
-    let pidfd = rustix::process::pidfd_open(pid, PidfdFlags::empty())?;
-    Ok(rustix::process::pidfd_getfd(
-        pidfd,
-        number,
-        PidfdGetfdFlags::empty(),
-    )?)
 }

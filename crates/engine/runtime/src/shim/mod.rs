@@ -7,6 +7,7 @@
 
 pub mod client;
 mod console_socket;
+mod descriptor;
 mod exec;
 mod external;
 mod log;
@@ -31,6 +32,7 @@ use skep_files::FileError;
 
 pub(crate) use crate::container::resize as container_resize;
 pub use client::{ShimStatus, SpawnedShim, connect, connect_now, find, spawn, wake};
+pub use descriptor::Descriptor;
 pub use recover::recover;
 pub use remount::remount_sockets;
 pub use spec::{

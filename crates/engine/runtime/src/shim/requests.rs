@@ -1,8 +1,8 @@
 //! Handles the requests of clients.
 
-use super::container_resize;
 use super::protocol::{self, Frame, Kind, Refusal, RefusalKind, Reply, Request};
 use super::serve::{PeerId, ProcessId, Server, refuse};
+use super::{Descriptor, container_resize};
 use crate::sys::clone;
 
 impl Server {
@@ -88,6 +88,16 @@ impl Server {
                 Ok(()) => return None,
                 Err(refusal) => Err(refusal),
             },
+            Request::Hold { files } => {
+                let copies: std::io::Result<_> = files.iter().map(Descriptor::copy).collect();
+                copies
+                    .map(|copies| self.held = copies)
+                    .map(|()| Reply::Ok)
+                    .map_err(not_held)
+            }
+            Request::ListHeld => Descriptor::of_all(&self.held)
+                .map(|files| Reply::Held { files })
+                .map_err(not_held),
         };
         Some(outcome.unwrap_or_else(Reply::Error))
     }
@@ -140,5 +150,12 @@ impl Server {
                 kind: RefusalKind::Invalid,
                 message: format!("resize: {e}"),
             })
+    }
+}
+
+fn not_held(error: std::io::Error) -> Refusal {
+    Refusal {
+        kind: RefusalKind::Invalid,
+        message: format!("hold files: {error}"),
     }
 }

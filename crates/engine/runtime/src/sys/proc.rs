@@ -112,6 +112,14 @@ fn unescape(text: &str) -> String {
     out
 }
 
+/// Copies a descriptor of another process.
+pub(crate) fn take_descriptor(pid: i32, number: i32) -> std::io::Result<std::os::fd::OwnedFd> {
+    use rustix::process::{Pid, PidfdFlags, PidfdGetfdFlags, pidfd_getfd, pidfd_open};
+    let pid = Pid::from_raw(pid).ok_or(rustix::io::Errno::SRCH)?;
+    let pidfd = pidfd_open(pid, PidfdFlags::empty())?;
+    Ok(pidfd_getfd(pidfd, number, PidfdGetfdFlags::empty())?)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -78,10 +78,10 @@ impl Rule {
             .with(Self::port_expr(!source, far))
     }
 
-    /// `update @SET { ip saddr . sport . dport }`.
+    /// `update @SET { ip saddr . sport . dport }`, or the same for the flow that this packet answers.
     #[must_use]
-    pub fn remember_flow(self, set: &str) -> Rule {
-        self.flow(true).with(Expr::DynSet {
+    pub fn remember_flow(self, set: &str, is_answer: bool) -> Rule {
+        self.flow(!is_answer).with(Expr::DynSet {
             set: set.into(),
             reg: REG32,
         })

@@ -5,7 +5,7 @@ use crate::Cidr;
 use crate::nft::Value;
 use crate::nft::expr::{
     CT_DIRECTION, CT_MARK, CT_PROTO_DST, CT_PROTOCOL, CT_STATE, CT_STATUS, Expr, IIFNAME, L4PROTO,
-    LOCAL, MARK, OIFNAME, REG1, REG32, STATE_KNOWN, STATUS_DNAT, VERDICT,
+    LOCAL, MARK, OIFNAME, REG1, REG32, STATE_KNOWN, STATUS_DNAT, TRANSPORT, VERDICT,
 };
 
 impl Rule {
@@ -58,6 +58,22 @@ impl Rule {
     #[must_use]
     pub fn l4proto(self, number: u8) -> Rule {
         self.meta(L4PROTO, true, vec![number])
+    }
+
+    /// `icmp type destination-unreachable`, which includes "fragmentation needed".
+    #[must_use]
+    pub fn icmp_unreachable(self) -> Rule {
+        self.l4proto(1)
+            .with(Expr::Payload {
+                base: TRANSPORT,
+                offset: 0,
+                len: 1,
+                reg: REG1,
+            })
+            .with(Expr::Cmp {
+                equal: true,
+                value: vec![3],
+            })
     }
 
     /// `meta mark N` or `meta mark != N`; the number in host order.

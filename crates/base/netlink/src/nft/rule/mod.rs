@@ -31,7 +31,7 @@ impl Rule {
         }
     }
 
-    fn with(mut self, expr: Expr) -> Rule {
+    pub(super) fn with(mut self, expr: Expr) -> Rule {
         self.exprs.push(expr);
         self
     }

@@ -1,10 +1,10 @@
-//! Address translation (NAT) and rejection.
+//! Address translation (NAT), MSS clamping and rejection.
 
 use std::net::IpAddr;
 
 use super::Rule;
-use crate::nft::Value;
-use crate::nft::expr::{Expr, L4PROTO, REG1, REG32};
+use crate::nft::expr::{Expr, L4PROTO, REG1, REG32, TRANSPORT};
+use crate::nft::{Family, Value};
 
 const TCP: u8 = 6;
 
@@ -76,6 +76,31 @@ impl Rule {
             value: Value::ip(ip).bytes().to_vec(),
         })
         .with(Expr::Snat { family, addr: REG1 })
+    }
+
+    /// `tcp flags syn tcp option maxseg size set`: segments fit into packets of this size. It never raises the value.
+    #[must_use]
+    pub fn clamp_mss(self, mtu: u32) -> Rule {
+        const SYN: u8 = 2;
+        let headers = if self.family == Family::Ip6 { 60 } else { 40 };
+        let mss = u16::try_from(mtu.saturating_sub(headers)).unwrap_or(u16::MAX);
+        self.l4proto(TCP)
+            .with(Expr::Payload {
+                base: TRANSPORT,
+                offset: 13,
+                len: 1,
+                reg: REG1,
+            })
+            .with(Expr::Bitwise { mask: vec![SYN] })
+            .with(Expr::Cmp {
+                equal: false,
+                value: vec![0],
+            })
+            .with(Expr::Immediate {
+                reg: REG1,
+                value: mss.to_be_bytes().to_vec(),
+            })
+            .with(Expr::SetMss)
     }
 
     /// `meta l4proto tcp reject with tcp reset`. In a chain of type nat, connection tracking must

@@ -184,6 +184,9 @@ impl Lifecycle {
         let mut next = container.state();
         begin(&mut next, planned);
         next.save_copy(&container.bundle);
+        self.networking
+            .share_name_server(container, &planned.netns)
+            .await;
         let started = start_program(container).await;
         let (connection, pid) = match started {
             Ok(started) => started,

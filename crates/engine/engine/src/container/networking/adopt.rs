@@ -39,6 +39,7 @@ impl Networking {
                 net.create_netns(&netns)
             })
             .await?;
+        self.inherit_name_server(container, &state.netns).await;
         let (mut embedded, mut adopted) = (false, Ok(()));
         let (mut ips, mut publishing) = (Vec::new(), Publishing::default());
         let gateways = self.gateway_networks(&state.endpoints);
@@ -114,6 +115,7 @@ impl Networking {
                 }
             }
         }
+        self.networks.resume_names().await;
     }
 
     /// Whether running containers have endpoints on networks that are not known yet.

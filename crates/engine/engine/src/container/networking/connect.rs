@@ -122,6 +122,8 @@ impl Networking {
             if network.has_name_server() {
                 // As it is now: links and forwarding are of all its networks.
                 self.serve_names(&container.record()).await?;
+                self.share_name_server(&container, &container.state().netns)
+                    .await;
                 let text =
                     etc_files::resolv_conf(&record.host_config, &self.config, Resolver::Embedded);
                 etc_files::write(&container.dir.join("resolv.conf"), &text)?;

@@ -9,6 +9,7 @@ mod join;
 pub(super) mod links;
 mod members;
 mod modes;
+mod name_server;
 mod namespace;
 pub(super) mod plan;
 pub(super) mod ports;

@@ -31,15 +31,7 @@ pub(super) fn set_up(
     route.set_up_without_ipv6(index).map_err(failed())?;
     let own = Cidr::host(address_of(&swarm.node_id).into());
     route.add_address(index, own).map_err(failed())?;
-    let all = Route {
-        to: Some(network()),
-        gateway: None,
-        index,
-        table: 0,
-        metric: 0,
-        v4: false,
-        local: false,
-    };
+    let all = Route::on_link(network(), index);
     route.set_route(&all).map_err(failed())
 }
 

@@ -12,6 +12,7 @@ use oci_spec::runtime::Process;
 use serde::{Deserialize, Serialize};
 
 pub use crate::container::{Refusal, RefusalKind};
+use crate::shim::Descriptor;
 use crate::shim::state::{ExitRecord, ShimState};
 
 /// The longest payload that is accepted: above the kernel's own limit on argv and environment.
@@ -58,6 +59,10 @@ pub enum Request {
     /// Run a further process inside the container. [`Reply::Started`] or an error; its end comes as
     /// [`Event::Exited`] with its id on this connection and on every subscribed one.
     Exec(Box<Exec>),
+    /// Keep these files open until the container ends, in place of those before.
+    Hold { files: Vec<Descriptor> },
+    /// Asks for those files. Answered by [`Reply::Held`].
+    ListHeld,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -111,6 +116,10 @@ pub enum Reply {
     Started {
         /// Its pid in the shim's pid namespace.
         pid: i32,
+    },
+    /// Answers [`Request::ListHeld`].
+    Held {
+        files: Vec<Descriptor>,
     },
     Ok,
     Error(Refusal),

@@ -99,6 +99,7 @@ impl Server {
         self.fail_pending_execs();
         self.send_event(&None, &Event::Exited { exec: None, exit });
         self.processes.clear();
+        self.held.clear();
         self.ended_at = Some(Instant::now());
     }
 

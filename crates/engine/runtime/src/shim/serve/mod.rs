@@ -71,6 +71,8 @@ pub(in crate::shim) struct Server {
     next_peer: PeerId,
     pub(in crate::shim) processes: BTreeMap<ProcessId, Process>,
     pub(in crate::shim) pending: Vec<PendingExec>,
+    /// Files that the daemon wants to stay open while it restarts.
+    pub(in crate::shim) held: Vec<OwnedFd>,
     ended_at: Option<Instant>,
     oom: Option<OomWatch>,
     reported_oom_kills: u64,
@@ -123,6 +125,7 @@ impl Server {
             next_peer: 0,
             processes: BTreeMap::from([(None, init)]),
             pending: Vec::new(),
+            held: Vec::new(),
             ended_at: None,
             oom,
             reported_oom_kills: 0,

@@ -144,7 +144,7 @@ fn translated(name: &str, node: &ExaminedNode, answer: &ExamineResponse) -> Opti
     })
 }
 
-/// Networks take the MTU of each host's own interface: they should not differ.
+/// Each host sends packets that fit its own interface.
 fn interfaces(answer: &ExamineResponse, name: &dyn Fn(&str) -> String) -> Vec<Finding> {
     let reports = answer.nodes.iter().filter_map(|node| {
         let report = node.report.as_ref().filter(|report| report.mtu > 0)?;
@@ -161,11 +161,17 @@ fn interfaces(answer: &ExamineResponse, name: &dyn Fn(&str) -> String) -> Vec<Fi
             "mtu",
             name,
             format!("{text}, others have {most}"),
-            "full-size packets from other nodes do not fit: give all hosts the same MTU, or create networks \
-             with --opt com.docker.network.driver.mtu set for the smallest",
+            "TCP adapts. Large UDP datagrams reach its tasks only if a router fragments them; otherwise give all \
+             hosts the same MTU, or create networks with --opt com.docker.network.driver.mtu set for the smallest",
         )
     });
     found.collect()
+}
+
+/// Whether a node sends larger packets than the interface of the other takes.
+fn is_wider(from: &ExaminedNode, to: &ProbeReport) -> bool {
+    let own = from.report.as_ref().map_or(0, |report| report.mtu);
+    to.mtu > 0 && own.min(1500) > to.mtu
 }
 
 /// A path from one node to another.
@@ -203,6 +209,8 @@ impl<'a> ProbedPaths<'a> {
                 ways.tried.insert(way);
                 match heard {
                     Some(heard) if heard.full => {}
+                    // `interfaces` reports that, and the other direction tests the smaller size.
+                    Some(_) if answer.packet_bytes == 0 && is_wider(node, report) => {}
                     Some(_) => _ = ways.narrow.insert(way),
                     None => _ = ways.dead.insert(way),
                 }
