@@ -52,7 +52,7 @@ function view() {
     case "networks":
       return id ? networkView(id) : networksView();
     case "volumes":
-      return volumesView();
+      return volumesView(part);
     case "images":
       return imagesView();
     case "secrets":

@@ -13,6 +13,7 @@ import { canReach, enginePath, isActive, isManager, ownNodeId, swarm } from "./l
 import { hostCharts } from "./metrics.js";
 import { changeRole, editLabels, removeNode, setAvailability } from "./node-actions.js";
 import { nodeLoad } from "./overview.js";
+import { problemsOf } from "./problems.js";
 import { initSwarm } from "./swarm-forms.js";
 import { hostName, nodesInOrder } from "./swarm.js";
 import { table } from "./table.js";
@@ -169,6 +170,7 @@ export function nodeView(id, part) {
       ),
     ),
     nodeLoad(node),
+    problemsOf(node.ID),
     tabs(base, part, [
       ["", "Tasks"],
       ["containers", "Containers"],

@@ -26,12 +26,25 @@ export function problemList() {
   ];
 }
 
+/**
+ * The problems of a service or a node, for its page.
+ * @param {string} id
+ */
+export function problemsOf(id) {
+  const own = (swarm.problems ?? []).filter((problem) => problem.about.some((one) => one.id === id));
+  return (
+    own.length > 0 && h("section", { key: "problems", class: "wrong", "aria-label": "Problems" }, own.map(problemLine))
+  );
+}
+
 /** @param {Problem} problem */
 function problemLine({ level, text, why, advice, about, check, source }) {
   const said = [h("b", null, withCode(text)), why && h("span", null, withCode(why))];
   // A service's page shows more than the command in its advice.
   if (advice && check !== "services") said.push(h("span", null, withCode(advice)));
-  const links = about.map((one) => ({ href: `#/${one.kind}/${one.id}`, name: one.name }));
+  // The source of a report on a volume is the node that has it.
+  const node = (/** @type {string} */ kind) => (kind === "volumes" && swarm.nodes.has(source) ? `/${source}` : "");
+  const links = about.map((one) => ({ href: `#/${one.kind}/${one.id}${node(one.kind)}`, name: one.name }));
   const key = `${check}${source}${about[0]?.id}${about.length > 1}`;
   if (links.length < 2) return h("a", { key, class: `problem ${level}`, href: links[0]?.href ?? "#/" }, said);
   return h(

@@ -6,6 +6,7 @@
 import { differences } from "./diff.js";
 import { h } from "./dom.js";
 import { lastFailure } from "./failure.js";
+import { problemsOf } from "./problems.js";
 import { imageName, plural } from "./format.js";
 import { isActive, swarm, tasksOf } from "./live.js";
 import { logView } from "./logs.js";
@@ -87,6 +88,7 @@ export function serviceView(id, part) {
       ),
     ),
     updateProgress(service),
+    problemsOf(service.ID),
     lastFailure(service),
     newerImage(service),
     serviceDomains(service),

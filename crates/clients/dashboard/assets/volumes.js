@@ -35,8 +35,9 @@ function nodeSelect(chosen) {
   );
 }
 
-export function volumesView() {
-  const chosen = ui.node ?? ownNodeId();
+/** @param {string} node The one in the address, if any. */
+export function volumesView(node) {
+  const chosen = ui.node ?? (node || ownNodeId());
   const engine = enginePath(chosen);
   const { data, error } = cachedGet("/volumes", ["volume"], engine);
   if (!data) return [pageTitle("Volumes", "volumes"), emptyMessage(error || "…")];

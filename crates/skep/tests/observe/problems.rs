@@ -104,6 +104,10 @@ fn a_follower_lists_what_workers_and_the_leader_know() {
             .ok_or(format!("{answer:?}"))
     });
     await_problem(follower, "features", "nothing listens on port 81 of web");
+    // It is the service's problem on whichever node a request fails, and outlasts the task.
+    await_in_feed(follower, "web does not work on");
+    skep(follower, "service update --force web");
+    await_problem(follower, "features", "nothing listens on port 81 of web");
     skep(
         follower,
         "service update -d --label-add skep.http=web.test:80 web",

@@ -31,7 +31,9 @@ impl Images {
         let named: Vec<NamedImage> = named.collect();
         match neighbours.last_copies(named).await {
             Some(copies) => {
-                let why = |service| format!("service {service} needs it, and no other node has it");
+                let why = |service| {
+                    format!("service {service} needs it, and no other node has it under that name")
+                };
                 let copies = copies.into_iter();
                 copies.map(|copy| (copy.id, why(copy.service))).collect()
             }

@@ -17,6 +17,11 @@ pub(super) struct FailedRoutes {
 }
 
 impl FailedRoutes {
+    /// Ends all reports. The services stay: those of the first route arrive before its table.
+    pub fn clear(&mut self) {
+        self.reported.clear();
+    }
+
     /// Takes the backends that refuse connections on a port, and those that do not answer.
     pub fn set(
         &mut self,

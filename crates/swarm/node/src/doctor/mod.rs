@@ -112,7 +112,6 @@ impl SwarmNode {
             let nodes = info::nodes(&*manager.control()).await;
             let nodes = nodes.unwrap_or(snapshot.nodes);
             found.extend(subnets::examine(&nodes, &snapshot.networks));
-            found.extend(problems.into_iter().flatten().filter_map(listed));
             match examined {
                 Ok(examined) => {
                     found.extend(self::examined(&nodes, &snapshot.tasks, &examined));
@@ -125,6 +124,7 @@ impl SwarmNode {
                     targets.extend(nodes.iter().filter_map(data_path_of));
                 }
             }
+            add_listed(&mut found, problems.into_iter().flatten());
         } else {
             own(&mut found);
             found.extend(node.identity.as_ref().map(host::certificate));
@@ -156,17 +156,26 @@ fn broken_membership(error: &SwarmError) -> Finding {
     )
 }
 
-/// Turns an entry of the swarm's list of problems into a finding, unless the doctor has one with more detail.
-fn listed(problem: Problem) -> Option<Finding> {
-    if DETAILED_CHECKS.contains(&problem.check.as_str()) {
-        return None;
+/// Adds the swarm's list of problems, except those that the doctor has found with more detail.
+fn add_listed(found: &mut Vec<Finding>, problems: impl Iterator<Item = Problem>) {
+    for problem in problems {
+        // The list keeps a service's problem while the node of its new task does not count it yet.
+        let is_missing = problem.about.iter().any(|it| it.kind != "nodes")
+            && !found.iter().any(|it| it.text.contains(&problem.why));
+        if is_missing || !DETAILED_CHECKS.contains(&problem.check.as_str()) {
+            found.push(listed(problem));
+        }
     }
+}
+
+/// Turns an entry of the swarm's list of problems into a finding.
+fn listed(problem: Problem) -> Finding {
     let node = match &problem.about[..] {
         [one] if one.kind == "nodes" => one.name.clone(),
         _ => "swarm".to_owned(),
     };
     let check = CHECKS.into_iter().find(|check| *check == problem.check);
-    Some(Finding {
+    Finding {
         // A newer leader may know more kinds.
         check: check.unwrap_or("services"),
         node,
@@ -177,7 +186,7 @@ fn listed(problem: Problem) -> Option<Finding> {
         },
         text: problem.line(),
         advice: problem.advice,
-    })
+    }
 }
 
 /// Asks the leader to examine all nodes, or explains why it cannot.

@@ -354,7 +354,7 @@ impl ProxyProcess {
         }
         remove(&socket);
         self.pending = Pending::default();
-        self.failed_routes = FailedRoutes::default();
+        self.failed_routes.clear();
         self.served.closed_ports.clear();
         Ok(())
     }
