@@ -16,6 +16,7 @@ mod probes;
 mod schedule;
 mod site;
 mod stack;
+mod topology;
 
 use std::time::{Instant, SystemTime};
 
@@ -28,6 +29,10 @@ const STEPS: u64 = 8;
 
 fn variable(name: &str) -> Option<u64> {
     std::env::var(name).ok().map(|text| text.parse().unwrap())
+}
+
+fn seed() -> u64 {
+    variable("SKEP_SEED").unwrap_or(SEED)
 }
 
 /// Prints how to replay a run that fails.
@@ -56,7 +61,7 @@ impl Drop for Replay<'_> {
 
 #[test]
 fn the_guarantees_hold_under_faults() {
-    let seed = variable("SKEP_SEED").unwrap_or(SEED);
+    let seed = seed();
     let count = variable("SKEP_STEPS").unwrap_or(STEPS);
     let steps = schedule::draw(seed, count, site::old_program().is_some());
     let mut replay = Replay {

@@ -60,6 +60,7 @@ fn boot(host: &mut Host, _: &[&str]) -> anyhow::Result<()> {
             host.program = old;
         }
     }
+    crate::topology::configure(host, crate::seed());
     start_daemon(host);
     Ok(())
 }
