@@ -71,7 +71,12 @@ pub fn fill(site: &mut Site, index: usize) -> Heal {
         .arg(&filler)
         .output()
         .unwrap();
-    Box::new(|_, _| fs::remove_file(filler).unwrap())
+    Box::new(move |_, _| {
+        fs::remove_file(&filler).unwrap();
+        // Or a power loss in the next step would bring it back.
+        let disk = fs::File::open(filler.parent().unwrap());
+        disk.unwrap().sync_all().unwrap();
+    })
 }
 
 /// Thaws also after a panic: a process that waits for a frozen disk cannot be killed.

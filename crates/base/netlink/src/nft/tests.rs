@@ -196,7 +196,7 @@ fn ingress_reply_rules_read_as_written() {
         let flow = [Field::Ipv4, Field::Port, Field::Port];
         tx.add_set(&t, &Set::dynamic("uflows", &flow, 180_000, 65535));
         let rules = [
-            t.rule().l4proto(17).remember_flow("uflows"),
+            t.rule().l4proto(17).remember_flow("uflows", false),
             t.rule()
                 .l4proto(17)
                 .answers_flow("uflows")
