@@ -31,7 +31,9 @@ export function problemList() {
  * @param {string} id
  */
 export function problemsOf(id) {
-  const own = (swarm.problems ?? []).filter((problem) => problem.about.some((one) => one.id === id));
+  const own = (swarm.problems ?? []).filter(
+    (problem) => problem.source === id || problem.about.some((one) => one.id === id),
+  );
   return (
     own.length > 0 && h("section", { key: "problems", class: "wrong", "aria-label": "Problems" }, own.map(problemLine))
   );

@@ -56,7 +56,7 @@ function countTasks(service) {
     if (isJob && task.iteration !== iteration) continue;
     // A job's task that has failed for good is no longer wanted, but counts.
     if (isJob && (isWanted(task) || /failed|rejected/.test(task.state))) jobNodes.add(task.node);
-    if (!isWanted(task)) continue;
+    if (!isWanted(task) || swarm.nodes.get(task.node)?.Status.State === "down") continue;
     all++;
     if (task.state === "running") running++;
     if (task.state === "complete") done++;

@@ -8,6 +8,7 @@ use super::*;
 /// Twice the time after which a single node is down.
 const BREAK: Duration = Duration::from_secs(4);
 const STATES: &str = "node ls --format {{.Status}}";
+const AGENT_STATE: &str = "info --format {{.Swarm.LocalNodeState}}{{.Swarm.Error}}";
 const TASKS: &str = "service ps -q stateless agent db";
 
 #[test]
@@ -47,11 +48,7 @@ fn short_breaks_and_a_cloned_node_replace_no_task() {
     assert_eq!(docker(manager, STATES), "Ready\nReady\nReady");
 
     for worker in &cluster.hosts[1..3] {
-        await_output(
-            worker,
-            "info --format {{.Swarm.LocalNodeState}}{{.Swarm.Error}}",
-            "active",
-        );
+        await_output(worker, AGENT_STATE, "active");
     }
 
     refuse_clone(&mut cluster);
@@ -66,7 +63,7 @@ fn short_breaks_and_a_cloned_node_replace_no_task() {
     manager.skep(&["swarm", "update", "--lost-after", ""]).ok();
     cluster.disconnect(2).unwrap();
     await_output(manager, STATES, "Ready\nReady\nDown");
-    await_finding(manager, "it waits for host3, which is down");
+    await_finding(manager, "a task waits for host3, which is down");
     cluster.reconnect(2).unwrap();
     await_replicas(manager, "db", "1/1");
     assert_eq!(docker(manager, TASKS), tasks);
@@ -99,5 +96,10 @@ fn refuse_clone(cluster: &mut Cluster) {
     await_finding(&cluster.hosts[0], "Two hosts have the identity of host2");
     let error = docker(&cluster.hosts[3], "info --format {{.Swarm.Error}}");
     assert!(error.contains("is already connected from"), "{error}");
+    cluster.hosts[1].stop();
+    // The clone tries again meanwhile, at random times.
+    std::thread::sleep(BREAK / 2);
+    cluster.hosts[1].start().unwrap();
+    await_output(&cluster.hosts[1], AGENT_STATE, "active");
     docker(&cluster.hosts[3], "swarm leave --force");
 }

@@ -62,7 +62,7 @@ fn tasks_on_a_macvlan_network_have_different_addresses(cluster: &Cluster) {
     for host in &cluster.hosts {
         docker(
             host,
-            "network create --config-only --subnet 192.0.2.0/24 --ip-range 192.0.2.64/29 -o parent=eth0 wire",
+            "network create --config-only --subnet 198.18.0.0/24 --ip-range 198.18.0.0/27 --aux-address a=198.18.0.2,b=198.18.0.3,c=198.18.0.4,d=198.18.0.5,e=198.18.0.6,f=198.18.0.7,g=198.18.0.8 -o parent=eth0 wire",
         );
     }
     let manager = &cluster.hosts[0];
@@ -83,6 +83,9 @@ fn tasks_on_a_macvlan_network_have_different_addresses(cluster: &Cluster) {
     };
     let addresses: std::collections::BTreeSet<String> = cluster.hosts.iter().map(address).collect();
     assert_eq!(addresses.len(), 5, "{addresses:?}");
+    // The hosts' addresses follow .9 and .10.
+    let is_of_host = |host: &Host| addresses.contains(&host.address.to_string());
+    assert!(!cluster.hosts.iter().any(is_of_host), "{addresses:?}");
     docker(manager, "service rm lan");
 }
 

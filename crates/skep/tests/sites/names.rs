@@ -56,7 +56,14 @@ pub fn a_stack_finds_its_own_services_first(cluster: &Cluster) {
     }
     docker(manager, "service scale -d zz_db=0");
     await_output(manager, &lookup("tasks.db"), "");
-    assert_eq!(docker(manager, &lookup("db")), own);
+    await_output(
+        manager,
+        "service ps zz_db --format {{slice~.CurrentState~0~8}}",
+        "Shutdown",
+    );
+    for name in ["db", "store"] {
+        assert_eq!(docker(manager, &lookup(name)), own);
+    }
     assert!(docker(manager, &lookup("other_db")).starts_with("10.77.0."));
 }
 

@@ -22,6 +22,11 @@ pub struct ServiceEndpoint {
     /// The network is that of the routing mesh, on which every node reaches the service's tasks.
     #[prost(bool, tag = "7")]
     pub on_ingress: bool,
+    /// Its stack, if any, and its aliases on this network. These keep their meaning in the stack while it has no task.
+    #[prost(string, tag = "8")]
+    pub stack: ::prost::alloc::string::String,
+    #[prost(string, repeated, tag = "9")]
+    pub aliases: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// A task as seen on one network.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

@@ -94,7 +94,7 @@ pub(super) fn problem(
     let mut started = wanted_tasks().filter(|task| matches!(&*task.state, "starting" | "running"));
     if let Some(node) = started.find_map(|task| down.get(&*task.node)) {
         let why = format!(
-            "it waits for {node}, which is down: it has a local volume, no other node can run it, or \
+            "a task waits for {node}, which is down: it has a local volume, no other node can run it, or \
              {LOST_AFTER_LABEL} is set. To give up that task: docker node update --availability drain {node}"
         );
         return found(Level::Bad, lacks, &why, 0);

@@ -25,12 +25,19 @@ type Rank = [u8; 6];
 pub(crate) struct Prober {
     socket: Socket,
     mac: [u8; 6],
+    /// The host's addresses. It does not answer its own probes.
+    own: Vec<Ipv4Addr>,
 }
 
 impl Prober {
     /// For an interface of the calling thread's namespace.
     pub fn open(interface: &str) -> io::Result<Self> {
-        let mut named = nix::ifaddrs::getifaddrs()?.filter(|it| it.interface_name == interface);
+        let all: Vec<_> = nix::ifaddrs::getifaddrs()?.collect();
+        let own = all
+            .iter()
+            .filter_map(|it| Some(it.address?.as_sockaddr_in()?.ip()));
+        let own = own.collect();
+        let mut named = all.iter().filter(|it| it.interface_name == interface);
         let link = named.find_map(|it| it.address?.as_link_addr().copied());
         let link = link.ok_or(io::ErrorKind::NotFound)?;
         let protocol = Protocol::from(i32::from(ARP.to_be()));
@@ -38,11 +45,14 @@ impl Prober {
         nix::sys::socket::bind(socket.as_raw_fd(), &link)?;
         socket.set_read_timeout(Some(PROBE_PERIOD))?;
         let mac = link.addr().unwrap_or_default();
-        Ok(Self { socket, mac })
+        Ok(Self { socket, mac, own })
     }
 
     /// Whether the address is free. If so, it is claimed for some seconds.
     pub fn claim(self, ip: Ipv4Addr) -> io::Result<bool> {
+        if self.own.contains(&ip) {
+            return Ok(false);
+        }
         let rank: Rank = rand::random();
         for _ in 0..PROBES {
             self.send(ip, rank)?;

@@ -109,6 +109,7 @@ fn service(record: &EndpointRecord) -> ServiceEndpoint {
         labels: BTreeMap::new(),
         // Labels are not in the gossip, so that no reverse proxy needs to know.
         on_ingress: false,
+        ..ServiceEndpoint::default()
     }
 }
 

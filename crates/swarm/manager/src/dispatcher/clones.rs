@@ -17,11 +17,22 @@ use super::Dispatcher;
 
 /// How long after its last attempt a clone is reported. Agents try again within 8 s.
 const REPORT_TIME: Duration = Duration::from_secs(20);
+const CONFIRM_TIME: Duration = Duration::from_secs(2);
 const CHECK_PERIOD: Duration = Duration::from_secs(5);
 
-/// By node: when its clone was last refused, and the clone's address.
+/// The refused hosts, by node.
 #[derive(Debug, Default)]
-pub struct Clones(Mutex<HashMap<String, (Instant, String)>>);
+pub struct Clones(Mutex<HashMap<String, Refused>>);
+
+#[derive(Debug, Clone)]
+struct Refused {
+    address: String,
+    first: Instant,
+    last: Instant,
+    /// It has called while the node was connected, for longer than a race with a restart explains. From then on it
+    /// is also refused while the node is away.
+    is_confirmed: bool,
+}
 
 impl Dispatcher {
     /// A node whose address has changed offers its session, or its old connection is silent.
@@ -33,23 +44,29 @@ impl Dispatcher {
     ) -> Result<(), Status> {
         let now = Instant::now();
         let known = node.status.as_ref().map_or("", |status| &status.addr);
-        if address.is_empty()
-            || address == known
-            || !self.sessions().is_in_use(&node.id, offered, now)
-        {
+        if address.is_empty() || address == known {
             return Ok(());
         }
-        let attempt = (now, address.to_owned());
-        if self
-            .clones
-            .0
-            .lock()
-            .insert(node.id.clone(), attempt)
-            .is_none()
-        {
-            let report = Arc::clone(self).report_clone(node.id.clone(), now);
-            self.tasks
-                .spawn(self.stop.clone().run_until_cancelled_owned(report));
+        let is_in_use = self.sessions().is_in_use(&node.id, offered, now);
+        let mut clones = self.clones.0.lock();
+        match clones.get_mut(&node.id) {
+            Some(clone) if is_in_use || clone.is_confirmed && clone.address == address => {
+                clone.is_confirmed |= now >= clone.first + CONFIRM_TIME;
+                (clone.address, clone.last) = (address.to_owned(), now);
+            }
+            None if is_in_use => {
+                let clone = Refused {
+                    address: address.to_owned(),
+                    first: now,
+                    last: now,
+                    is_confirmed: false,
+                };
+                clones.insert(node.id.clone(), clone);
+                let report = Arc::clone(self).report_clone(node.id.clone());
+                self.tasks
+                    .spawn(self.stop.clone().run_until_cancelled_owned(report));
+            }
+            _ => return Ok(()),
         }
         Err(Status::already_exists(format!(
             "node {} is already connected from {known}. If this host is a clone of that one, run \
@@ -58,14 +75,14 @@ impl Dispatcher {
         )))
     }
 
-    /// Keeps the clone in the node's status for as long as it calls. A single attempt may be a race with a restart.
-    async fn report_clone(self: Arc<Self>, node: String, first: Instant) {
+    /// Keeps the clone in the node's status for as long as it calls.
+    async fn report_clone(self: Arc<Self>, node: String) {
         loop {
             sleep(CHECK_PERIOD).await;
             let last = self.clones.0.lock().get(&node).cloned();
-            let last = last.filter(|(at, _)| at.elapsed() < REPORT_TIME);
-            let repeated = last.as_ref().filter(|(at, _)| *at > first);
-            let message = repeated.map(|(_, address)| format!("{CLONED_NODE} {address}"));
+            let last = last.filter(|clone| clone.last.elapsed() < REPORT_TIME);
+            let confirmed = last.as_ref().filter(|clone| clone.is_confirmed);
+            let message = confirmed.map(|clone| format!("{CLONED_NODE} {}", clone.address));
             let change = |node: &mut Node| {
                 if let Some(status) = node.status.as_mut().filter(|it| it.state() == State::Ready) {
                     status.message = message.unwrap_or_default();

@@ -5,9 +5,9 @@ use std::{collections::BTreeMap, sync::Arc};
 use skep_objects::{
     skep_v1::{NodeEndpoint, ServiceEndpoint, TaskEndpoint},
     swarmkit::{
-        Annotations, EndpointSpec, Network, NetworkAttachment, Node, PortConfig, Service, Task,
-        TaskState, endpoint_spec::ResolutionMode, node_status, port_config::PublishMode,
-        service_spec::Mode, task_spec::Runtime,
+        Annotations, EndpointSpec, Network, NetworkAttachment, NetworkAttachmentConfig, Node,
+        PortConfig, Service, ServiceSpec, Task, TaskState, endpoint_spec::ResolutionMode,
+        node_status, port_config::PublishMode, service_spec::Mode, task_spec::Runtime,
     },
 };
 use skep_store::{StoreObject, View};
@@ -172,6 +172,8 @@ pub fn service_endpoint(view: &View, service: &Service, network: &str) -> Option
         .into_iter()
         .flatten()
         .filter(|(key, _)| key.starts_with(NODE_LABEL_PREFIX));
+    let stack = crate::named::labels(service).and_then(|it| it.get(skep_objects::labels::STACK));
+    let here = attachments(spec).filter(|it| it.target == network);
     Some(ServiceEndpoint {
         service_id: service.id.clone(),
         name: service.name().to_owned(),
@@ -179,6 +181,8 @@ pub fn service_endpoint(view: &View, service: &Service, network: &str) -> Option
         mode: mode.into(),
         ports: ports.collect(),
         on_ingress: is_ingress,
+        stack: stack.cloned().unwrap_or_default(),
+        aliases: here.flat_map(|it| it.aliases.iter().cloned()).collect(),
         labels: labels
             .map(|(key, value)| (key.clone(), value.clone()))
             .collect(),
@@ -264,11 +268,14 @@ fn is_encrypted(network: &Arc<Network>) -> bool {
     option.is_some_and(|value| value != "false")
 }
 
+fn attached_to(spec: &ServiceSpec) -> impl Iterator<Item = &str> {
+    attachments(spec).map(|attachment| attachment.target.as_str())
+}
+
 #[allow(deprecated)]
-fn attached_to(spec: &skep_objects::swarmkit::ServiceSpec) -> impl Iterator<Item = &str> {
+fn attachments(spec: &ServiceSpec) -> impl Iterator<Item = &NetworkAttachmentConfig> {
     let task = spec.task.iter().flat_map(|task| &task.networks);
     task.chain(&spec.networks)
-        .map(|attachment| attachment.target.as_str())
 }
 
 fn network_id(attachment: &NetworkAttachment) -> Option<&str> {

@@ -25,8 +25,10 @@ const ROOM_CHECK_PERIOD: Duration = Duration::from_secs(5);
 /// How long a task stays on its node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Stay {
-    /// It is looked at again after this time.
+    /// For this time, although it could run elsewhere.
     For(Duration),
+    /// No other node has room. That is checked again after this time.
+    UntilRoomCheck(Duration),
     /// Until a node or the service changes.
     UntilChange,
 }
@@ -61,7 +63,7 @@ fn stay_for_lack_of_nodes(task: &Task, view: &View) -> Option<Stay> {
         return Some(Stay::UntilChange);
     }
     let fits = eligible.any(|node| has_room(node, task, &requirements, view));
-    (!fits).then_some(Stay::For(ROOM_CHECK_PERIOD))
+    (!fits).then_some(Stay::UntilRoomCheck(ROOM_CHECK_PERIOD))
 }
 
 /// The service's label decides. The swarm's does not shorten the time of a task with a local volume.

@@ -59,10 +59,8 @@ impl Orchestrator {
                 restart::stop(pass, &task.id)?;
                 continue;
             }
-            // A task that has waited for its node because of its data must not leave it after a reboot.
-            let is_bound = self.kept.remove(&task.id).is_some()
-                && down_nodes::has_local_volume(&task)
-                && global::takes_tasks(node, service);
+            self.kept.remove(&task.id);
+            let is_bound = has_left_data(&task) && global::takes_tasks(node, service);
             let replacement = restart::restart(pass, service, &task, mode)?;
             if is_bound && !mode.is_global() {
                 bind_replacement(&task, mode, pass)?;
@@ -84,7 +82,7 @@ impl Orchestrator {
             .or_insert(pass.now.monotonic);
         let (id, slot) = (service.id.clone(), slot_reconciler::task_slot(task));
         match stay {
-            Stay::For(time) => {
+            Stay::For(time) | Stay::UntilRoomCheck(time) => {
                 // A slot that is reconciled often must not collect timers that each set the next one.
                 let due = pass.now.monotonic + time;
                 if *timer <= pass.now.monotonic || *timer > due {
@@ -134,6 +132,15 @@ impl Orchestrator {
         }
         Ok(())
     }
+}
+
+/// Whether the task's program has run with a local volume, and has exited. One that could not start has written nothing,
+/// and another node may do better.
+fn has_left_data(task: &Task) -> bool {
+    let error = task.status.as_ref().map_or("", |status| &status.err);
+    let has_exited =
+        task.observed_state() == TaskState::Complete || error.starts_with("task: non-zero exit");
+    has_exited && task.volumes.is_empty() && down_nodes::has_local_volume(task)
 }
 
 /// Gives the task's replacement the same node.

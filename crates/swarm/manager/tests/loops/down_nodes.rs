@@ -176,7 +176,7 @@ fn draining_a_node_that_is_down_ends_the_wait() {
 }
 
 #[test]
-fn after_a_reboot_a_task_restarts_where_its_volume_is() {
+fn a_task_that_exits_restarts_where_its_volume_is() {
     let mut sim = Sim::with_web(1, local_volume);
     let (task, home) = (
         sim.live("web")[0].id.clone(),
@@ -195,17 +195,26 @@ fn after_a_reboot_a_task_restarts_where_its_volume_is() {
     placement.constraints = vec![format!("node.id=={home}")];
     sim.write(|tx| tx.create_service(busy));
     sim.settle();
-    cut(&mut sim);
-    sim.advance(MINUTE);
-    sim.set_node_state(&home, Ready);
-    sim.settle();
     sim.write(|tx| {
         tx.edit_task(&task, |it| {
-            it.status
-                .get_or_insert_default()
-                .set_state(TaskState::Failed)
+            let status = it.status.get_or_insert_default();
+            status.set_state(TaskState::Failed);
+            status.err = "task: non-zero exit (255)".into();
         })
     });
     sim.advance(MINUTE);
     assert_eq!(sim.running("web"), [(home, 1)].into());
+}
+
+#[test]
+fn an_update_waits_for_the_node_too() {
+    let mut sim = Sim::with_web(1, local_volume);
+    let before = sim.live_ids("web");
+    let node = cut(&mut sim);
+    sim.update_service("web", |spec| crate::sim::set_image(spec, "nginx:2"));
+    sim.advance(MINUTE);
+    assert_eq!(sim.live_ids("web"), before);
+    sim.set_node_state(&node, Ready);
+    sim.advance(MINUTE);
+    assert_eq!(crate::sim::image(&sim.live("web")[0]), "nginx:2");
 }

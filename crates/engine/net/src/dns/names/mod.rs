@@ -16,7 +16,7 @@ enum NameOwner {
     Task(String),
 }
 
-/// Who gets an answer.
+/// The containers for which a record counts.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 enum Scope {
     Everyone,
@@ -106,6 +106,11 @@ impl NetworkNames {
         // The name of a service without tasks is known, so it is not forwarded to other servers.
         owned.add(&service.name, &vips);
         owned.add(&format!("tasks.{}", service.name), &[]);
+        let stack = Scope::Stack(service.stack.to_lowercase().into());
+        for alias in service.aliases.iter().filter(|_| !service.stack.is_empty()) {
+            owned.add_in(&stack, alias, &vips, false);
+            owned.add_in(&stack, &format!("tasks.{alias}"), &[], false);
+        }
         let full = format!("{}.{}", service.name, self.network);
         owned.reverse = vips.into_iter().map(|vip| (vip, full.clone())).collect();
         self.set(owner, owned);

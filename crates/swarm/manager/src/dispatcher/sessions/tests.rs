@@ -151,7 +151,7 @@ fn who_has_not_found_a_new_leader_when_most_have_is_not_waited_for_longer() {
     sessions.register("c", "", half).unwrap();
     let at = half + Timing::DEFAULT.reconnect;
     for node in ["a", "b", "c"] {
-        sessions.register(node, "", at - GRACE + MS).unwrap();
+        sessions.register(node, "", at - MS).unwrap();
     }
     assert_eq!(sessions.expire(at - MS, at - MS), nobody());
     assert_eq!(sessions.expire(at, at), down("d"));

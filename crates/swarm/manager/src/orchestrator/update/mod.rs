@@ -20,6 +20,7 @@ use skep_objects::timestamp::duration;
 use skep_store::TxError;
 
 pub use self::progress::UpdateProgress;
+use super::down_nodes::{self, Stay};
 use super::restart::StartWindow;
 use super::service::{self, Mode};
 use super::slot::{self, SlotKey, Tasks};
@@ -171,10 +172,17 @@ pub fn is_paused(service: &Service) -> bool {
 /// Whether a slot with these tasks needs to be updated.
 pub fn is_outdated(service: &Service, tasks: &Tasks, pass: &Pass<'_>) -> bool {
     let live = tasks.iter().filter(|task| slot::is_live(task)).count();
+    // An update must not move a task that waits for its node.
+    let waits = |task| {
+        matches!(
+            down_nodes::stay(service, task, pass.tx, pass.now),
+            Some(Stay::For(_))
+        )
+    };
     live > 1
-        || tasks
-            .iter()
-            .any(|task| is_task_outdated(service, task, pass))
+        || tasks.iter().any(|task| {
+            is_task_outdated(service, task, pass) && !(slot::is_live(task) && waits(task))
+        })
 }
 
 /// Whether a task must be replaced by one with the service's current spec.
