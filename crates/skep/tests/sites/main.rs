@@ -59,11 +59,13 @@ fn names_and_logs_are_right_on_every_node_and_under_any_leader() {
 }
 
 fn tasks_on_a_macvlan_network_have_different_addresses(cluster: &Cluster) {
+    let reserved = [2, 3, 4, 5, 6, 7, 8].map(|n| format!("--aux-address a{n}=198.18.0.{n}"));
+    let flags = format!(
+        "--subnet 198.18.0.0/24 -o parent=eth0 {}",
+        reserved.join(" ")
+    );
     for host in &cluster.hosts {
-        docker(
-            host,
-            "network create --config-only --subnet 198.18.0.0/24 --ip-range 198.18.0.0/27 --aux-address a=198.18.0.2,b=198.18.0.3,c=198.18.0.4,d=198.18.0.5,e=198.18.0.6,f=198.18.0.7,g=198.18.0.8 -o parent=eth0 wire",
-        );
+        docker(host, &format!("network create --config-only {flags} wire"));
     }
     let manager = &cluster.hosts[0];
     docker(
