@@ -13,6 +13,7 @@ use skep_store::View;
 
 use super::room::has_room;
 use super::service::{self, Mode};
+use super::slot;
 use crate::clock::Moment;
 use crate::named::{labels, labels_of_swarm};
 use crate::scheduler::{cluster_mounts, requirements};
@@ -38,21 +39,44 @@ pub fn stay(service: &Service, task: &Task, view: &View, now: Moment) -> Option<
     let node = view.node(&task.node_id)?;
     let is_kept = service::is_down(node)
         && service::availability(node) != Availability::Drain
-        && matches!(task.observed_state(), TaskState::Starting | TaskState::Running)
         // These volumes leave a node that is down by themselves.
         && cluster_mounts(task, view).is_empty();
     if !is_kept {
         return None;
     }
-    if Mode::of(service).is_global() {
-        return Some(Stay::UntilChange);
+    let mode = Mode::of(service);
+    let runs = matches!(
+        task.observed_state(),
+        TaskState::Starting | TaskState::Running
+    );
+    if mode.is_global() {
+        return runs.then_some(Stay::UntilChange);
+    }
+    if !runs && !is_between_runs(task, mode, view) {
+        return None;
     }
     let since = node.meta.as_ref().and_then(|meta| meta.updated_at.as_ref());
     let waited = since.map_or(Duration::ZERO, |since| now.since(since));
     match lost_after(service, task, view).saturating_sub(waited) {
-        Duration::ZERO => stay_for_lack_of_nodes(task, view),
+        Duration::ZERO if runs => stay_for_lack_of_nodes(task, view),
+        Duration::ZERO => None,
         left => Some(Stay::For(left)),
     }
+}
+
+/// Whether a task of the slot has left data on this task's node. An orderly reboot stops a task before its node is down.
+fn is_between_runs(task: &Task, mode: Mode, view: &View) -> bool {
+    let has_data = |it: &Arc<Task>| it.node_id == task.node_id && has_left_data(it);
+    has_local_volume(task) && slot::slot_of(view, task, mode).iter().any(has_data)
+}
+
+/// Whether the task's program has run with a local volume, and has exited. One that could not start has written nothing,
+/// and another node may do better.
+pub fn has_left_data(task: &Task) -> bool {
+    let error = task.status.as_ref().map_or("", |status| &status.err);
+    let has_exited =
+        task.observed_state() == TaskState::Complete || error.starts_with("task: non-zero exit");
+    has_exited && task.volumes.is_empty() && has_local_volume(task)
 }
 
 fn stay_for_lack_of_nodes(task: &Task, view: &View) -> Option<Stay> {
@@ -77,7 +101,7 @@ fn lost_after(service: &Service, task: &Task, view: &View) -> Duration {
 
 /// Whether the task has a named volume on its node's disk. With options, the local driver mounts other storage, such
 /// as NFS.
-pub fn has_local_volume(task: &Task) -> bool {
+fn has_local_volume(task: &Task) -> bool {
     let runtime = task.spec.as_ref().and_then(|spec| spec.runtime.as_ref());
     let Some(Runtime::Container(container)) = runtime else {
         return false;

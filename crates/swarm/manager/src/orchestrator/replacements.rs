@@ -60,7 +60,7 @@ impl Orchestrator {
                 continue;
             }
             self.kept.remove(&task.id);
-            let is_bound = has_left_data(&task) && global::takes_tasks(node, service);
+            let is_bound = down_nodes::has_left_data(&task) && global::takes_tasks(node, service);
             let replacement = restart::restart(pass, service, &task, mode)?;
             if is_bound && !mode.is_global() {
                 bind_replacement(&task, mode, pass)?;
@@ -132,15 +132,6 @@ impl Orchestrator {
         }
         Ok(())
     }
-}
-
-/// Whether the task's program has run with a local volume, and has exited. One that could not start has written nothing,
-/// and another node may do better.
-fn has_left_data(task: &Task) -> bool {
-    let error = task.status.as_ref().map_or("", |status| &status.err);
-    let has_exited =
-        task.observed_state() == TaskState::Complete || error.starts_with("task: non-zero exit");
-    has_exited && task.volumes.is_empty() && down_nodes::has_local_volume(task)
 }
 
 /// Gives the task's replacement the same node.

@@ -218,3 +218,26 @@ fn an_update_waits_for_the_node_too() {
     sim.advance(MINUTE);
     assert_eq!(crate::sim::image(&sim.live("web")[0]), "nginx:2");
 }
+
+#[test]
+fn a_task_in_its_restart_delay_waits_for_the_node_with_its_volume() {
+    for (away, returns_home) in [(MINUTE, true), (6 * MINUTE, false)] {
+        let mut sim = Sim::with_web(1, local_volume);
+        let task = sim.live("web")[0].clone();
+        sim.write(|tx| {
+            tx.edit_task(&task.id, |it| {
+                it.status
+                    .get_or_insert_default()
+                    .set_state(TaskState::Complete);
+            })
+        });
+        sim.settle();
+        assert_eq!(sim.live("web")[0].wanted_state(), TaskState::Ready);
+        let home = cut(&mut sim);
+        sim.advance(away);
+        sim.set_node_state(&home, Ready);
+        sim.advance(MINUTE);
+        assert_eq!(sim.count_running("web"), 1);
+        assert_eq!(sim.running("web").contains_key(&home), returns_home);
+    }
+}
