@@ -1,6 +1,6 @@
 //! Entry points for the fuzzer: parse arbitrary bytes as answers of the kernel.
 
-use super::{conntrack, nft, route, wire};
+use super::{conntrack, diag, nft, route, wire};
 
 /// A datagram.
 pub fn answer(bytes: &[u8]) {
@@ -10,6 +10,7 @@ pub fn answer(bytes: &[u8]) {
     for reply in &replies {
         route::parse_any(reply);
         let _ = nft::heard(reply);
+        let _ = diag::local_address(reply);
         let _ = (
             conntrack::parse(reply, true),
             conntrack::parse(reply, false),

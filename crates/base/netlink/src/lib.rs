@@ -5,12 +5,14 @@
 //! - [`nft`]: rules, sets and atomic transactions.
 //! - [`balance`]: shares connections among backends by rules that do not grow with their number.
 //! - [`conntrack`]: connections that the kernel tracks.
+//! - [`diag`]: TCP sockets.
 //! - [`wireguard`]: the kernel's WireGuard devices.
 //! - [`xfrm`]: the kernel's IPsec.
 
 mod addr;
 pub mod balance;
 pub mod conntrack;
+pub mod diag;
 mod error;
 #[doc(hidden)]
 pub mod fuzz;

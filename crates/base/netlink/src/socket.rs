@@ -48,6 +48,8 @@ pub enum Subsystem {
     Generic,
     /// IPsec.
     Xfrm,
+    /// Sockets.
+    Diag,
 }
 
 /// A netlink socket of the namespace it was opened in.
@@ -55,6 +57,7 @@ pub enum Subsystem {
 pub struct Socket {
     fd: OwnedFd,
     seq: u32,
+    is_diag: bool,
 }
 
 fn broken(e: Errno) -> NetlinkError {
@@ -75,6 +78,7 @@ impl Socket {
             Subsystem::Netfilter => Some(netlink::NETFILTER),
             Subsystem::Generic => Some(netlink::GENERIC),
             Subsystem::Xfrm => Some(netlink::XFRM),
+            Subsystem::Diag => Some(netlink::SOCK_DIAG),
         };
         let (family, kind) = (AddressFamily::NETLINK, SocketType::RAW);
         let fd = socket_with(family, kind, SocketFlags::CLOEXEC, protocol).map_err(broken)?;
@@ -86,7 +90,11 @@ impl Socket {
         }
         let _ = set_socket_recv_buffer_size_force(&fd, RECEIVE_BUFFER)
             .or_else(|_| set_socket_recv_buffer_size(&fd, RECEIVE_BUFFER));
-        Ok(Socket { fd, seq: 0 })
+        Ok(Socket {
+            fd,
+            seq: 0,
+            is_diag: subsystem == Subsystem::Diag,
+        })
     }
 
     /// The port id by which the kernel identifies this socket.
@@ -246,6 +254,8 @@ impl Socket {
             for reply in replies.into_iter().filter(|r| r.seq == seq) {
                 interrupted |= reply.flags & flag::DUMP_INTR != 0;
                 match reply.kind {
+                    // A subsystem whose module is missing reports that here.
+                    DONE if self.is_diag => return check(&reply).map(|()| (out, interrupted)),
                     DONE => return Ok((out, interrupted)),
                     ERROR => {
                         check(&reply)?;

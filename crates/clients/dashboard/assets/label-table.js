@@ -60,6 +60,7 @@ export const COPIES_OBSTACLE_LABEL = "skep.copies.obstacle";
 export const DATA_PATH_ADDR_LABEL = "skep.data-path-addr";
 export const WIREGUARD_KEY_LABEL = "skep.wireguard-key";
 export const SUBNETS_LABEL = "skep.subnets";
+export const ADDED_SUBNETS_LABEL = "skep.added-subnets";
 
 /** The swarm's settings for the reverse proxy. */
 export const PROXY_SETTINGS = [

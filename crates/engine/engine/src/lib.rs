@@ -47,6 +47,7 @@ pub use network::{AttachRequest, Attacher, Attachment, Attachments, host_subnets
 pub use node::processors;
 pub use plugin::{ManagedPlugins, PluginRequest};
 pub use signal::parse as signal_number;
+pub use skep_net::TcpSockets;
 pub use volume_content::VolumeContent;
 
 /// Names of the log drivers, as `info` lists them.

@@ -15,6 +15,17 @@ pub(crate) struct Containers {
     /// Ids of namespaces that are being created, which a sweep must not remove.
     pub being_created: BTreeSet<String>,
     pub endpoints: BTreeMap<String, AttachedEndpoint>,
+    by_network: BTreeMap<String, Members>,
+}
+
+/// The endpoints of one network.
+#[derive(Debug, Default)]
+struct Members {
+    ids: BTreeSet<String>,
+    /// Endpoint ids.
+    by_address: BTreeMap<IpAddr, String>,
+    /// Namespaces by endpoint id, of those that [have inherited service addresses](Sandbox::has_inherited_vips).
+    with_inherited_vips: BTreeMap<String, String>,
 }
 
 impl Containers {
@@ -27,20 +38,27 @@ impl Containers {
         &'a self,
         network_id: &'a str,
     ) -> impl Iterator<Item = &'a AttachedEndpoint> {
-        let endpoints = self.endpoints.values();
-        endpoints.filter(move |endpoint| endpoint.spec.network_id == network_id)
+        let members = self.by_network.get(network_id).into_iter();
+        members
+            .flat_map(|it| &it.ids)
+            .filter_map(|id| self.endpoints.get(id))
+    }
+
+    /// The id of the endpoint with this address.
+    pub fn endpoint_at(&self, network_id: &str, ip: IpAddr) -> Option<&String> {
+        self.by_network.get(network_id)?.by_address.get(&ip)
+    }
+
+    pub fn sandboxes_with_inherited_vips(&self, network_id: &str) -> BTreeSet<String> {
+        let members = self.by_network.get(network_id).into_iter();
+        members
+            .flat_map(|it| it.with_inherited_vips.values().cloned())
+            .collect()
     }
 
     pub fn sandboxes_on(&self, network_id: &str) -> BTreeSet<String> {
         let endpoints = self.endpoints_on(network_id);
         endpoints.map(|it| it.spec.netns.clone()).collect()
-    }
-
-    pub fn addresses_on(&self, network_id: &str) -> BTreeSet<IpAddr> {
-        let addresses = self
-            .endpoints_on(network_id)
-            .flat_map(|it| &it.spec.addresses);
-        addresses.map(|cidr| cidr.addr).collect()
     }
 
     /// The networks of a namespace, in the order in which it was attached to them.
@@ -57,6 +75,25 @@ impl Containers {
             attached.spec.endpoint_id.clone(),
             attached.spec.netns.clone(),
         );
+        self.unlist(&id);
+        let members = self
+            .by_network
+            .entry(attached.spec.network_id.clone())
+            .or_default();
+        members.ids.insert(id.clone());
+        let addresses = attached.spec.addresses.iter();
+        members
+            .by_address
+            .extend(addresses.map(|it| (it.addr, id.clone())));
+        if self
+            .sandboxes
+            .get(&netns)
+            .is_some_and(|it| it.has_inherited_vips)
+        {
+            members
+                .with_inherited_vips
+                .insert(id.clone(), netns.clone());
+        }
         self.endpoints.insert(id.clone(), attached);
         let sandbox = self.sandbox(&netns)?;
         sandbox.endpoints.retain(|it| *it != id);
@@ -66,11 +103,36 @@ impl Containers {
 
     /// Forgets an endpoint. Its interface is still in the kernel.
     pub fn remove(&mut self, endpoint_id: &str) -> Option<AttachedEndpoint> {
+        self.unlist(endpoint_id);
         let attached = self.endpoints.remove(endpoint_id)?;
         if let Some(sandbox) = self.sandboxes.get_mut(&attached.spec.netns) {
             sandbox.endpoints.retain(|it| it != endpoint_id);
         }
         Some(attached)
+    }
+
+    fn unlist(&mut self, endpoint_id: &str) {
+        let Some(spec) = self.endpoints.get(endpoint_id).map(|it| &it.spec) else {
+            return;
+        };
+        let Some(members) = self.by_network.get_mut(&spec.network_id) else {
+            return;
+        };
+        members.ids.remove(endpoint_id);
+        members.with_inherited_vips.remove(endpoint_id);
+        for address in &spec.addresses {
+            // The next task with this address may be here already.
+            if members
+                .by_address
+                .get(&address.addr)
+                .is_some_and(|id| id == endpoint_id)
+            {
+                members.by_address.remove(&address.addr);
+            }
+        }
+        if members.ids.is_empty() {
+            self.by_network.remove(&spec.network_id);
+        }
     }
 
     pub fn set_default_routes(&mut self, netns: &str) -> Result<(), NetError> {

@@ -38,6 +38,8 @@ mod stale_connections;
 mod state;
 mod swarm_networks;
 mod table_sync;
+mod tcp_sockets;
+mod used_backends;
 mod vip;
 mod warning;
 
@@ -55,4 +57,5 @@ pub use overlay::{IpsecKey, OverlaySpec, OverlaySubnet, SwarmSpec, source_toward
 pub use publish::{OpenPort, PortMapping, PublishedPort, Reach};
 pub use skep_netlink::route::{InterfaceStats, LinkKind, NewLink, RouteSocket};
 pub use skep_netlink::{AddrError, Cidr, Mac, Protocol};
+pub use tcp_sockets::TcpSockets;
 pub use warning::Warning;

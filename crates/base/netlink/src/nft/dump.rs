@@ -1,7 +1,7 @@
 //! Reads tables, chains and elements from the kernel.
 
 use super::chain::Policy;
-use super::{Family, GETCHAIN, GETSETELEM, GETTABLE, NftSocket, Table, Value, genmsg};
+use super::{Element, Family, GETCHAIN, GETSETELEM, GETTABLE, NftSocket, Table, Value, genmsg};
 use crate::NetlinkError;
 use crate::wire::{Attrs, Message};
 
@@ -66,6 +66,24 @@ impl NftSocket {
             })
         };
         Ok(replies.iter().filter_map(parse).collect())
+    }
+
+    /// Whether a set has this element.
+    pub fn has_element(
+        &mut self,
+        table: &Table,
+        set: &str,
+        key: Value,
+    ) -> Result<bool, NetlinkError> {
+        let mut m = Message::new(GETSETELEM, 0).fixed(&genmsg(table.family.number(), 0));
+        m.put_str(1, &table.name);
+        m.put_str(2, set);
+        m.nest(3, |m| Element::key(key).put(m));
+        match self.socket.get(m) {
+            Ok(_) => Ok(true),
+            Err(error) if error.missing() => Ok(false),
+            Err(error) => Err(error),
+        }
     }
 
     pub fn elements(

@@ -17,11 +17,13 @@ pub(super) const REG1: u32 = 1;
 pub(super) const REG32: u32 = 8;
 
 // nft_meta_keys
+pub(super) const PROTOCOL: u32 = 1;
 pub(super) const PRIORITY: u32 = 2;
 pub(super) const MARK: u32 = 3;
 pub(super) const IIFNAME: u32 = 6;
 pub(super) const OIFNAME: u32 = 7;
 pub(super) const L4PROTO: u32 = 16;
+pub(super) const PKTTYPE: u32 = 19;
 /// Whether the packet came encrypted.
 pub(super) const SECPATH: u32 = 25;
 /// `NFT_RT_XFRM`.
@@ -34,6 +36,8 @@ pub(super) const CT_MARK: u32 = 3;
 pub(super) const CT_PROTOCOL: u32 = 10;
 pub(super) const CT_PROTO_DST: u32 = 12;
 pub(super) const CT_ZONE: u32 = 17;
+pub(super) const CT_DST_IP: u32 = 20;
+pub(super) const CT_DST_IP6: u32 = 22;
 /// `IPS_DST_NAT`.
 pub(super) const STATUS_DNAT: u32 = 1 << 5;
 /// Established and related.

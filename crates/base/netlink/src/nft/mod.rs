@@ -21,7 +21,7 @@ pub use chain::{Chain, Hook, Policy, Table};
 pub use dump::BaseChain;
 pub use element::Element;
 pub use existing_rules::{Condition, ExistingRule, Verdict};
-pub use rule::{BackendOrder, Key, Rule};
+pub use rule::{BackendOrder, End, Key, Rule};
 pub use set::{Field, Set, Value};
 pub use timeouts::{FlowTimeouts, UDP_FLOW_TIMEOUT};
 pub use transaction::Transaction;
@@ -38,6 +38,8 @@ pub enum Family {
     Inet,
     /// A device's ingress and egress.
     Netdev,
+    /// Frames that pass a bridge.
+    Bridge,
 }
 
 impl Family {
@@ -48,11 +50,18 @@ impl Family {
             Family::Ip6 => 10,
             Family::Inet => 1,
             Family::Netdev => 5,
+            Family::Bridge => 7,
         }
     }
 
     pub(super) fn from_number(number: u8) -> Option<Family> {
-        let all = [Family::Ip, Family::Ip6, Family::Inet, Family::Netdev];
+        let all = [
+            Family::Ip,
+            Family::Ip6,
+            Family::Inet,
+            Family::Netdev,
+            Family::Bridge,
+        ];
         all.into_iter().find(|family| family.number() == number)
     }
 }

@@ -5,6 +5,9 @@ use std::net::IpAddr;
 use super::typeof_data::{remark, remark_on_interfaces};
 use crate::wire::Message;
 
+/// How often the kernel frees expired elements. By default it reads every dynamic set once a second.
+const COLLECTION_PERIOD_MS: u32 = 60_000;
+
 /// A field of a key or value: its type as `nft` prints it, and its length.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Field {
@@ -171,12 +174,21 @@ impl Set {
         }
     }
 
-    /// A set that rules fill; elements expire after `timeout_ms`.
-    pub fn dynamic(name: &str, key: &[Field], timeout_ms: u64, size: u32) -> Set {
+    /// A set that rules fill, with up to 65,535 elements. They expire after `timeout_ms`.
+    pub fn dynamic(name: &str, key: &[Field], timeout_ms: u64) -> Set {
         Set {
             dynamic: Some(timeout_ms),
-            size: Some(size),
             ..Set::plain(name, key)
+        }
+    }
+
+    /// Raises the limit to about a million elements. The kernel allocates hash buckets for the low 16 bits of a
+    /// size at once, so these are zero.
+    #[must_use]
+    pub fn large(self) -> Set {
+        Set {
+            size: Some(1 << 20),
+            ..self
         }
     }
 
@@ -218,6 +230,7 @@ impl Set {
         }
         if let Some(timeout_ms) = self.dynamic {
             m.put(11, &timeout_ms.to_be_bytes());
+            m.put_u32_be(12, COLLECTION_PERIOD_MS);
         }
     }
 }

@@ -194,7 +194,7 @@ fn ingress_reply_rules_read_as_written() {
         let mut tx = Transaction::new();
         tx.add_table(&t).add_table(&dev);
         let flow = [Field::Ipv4, Field::Port, Field::Port];
-        tx.add_set(&t, &Set::dynamic("uflows", &flow, 180_000, 65535));
+        tx.add_set(&t, &Set::dynamic("uflows", &flow, 180_000));
         let rules = [
             t.rule().l4proto(17).remember_flow("uflows", false),
             t.rule()

@@ -16,6 +16,8 @@ const BROADCAST: u16 = 4;
 const FLAGS: u16 = 8;
 /// No duplicate address detection: the allocator gave the address to one endpoint only.
 const NODAD: u32 = 0x02;
+const SCOPE_UNIVERSE: u8 = 0;
+const SCOPE_HOST: u8 = 254;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Address {
@@ -24,8 +26,8 @@ pub struct Address {
     pub cidr: Cidr,
 }
 
-fn message(kind: u16, flags: u16, index: u32, cidr: Cidr) -> Message {
-    let mut fixed = vec![family(cidr.is_ipv4()), cidr.prefix, 0, 0];
+fn message(kind: u16, flags: u16, index: u32, cidr: Cidr, scope: u8) -> Message {
+    let mut fixed = vec![family(cidr.is_ipv4()), cidr.prefix, 0, scope];
     fixed.extend(index.to_ne_bytes());
     let mut m = Message::new(kind, flags).fixed(&fixed);
     m.put_ip(LOCAL, cidr.addr);
@@ -50,7 +52,22 @@ fn broadcast(cidr: Cidr) -> Option<IpAddr> {
 impl RouteSocket {
     /// Adds an address to a link; it is not an error if the link already has it.
     pub fn add_address(&mut self, index: u32, cidr: Cidr) -> Result<(), NetlinkError> {
-        match self.request(message(NEWADDR, flag::CREATE | flag::EXCL, index, cidr)) {
+        self.add_in_scope(index, cidr, SCOPE_UNIVERSE)
+    }
+
+    /// The same for an IPv4 address that is never the source of packets to other hosts.
+    pub fn add_host_scope_address(&mut self, index: u32, cidr: Cidr) -> Result<(), NetlinkError> {
+        self.add_in_scope(index, cidr, SCOPE_HOST)
+    }
+
+    fn add_in_scope(&mut self, index: u32, cidr: Cidr, scope: u8) -> Result<(), NetlinkError> {
+        match self.request(message(
+            NEWADDR,
+            flag::CREATE | flag::EXCL,
+            index,
+            cidr,
+            scope,
+        )) {
             Err(e) if e.exists() => Ok(()),
             other => other,
         }
@@ -58,7 +75,7 @@ impl RouteSocket {
 
     /// Removes an address from a link; it is not an error if the link does not have it.
     pub fn delete_address(&mut self, index: u32, cidr: Cidr) -> Result<(), NetlinkError> {
-        match self.request(message(DELADDR, 0, index, cidr)) {
+        match self.request(message(DELADDR, 0, index, cidr, SCOPE_UNIVERSE)) {
             Err(e) if e.missing() => Ok(()),
             other => other,
         }

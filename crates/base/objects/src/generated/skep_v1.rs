@@ -114,6 +114,9 @@ pub struct NetworkEndpoints {
     pub set_nodes: ::prost::alloc::vec::Vec<NodeEndpoint>,
     #[prost(string, repeated, tag = "9")]
     pub removed_nodes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// All IPv4 subnets of a network that has grown. Subnets are only ever added.
+    #[prost(string, repeated, tag = "10")]
+    pub subnets: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct EndpointsMessage {

@@ -161,5 +161,7 @@ table! {
             "The node's WireGuard public key, in base64";
         SUBNETS_LABEL = "skep.subnets", [Engine], any, "", "",
             "The subnets of the host, which swarm networks avoid: `192.0.2.0/24,198.51.100.0/24 via 10.0.0.0/8`";
+        ADDED_SUBNETS_LABEL = "skep.added-subnets", [Engine], any, "", "",
+            "`true` if the node supports subnets that are added to a full overlay network";
     }
 }

@@ -97,7 +97,12 @@ impl Networks {
             return self.extend_by_plugin(record).await;
         }
         let known = self.state().by_id.get(&record.id).cloned();
-        if known.as_deref() == Some(&record) {
+        // A task has a copy of its network, which may be from before a subnet was added.
+        let is_newer = |known: &NetworkRecord| known.subnets().len() > record.subnets().len();
+        if known
+            .as_deref()
+            .is_some_and(|known| *known == record || is_newer(known))
+        {
             return Ok(());
         }
         let spec = overlay(&record);
@@ -327,6 +332,10 @@ impl Networks {
         }
         let subnets = super::pools::host_subnets();
         labels.push((skep_objects::SUBNETS_LABEL.to_owned(), subnets));
+        labels.push((
+            skep_objects::ADDED_SUBNETS_LABEL.to_owned(),
+            "true".to_owned(),
+        ));
         labels
     }
 }

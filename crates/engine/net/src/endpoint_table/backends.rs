@@ -37,7 +37,7 @@ impl NetworkTable {
 
     /// The IPv4 addresses of the dockerd nodes themselves.
     pub fn dockerd_nodes(&self) -> BTreeSet<IpAddr> {
-        let nodes = self.nodes.values().filter(|node| node.is_dockerd);
+        let nodes = self.dockerds.iter().filter_map(|id| self.nodes.get(id));
         let addresses = nodes.flat_map(|node| parse_ips(&node.addresses));
         addresses.filter(IpAddr::is_ipv4).collect()
     }

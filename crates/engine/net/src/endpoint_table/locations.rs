@@ -6,14 +6,14 @@ use std::net::IpAddr;
 use skep_netlink::Mac;
 use skep_netlink::route::{FdbEntry, Neighbour};
 
-use super::{AddressLocations, NetworkTable, Peers, mac_for, parse_ips};
+use super::{AddressLocations, IsLocal, NetworkTable, Peers, mac_for, parse_ips};
 
 impl NetworkTable {
     /// The endpoints on other nodes: node, addresses, and the node's outer address.
     fn remote_endpoints<'a>(
         &'a self,
         own_node: &'a str,
-        local: &'a BTreeSet<IpAddr>,
+        local: IsLocal<'a>,
     ) -> impl Iterator<Item = (&'a str, Vec<IpAddr>, IpAddr)> + 'a {
         let tasks = self
             .tasks
@@ -30,7 +30,7 @@ impl NetworkTable {
                 let outer = outer.parse().ok()?;
                 let addresses: Vec<IpAddr> = parse_ips(addresses).collect();
                 // An entry for a local endpoint would silently divert its traffic.
-                let is_remote = !addresses.iter().any(|a| local.contains(a));
+                let is_remote = !addresses.iter().any(|a| local(*a));
                 is_remote.then_some((node.as_str(), addresses, outer))
             })
     }
@@ -48,7 +48,7 @@ impl NetworkTable {
     pub fn peers(
         &self,
         own_node: &str,
-        local: &BTreeSet<IpAddr>,
+        local: IsLocal<'_>,
         outer: impl Fn(&str, IpAddr) -> Option<IpAddr>,
     ) -> Peers {
         let (mut neighbours, mut fdb) = (BTreeMap::new(), BTreeMap::new());
@@ -71,7 +71,7 @@ impl NetworkTable {
     pub fn locations(
         &self,
         own_node: &str,
-        local: &BTreeSet<IpAddr>,
+        local: IsLocal<'_>,
         addresses: &BTreeSet<IpAddr>,
     ) -> AddressLocations {
         let mut all = addresses.clone();
@@ -81,12 +81,7 @@ impl NetworkTable {
         all.into_iter().map(at).collect()
     }
 
-    fn location(
-        &self,
-        own_node: &str,
-        local: &BTreeSet<IpAddr>,
-        ip: IpAddr,
-    ) -> Option<(Mac, IpAddr)> {
+    fn location(&self, own_node: &str, local: IsLocal<'_>, ip: IpAddr) -> Option<(Mac, IpAddr)> {
         let node = self
             .node_by_address
             .get(&ip)
@@ -97,7 +92,7 @@ impl NetworkTable {
             Some((&task.node_id, &task.addresses, &task.node_addr))
         };
         let (id, addresses, outer) = node.or_else(task)?;
-        let is_here = id == own_node || parse_ips(addresses).any(|a| local.contains(&a));
+        let is_here = id == own_node || parse_ips(addresses).any(local);
         if is_here {
             return None;
         }

@@ -10,7 +10,7 @@ mod tests;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
-use skep_netlink::Mac;
+use skep_netlink::{Cidr, Mac};
 use skep_objects::skep_v1::{NetworkEndpoints, NodeEndpoint, ServiceEndpoint, TaskEndpoint};
 
 pub(crate) use self::backends::BalancedService;
@@ -25,6 +25,10 @@ pub(crate) struct NetworkTable {
     tasks_by_service: BTreeMap<String, BTreeSet<String>>,
     task_by_address: BTreeMap<IpAddr, String>,
     node_by_address: BTreeMap<IpAddr, String>,
+    /// Ids of the nodes that run dockerd.
+    dockerds: BTreeSet<String>,
+    /// The IPv4 subnets, if the network has grown.
+    subnets: BTreeSet<Cidr>,
 }
 
 /// The parts of a table that a message changed.
@@ -39,7 +43,14 @@ pub(crate) struct TableChange {
     pub addresses: BTreeSet<IpAddr>,
     /// Whether the address or key of a node changed.
     pub nodes: bool,
+    /// Whether a dockerd node did.
+    pub dockerds: bool,
+    /// Whether a subnet was added.
+    pub subnets: bool,
 }
+
+/// Whether an address belongs to an endpoint on this node.
+pub(crate) type IsLocal<'a> = &'a dyn Fn(IpAddr) -> bool;
 
 /// The parsed addresses; invalid ones are skipped.
 pub(crate) fn parse_ips(texts: &[String]) -> impl Iterator<Item = IpAddr> + '_ {
@@ -63,6 +74,9 @@ impl NetworkTable {
         let mut changed = TableChange::default();
         if change.complete {
             self.retain(change, &mut changed);
+        }
+        for subnet in change.subnets.iter().filter_map(|it| it.parse().ok()) {
+            changed.subnets |= self.subnets.insert(subnet);
         }
         for id in &change.removed_services {
             self.remove_service(id, &mut changed);
@@ -107,6 +121,7 @@ impl NetworkTable {
 
     /// Forgets everything.
     pub fn clear(&mut self) -> TableChange {
+        self.subnets.clear();
         self.merge(&NetworkEndpoints {
             complete: true,
             ..NetworkEndpoints::default()
@@ -120,7 +135,9 @@ impl NetworkTable {
         self.remove_node(&node.node_id, changed);
         for ip in parse_ips(&node.addresses) {
             self.node_by_address.insert(ip, node.node_id.clone());
+            changed.addresses.insert(ip);
         }
+        changed.dockerds |= node.is_dockerd && self.dockerds.insert(node.node_id.clone());
         self.nodes.insert(node.node_id.clone(), node.clone());
         changed.nodes = true;
     }
@@ -129,7 +146,9 @@ impl NetworkTable {
         let Some(node) = self.nodes.remove(id) else {
             return;
         };
+        changed.dockerds |= self.dockerds.remove(id);
         for ip in parse_ips(&node.addresses) {
+            changed.addresses.insert(ip);
             if self
                 .node_by_address
                 .get(&ip)
@@ -230,6 +249,7 @@ impl NetworkTable {
             set_services: self.services.values().cloned().collect(),
             set_tasks: self.tasks.values().cloned().collect(),
             set_nodes: self.nodes.values().cloned().collect(),
+            subnets: self.subnets.iter().map(Cidr::to_string).collect(),
             ..NetworkEndpoints::default()
         }
     }
@@ -238,6 +258,10 @@ impl NetworkTable {
     pub fn service_ids(&self) -> BTreeSet<String> {
         let known = self.services.keys();
         known.chain(self.tasks_by_service.keys()).cloned().collect()
+    }
+
+    pub fn subnets(&self) -> &BTreeSet<Cidr> {
+        &self.subnets
     }
 
     pub fn service(&self, id: &str) -> Option<&ServiceEndpoint> {

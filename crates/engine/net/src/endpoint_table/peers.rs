@@ -141,7 +141,7 @@ mod tests {
     }
 
     fn whole(table: &NetworkTable, local: &BTreeSet<IpAddr>) -> Peers {
-        table.peers(OWN, local, |_, outer| Some(outer))
+        table.peers(OWN, &|ip| local.contains(&ip), |_, outer| Some(outer))
     }
 
     proptest! {
@@ -167,7 +167,7 @@ mod tests {
             let mut peers = whole(&table, &local);
             for step in &steps {
                 let changed = table.merge(&message(step));
-                let change = peers.change_at(&table.locations(OWN, &local, &changed.addresses));
+                let change = peers.change_at(&table.locations(OWN, &|ip| local.contains(&ip), &changed.addresses));
                 peers.apply(&change);
                 prop_assert_eq!(&peers, &whole(&table, &local));
             }
@@ -183,7 +183,7 @@ mod tests {
         let local = BTreeSet::new();
         let peers = whole(&table, &local);
         let changed = table.merge(&message(&(7, Some((2, 0, true)))));
-        let change = peers.change_at(&table.locations(OWN, &local, &changed.addresses));
+        let change = peers.change_at(&table.locations(OWN, &|_| false, &changed.addresses));
         let moved = FdbEntry {
             mac: Mac::from_ip([10, 0, 0, 7].into()),
             node: [192, 0, 2, 2].into(),

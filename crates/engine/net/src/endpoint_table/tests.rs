@@ -64,7 +64,7 @@ fn only_other_nodes_are_peers() {
 #[test]
 fn a_local_address_is_never_a_peer_whatever_the_table_says() {
     let table = table(&[task("b", "nn", "10.0.1.4", true)]);
-    let local = BTreeSet::from([ip("10.0.1.4")]);
+    let local = |it| it == ip("10.0.1.4");
     assert_eq!(table.peers("n", &local, |_, a| Some(a)), Default::default());
 }
 

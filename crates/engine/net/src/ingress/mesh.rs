@@ -20,6 +20,8 @@ pub(crate) struct Ingress {
     /// The host's interface on the ingress network.
     pub interface: String,
     tables: Vec<MeshTable>,
+    /// The largest packet that fits the data path.
+    mtu: u32,
     /// Sockets in both families; `None` for ports that another process has.
     reserved: BTreeMap<MeshPort, Option<[HeldPort; 2]>>,
 }
@@ -38,6 +40,7 @@ impl Ingress {
             spec: spec.clone(),
             tables: tables.collect(),
             interface,
+            mtu,
             reserved: BTreeMap::new(),
         }
     }
@@ -80,6 +83,12 @@ impl Ingress {
         table: &NetworkTable,
         services: Option<&BTreeSet<String>>,
     ) -> Result<(), NetError> {
+        if services.is_none() {
+            let (route, subnets) = (&mut host.route, table.subnets());
+            let added =
+                routing::add_subnets(route, &host.instance, &self.interface, subnets, self.mtu);
+            added.map_err(NetError::netlink("add the routes to the ingress network"))?;
+        }
         for mesh in &mut self.tables {
             let stale = match mesh.apply(&mut host.nft, table, services) {
                 // Another program removed the table.

@@ -20,6 +20,7 @@ mod device;
 mod dockerd;
 mod mesh;
 mod mesh_port;
+mod return_path;
 mod routing;
 mod rules;
 mod task;

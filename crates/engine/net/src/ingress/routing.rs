@@ -5,6 +5,7 @@
 //! connections to published ports, which get a packet mark, and those of the reverse proxy, which has its own user id.
 //! Both are translated to the node's ingress address where they need one.
 
+use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr};
 
 use skep_netlink::nft::{Chain, Element, Field, Hook, Set, Table, Transaction};
@@ -76,6 +77,26 @@ pub(super) fn ensure(
     })
 }
 
+/// Adds the routes to all subnets of a network that has grown.
+pub(super) fn add_subnets(
+    route: &mut RouteSocket,
+    instance: &str,
+    interface: &str,
+    subnets: &BTreeSet<Cidr>,
+    mtu: u32,
+) -> Result<(), NetlinkError> {
+    let Some(link) = route.link(interface)? else {
+        return Ok(());
+    };
+    subnets.iter().try_for_each(|subnet| {
+        route.set_route(&Route {
+            table: table_of(instance),
+            mtu,
+            ..Route::on_link(*subnet, link.index)
+        })
+    })
+}
+
 /// Removes the route that an earlier release had in the main table. Call it when packets get their marks.
 pub(super) fn remove_main_route(
     route: &mut RouteSocket,
@@ -97,7 +118,12 @@ pub(crate) fn remove_policy_rules(
 }
 
 /// Writes the chains that mark the packets of published ports, with no port yet.
-pub(super) fn write_marks(tx: &mut Transaction, t: &Table, interface: &str, own: Cidr) {
+pub(super) fn write_marks(
+    tx: &mut Transaction,
+    t: &Table,
+    interface: &str,
+    subnets: impl Iterator<Item = Cidr>,
+) {
     tx.add_set(t, &Set::plain(PUBLISHED, &[Field::Proto, Field::Port]));
     // By port, not by a connection mark: other programs compare the whole connection mark.
     let published = || t.rule().ct_reply(false).ct_service_in(PUBLISHED);
@@ -109,7 +135,8 @@ pub(super) fn write_marks(tx: &mut Transaction, t: &Table, interface: &str, own:
     // Reverse path filtering needs a route back to the task, and a host may have no default route. The mark would send
     // the answer for a client in the ingress subnet back into the ingress network.
     let answer = t.rule().iifname(true, interface).mark(true, 0);
-    let answer = answer.daddr(false, own).add_mark(MARK);
+    let answer = subnets.fold(answer, |rule, subnet| rule.daddr(false, subnet));
+    let answer = answer.add_mark(MARK);
     tx.set_chain(t, &Chain::base("mark-answers", Hook::PREROUTING), [answer]);
 }
 

@@ -15,6 +15,7 @@ use super::mesh_port::{MeshPort, Target, targets};
 use super::routing;
 use crate::endpoint_table::NetworkTable;
 use crate::stale_connections::FlowFilter;
+use crate::used_backends;
 use crate::vip::{RetirementReason, retired};
 
 /// The host's table of one family.
@@ -25,6 +26,8 @@ pub(crate) struct MeshTable {
     interface: String,
     /// The node's address on the ingress network.
     own: Cidr,
+    /// The subnets of a network that has grown, as they are in the rules.
+    subnets: BTreeSet<Cidr>,
     /// The largest packet that fits the data path.
     mtu: u32,
     /// `None` until this run has written the table once.
@@ -57,6 +60,7 @@ impl MeshTable {
             table: table_of(instance, own.is_ipv4()),
             v4: own.is_ipv4(),
             own,
+            subnets: BTreeSet::new(),
             mtu,
             interface: interface.to_owned(),
             applied: None,
@@ -106,6 +110,10 @@ impl MeshTable {
         table: &NetworkTable,
         services: Option<&BTreeSet<String>>,
     ) -> Result<Option<FlowFilter>, NetlinkError> {
+        if self.v4 && self.subnets != *table.subnets() {
+            self.subnets.clone_from(table.subnets());
+            self.lose();
+        }
         let all = || {
             let mut ids = table.service_ids();
             ids.extend(self.of_service.keys().cloned());
@@ -130,7 +138,7 @@ impl MeshTable {
         }
         let mut tx = Transaction::new();
         if is_first {
-            self.write_frame(&mut tx, FlowTimeouts::probe(nft));
+            self.write_frame(&mut tx, FlowTimeouts::probe(nft), &wanted);
         }
         if self.v4 && (is_first || has_other_dockerds) {
             self.dockerd_tasks.write(&mut tx, &self.table);
@@ -150,7 +158,7 @@ impl MeshTable {
             return Err(error);
         }
         self.balancer.accept(plan);
-        let stale = self.stale(table, &had, &wanted);
+        let stale = self.stale(nft, table, &had, &wanted);
         self.note(&had, wanted);
         Ok(stale)
     }
@@ -215,7 +223,12 @@ impl MeshTable {
         }
     }
 
-    fn write_frame(&mut self, tx: &mut Transaction, timeouts: FlowTimeouts) {
+    fn write_frame(
+        &mut self,
+        tx: &mut Transaction,
+        timeouts: FlowTimeouts,
+        wanted: &BTreeMap<MeshPort, Target>,
+    ) {
         let (t, ing) = (&self.table, self.interface.as_str());
         tx.reset_table(t);
         self.balancer.write_frame(tx, t, self.v4);
@@ -223,7 +236,8 @@ impl MeshTable {
             let loopback = Cidr::new([127, 0, 0, 0].into(), 8);
             let guard = t.rule().iifname(false, "lo").daddr(true, loopback).drop();
             tx.set_chain(t, &Chain::base("raw", Hook::RAW), [guard]);
-            routing::write_marks(tx, t, ing, self.own);
+            let subnets = self.subnets.iter().copied().chain([self.own]);
+            routing::write_marks(tx, t, ing, subnets);
         }
         for (name, hook) in [("prerouting", Hook::DNAT), ("output", Hook::DNAT_OUTPUT)] {
             tx.set_chain(
@@ -232,7 +246,10 @@ impl MeshTable {
                 [self.balancer.rule_for(t.rule().daddr_is_local())],
             );
         }
-        let mut sources = timeouts.write(tx, t, &t.rule().oifname(true, ing).ct_dnat());
+        let balanced = t.rule().oifname(true, ing).ct_dnat();
+        let mut sources = timeouts.write(tx, t, &balanced);
+        let earlier = wanted.values().flat_map(|target| &target.service.present);
+        sources.extend(used_backends::write(tx, t, &balanced, earlier.copied()));
         // The node itself, 127.0.0.1 too; other clients keep their address.
         let own = t.rule().oifname(true, ing).saddr_is_local();
         sources.push(own.snat_to(self.own.addr));
@@ -267,6 +284,7 @@ impl MeshTable {
     /// Which connections are to be deleted after this change, if any.
     fn stale(
         &self,
+        nft: &mut NftSocket,
         table: &NetworkTable,
         had: &BTreeMap<MeshPort, Target>,
         wanted: &BTreeMap<MeshPort, Target>,
@@ -299,7 +317,12 @@ impl MeshTable {
                 (port.published, backends)
             })
             .collect();
-        if retired_by_port.is_empty() && new_udp.is_empty() {
+        let backends = retired_by_port
+            .values()
+            .flatten()
+            .map(|(ip, why)| (*ip, *why));
+        let is_used = used_backends::have_connections(nft, &self.table, backends).unwrap_or(true);
+        if !is_used && new_udp.is_empty() {
             return None;
         }
         let is_stale = move |flow: &Flow| {

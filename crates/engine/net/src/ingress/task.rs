@@ -1,7 +1,4 @@
-//! The task's side of the routing mesh: answers return through the node that the client contacted.
-//!
-//! A mark holds the last four bytes of the hardware address in raw form: 10.0.0.2 is the mark
-//! 0x0200000a on a little-endian machine. The rule for answers compares the bits of the network.
+//! The task's side of the routing mesh: its routes, its open ports, and the marks of its connections.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -10,22 +7,18 @@ use skep_netlink::nft::{
     Chain, Element, Family, Field, FlowTimeouts, Hook, NftSocket, Set, Table, Transaction,
     UDP_FLOW_TIMEOUT, Value,
 };
-use skep_netlink::route::{Neighbour, Route, RouteSocket, Rule, Selector};
+use skep_netlink::route::{Neighbour, Route, RouteSocket};
 use skep_netlink::{Cidr, Mac, NetlinkError, Netns, Protocol, sysctl};
 
 use super::dockerd::ForwardedPorts;
+use super::return_path::{self, ROUTES};
 use crate::error::NetError;
 use crate::overlay::Mtu;
 
 const PORTS: &str = "ports";
 const FLOWS: &str = "uflows";
-/// Routing table and rule of answers.
-const ROUTES: u32 = 1000;
-const PRIORITY: u32 = 100;
 /// Metric of a default route that is used only if there is no other.
 pub(crate) const LAST_RESORT_METRIC: u32 = 65000;
-/// How many UDP flows are known at once.
-const FLOW_COUNT: u32 = 65535;
 const TCP: u8 = Protocol::Tcp.number();
 const UDP: u8 = Protocol::Udp.number();
 const SCTP: u8 = Protocol::Sctp.number();
@@ -38,6 +31,8 @@ pub(crate) struct TaskRules {
     ports: Option<BTreeSet<(Protocol, u16)>>,
     /// What dockerd nodes forward; nothing as long as there are none.
     forwarded: ForwardedPorts,
+    /// The subnets of the nodes that answers can return through.
+    subnets: BTreeSet<Cidr>,
 }
 
 /// A task's interface on the ingress network.
@@ -45,28 +40,10 @@ pub(crate) struct TaskRules {
 pub(crate) struct TaskInterface<'a> {
     pub name: &'a str,
     pub addresses: &'a [Cidr],
+    /// The IPv4 subnets of the network.
+    pub subnets: &'a BTreeSet<Cidr>,
     /// The largest packet that fits the data path.
     pub mtu: u32,
-}
-
-/// The value and mask bits that map a packet mark to a node's address.
-#[derive(Debug, Clone, Copy)]
-struct Marks {
-    value: u32,
-    mask: u32,
-}
-
-impl Marks {
-    fn for_network(address: Cidr) -> Option<Marks> {
-        let IpAddr::V4(network) = address.network().addr else {
-            return None;
-        };
-        let mask: [u8; 4] = address.mask().try_into().ok()?;
-        Some(Marks {
-            value: u32::from_ne_bytes(network.octets()),
-            mask: u32::from_ne_bytes(mask),
-        })
-    }
 }
 
 /// The first address of a network, which no endpoint has.
@@ -90,10 +67,9 @@ pub(crate) fn prepare_task(
         what: "ingress endpoint without IPv4 address",
         value: ifname.to_owned(),
     };
-    let marks = addresses
-        .iter()
-        .find_map(|a| Marks::for_network(*a))
-        .ok_or_else(invalid)?;
+    if !addresses.iter().any(Cidr::is_ipv4) {
+        return Err(invalid());
+    }
     netns.run(|| {
         // The route to a client's address does not use the interface that its packets arrive on.
         sysctl("ipv4/conf/all/rp_filter", "0")?;
@@ -124,16 +100,6 @@ pub(crate) fn prepare_task(
             };
             route.set_route(&last).map_err(failed())?;
         }
-        let rule = Rule {
-            priority: PRIORITY,
-            selector: Selector::Mark {
-                value: marks.value,
-                mask: marks.mask,
-            },
-            table: ROUTES,
-            v4: address.is_ipv4(),
-        };
-        route.add_rule(&rule).map_err(failed())?;
     }
     Ok(())
 }
@@ -143,10 +109,21 @@ impl TaskRules {
     pub fn apply(
         &mut self,
         nft: &mut NftSocket,
+        route: &mut RouteSocket,
         interface: TaskInterface<'_>,
         wanted: BTreeSet<(Protocol, u16)>,
         forwarded: ForwardedPorts,
     ) -> Result<(), NetlinkError> {
+        if self.subnets != *interface.subnets {
+            return_path::write(
+                nft,
+                route,
+                interface.name,
+                interface.addresses,
+                interface.subnets,
+            )?;
+            self.subnets.clone_from(interface.subnets);
+        }
         self.open(nft, interface, wanted)?;
         let own = interface.addresses.iter().find(|address| address.is_ipv4());
         if let Some(own) = own.filter(|_| self.forwarded != forwarded) {
@@ -204,17 +181,6 @@ impl TaskRules {
             let elements: Vec<Element> = wanted.iter().map(key).collect();
             tx.add_elements(&t, PORTS, &elements);
         }
-        if self.ports.is_none()
-            && let Some(marks) = addresses.iter().find_map(|a| Marks::for_network(*a))
-        {
-            let t = Table::new(Family::Netdev, "skep-task");
-            tx.reset_table(&t);
-            let answer = t
-                .rule()
-                .mark_within(marks.value, marks.mask)
-                .destination_mac_from_mark();
-            tx.set_chain(&t, &Chain::base("egress", Hook::egress(ifname)), [answer]);
-        }
         tx
     }
 }
@@ -245,7 +211,6 @@ fn write_frame(
             FLOWS,
             &[addr, Field::Port, Field::Port],
             u64::from(UDP_FLOW_TIMEOUT) * 1000,
-            FLOW_COUNT,
         ),
     );
     // A client's next connection may arrive through another node; each packet identifies its node.
@@ -321,16 +286,6 @@ fn write_zones(tx: &mut Transaction, t: &Table, ifname: &str) {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn marks_follow_the_network_in_raw_bytes() {
-        let marks = Marks::for_network("172.31.4.9/20".parse().unwrap()).unwrap();
-        let node = u32::from_ne_bytes([172, 31, 7, 200]);
-        let other = u32::from_ne_bytes([172, 31, 16, 1]);
-        assert_eq!(node & marks.mask, marks.value);
-        assert_ne!(other & marks.mask, marks.value);
-        assert!(Marks::for_network("fd00::1/64".parse().unwrap()).is_none());
-    }
 
     #[test]
     fn the_gateway_is_the_network_s_first_address() {

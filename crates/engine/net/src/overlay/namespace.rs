@@ -13,6 +13,7 @@ use super::segments::{Segments, Way};
 use super::{OverlaySpec, Tunnel};
 use crate::endpoint_table::{AddressLocations, Peers};
 use crate::error::NetError;
+use crate::vip::ServiceRouter;
 use crate::warning::Warning;
 
 /// The network namespace of an overlay network, with its devices.
@@ -23,11 +24,18 @@ pub(crate) struct OverlayNamespace {
     pub route: RouteSocket,
     main: Segments,
     ipsec: Segments,
+    /// The ingress network has none, nor has any network on a kernel that cannot run one.
+    pub router: Option<ServiceRouter>,
 }
 
 impl OverlayNamespace {
     /// Opens the namespace, or makes it with its bridges.
-    pub fn open(pin: &Path, spec: &OverlaySpec, mtu: u32) -> Result<OverlayNamespace, NetError> {
+    pub fn open(
+        pin: &Path,
+        spec: &OverlaySpec,
+        node_id: &str,
+        mtu: u32,
+    ) -> Result<OverlayNamespace, NetError> {
         let prepare = || -> Result<RouteSocket, NetError> {
             // Frames between containers bypass the firewall.
             for name in ["iptables", "ip6tables", "arptables"] {
@@ -35,15 +43,22 @@ impl OverlayNamespace {
             }
             RouteSocket::open().map_err(NetError::netlink("open rtnetlink socket"))
         };
-        let (netns, mut route) = match Netns::open(pin)? {
+        let existing = Netns::open(pin)?;
+        let is_fresh = existing.is_none();
+        let (netns, mut route) = match existing {
             Some(netns) => {
                 let route = netns.run(prepare)??;
                 (netns, route)
             }
             None => Netns::create(pin, prepare)?,
         };
+        let router = match spec.ingress {
+            true => None,
+            false => ServiceRouter::open(&netns, node_id, is_fresh)?,
+        };
         Ok(OverlayNamespace {
             pin: pin.to_owned(),
+            router,
             netns,
             main: Segments::open(spec, Way::Main, &mut route, mtu)?,
             ipsec: Segments::open(spec, Way::Ipsec, &mut route, mtu)?,
@@ -68,6 +83,15 @@ impl OverlayNamespace {
     /// Index of the bridge for an endpoint with these addresses.
     pub fn bridge_for(&self, addresses: &[Cidr]) -> Option<u32> {
         self.main.bridge_for(addresses.iter().map(|cidr| cidr.addr))
+    }
+
+    /// Has the load balancer route to these subnets.
+    pub fn route_subnets(&mut self, subnets: impl Iterator<Item = Cidr>) -> Result<(), NetError> {
+        let Some(router) = &mut self.router else {
+            return Ok(());
+        };
+        let routed = subnets.filter_map(|subnet| self.main.routed(subnet));
+        router.add_subnets(&mut self.route, routed.collect())
     }
 
     /// Registers the interface of a local endpoint. The bridge may have learned its address while that belonged

@@ -10,6 +10,7 @@ use skep_netlink::{Cidr, NetlinkError, Netns};
 use super::{OverlaySpec, Tunnel};
 use crate::endpoint_table::{AddressLocations, PeerChange, Peers};
 use crate::error::NetError;
+use crate::vip::RoutedSubnet;
 
 #[derive(Debug)]
 pub(super) struct Segment {
@@ -40,7 +41,7 @@ impl Segment {
                 has_twin: spec.encrypted,
                 vni,
                 subnets,
-                bridge: ensure_bridge(route, &format!("br{vni}"), mtu)?,
+                bridge: ensure_bridge(route, &bridge_name(vni), mtu)?,
                 vxlan: None,
                 known: None,
             })
@@ -50,6 +51,15 @@ impl Segment {
 
     pub fn has(&self, ip: IpAddr) -> bool {
         self.subnets.iter().any(|s| s.contains(ip))
+    }
+
+    /// A subnet on this segment's bridge.
+    pub fn routed(&self, subnet: Cidr) -> RoutedSubnet {
+        RoutedSubnet {
+            subnet,
+            bridge: self.bridge,
+            bridge_name: bridge_name(self.vni),
+        }
     }
 
     pub fn vxlan_name(&self) -> String {
@@ -173,7 +183,10 @@ fn subnets_by_vni(spec: &OverlaySpec) -> Vec<(u32, Vec<Cidr>)> {
     let mut out: Vec<(u32, Vec<Cidr>)> = Vec::new();
     let (v4, v6): (Vec<_>, Vec<_>) = spec.subnets.iter().partition(|s| s.subnet.is_ipv4());
     for s in v4 {
-        out.push((s.vni, vec![s.subnet]));
+        match out.iter_mut().find(|(vni, _)| *vni == s.vni) {
+            Some((_, subnets)) => subnets.push(s.subnet),
+            None => out.push((s.vni, vec![s.subnet])),
+        }
     }
     for s in v6 {
         match out.first_mut() {
@@ -182,6 +195,10 @@ fn subnets_by_vni(spec: &OverlaySpec) -> Vec<(u32, Vec<Cidr>)> {
         }
     }
     out
+}
+
+fn bridge_name(vni: u32) -> String {
+    format!("br{vni}")
 }
 
 fn ensure_bridge(route: &mut RouteSocket, name: &str, mtu: u32) -> Result<u32, NetError> {

@@ -2,13 +2,14 @@
 
 use std::net::IpAddr;
 
-use skep_netlink::Netns;
 use skep_netlink::route::RouteSocket;
+use skep_netlink::{Cidr, Netns};
 
 use super::segment::Segment;
 use super::{OverlaySpec, Tunnel};
 use crate::endpoint_table::{AddressLocations, Peers};
 use crate::error::NetError;
+use crate::vip::RoutedSubnet;
 use crate::warning::Warning;
 
 /// Which nodes the devices lead to.
@@ -53,9 +54,18 @@ impl Segments {
 
     /// Index of the bridge for an endpoint with these addresses.
     pub fn bridge_for(&self, addresses: impl IntoIterator<Item = IpAddr>) -> Option<u32> {
+        self.segment_for(addresses).map(|segment| segment.bridge)
+    }
+
+    /// A subnet with its bridge.
+    pub fn routed(&self, subnet: Cidr) -> Option<RoutedSubnet> {
+        Some(self.segment_for([subnet.addr])?.routed(subnet))
+    }
+
+    /// Subnets that were added later are on the first segment.
+    fn segment_for(&self, addresses: impl IntoIterator<Item = IpAddr>) -> Option<&Segment> {
         let of = |ip: IpAddr| self.list.iter().find(|segment| segment.has(ip));
-        let found = addresses.into_iter().find_map(of).or(self.list.first());
-        found.map(|segment| segment.bridge)
+        addresses.into_iter().find_map(of).or(self.list.first())
     }
 
     /// Creates missing VXLAN devices, with their sockets where `underlay` is. If that fails, the network works on

@@ -19,7 +19,7 @@ pub struct OverlaySpec {
     pub network_id: String,
     /// Name of the network: reverse DNS answers `<container>.<network>`.
     pub name: String,
-    /// Subnets. An IPv6 subnet may share the VNI of the IPv4 one.
+    /// Subnets. Those that share a VNI are on one link.
     pub subnets: Vec<OverlaySubnet>,
     /// `com.docker.network.driver.mtu`: MTU of the network beneath; 0 takes that of the
     /// data path's interface, 1500 at most.

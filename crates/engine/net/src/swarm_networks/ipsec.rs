@@ -7,6 +7,7 @@ use skep_netlink::nft::Table;
 use skep_objects::skep_v1::NetworkEndpoints;
 
 use super::SwarmNetworks;
+use crate::endpoint_table::IsLocal;
 use crate::endpoint_table::NetworkTable;
 use crate::error::NetError;
 use crate::host_namespace::HostNamespace;
@@ -103,7 +104,7 @@ impl SwarmNetworks {
         host: &mut HostNamespace,
         swarm: &SwarmSpec,
         network_id: &str,
-        local: &BTreeSet<IpAddr>,
+        local: IsLocal<'_>,
     ) -> Result<(), NetError> {
         let known = self.tunnel_nodes(&swarm.node_id);
         // After a restart, before the managers have sent the table, all stays as it is.

@@ -5,11 +5,11 @@ mod ingress;
 mod ipsec;
 mod namespaces;
 mod peers;
+mod services;
 mod wireguard;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 
 use skep_objects::skep_v1::{EndpointsMessage, NetworkEndpoints};
 use tokio::runtime::Handle;
@@ -24,7 +24,6 @@ use crate::overlay::{
     ETHERNET_MTU, IpsecKey, Journal, MIN_IPV6_MTU, Mtu, Overlay, SwarmSpec, Tunnel, find_data_path,
     raise_neighbour_limits,
 };
-use crate::vip::{ServiceChanges, Services};
 use crate::warning::Warning;
 
 #[derive(Debug)]
@@ -230,33 +229,6 @@ impl SwarmNetworks {
         if let Err(error) = stored {
             tracing::warn!(%error, "writing endpoint tables to disk failed: a restart without a manager would miss this change");
         }
-    }
-
-    /// These services of a network as they are now.
-    pub fn service_changes<'a>(
-        &self,
-        network_id: &str,
-        services: impl IntoIterator<Item = &'a String>,
-        v4: bool,
-    ) -> ServiceChanges {
-        let short = network_id.get(..12).unwrap_or(network_id);
-        let table = self.tables.get(network_id);
-        let services = services.into_iter().map(|id| {
-            let balanced = table.and_then(|table| table.balanced(id, v4));
-            (format!("{short}-{id}"), balanced.map(Arc::new))
-        });
-        services.collect()
-    }
-
-    /// All services of a network, in both families.
-    pub fn services_of(&self, network_id: &str) -> [Services; 2] {
-        let table = self.tables.get(network_id);
-        let ids = table.map(NetworkTable::service_ids).unwrap_or_default();
-        [true, false].map(|v4| {
-            let services = self.service_changes(network_id, &ids, v4).into_iter();
-            let existing = services.filter_map(|(id, service)| Some((id, service?)));
-            existing.collect()
-        })
     }
 
     fn clear_warnings(&mut self, network_id: &str) {

@@ -1,5 +1,8 @@
 //! The namespaces of overlay networks: in the kernel from the first endpoint on this node to the last.
 
+use std::collections::BTreeSet;
+
+use skep_netlink::Cidr;
 use skep_netlink::route::BridgePort;
 
 use super::SwarmNetworks;
@@ -51,7 +54,8 @@ impl SwarmNetworks {
             Some(namespace) => namespace,
             None => {
                 let pin = self.pins.join(OverlayNamespace::pin_name(network_id));
-                OverlayNamespace::open(&pin, &overlay.spec, mtu)?
+                let node = self.spec.as_ref().ok_or(NetError::NoSwarm)?;
+                OverlayNamespace::open(&pin, &overlay.spec, &node.node_id, mtu)?
             }
         };
         Ok(overlay.namespace.insert(namespace))
@@ -113,7 +117,47 @@ impl SwarmNetworks {
                 mtu,
             )?;
         }
+        self.route_link_subnets(sandbox, &attached)?;
         Ok(attached)
+    }
+
+    /// The IPv4 subnets on the network's first link. There are several if the network has grown.
+    pub fn link_subnets(&self, network_id: &str) -> BTreeSet<Cidr> {
+        let overlay = self.overlays.get(network_id).into_iter();
+        let listed = overlay.flat_map(|it| &it.spec.subnets);
+        let listed = listed.filter(|it| it.subnet.is_ipv4());
+        let first = listed.clone().next().map(|it| it.vni);
+        let listed = listed
+            .filter(|it| Some(it.vni) == first)
+            .map(|it| it.subnet);
+        let table = self.tables.get(network_id).into_iter();
+        listed
+            .chain(table.flat_map(|it| it.subnets()).copied())
+            .collect()
+    }
+
+    /// Gives an endpoint routes to the other subnets on its link. Tasks on the ingress network need none.
+    pub fn route_link_subnets(
+        &self,
+        sandbox: &mut Sandbox,
+        attached: &AttachedEndpoint,
+    ) -> Result<(), NetError> {
+        let spec = &attached.spec;
+        let mut subnets = self.link_subnets(&spec.network_id);
+        let is_on_link = spec
+            .addresses
+            .iter()
+            .any(|own| subnets.remove(&own.network()));
+        if !is_on_link || self.is_ingress(&spec.network_id) {
+            return Ok(());
+        }
+        let mtu = self.mtu_of(&spec.network_id)?;
+        subnets.into_iter().try_for_each(|subnet| {
+            let added = sandbox
+                .route
+                .set_route(&mtu.route_to(subnet, attached.index));
+            added.map_err(NetError::netlink(format!("set the route to {subnet}")))
+        })
     }
 
     /// Unregisters an endpoint, whose address may be on another node at once.

@@ -4,18 +4,19 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use super::SwarmNetworks;
+use crate::endpoint_table::IsLocal;
 use crate::error::NetError;
 use crate::host_namespace::HostNamespace;
 use crate::overlay::{SwarmSpec, Way};
 use crate::warning::Warning;
 
 impl SwarmNetworks {
-    /// Brings a network to its whole table. `local` are the addresses of its endpoints on this node.
+    /// Brings a network to its whole table.
     pub fn sync_peers(
         &mut self,
         host: &mut HostNamespace,
         network_id: &str,
-        local: &BTreeSet<IpAddr>,
+        local: IsLocal<'_>,
     ) -> Result<(), NetError> {
         let overlay = self.overlays.get(network_id);
         let open = overlay.filter(|overlay| overlay.namespace.is_some());
@@ -40,7 +41,7 @@ impl SwarmNetworks {
         host: &mut HostNamespace,
         node: &SwarmSpec,
         network_id: &str,
-        local: &BTreeSet<IpAddr>,
+        local: IsLocal<'_>,
         is_encrypted: bool,
     ) -> Result<(), NetError> {
         let nodes = match is_encrypted.then(|| self.sync_wireguard(host, node)) {
@@ -89,7 +90,7 @@ impl SwarmNetworks {
         &mut self,
         host: &mut HostNamespace,
         network_id: &str,
-        local: &BTreeSet<IpAddr>,
+        local: IsLocal<'_>,
         addresses: &BTreeSet<IpAddr>,
     ) -> Result<(), NetError> {
         let overlay = self.overlays.get_mut(network_id);

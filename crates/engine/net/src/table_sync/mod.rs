@@ -1,9 +1,10 @@
 //! Syncs the kernel and DNS with the endpoint tables, in a fixed order: overlay networks, then the routing mesh,
 //! then DNS. So a name resolves to addresses that are served already.
 
+mod service_addresses;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
-use std::sync::Arc;
 use std::time::Instant;
 
 use skep_objects::skep_v1::NetworkEndpoints;
@@ -11,12 +12,11 @@ use skep_objects::skep_v1::NetworkEndpoints;
 use crate::containers::Containers;
 use crate::dns::{Directory, NetworkNames};
 use crate::endpoint::EndpointSpec;
-use crate::endpoint_table::TableChange;
+use crate::endpoint_table::{TableChange, parse_ips};
 use crate::error::NetError;
 use crate::host_namespace::HostNamespace;
 use crate::ingress::TaskInterface;
 use crate::swarm_networks::SwarmNetworks;
-use crate::vip::{ServiceChanges, Services, VipTable};
 
 /// Everything that follows the endpoint tables.
 #[derive(Debug)]
@@ -45,35 +45,36 @@ impl TableSync<'_> {
 
     /// Brings a network to its whole table.
     pub fn network(&mut self, network_id: &str) -> Result<(), NetError> {
-        let local = self.addresses_on(network_id);
-        let overlay = [
-            self.swarm.sync_peers(self.host, network_id, &local),
-            self.service_addresses(network_id),
+        let mut results = vec![
+            self.link_subnets(network_id),
+            self.peers(network_id, None),
+            self.service_addresses(network_id, None),
         ];
-        let ingress = self.ingress(network_id, None);
+        if self.swarm.is_ingress(network_id) {
+            results.push(self.mesh_tasks(network_id, None));
+            results.push(self.swarm.sync_ingress(self.host, None));
+        }
         self.names(network_id);
-        NetError::collect(overlay.into_iter().chain([ingress]))
+        NetError::collect(results)
     }
 
     /// The same for a table that was already applied; the cost is proportional to the change.
     fn change(&mut self, network_id: &str, changed: &TableChange) -> Result<(), NetError> {
+        if changed.subnets || changed.dockerds {
+            return self.network(network_id);
+        }
         let mut results = Vec::new();
         if changed.nodes || !changed.addresses.is_empty() {
-            let local = self.addresses_on(network_id);
-            results.push(if changed.nodes {
-                self.swarm.sync_peers(self.host, network_id, &local)
-            } else {
-                let addresses = &changed.addresses;
-                self.swarm
-                    .sync_peers_at(self.host, network_id, &local, addresses)
-            });
+            results.push(self.peers(network_id, Some(&changed.addresses)));
         }
-        if !changed.services.is_empty() {
-            results.push(self.changed_service_addresses(network_id, &changed.services));
-            results.push(self.ingress(network_id, Some(&changed.services)));
-        }
-        if changed.nodes {
-            results.push(self.mesh_tasks(network_id, None));
+        let services = Some(&changed.services);
+        if changed.services.is_empty() {
+            // Only nodes have changed.
+        } else if self.swarm.is_ingress(network_id) {
+            results.push(self.mesh_tasks(network_id, Some(changed)));
+            results.push(self.swarm.sync_ingress(self.host, services));
+        } else {
+            results.push(self.service_addresses(network_id, services));
         }
         self.changed_names(network_id, changed);
         NetError::collect(results)
@@ -81,132 +82,68 @@ impl TableSync<'_> {
 
     /// Brings the tables to an endpoint on this node that was added or removed.
     pub fn endpoint(&mut self, spec: &EndpointSpec) -> Result<(), NetError> {
-        let (network_id, netns) = (&spec.network_id, &spec.netns);
+        let network_id = &spec.network_id;
         let mut results = Vec::new();
-        if self.swarm.overlays.contains_key(network_id) {
-            let local = self.addresses_on(network_id);
+        let is_overlay = self.swarm.overlays.contains_key(network_id);
+        if is_overlay {
             let addresses = spec.addresses.iter().map(|cidr| cidr.addr).collect();
-            let moved = self
-                .swarm
-                .sync_peers_at(self.host, network_id, &local, &addresses);
-            results.push(moved);
-            results.push(self.service_addresses_of(netns, &mut BTreeMap::new()));
+            results.push(self.peers(network_id, Some(&addresses)));
+            let unchanged = Some(&BTreeSet::new());
+            results.push(self.swarm.sync_router(self.host, network_id, unchanged));
             results.push(self.mesh_ports(&spec.endpoint_id));
-        } else if self.swarm.has_service_addresses(network_id) {
-            results.push(self.service_addresses_of(netns, &mut BTreeMap::new()));
+        }
+        if is_overlay || self.swarm.has_service_addresses(network_id) {
+            results.push(self.service_addresses_of(&spec.netns, &mut BTreeMap::new()));
         }
         self.endpoint_names(spec);
         NetError::collect(results)
     }
 
-    /// The addresses of this node on a network.
-    fn addresses_on(&self, network_id: &str) -> BTreeSet<IpAddr> {
-        let mut addresses = self.containers.addresses_on(network_id);
-        let host = self.swarm.host_addresses_on(network_id);
-        addresses.extend(host.iter().map(|cidr| cidr.addr));
-        addresses
-    }
-
-    fn service_addresses(&mut self, network_id: &str) -> Result<(), NetError> {
-        let mut known = BTreeMap::new();
-        let sandboxes = self.containers.sandboxes_on(network_id).into_iter();
-        NetError::collect(sandboxes.map(|netns| self.service_addresses_of(&netns, &mut known)))
-    }
-
-    /// Brings the service addresses of a namespace to the tables of all its networks. `known` has the services of
-    /// networks that were looked up for other namespaces.
-    fn service_addresses_of(
-        &mut self,
-        netns: &str,
-        known: &mut BTreeMap<String, [Services; 2]>,
-    ) -> Result<(), NetError> {
-        let networks = self.containers.networks_of(netns);
-        let networks: BTreeSet<&str> = networks
-            .filter(|id| self.swarm.has_service_addresses(id))
-            .collect();
-        let mut wanted = [Services::new(), Services::new()];
-        for id in &networks {
-            let services = known.entry((*id).to_owned());
-            let services = services.or_insert_with(|| self.swarm.services_of(id));
-            for (wanted, services) in wanted.iter_mut().zip(services) {
-                wanted.extend(services.iter().map(|(id, s)| (id.clone(), Arc::clone(s))));
-            }
-        }
-        let has_tables = !networks.is_empty();
-        let Some(sandbox) = self.containers.sandboxes.get_mut(netns) else {
-            return Ok(());
+    /// Brings the entries for endpoints on other nodes to the table, or to what it now says of these addresses.
+    fn peers(&mut self, network_id: &str, at: Option<&BTreeSet<IpAddr>>) -> Result<(), NetError> {
+        let of_host = self.swarm.host_addresses_on(network_id).to_vec();
+        let local = |ip| {
+            let of_container = self.containers.endpoint_at(network_id, ip);
+            of_container.is_some() || of_host.iter().any(|own| own.addr == ip)
         };
-        if !has_tables && sandbox.vips.iter().any(VipTable::is_unknown) {
-            // After a restart, before the managers have sent a table, the rules in the kernel serve on.
-            return Ok(());
+        match at {
+            Some(at) => self.swarm.sync_peers_at(self.host, network_id, &local, at),
+            None => self.swarm.sync_peers(self.host, network_id, &local),
         }
-        let stale = sandbox.set_services(wanted);
-        let failed = NetError::netlink(format!("set service addresses of {netns}"));
-        self.host.stale.extend(stale.map_err(failed)?);
-        Ok(())
     }
 
-    /// Brings the service addresses on a network to what its table now says of these services.
-    fn changed_service_addresses(
-        &mut self,
-        network_id: &str,
-        services: &BTreeSet<String>,
-    ) -> Result<(), NetError> {
-        if self.swarm.is_ingress(network_id) {
+    /// Gives the containers on a network that has grown their routes to all its subnets.
+    fn link_subnets(&mut self, network_id: &str) -> Result<(), NetError> {
+        if self.swarm.link_subnets(network_id).len() < 2 {
             return Ok(());
         }
-        let [v4, v6] = [true, false].map(|v4| self.swarm.service_changes(network_id, services, v4));
-        let sandboxes = self.containers.sandboxes_on(network_id).into_iter();
-        NetError::collect(sandboxes.map(|netns| self.change_service_addresses(&netns, [&v4, &v6])))
+        let endpoints: Vec<_> = self.containers.endpoints_on(network_id).cloned().collect();
+        NetError::collect(endpoints.iter().map(|attached| {
+            let sandbox = self.containers.sandbox(&attached.spec.netns)?;
+            self.swarm.route_link_subnets(sandbox, attached)
+        }))
     }
 
-    fn change_service_addresses(
-        &mut self,
-        netns: &str,
-        changes: [&ServiceChanges; 2],
-    ) -> Result<(), NetError> {
-        let Some(sandbox) = self.containers.sandboxes.get_mut(netns) else {
-            return Ok(());
-        };
-        if sandbox.vips.iter().any(VipTable::is_unknown) {
-            return self.service_addresses_of(netns, &mut BTreeMap::new());
-        }
-        let stale = sandbox.change_services(changes);
-        let failed = NetError::netlink(format!("set service addresses of {netns}"));
-        self.host.stale.extend(stale.map_err(failed)?);
-        Ok(())
-    }
-
-    /// Brings the routing mesh to the ingress network's table, or to what it now says of these services.
-    fn ingress(
-        &mut self,
-        network_id: &str,
-        services: Option<&BTreeSet<String>>,
-    ) -> Result<(), NetError> {
-        if !self.swarm.is_ingress(network_id) {
-            return Ok(());
-        }
-        let tasks = self.mesh_tasks(network_id, services);
-        NetError::collect([tasks, self.swarm.sync_ingress(self.host, services)])
-    }
-
-    /// Opens the ports of this node's tasks on the ingress network, or of those of these services.
+    /// Opens the ports of this node's tasks on the ingress network, or of those that have changed.
     fn mesh_tasks(
         &mut self,
         network_id: &str,
-        services: Option<&BTreeSet<String>>,
+        changed: Option<&TableChange>,
     ) -> Result<(), NetError> {
-        let table = self.swarm.tables.get(network_id);
-        let is_changed = |spec: &EndpointSpec| {
-            let mut addresses = spec.addresses.iter();
-            let task = addresses.find_map(|cidr| table?.task_at(cidr.addr));
-            let service = task.map(|task| &task.service_id);
-            services.is_none_or(|services| service.is_none_or(|id| services.contains(id)))
+        let ids: BTreeSet<String> = match (changed, self.swarm.tables.get(network_id)) {
+            (Some(changed), Some(table)) => {
+                let tasks = changed.named_tasks.iter().filter_map(|id| table.task(id));
+                let addresses = tasks.flat_map(|task| parse_ips(&task.addresses));
+                let addresses = addresses.chain(changed.addresses.iter().copied());
+                let local = addresses.filter_map(|ip| self.containers.endpoint_at(network_id, ip));
+                local.cloned().collect()
+            }
+            _ => {
+                let endpoints = self.containers.endpoints_on(network_id);
+                endpoints.map(|it| it.spec.endpoint_id.clone()).collect()
+            }
         };
-        let endpoints = self.containers.endpoints_on(network_id);
-        let changed = endpoints.filter(|endpoint| is_changed(&endpoint.spec));
-        let changed: Vec<String> = changed.map(|it| it.spec.endpoint_id.clone()).collect();
-        NetError::collect(changed.iter().map(|id| self.mesh_ports(id)))
+        NetError::collect(ids.iter().map(|id| self.mesh_ports(id)))
     }
 
     /// Opens the ports of a task on the ingress network that the mesh may reach.
@@ -226,12 +163,17 @@ impl TableSync<'_> {
         let forwarded = self.swarm.forwarded_ports_of(spec);
         let interface = TaskInterface {
             name: ifname,
+            subnets: &self.swarm.link_subnets(&spec.network_id),
             addresses: &spec.addresses,
             mtu: self.swarm.mtu_of(&spec.network_id)?.path,
         };
-        let applied = sandbox
-            .mesh
-            .apply(&mut sandbox.nft, interface, ports, forwarded);
+        let applied = sandbox.mesh.apply(
+            &mut sandbox.nft,
+            &mut sandbox.route,
+            interface,
+            ports,
+            forwarded,
+        );
         applied.map_err(|error| {
             let needs = match error.is(libc::EOPNOTSUPP) {
                 true => " (published ports of services need Linux 5.16 with CONFIG_NETFILTER_EGRESS and CONFIG_NF_TABLES_NETDEV)",

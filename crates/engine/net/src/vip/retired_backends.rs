@@ -1,5 +1,6 @@
 //! Finds backends that left rotation, and decides which of their tracked connections are deleted.
 
+use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::sync::Arc;
 
@@ -87,6 +88,17 @@ pub(super) fn stale_flows(old: &Services, new: &Services) -> Option<FlowFilter> 
     Some(Box::new(move |flow: &Flow| {
         retired.iter().any(|backend| backend.deletes(flow))
     }))
+}
+
+/// The connections to backends that went away while no daemon ran.
+pub(super) fn flows_to_unknown_backends(services: &Services) -> FlowFilter {
+    let services = services.values();
+    let by_address = services.flat_map(|it| it.vips.iter().map(|vip| (*vip, Arc::clone(it))));
+    let by_address: BTreeMap<_, _> = by_address.collect();
+    Box::new(move |flow: &Flow| {
+        let service = by_address.get(&flow.destination);
+        service.is_some_and(|service| !service.present.contains(&flow.reply_source))
+    })
 }
 
 fn retired_backends(old: &Services, new: &Services) -> Vec<RetiredBackend> {

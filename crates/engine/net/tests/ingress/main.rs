@@ -2,6 +2,7 @@
 
 #![allow(clippy::unwrap_used, reason = "these are tests")]
 
+mod added_subnet;
 mod client_ports;
 mod dockerd;
 mod late_answers;

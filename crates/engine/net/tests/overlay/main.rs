@@ -4,6 +4,7 @@
 
 mod daemons;
 mod encrypted;
+mod load_balancer;
 mod services;
 #[path = "../support/mod.rs"]
 mod support;

@@ -110,6 +110,12 @@ pub fn soon<T: PartialEq>(expect: &T, mut look: impl FnMut() -> T) -> T {
 pub fn ruleset() -> Vec<String> {
     let text = shell("nft list ruleset").replace(',', " ");
     let mut words: Vec<String> = text.split_whitespace().map(str::to_owned).collect();
+    // The time that an element has left is no part of the rules.
+    for at in 1..words.len() {
+        if words[at - 1] == "expires" {
+            words[at].clear();
+        }
+    }
     words.sort();
     words
 }

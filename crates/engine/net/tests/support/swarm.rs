@@ -168,6 +168,11 @@ impl Swarm {
         });
     }
 
+    /// Says that a network has grown to these subnets.
+    pub fn subnets(&mut self, network: &str, subnets: &[&str]) {
+        self.table(network).subnets = subnets.iter().map(|it| (*it).into()).collect();
+    }
+
     pub fn remove_task(&mut self, network: &str, id: &str) {
         self.table(network).set_tasks.retain(|t| t.task_id != id);
     }

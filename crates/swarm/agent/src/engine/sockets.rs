@@ -1,11 +1,13 @@
 //! The open TCP sockets in a container: whether it listens, and whether it has connections.
-//! Read from `/proc/PID/net/tcp`: [proc_pid_net(5)](https://man7.org/linux/man-pages/man5/proc_pid_net.5.html).
+//!
+//! They come from netlink, or on kernels without `tcp_diag` from `/proc/PID/net/tcp`
+//! ([proc_pid_net(5)](https://man7.org/linux/man-pages/man5/proc_pid_net.5.html)).
 
 use std::collections::BTreeSet;
-use std::fs::File;
-use std::io::{BufRead as _, BufReader};
+use std::net::SocketAddr;
 use std::time::Duration;
 
+use skep_engine::TcpSockets;
 use skep_rpc::Backoff;
 
 const ESTABLISHED: u8 = 0x01;
@@ -23,7 +25,7 @@ pub(super) struct Sockets {
 
 impl Sockets {
     /// Reads the sockets in the network namespace of this process. Empty if the process has ended.
-    async fn read(pid: i32) -> Self {
+    async fn read_proc(pid: i32) -> Self {
         let mut sockets = Self::default();
         for file in ["tcp", "tcp6"] {
             let path = format!("/proc/{pid}/net/{file}");
@@ -31,6 +33,22 @@ impl Sockets {
             text.lines().skip(1).for_each(|line| sockets.add(line));
         }
         sockets
+    }
+
+    /// The same from netlink.
+    fn read_netlink(source: &mut TcpSockets, scope: Scope) -> Option<Self> {
+        let ports = |found: Vec<SocketAddr>| {
+            let reachable = found.into_iter().filter(|it| !it.ip().is_loopback());
+            reachable.map(|it| it.port())
+        };
+        let mut sockets = Self {
+            listening: ports(source.listeners()?).collect(),
+            connected: Vec::new(),
+        };
+        if scope == Scope::All && !sockets.listening.is_empty() {
+            sockets.connected.extend(ports(source.connections()?));
+        }
+        Some(sockets)
     }
 
     fn add(&mut self, line: &str) {
@@ -68,30 +86,47 @@ impl Sockets {
     }
 }
 
+/// Which sockets are needed. Listeners are much cheaper to read.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Scope {
+    Listeners,
+    All,
+}
+
+/// Reads the sockets in the network namespace of a process.
+struct Reader {
+    pid: i32,
+    netlink: Option<TcpSockets>,
+}
+
+impl Reader {
+    fn new(pid: i32) -> Self {
+        Self { pid, netlink: None }
+    }
+
+    async fn read(&mut self, scope: Scope) -> Sockets {
+        let (pid, netlink) = (self.pid, self.netlink.take());
+        let read = tokio::task::spawn_blocking(move || {
+            let mut netlink = netlink.or_else(|| TcpSockets::of_process(pid))?;
+            Some((Sockets::read_netlink(&mut netlink, scope)?, netlink))
+        });
+        let Ok(Some((sockets, netlink))) = read.await else {
+            return Sockets::read_proc(pid).await;
+        };
+        self.netlink = Some(netlink);
+        sockets
+    }
+}
+
 /// The number of open connections to listeners in the network namespace of this process.
 pub(super) async fn connections(pid: i32) -> u64 {
-    Sockets::read(pid).await.served() as u64
+    Reader::new(pid).read(Scope::All).await.served() as u64
 }
 
 /// Whether something listens on a TCP port, other than on loopback, in the network namespace of this process.
 pub async fn is_listening(pid: i32, port: u16) -> bool {
-    let find = move |file| {
-        let Ok(file) = File::open(format!("/proc/{pid}/net/{file}")) else {
-            return false;
-        };
-        // Listeners come first. Small reads spare the kernel most of the host's connections.
-        let lines = BufReader::with_capacity(256, file)
-            .lines()
-            .map_while(Result::ok)
-            .skip(1);
-        let mut listeners = lines.map_while(|line| {
-            let (address, own, state) = parse(&line)?;
-            (state == LISTEN).then(|| own == port && !is_loopback(address))
-        });
-        listeners.any(|is_it| is_it)
-    };
-    let found = tokio::task::spawn_blocking(move || ["tcp", "tcp6"].into_iter().any(find));
-    found.await.unwrap_or(true)
+    let sockets = Reader::new(pid).read(Scope::Listeners).await;
+    sockets.listening.contains(&port)
 }
 
 /// Parses a line: local address, local port and state.
@@ -120,10 +155,16 @@ fn is_loopback(address: &str) -> bool {
 
 /// Waits until the sockets satisfy `wanted`, or the limit has passed. It polls, because the kernel
 /// has no event for this.
-pub(super) async fn wait_until(pid: i32, limit: Duration, wanted: impl Fn(&Sockets) -> bool) {
+pub(super) async fn wait_until(
+    pid: i32,
+    scope: Scope,
+    limit: Duration,
+    wanted: impl Fn(&Sockets) -> bool,
+) {
     let poll = async {
+        let mut reader = Reader::new(pid);
         let mut pauses = Backoff::polling(Duration::from_millis(2), Duration::from_millis(50));
-        while !wanted(&Sockets::read(pid).await) {
+        while !wanted(&reader.read(scope).await) {
             tokio::time::sleep(pauses.next_delay()).await;
         }
     };

@@ -53,6 +53,7 @@ impl Table {
             removed_tasks,
             set_nodes,
             removed_nodes,
+            subnets: Vec::new(),
         }
     }
 }

@@ -9,7 +9,7 @@ use crate::nft::expr::{
 };
 
 impl Rule {
-    fn meta(self, key: u32, equal: bool, value: Vec<u8>) -> Rule {
+    pub(super) fn meta(self, key: u32, equal: bool, value: Vec<u8>) -> Rule {
         self.with(Expr::Meta { key, reg: REG1 })
             .with(Expr::Cmp { equal, value })
     }
@@ -63,7 +63,17 @@ impl Rule {
     /// `icmp type destination-unreachable`, which includes "fragmentation needed".
     #[must_use]
     pub fn icmp_unreachable(self) -> Rule {
-        self.l4proto(1)
+        self.message_type(1, 3)
+    }
+
+    /// `icmpv6 type N`.
+    #[must_use]
+    pub fn icmpv6_type(self, kind: u8) -> Rule {
+        self.message_type(58, kind)
+    }
+
+    fn message_type(self, protocol: u8, kind: u8) -> Rule {
+        self.l4proto(protocol)
             .with(Expr::Payload {
                 base: TRANSPORT,
                 offset: 0,
@@ -72,7 +82,7 @@ impl Rule {
             })
             .with(Expr::Cmp {
                 equal: true,
-                value: vec![3],
+                value: vec![kind],
             })
     }
 

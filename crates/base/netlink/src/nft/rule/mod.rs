@@ -3,12 +3,15 @@
 //! Matches load a field into register 1 and compare; concatenated keys fill 32-bit registers from
 //! the first one on. Only what skep's rulesets use is here.
 
+mod address_sets;
 mod balance;
+mod bridge;
 mod ipsec;
 mod marks;
 mod matching;
 mod translate;
 
+pub use address_sets::End;
 pub use balance::{BackendOrder, Key};
 
 use super::Family;

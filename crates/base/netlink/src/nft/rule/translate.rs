@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 
 use super::Rule;
-use crate::nft::expr::{Expr, L4PROTO, REG1, REG32, TRANSPORT};
+use crate::nft::expr::{CT_DST_IP, CT_DST_IP6, Expr, L4PROTO, REG1, REG32, TRANSPORT};
 use crate::nft::{Family, Value};
 
 const TCP: u8 = 6;
@@ -76,6 +76,18 @@ impl Rule {
             value: Value::ip(ip).bytes().to_vec(),
         })
         .with(Expr::Snat { family, addr: REG1 })
+    }
+
+    /// `snat to ct original ip daddr`.
+    #[must_use]
+    pub fn snat_to_original_destination(self) -> Rule {
+        let family = self.family;
+        let key = match family {
+            Family::Ip6 => CT_DST_IP6,
+            _ => CT_DST_IP,
+        };
+        self.with(Expr::CtOriginal { key, reg: REG1 })
+            .with(Expr::Snat { family, addr: REG1 })
     }
 
     /// `tcp flags syn tcp option maxseg size set`: segments fit into packets of this size. It never raises the value.

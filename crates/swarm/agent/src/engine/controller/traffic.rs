@@ -8,7 +8,7 @@ use skep_objects::swarmkit::{PortConfig, Task, port_config};
 
 use super::{EngineController, has_ended};
 use crate::drain::takes_traffic;
-use crate::engine::sockets;
+use crate::engine::sockets::{self, Scope};
 
 /// How long a task with published ports may take to listen. After that it counts as running in any
 /// case.
@@ -32,7 +32,7 @@ impl EngineController {
             return;
         }
         let Ok(mut ended) = self.watch() else { return };
-        let listens = sockets::wait_until(status.pid, LISTEN_TIMEOUT, |s| {
+        let listens = sockets::wait_until(status.pid, Scope::Listeners, LISTEN_TIMEOUT, |s| {
             s.listen_on(&ports) && (exposed.is_empty() || s.listen_on_some(&exposed))
         });
         tokio::select! {
@@ -86,7 +86,7 @@ impl EngineController {
             return;
         }
         tokio::select! {
-            () = sockets::wait_until(pid, OPEN_CONNECTIONS_TIMEOUT, |s| !s.serve()) => {}
+            () = sockets::wait_until(pid, Scope::All, OPEN_CONNECTIONS_TIMEOUT, |s| !s.serve()) => {}
             _ = status.wait_for(has_ended) => {}
         }
     }
