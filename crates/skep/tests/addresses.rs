@@ -277,13 +277,13 @@ fn translated(lab: &Lab) {
 
 #[test]
 fn a_node_warns_while_it_has_no_address_on_the_ingress_network() {
-    // Not the standard cluster: the ingress network must be too small for it.
+    // Not the standard cluster: the ingress network must be too small for it, and unable to grow.
     let mut lab = Lab::new(&LabSpec::new(env!("CARGO_BIN_EXE_skep"), 2)).unwrap();
     for host in &mut lab.hosts {
         host.start().unwrap();
     }
     let (manager, worker) = (&lab.hosts[0], &lab.hosts[1]);
-    let init = "swarm init --advertise-addr eth0 --default-addr-pool 10.77.0.0/16 --default-addr-pool-mask-length 29";
+    let init = "swarm init --advertise-addr eth0 --default-addr-pool 10.77.0.0/29 --default-addr-pool-mask-length 29";
     manager.docker(&words(init)).ok();
     // The gateway, the manager and these use all six addresses.
     for number in 0..4 {

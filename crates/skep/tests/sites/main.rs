@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used)] // helpers of tests panic as tests do
 
 mod breaks;
+mod growth;
 mod logs;
 mod names;
 

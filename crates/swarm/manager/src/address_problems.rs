@@ -8,7 +8,7 @@ use skep_objects::swarmkit::{Meta, Network, NetworkAttachment, Node, TaskState};
 use skep_objects::timestamp::system_time;
 use skep_store::{StoreObject as _, View};
 
-use crate::allocator::POOL_IS_FULL;
+use crate::allocator::{POOL_IS_FULL, may_grow, nodes_against_growth};
 use crate::is_overlay;
 use crate::volumes::replicated::host;
 
@@ -35,7 +35,7 @@ pub(crate) fn of(view: &View, now: SystemTime) -> Vec<Problem> {
             source: "tasks".to_owned(),
             text: format!("The network {name} is full"),
             why: format!("tasks wait for an address in {subnet}"),
-            advice: "remove services from it, or create it again with a larger --subnet".to_owned(),
+            advice: format!("remove services from it, or {}", remedy(network, view)),
             about: vec![Subject::new("networks", &network.id, name)],
             ..Problem::default()
         }));
@@ -61,13 +61,26 @@ pub(crate) fn of(view: &View, now: SystemTime) -> Vec<Problem> {
                 check: "addresses".to_owned(),
                 text: format!("Published ports do not answer on {hosts}"),
                 why: format!("the network {name} is full, and has no address for them"),
-                advice: "remove services that publish ports, or create it again with a larger --subnet".to_owned(),
+                advice: format!(
+                    "remove services that publish ports, or {}",
+                    remedy(network, view)
+                ),
                 about,
                 ..Problem::default()
             }));
         }
     }
     found
+}
+
+/// How a full network gets more addresses.
+fn remedy(network: &Network, view: &View) -> String {
+    let hosts: Vec<_> = nodes_against_growth(view).map(host).collect();
+    if hosts.is_empty() || !may_grow(network, view) {
+        return "create it again with a larger --subnet".to_owned();
+    }
+    let hosts = list(hosts.iter().map(AsRef::as_ref));
+    format!("install this release of skep on {hosts}, so that the network can grow")
 }
 
 /// The subnets that the errors of waiting tasks name.

@@ -8,6 +8,7 @@ use skep_store::{Event, TxError, View};
 
 use super::Allocator;
 use super::networks::{NetworkError, is_allocated};
+use super::subnet::AddressError;
 use crate::pass::Pass;
 use crate::plugin_records::{Grant, Lease, address_plugin, needs_plugins};
 
@@ -62,7 +63,11 @@ impl Allocator {
         requested: &[String],
     ) -> Result<Vec<String>, NetworkError> {
         let Some(known) = view.network(network).filter(|it| needs_plugins(it)) else {
-            return self.networks.take_addresses(network, requested);
+            let taken = self.networks.take_addresses(network, requested);
+            if let Err(NetworkError::Address(AddressError::Exhausted(_))) = taken {
+                self.full.insert(network);
+            }
+            return taken;
         };
         if !is_allocated(known) {
             return Err(unallocated(view, network));

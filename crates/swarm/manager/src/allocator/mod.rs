@@ -6,6 +6,7 @@
 
 mod address_waiters;
 pub mod cidr;
+mod growth;
 mod host_subnets;
 mod leases;
 mod networks;
@@ -24,6 +25,7 @@ use skep_objects::swarmkit::{Network, NetworkAttachmentConfig, ServiceSpec, Task
 use skep_store::{Event, Object, TxError, View};
 
 use self::address_waiters::AddressWaiters;
+use self::growth::FullNetworks;
 use self::leases::Leases;
 use self::networks::Networks;
 pub(crate) use self::pools::Pools;
@@ -35,6 +37,7 @@ use crate::oversized;
 use crate::pass::{Pass, Stage};
 use crate::plugin_records::{Grant, needs_plugins};
 
+pub(crate) use self::growth::{grown_subnets, may_grow, nodes_against_growth};
 pub use self::host_subnets::{HostSubnets, hidden_subnet};
 pub use self::networks::{is_overlay, leave_to_nodes, local_v6, spans_nodes};
 pub use self::vni::VXLAN_IDS;
@@ -63,6 +66,7 @@ pub struct Allocator {
     /// Tasks that wait for an address of a full network. Each released address goes to one of them.
     address_waiters: AddressWaiters,
     leases: Leases,
+    full: FullNetworks,
     /// Why services did not get their addresses or ports.
     refused: HashMap<String, String>,
 }
@@ -88,6 +92,7 @@ impl Default for Allocator {
             blocked: ObjectIds::default(),
             address_waiters: AddressWaiters::default(),
             leases: Leases::default(),
+            full: FullNetworks::default(),
             retried_nodes: BTreeSet::new(),
             retried_tasks: BTreeSet::new(),
             refused: HashMap::new(),
@@ -177,6 +182,7 @@ impl Allocator {
             self.pending.networks.insert(id.to_owned());
         } else {
             self.networks.release(id);
+            self.full.retry();
             self.pending.tasks.extend(self.address_waiters.take_all(id));
             self.retry_blocked();
         }
@@ -286,6 +292,8 @@ impl Stage for Allocator {
                 if !pass.is_oversized(&id) {
                     self.plan_network(&id, pass)?;
                 }
+            } else if let Some(id) = self.full.take_next() {
+                self.grow_network(&id, pass)?;
             } else if let Some(id) = self.retried_nodes.pop_first() {
                 if self.lacks_ingress_address(&id, pass.tx) && !pass.is_oversized(&id) {
                     self.plan_node(&id, pass)?;

@@ -30,6 +30,7 @@ impl Allocator {
 
     pub(super) fn observe_node(&mut self, event: &Event, id: &str, view: &View) {
         self.leases.doubt(id);
+        self.full.retry();
         if view.node(id).is_none() {
             let held = self.nodes.remove(id);
             self.release(held);

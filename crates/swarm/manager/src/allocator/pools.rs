@@ -79,6 +79,23 @@ impl Pools {
         Some(block)
     }
 
+    /// The last free block with this prefix length, or else a smaller one. Sites tend to use the start of a private
+    /// range. It is never a subnet that a node is in.
+    pub fn take_last(&mut self, network: &str, prefix: u8) -> Option<Cidr> {
+        let find = |conflict_level| {
+            (prefix..=self.size.max(prefix)).find_map(|prefix| {
+                let blocks = self.pools.iter().flat_map(|pool| pool.split(prefix));
+                let blocks: Vec<Cidr> = blocks.filter(|block| !block.is_v6()).collect();
+                blocks.into_iter().rfind(|block| {
+                    self.avoided.conflict_level(block) <= conflict_level && self.is_free(block)
+                })
+            })
+        };
+        let block = find(0).or_else(|| find(1))?;
+        self.taken.push((network.to_owned(), block));
+        Some(block)
+    }
+
     /// Gives back all blocks of a network.
     pub fn release(&mut self, network: &str) {
         self.taken.retain(|(holder, _)| holder != network);
@@ -121,6 +138,16 @@ mod tests {
             .map(|block| block.to_string())
             .collect();
         assert_eq!(blocks, ["10.5.0.0/25", "10.5.0.128/25", "10.9.0.0/25"]);
+    }
+
+    #[test]
+    fn added_blocks_come_from_the_end_and_shrink_to_fit() {
+        let mut pools = Pools::new(&["10.0.0.0/21".into()], 24);
+        pools.avoid(HostSubnets::parse("10.0.3.0/24"));
+        assert!(pools.take("n", "10.0.0.0/24".parse().unwrap()));
+        let blocks = std::iter::from_fn(|| pools.take_last("n", 22));
+        let blocks: Vec<_> = blocks.map(|block| block.to_string()).collect();
+        assert_eq!(blocks, ["10.0.4.0/22", "10.0.2.0/24", "10.0.1.0/24"]);
     }
 
     #[test]

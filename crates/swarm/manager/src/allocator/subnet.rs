@@ -105,6 +105,12 @@ impl Subnet {
         Ok(self.cidr.with_number(number))
     }
 
+    /// Whether no address is free.
+    #[must_use]
+    pub fn is_full(&self) -> bool {
+        self.free_from(self.first, self.last).is_none()
+    }
+
     fn free_from(&self, first: u128, last: u128) -> Option<u128> {
         if first > last {
             return None;

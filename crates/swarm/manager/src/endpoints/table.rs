@@ -29,6 +29,8 @@ pub struct NetworkTable {
     pub tasks: BTreeMap<String, TaskEndpoint>,
     /// By node id.
     pub nodes: BTreeMap<String, NodeEndpoint>,
+    /// The IPv4 subnets, if the network has grown.
+    pub subnets: Vec<String>,
 }
 
 /// Whether the task runs or will run on its node, so that the node needs its networks.

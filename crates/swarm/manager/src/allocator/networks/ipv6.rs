@@ -20,6 +20,6 @@ pub fn local_v6(id: &str) -> IpamConfig {
     }
 }
 
-pub(super) fn is_v6(config: &IpamConfig) -> bool {
+pub fn is_v6(config: &IpamConfig) -> bool {
     config.subnet.contains(':') || config.family() == AddressFamily::Ipv6
 }

@@ -1,5 +1,6 @@
 //! Subnets and VNIs of the networks, and the [`addresses`] in them.
 
+mod added_subnets;
 mod addresses;
 mod granted;
 mod ipv6;
@@ -11,8 +12,7 @@ use skep_objects::swarmkit::{
     Driver, IpamConfig, IpamOptions, Network, ipam_config::AddressFamily,
 };
 
-use self::ipv6::is_v6;
-pub use self::ipv6::local_v6;
+pub use self::ipv6::{is_v6, local_v6};
 use super::cidr::{Cidr, CidrError};
 use super::host_subnets::HostSubnets;
 use super::pools::Pools;
@@ -166,6 +166,10 @@ impl Networks {
                 }
             }
             state.subnets.push(subnet);
+        }
+        if !super::grown_subnets(network).is_empty() {
+            // In the order of `add_subnet`.
+            state.subnets.reverse();
         }
         let options = network
             .driver_state

@@ -15,11 +15,12 @@ mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use skep_objects::skep_v1::EndpointsMessage;
+use skep_objects::{skep_v1::EndpointsMessage, swarmkit::Network};
 use skep_store::{Commit, Event, Object, View};
 use tokio::time::Instant;
 
 use super::table::NetworkTable;
+use crate::allocator::grown_subnets;
 use crate::named::changes_readers;
 use drains::Drains;
 use stream::{Change, NetworkUpdate, Stream};
@@ -58,6 +59,7 @@ impl Hub {
             ..Self::default()
         };
         hub.find_ingress();
+        view.networks().for_each(|network| hub.set_subnets(network));
         view.nodes().for_each(|node| hub.set_node(node));
         view.services().for_each(|service| hub.set_service(service));
         view.tasks().for_each(|task| hub.list_task(task));
@@ -93,6 +95,10 @@ impl Hub {
                 }
                 Event::Removed(Object::Node(node)) => self.drop_node(node),
                 Event::Created(Object::Network(_)) => self.find_ingress(),
+                Event::Updated {
+                    new: Object::Network(network),
+                    ..
+                } => self.set_subnets(network),
                 Event::Removed(Object::Network(network)) => {
                     self.find_ingress();
                     self.tables.remove(&network.id);
@@ -208,6 +214,24 @@ impl Hub {
             false
         });
         messages
+    }
+
+    /// Sends a network that has grown to its nodes again.
+    fn set_subnets(&mut self, network: &Network) {
+        let subnets = grown_subnets(network);
+        let known = self.tables.get(&network.id).map(|table| &table.subnets);
+        if subnets.is_empty() || known == Some(&subnets) {
+            return;
+        }
+        self.tables.entry(network.id.clone()).or_default().subnets = subnets;
+        for id in self.followers.get(&network.id).into_iter().flatten() {
+            if let Some(stream) = self.streams.get_mut(id) {
+                stream
+                    .pending
+                    .insert(network.id.clone(), NetworkUpdate::Whole);
+                self.news.insert(*id);
+            }
+        }
     }
 
     fn tell(&mut self, network: &str, change: Change<'_>) {

@@ -116,6 +116,7 @@ impl NetworkUpdate {
                 set_services: table.services.values().cloned().collect(),
                 set_tasks: table.tasks.values().cloned().collect(),
                 set_nodes: table.nodes.values().cloned().collect(),
+                subnets: table.subnets.clone(),
                 ..Default::default()
             },
             NetworkUpdate::Changes {

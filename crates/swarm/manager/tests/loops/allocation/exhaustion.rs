@@ -66,6 +66,10 @@ fn a_task_names_the_network_that_has_no_subnet() {
 #[test]
 fn a_node_gets_a_freed_ingress_address_before_waiting_services() {
     let mut sim = Sim::new(1);
+    // A dockerd keeps the network from growing.
+    let mut dockerd = node("dockerd");
+    dockerd.description.get_or_insert_default().engine = Some(Default::default());
+    sim.write(|tx| tx.create_node(dockerd));
     sim.settle();
     for number in 0..300 {
         let mut service = service(&format!("s{number:03}"), "nginx", 0);

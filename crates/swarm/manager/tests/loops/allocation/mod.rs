@@ -1,6 +1,7 @@
 //! Tests of networks, addresses and ports.
 
 mod exhaustion;
+mod growth;
 mod services;
 
 use std::collections::BTreeSet;
