@@ -14,6 +14,7 @@ use skep_objects::swarmkit::{
 };
 use skep_objects::timestamp;
 use skep_rpc::{CALL_TIMEOUT, swarmkit::dispatcher_client::DispatcherClient};
+use tokio_util::task::AbortOnDropHandle;
 use tonic::transport::Channel;
 use tonic::{Code, Request, Status, Streaming};
 use tracing::{debug, warn};
@@ -93,18 +94,20 @@ impl Session {
 
     /// Runs until something fails. Passes later session messages to `on_message`, and calls
     /// `describe` to notice changes of this node.
-    pub(crate) async fn run(
+    pub(crate) async fn run<F: Future<Output = NodeDescription>>(
         mut self,
         worker: &Arc<Worker>,
         services: &RunningServices,
         mut on_message: impl FnMut(SessionMessage),
-        describe: impl Fn() -> NodeDescription,
+        describe: impl Fn() -> F,
         mut credentials_changed: tokio::sync::watch::Receiver<Arc<skep_rpc::Credentials>>,
     ) -> SessionError {
         worker.shared().reporter.repeat_all();
         let client =
             DispatcherClient::new(self.channel.clone()).max_decoding_message_size(usize::MAX);
-        let heartbeats = heartbeats(client.clone(), &self.id);
+        // In a task of its own, so that no other work of the session delays them.
+        let heartbeats =
+            AbortOnDropHandle::new(tokio::spawn(heartbeats(client.clone(), self.id.clone())));
         let assignments = assignments(client.clone(), &self.id, worker);
         let statuses = statuses(client.clone(), &self.id, worker);
         let volumes = volume_reports(client, &self.id, worker);
@@ -139,14 +142,14 @@ impl Session {
                         }
                     }
                 }
-                if describe() != self.description {
+                if describe().await != self.description {
                     return SessionError::DescriptionChanged;
                 }
             }
         };
         let error = tokio::select! {
             error = messages => error,
-            error = heartbeats => error,
+            error = heartbeats => error.unwrap_or(SessionError::Closed),
             error = assignments => error,
             error = statuses => error,
             error = volumes => error,
@@ -164,10 +167,10 @@ impl Session {
 
 /// Sends the first heartbeat at once, and each further one after the period that the manager asks
 /// for.
-async fn heartbeats(mut client: DispatcherClient<Channel>, session_id: &str) -> SessionError {
+async fn heartbeats(mut client: DispatcherClient<Channel>, session_id: String) -> SessionError {
     loop {
         let mut request = Request::new(HeartbeatRequest {
-            session_id: session_id.to_owned(),
+            session_id: session_id.clone(),
         });
         request.set_timeout(CALL_TIMEOUT);
         let period = match bounded(client.heartbeat(request)).await {

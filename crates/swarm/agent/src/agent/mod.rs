@@ -1,6 +1,7 @@
 //! The agent. It keeps a session with one of the managers, and runs the node's tasks even without a
 //! session.
 
+mod description;
 mod sessions;
 
 use std::net::IpAddr;
@@ -129,6 +130,7 @@ impl Agent {
             remotes: config.remotes,
             local: config.local,
             worker: Arc::clone(&worker),
+            describer: description::Describer::new(Arc::clone(worker.executor())),
             prober: config.prober,
             engine: config.engine,
             supervisor: config.services.supervisor,

@@ -9,6 +9,7 @@ use tokio_util::sync::CancellationToken;
 use tonic::transport::Channel;
 use tracing::{debug, info, warn};
 
+use super::description::Describer;
 use crate::host_engine::{self, HostEngine};
 use crate::prober::{self, Prober};
 use crate::service::{ManagerSession, RunningServices};
@@ -33,6 +34,7 @@ pub(super) struct Sessions {
     pub(super) remotes: Remotes,
     pub(super) local: watch::Receiver<Option<LocalDialer>>,
     pub(super) worker: Arc<Worker>,
+    pub(super) describer: Describer,
     pub(super) prober: Arc<dyn Prober>,
     pub(super) engine: Arc<dyn HostEngine>,
     pub(super) supervisor: skep_supervisor::Supervisor,
@@ -91,7 +93,7 @@ impl Sessions {
             LastDial::Remote(addr) => Some(addr.clone()),
             LastDial::NoManager | LastDial::Local => None,
         };
-        let opened = Session::open(channel, self.describe(), last_id).await;
+        let opened = Session::open(channel, self.describe().await, last_id).await;
         let (session, first) = match opened {
             Ok(opened) => opened,
             Err(error) => {
@@ -156,10 +158,10 @@ impl Sessions {
     /// Returns when the machine's description changes because its plugins have changed.
     async fn machine_changed(&self) {
         let executor = self.worker.executor();
-        let before = executor.describe();
         if let Some(mut changes) = executor.changes() {
+            let before = self.describer.read().await;
             while changes.changed().await.is_ok() {
-                if executor.describe() != before {
+                if self.describer.read().await != before {
                     return;
                 }
             }
@@ -215,8 +217,8 @@ impl Sessions {
         }
     }
 
-    fn describe(&self) -> NodeDescription {
-        let mut description = self.worker.executor().describe();
+    async fn describe(&self) -> NodeDescription {
+        let mut description = self.describer.read().await;
         description.tls_info = Some(self.identity.current().tls_info());
         description
     }

@@ -213,7 +213,10 @@ impl Executor for EngineExecutor {
     }
 
     async fn endpoints_of(&self, network_id: &str) -> NetworkEndpoints {
-        self.host.engine.networks().endpoints_of(network_id)
+        // It waits for whatever is changing the kernel's network.
+        let (host, id) = (self.host.clone(), network_id.to_owned());
+        let read = tokio::task::spawn_blocking(move || host.engine.networks().endpoints_of(&id));
+        read.await.unwrap_or_default()
     }
 
     async fn apply_endpoints(&self, message: &EndpointsMessage) -> Result<(), TaskError> {

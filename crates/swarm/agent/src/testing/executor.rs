@@ -1,7 +1,7 @@
 //! An executor for tests. The test decides what the tasks do.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
+use std::sync::{Arc, mpsc};
 
 use async_trait::async_trait;
 use parking_lot::{Mutex, MutexGuard};
@@ -37,6 +37,7 @@ struct Inner {
     log: Mutex<Vec<String>>,
     failures: Mutex<BTreeMap<String, TaskError>>,
     endpoints: Mutex<Vec<u64>>,
+    description_gate: Mutex<Option<mpsc::Receiver<()>>>,
 }
 
 impl FakeExecutor {
@@ -52,6 +53,14 @@ impl FakeExecutor {
     /// Returns the phases called since the last call of this.
     pub fn take_log(&self) -> Vec<String> {
         std::mem::take(&mut self.inner.log.lock())
+    }
+
+    /// Blocks the thread that next describes the node, until the result is dropped.
+    #[must_use]
+    pub fn block_next_description(&self) -> mpsc::Sender<()> {
+        let (open, gate) = mpsc::channel();
+        *self.inner.description_gate.lock() = Some(gate);
+        open
     }
 
     /// Makes the next call of a phase fail: `fail_next("start t1", …)`.
@@ -106,6 +115,8 @@ impl FakeExecutor {
 #[async_trait]
 impl Executor for FakeExecutor {
     fn describe(&self) -> NodeDescription {
+        let gate = self.inner.description_gate.lock().take();
+        let _ = gate.map(|gate| gate.recv());
         NodeDescription {
             hostname: "fake".into(),
             ..Default::default()
