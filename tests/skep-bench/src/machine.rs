@@ -35,11 +35,20 @@ fn processes(wanted: impl Fn(&str) -> bool) -> Vec<u32> {
 
 /// Proportional set size of processes.
 pub fn pss_mb(pids: &[u32]) -> f64 {
+    memory_mb(pids, "Pss:")
+}
+
+/// The part of it that is not in files, such as the program's.
+pub fn anonymous_mb(pids: &[u32]) -> f64 {
+    memory_mb(pids, "Pss_Anon:")
+}
+
+fn memory_mb(pids: &[u32], field: &str) -> f64 {
     let kilobytes: f64 = pids
         .iter()
         .filter_map(|pid| fs::read_to_string(format!("/proc/{pid}/smaps_rollup")).ok())
         .filter_map(|text| {
-            let line = text.lines().find(|line| line.starts_with("Pss:"))?;
+            let line = text.lines().find(|line| line.starts_with(field))?;
             line.split_whitespace().nth(1)?.parse::<f64>().ok()
         })
         .sum();

@@ -167,7 +167,11 @@ impl Lab {
 
     fn make_host(&self, spec: &LabSpec, number: usize) -> Result<Host> {
         let name = format!("host{number}");
-        let last = u8::try_from(number + 10).context("too many hosts")?;
+        let after_client = usize::from(number + 10 >= CLIENT.into());
+        let last = u8::try_from(number + 10 + after_client).ok();
+        let last = last
+            .filter(|last| *last < OUTSIDE)
+            .context("too many hosts")?;
         self.make_namespace(&name, last, &format!("p{number}"))?;
         Host::new(
             &name,

@@ -1,0 +1,30 @@
+//! The CPU time that an operation costs the whole machine.
+
+use std::time::{Duration, Instant};
+
+use anyhow::Result;
+use skep_bench::cpu_ms;
+
+const SAMPLE: Duration = Duration::from_millis(500);
+/// The work that follows an operation counts as done within this share of a core of the load before it.
+const SETTLED: f64 = 0.2;
+const MAX_SAMPLES: usize = 60;
+
+/// How many cores are busy, on average over this time.
+pub fn load(period: Duration) -> f64 {
+    let (before, begin) = (cpu_ms(), Instant::now());
+    std::thread::sleep(period);
+    (cpu_ms() - before) / 1000.0 / begin.elapsed().as_secs_f64()
+}
+
+/// Milliseconds of CPU time until the machine has settled again, less what it would have used idle.
+pub fn cost(operation: impl FnOnce() -> Result<()>) -> Result<f64> {
+    let idle_before = load(4 * SAMPLE);
+    let (before, begin) = (cpu_ms(), Instant::now());
+    operation()?;
+    let _ = (0..MAX_SAMPLES).find(|_| load(SAMPLE) < idle_before + SETTLED);
+    // The kernel frees namespaces some time after their last use.
+    std::thread::sleep(SAMPLE);
+    let (used, seconds) = (cpu_ms() - before, begin.elapsed().as_secs_f64());
+    Ok(used - f64::midpoint(idle_before, load(4 * SAMPLE)) * seconds * 1000.0)
+}

@@ -1,0 +1,152 @@
+//! What networks cost as a swarm grows: real daemons, three managers, default settings. All services share one overlay
+//! network and publish a port. Arguments are numbers of nodes, each with ten tasks; 3 measures memory and traffic instead. `SKEP_BENCH_QUICK=1` only shows that
+//! it runs.
+
+mod cpu;
+mod swarm;
+mod traffic;
+
+use std::ops::Range;
+use std::time::Duration;
+
+use anyhow::Result;
+use skep_bench::{Disk, Times, anonymous_mb, daemons, pss_mb};
+use swarm::{REPLICAS, Swarm};
+
+const NODES: [usize; 3] = [3, 15, 150];
+/// How often the operations on one service are measured.
+const ROUNDS: usize = 3;
+/// Services that are created or removed at once. With many more, all hosts together starve the managers of CPU.
+const WAVE: usize = 15;
+
+fn main() -> Result<()> {
+    let quick = std::env::var_os("SKEP_BENCH_QUICK").is_some();
+    let chosen = std::env::args().skip(1).map(|it| it.parse());
+    let sizes = match chosen.collect::<Result<Vec<usize>, _>>()? {
+        chosen if !chosen.is_empty() => chosen,
+        _ if quick => vec![3, 4],
+        _ => NODES.to_vec(),
+    };
+    let period = Duration::from_secs(if quick { 1 } else { 20 });
+    let _disk = Disk::mount()?;
+    for nodes in sizes {
+        if nodes <= 3 {
+            three_nodes(period)?;
+            continue;
+        }
+        println!("{nodes} nodes, {} tasks", nodes * REPLICAS);
+        measure(&Swarm::start(nodes)?, period)?;
+    }
+    Ok(())
+}
+
+fn row(what: &str, value: f64, unit: &str) {
+    println!("  {what:<56} {value:>9.2} {unit}");
+}
+
+fn ratio_row(what: &str, value: f64, unit: &str, base: f64) {
+    row(what, value, &format!("{unit:<7} {:.2}x", value / base));
+}
+
+fn three_nodes(period: Duration) -> Result<()> {
+    println!("3 nodes");
+    let swarm = Swarm::start(3)?;
+    std::thread::sleep(period / 2);
+    let pids: Vec<u32> = swarm.cluster.hosts.iter().flat_map(daemons).collect();
+    row("memory of the idle daemons (PSS)", pss_mb(&pids), "MB");
+    row("  without the program's file", anonymous_mb(&pids), "MB");
+    traffic::measure(&swarm, period / 20)
+}
+
+/// Creates these services. Returns the CPU time per task.
+fn start(swarm: &Swarm, services: Range<usize>, has_networks: bool) -> Result<f64> {
+    let cost = cpu::cost(|| {
+        services.clone().step_by(WAVE).try_for_each(|first| {
+            let mut wave = first..services.end.min(first + WAVE);
+            wave.try_for_each(|number| swarm.create(number, has_networks))?;
+            swarm.await_running()
+        })
+    })?;
+    Ok(cost / (services.len() * REPLICAS) as f64)
+}
+
+/// Removes these services. Returns the CPU time per task.
+fn remove(swarm: &Swarm, services: Range<usize>) -> Result<f64> {
+    let tasks = services.len() * REPLICAS;
+    Ok(cpu::cost(|| swarm.remove(services))? / tasks as f64)
+}
+
+/// The last wave of services is measured, with and without networks, while all others run. So both kinds meet the same
+/// kernel, whose costs grow with the containers of all hosts.
+fn measure(swarm: &Swarm, period: Duration) -> Result<()> {
+    let services = swarm.cluster.hosts.len();
+    let last = services.saturating_sub(WAVE)..services;
+    // The first containers of a host also create its bridges and unpack the image.
+    for has_networks in [false, true].into_iter().filter(|_| last.start == 0) {
+        start(swarm, last.clone(), has_networks)?;
+        remove(swarm, last.clone())?;
+    }
+    start(swarm, 0..last.start, true)?;
+    let plain_start = start(swarm, last.clone(), false)?;
+    row("CPU per task started, without networks", plain_start, "ms");
+    let plain_removal = remove(swarm, last.clone())?;
+    row(
+        "CPU per task removed, without networks",
+        plain_removal,
+        "ms",
+    );
+    ratio_row(
+        "CPU per task started",
+        start(swarm, last.clone(), true)?,
+        "ms",
+        plain_start,
+    );
+    row(
+        "idle CPU of all nodes",
+        cpu::load(period) * 100.0,
+        "% of a core",
+    );
+    one_service(swarm, services)?;
+    ratio_row(
+        "CPU per task removed",
+        remove(swarm, last.clone())?,
+        "ms",
+        plain_removal,
+    );
+    start(swarm, last, true)?;
+    let left = swarm.cut_a_tenth()?;
+    let (failed, asked) = swarm.ask_all(left)?;
+    row(
+        "failed requests after a failover",
+        failed as f64,
+        &format!("of {asked}"),
+    );
+    row(
+        "nodes wrongly declared down",
+        swarm.wrongly_down(left)? as f64,
+        "",
+    );
+    Ok(())
+}
+
+/// Starts and updates one more service, beside all others.
+fn one_service(swarm: &Swarm, number: usize) -> Result<()> {
+    let (mut starts, mut updates) = (Times::default(), Times::default());
+    for _ in 0..ROUNDS {
+        starts.add(cpu::cost(|| {
+            swarm.create(number, true)?;
+            swarm.await_service(number)
+        })?);
+        updates.add(cpu::cost(|| swarm.update(number))?);
+        cpu::cost(|| swarm.remove(number..number + 1))?;
+    }
+    let start = starts.median();
+    row("CPU for starting 10 tasks", start, "ms");
+    ratio_row(
+        "CPU for a rolling update of 10 tasks",
+        updates.median(),
+        "ms",
+        start,
+    );
+    Ok(())
+}

@@ -1,0 +1,188 @@
+//! A swarm with services of ten web servers each.
+
+use std::collections::BTreeSet;
+use std::net::SocketAddr;
+use std::ops::Range;
+use std::time::{Duration, Instant};
+
+use anyhow::{Result, bail};
+use serde_json::{Value, json};
+use skep_bench::ask;
+use skep_testkit::{Cluster, Host, get_in, images};
+
+pub const REPLICAS: usize = 10;
+pub const NETWORK: &str = "shared";
+pub const IMAGE: &str = "box";
+const MANAGERS: usize = 3;
+/// What a leader logs.
+const DOWN: &str = "marking it as down";
+const FIRST_PORT: usize = 20_000;
+/// Slow, because the questions count as CPU time too.
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
+const DEADLINE: Duration = Duration::from_secs(600);
+
+pub struct Swarm {
+    pub cluster: Cluster,
+}
+
+/// A question may fail while the leader changes.
+fn wait_for(what: &str, mut is_done: impl FnMut() -> Result<bool>) -> Result<()> {
+    let begin = Instant::now();
+    loop {
+        std::thread::sleep(POLL_INTERVAL);
+        match is_done() {
+            Ok(true) => return Ok(()),
+            last if begin.elapsed() > DEADLINE => {
+                bail!("timeout while waiting until {what}: {last:?}")
+            }
+            _ => {}
+        }
+    }
+}
+
+impl Swarm {
+    /// Every host has the image.
+    pub fn start(nodes: usize) -> Result<Self> {
+        let hosts = Cluster::managers(MANAGERS).workers(nodes.saturating_sub(MANAGERS));
+        let cluster = hosts.start(skep_bench::program()?)?;
+        let image = images::busybox()?;
+        for host in &cluster.hosts {
+            host.docker_with_input(&["import", "-", IMAGE], &image).ok();
+        }
+        let swarm = Self { cluster };
+        let network = json!({"Name": NETWORK, "Driver": "overlay", "Attachable": true});
+        ask(swarm.follower(), "POST", "/networks/create", Some(&network))?;
+        Ok(swarm)
+    }
+
+    pub fn follower(&self) -> &Host {
+        &self.cluster.hosts[1]
+    }
+
+    fn list(&self, path: &str) -> Result<Vec<Value>> {
+        Ok(serde_json::from_value(ask(
+            self.follower(),
+            "GET",
+            path,
+            None,
+        )?)?)
+    }
+
+    pub fn create(&self, number: usize, has_networks: bool) -> Result<()> {
+        // The shell ends the server at once. As process 1 the server itself would ignore the signal.
+        let serve = "trap exit TERM; httpd -f -h /etc & wait";
+        let mut spec = json!({
+            "Name": format!("s{number}"),
+            "TaskTemplate": {"ContainerSpec": {"Image": IMAGE, "Command": ["sh", "-c", serve]}},
+            "Mode": {"Replicated": {"Replicas": REPLICAS}},
+        });
+        if has_networks {
+            spec["TaskTemplate"]["Networks"] = json!([{"Target": NETWORK}]);
+            spec["EndpointSpec"] =
+                json!({"Ports": [{"TargetPort": 80, "PublishedPort": FIRST_PORT + number}]});
+        }
+        ask(self.follower(), "POST", "/services/create", Some(&spec)).map(drop)
+    }
+
+    fn await_replicas(&self, path: &str) -> Result<()> {
+        let is_whole =
+            |it: &Value| it["ServiceStatus"]["RunningTasks"] == it["ServiceStatus"]["DesiredTasks"];
+        wait_for("all tasks run", || {
+            Ok(self.list(path)?.iter().all(is_whole))
+        })
+    }
+
+    pub fn await_running(&self) -> Result<()> {
+        self.await_replicas("/services?status=true")
+    }
+
+    pub fn await_service(&self, number: usize) -> Result<()> {
+        let filter = format!("%7B%22name%22%3A%5B%22s{number}%22%5D%7D");
+        self.await_replicas(&format!("/services?status=true&filters={filter}"))
+    }
+
+    /// Replaces a service's tasks one at a time.
+    pub fn update(&self, number: usize) -> Result<()> {
+        let path = format!("/services/s{number}");
+        let mut service = ask(self.follower(), "GET", &path, None)?;
+        service["Spec"]["TaskTemplate"]["ForceUpdate"] = json!(1);
+        service["Spec"]["UpdateConfig"] = json!({"Parallelism": 1, "Monitor": 1_000_000});
+        let update = format!("{path}/update?version={}", service["Version"]["Index"]);
+        ask(self.follower(), "POST", &update, Some(&service["Spec"]))?;
+        wait_for("the update is complete", || {
+            Ok(ask(self.follower(), "GET", &path, None)?["UpdateStatus"]["State"] == "completed")
+        })
+    }
+
+    /// Waits until the tasks have stopped. Their containers are removed afterwards.
+    pub fn remove(&self, mut numbers: Range<usize>) -> Result<()> {
+        let remove = |number| {
+            ask(
+                self.follower(),
+                "DELETE",
+                &format!("/services/s{number}"),
+                None,
+            )
+        };
+        numbers.try_for_each(|number| remove(number).map(drop))?;
+        let leaving = "/tasks?filters=%7B%22desired-state%22%3A%5B%22remove%22%5D%7D";
+        wait_for("the tasks have stopped", || {
+            Ok(self.list(leaving)?.is_empty())
+        })
+    }
+
+    /// Disconnects the last tenth of the nodes, and waits until their tasks run elsewhere. Returns how many are left.
+    pub fn cut_a_tenth(&self) -> Result<usize> {
+        let nodes = self.cluster.hosts.len();
+        let left = nodes - nodes.div_ceil(10);
+        (left..nodes).try_for_each(|host| self.cluster.disconnect(host))?;
+        wait_for("the nodes are down", || {
+            let all = self.list("/nodes")?;
+            Ok(all
+                .iter()
+                .filter(|it| it["Status"]["State"] == "down")
+                .count()
+                >= nodes - left)
+        })?;
+        self.await_running()?;
+        Ok(left)
+    }
+
+    /// Asks each service through ten of the first `nodes`. Returns the number of failures, and of requests.
+    pub fn ask_all(&self, nodes: usize) -> Result<(usize, usize)> {
+        let (client, _) = self.cluster.make_client()?;
+        let asked = self.cluster.hosts.len() * REPLICAS;
+        let mut failed = 0;
+        for request in 0..asked {
+            let port = u16::try_from(FIRST_PORT + request / REPLICAS)?;
+            let address = SocketAddr::from((self.cluster.hosts[request % nodes].address, port));
+            let answer = get_in(&client, address, "/hostname");
+            failed += usize::from(!answer.is_ok_and(|answer| answer.status == 200));
+        }
+        Ok((failed, asked))
+    }
+
+    /// How many of the first `nodes` a leader has ever declared down.
+    pub fn wrongly_down(&self, nodes: usize) -> Result<usize> {
+        let mut lines = BTreeSet::new();
+        for manager in &self.cluster.hosts[..MANAGERS] {
+            let log = std::fs::read_to_string(manager.dir.join("daemon.log"))?;
+            lines.extend(
+                log.lines()
+                    .filter(|it| it.contains(DOWN))
+                    .map(str::to_owned),
+            );
+        }
+        let mut wrong = 0;
+        for (number, host) in self.cluster.hosts.iter().enumerate() {
+            let info = ask(host, "GET", "/info", None)?;
+            let id = info["Swarm"]["NodeID"].as_str().unwrap_or_default();
+            let was_down = lines.iter().any(|line| line.contains(id));
+            if number >= nodes && !was_down {
+                bail!("no log says that {} is down", host.name);
+            }
+            wrong += usize::from(number < nodes && was_down);
+        }
+        Ok(wrong)
+    }
+}
