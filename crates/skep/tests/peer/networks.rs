@@ -49,7 +49,7 @@ impl Peers {
         Ok(body.to_owned())
     }
 
-    /// Each container finds all tasks of the service by name, and each of them answers.
+    /// Each container finds all tasks of the service by name, and each of them answers, also by its host name.
     fn await_everybody(&self, hosts: &[usize]) {
         let names = self.names(hosts);
         for host in hosts {
@@ -65,6 +65,13 @@ impl Peers {
                 } else {
                     Err(format!("host {host}: {found:?} {said:?}"))
                 }
+            });
+            eventually("all tasks answer by their host names", || {
+                let said = names.iter().map(|name| self.ask(*host, name));
+                let said: BTreeSet<String> = said.collect::<Result<_, _>>()?;
+                (said == names)
+                    .then_some(())
+                    .ok_or(format!("host {host}: {said:?}"))
             });
         }
     }

@@ -6,7 +6,10 @@ use serde_json::{Value, json};
 
 use super::budget::Budget;
 use super::{Library, TemplateError, expand, quoted};
-use skep_objects::swarmkit::{ContainerSpec, Mount, NodeDescription, Task};
+use skep_objects::swarmkit::{ContainerSpec, Mount, NodeDescription, Task, task_spec::Runtime};
+
+/// The kernel's limit.
+const MAX_HOSTNAME_BYTES: usize = 64;
 
 /// The name of a task: `web.1.<task id>`. Tasks without a slot have the node's id instead.
 pub fn task_name(task: &Task) -> String {
@@ -71,6 +74,15 @@ impl Payload {
 }
 
 impl TaskContext<'_> {
+    /// The host name that the task's spec gives its container.
+    pub fn hostname(&self) -> Option<String> {
+        let Runtime::Container(container) = self.task.spec.as_ref()?.runtime.as_ref()? else {
+            return None;
+        };
+        let name = self.expand(&container.hostname).ok();
+        name.filter(|name| (1..=MAX_HOSTNAME_BYTES).contains(&name.len()))
+    }
+
     /// Expands a text.
     pub fn expand(&self, text: &str) -> Result<String, TemplateError> {
         self.expand_within(text, &Budget::new())

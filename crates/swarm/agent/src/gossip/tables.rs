@@ -120,6 +120,9 @@ fn task(endpoint: &AnnouncedEndpoint, record: &EndpointRecord) -> TaskEndpoint {
     } else {
         &record.aliases
     };
+    // dockerd lists the container's short id, and then its host name if that differs.
+    let hostname = record.own_aliases.last();
+    let hostname = hostname.filter(|_| !record.service_id.is_empty());
     TaskEndpoint {
         task_id: endpoint.key.clone(),
         service_id: record.service_id.clone(),
@@ -129,6 +132,7 @@ fn task(endpoint: &AnnouncedEndpoint, record: &EndpointRecord) -> TaskEndpoint {
         addresses: vec![record.address.clone()],
         node_addr: endpoint.peer.node_address.clone(),
         aliases: aliases.clone(),
+        hostname: hostname.cloned().unwrap_or_default(),
         in_rotation: !record.is_disabled,
         node_lost: false,
         is_dockerd: endpoint.is_dockerd,

@@ -18,8 +18,6 @@ use crate::named::readers;
 pub use skep_objects::{DATA_PATH_LABEL, WIREGUARD_LABEL};
 /// The prefix of the service labels that nodes receive.
 const NODE_LABEL_PREFIX: &str = "skep.";
-/// The kernel's limit.
-const MAX_HOSTNAME_BYTES: usize = 64;
 
 #[derive(Debug, Default)]
 pub struct NetworkTable {
@@ -100,16 +98,12 @@ pub fn task_endpoint(view: &View, task: &Task, network: &str) -> Option<TaskEndp
 
 /// The host name that the task's node gives its container.
 fn hostname_of(task: &Task, node: Option<&Node>) -> Option<String> {
-    let Runtime::Container(container) = task.spec.as_ref()?.runtime.as_ref()? else {
-        return None;
-    };
     let context = TaskContext {
         task,
         node: node?.description.as_ref()?,
         payload: None,
     };
-    let name = context.expand(&container.hostname).ok();
-    name.filter(|name| name.len() <= MAX_HOSTNAME_BYTES)
+    context.hostname()
 }
 
 fn stack_of(task: &Task) -> Option<&String> {

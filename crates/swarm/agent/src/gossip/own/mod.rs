@@ -7,7 +7,7 @@ use skep_gossip::{EndpointRecord, OwnEndpoint, PeerRecord, PortRecord};
 use skep_objects::swarmkit::port_config::PublishMode;
 use skep_objects::swarmkit::task_spec::Runtime;
 use skep_objects::swarmkit::{Network, NetworkAttachment, Node, Task};
-use skep_template::task::{service_name, task_name};
+use skep_template::task::{TaskContext, service_name, task_name};
 
 use crate::presence::Presence;
 use crate::task_networks::{ipv4, is_encrypted, is_overlay, without_prefix};
@@ -45,7 +45,7 @@ impl Announcements {
                 continue;
             };
             for attachment in &task.networks {
-                let record = record(task, attachment, *presence);
+                let record = record(task, node, attachment, *presence);
                 all.add(&task.id, attachment, node_address, record);
             }
         }
@@ -99,6 +99,7 @@ fn mac(ip: Ipv4Addr) -> String {
 /// The endpoint at the address; `None` before the task runs.
 fn record(
     task: &Task,
+    node: Option<&Node>,
     attachment: &NetworkAttachment,
     presence: Presence,
 ) -> Option<EndpointRecord> {
@@ -132,8 +133,17 @@ fn record(
         target: port.target_port,
         published: port.published_port,
     });
+    let hostname = node.and_then(|node| {
+        let context = TaskContext {
+            task,
+            node: node.description.as_ref()?,
+            payload: None,
+        };
+        context.hostname()
+    });
     Some(EndpointRecord {
         name: task_name(task),
+        own_aliases: hostname.into_iter().collect(),
         service_name: service_name(task).to_owned(),
         service_id: task.service_id.to_string(),
         virtual_ip: vip.map_or("", |vip| without_prefix(&vip.addr)).to_owned(),
