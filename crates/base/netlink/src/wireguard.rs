@@ -28,6 +28,7 @@ const REPLACE_PEERS: u32 = 1;
 const PUBLIC_KEY: u16 = 1;
 const PEER_FLAGS: u16 = 3;
 const ENDPOINT: u16 = 4;
+const PERSISTENT_KEEPALIVE: u16 = 5;
 const ALLOWED_IPS: u16 = 9;
 const REMOVE_ME: u32 = 1;
 const REPLACE_ALLOWED_IPS: u32 = 2;
@@ -37,6 +38,8 @@ const ADDRESS: u16 = 2;
 const MASK: u16 = 3;
 /// Peers in one message: an attribute is 64 KB at most.
 const PEERS_PER_MESSAGE: usize = 256;
+/// How often each peer gets an empty packet, which keeps NAT and stateful firewalls open for its packets.
+pub const KEEPALIVE_SECONDS: u16 = 25;
 
 /// A peer as the kernel is to have it.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -127,6 +130,7 @@ fn peers(family: u16, name: &str, peers: &[Peer]) -> Message {
                 m.put(PUBLIC_KEY, &peer.key);
                 m.put_u32(PEER_FLAGS, REPLACE_ALLOWED_IPS);
                 m.put(ENDPOINT, &socket_address(peer.endpoint));
+                m.put(PERSISTENT_KEEPALIVE, &KEEPALIVE_SECONDS.to_ne_bytes());
                 m.nest(ALLOWED_IPS, |m| {
                     m.nest(0, |m| put_allowed(m, peer.allowed));
                 });
@@ -230,13 +234,14 @@ mod tests {
             &[
                 "01010000",
                 "0900 0200 77672d61 00 000000",
-                // Peers, the first of them: 36 + 8 + 20 + 44 bytes, and headers of four.
-                "7400 0880",
-                "7000 0080",
+                // Peers, the first of them: 36 + 8 + 20 + 8 + 44 bytes, and headers of four.
+                "7c00 0880",
+                "7800 0080",
                 "2400 0100",
                 &"bb".repeat(32),
                 "0800 0300 02000000",
                 "1400 0400 0200 12b6 c0000202 0000000000000000",
+                "0600 0500 1900 0000",
                 "2c00 0980",
                 "2800 0080",
                 "0600 0100 0a00 0000",

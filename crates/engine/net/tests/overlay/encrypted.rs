@@ -65,6 +65,57 @@ fn an_encrypted_network_is_unreadable_between_hosts() {
 }
 
 #[test]
+fn a_node_behind_nat_is_reached_without_forwarded_ports() {
+    on_host(|dir| {
+        let (mut swarm, [a, b]) = encrypted(dir);
+        // The second node sends from another address and port, and gets nothing but replies.
+        swarm.nodes[1].host.run(|| {
+            shell("ip address add 192.0.2.50/24 dev eth0");
+            shell("nft add table ip router");
+            shell("nft add chain ip router outgoing { type nat hook postrouting priority 100 ; }");
+            shell("nft add rule ip router outgoing udp dport 4790 snat to 192.0.2.50:40000");
+            shell(
+                "nft add chain ip router incoming { type filter hook prerouting priority raw ; }",
+            );
+            shell("nft add rule ip router incoming ip daddr 192.0.2.2 drop");
+        });
+        swarm.node_keys("n1");
+        swarm.apply();
+        let _udp = Server::udp(&b, "0.0.0.0:80", "b");
+        assert_eq!(ask_udp(&a, "10.0.1.4:80"), "b 10.0.1.3");
+    });
+}
+
+#[test]
+fn a_restarted_node_is_reached_before_the_other_s_session_times_out() {
+    on_host(|dir| {
+        let (mut swarm, [a, b]) = encrypted(dir);
+        swarm.node_keys("n1");
+        swarm.apply();
+        let _udp = Server::udp(&b, "0.0.0.0:80", "b");
+        assert_eq!(ask_udp(&a, "10.0.1.4:80"), "b 10.0.1.3");
+        // The old tunnel must give up its port first.
+        swarm.nodes[1].net = open_in(&Namespace::new(), dir, "none");
+        let host = &swarm.nodes[1].host;
+        let is_free = || host.run(|| UdpSocket::bind("0.0.0.0:4790").is_ok());
+        assert!(support::soon(&true, is_free));
+        swarm.restart(1, dir);
+        let mut spec = overlay("n1", "10.0.1.0/24", 4097);
+        spec.encrypted = true;
+        swarm.ensure(&spec);
+        swarm.container(1, "b", &[("n1", &["10.0.1.4/24"])]);
+        swarm.apply();
+        let client = a.run(|| UdpSocket::bind("0.0.0.0:0").unwrap());
+        client.set_nonblocking(true).unwrap();
+        let is_answered = || {
+            client.send_to(b"?", "10.0.1.4:80").unwrap();
+            client.recv(&mut [0; 64]).is_ok()
+        };
+        assert!(support::soon(&true, is_answered));
+    });
+}
+
+#[test]
 fn a_change_of_keys_loses_nothing() {
     on_host(|dir| {
         let (mut swarm, [a, b]) = encrypted(dir);

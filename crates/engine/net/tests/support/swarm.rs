@@ -83,6 +83,18 @@ impl Swarm {
         }
     }
 
+    /// Starts a node's daemon again. It has no networks and containers yet.
+    pub fn restart(&mut self, number: usize, dir: &Path) {
+        let node = &mut self.nodes[number];
+        node.net = open_in(&node.host, dir, &format!("h{}", number + 1));
+        let place = SwarmSpec {
+            node_id: node.id.clone(),
+            data_path_addr: node.addr.parse().unwrap(),
+            data_path_port: 4789,
+        };
+        node.net.set_swarm(Some(place)).unwrap();
+    }
+
     /// A host beside the swarm.
     pub fn client(&self, address: &str) -> Namespace {
         let client = Namespace::new();

@@ -166,7 +166,7 @@ impl TunnelState {
             return;
         };
         if let Some(bytes) = peer.encapsulate(&own.key, packet, out) {
-            batch.push(peer.endpoint, bytes);
+            batch.push(peer.endpoint(), bytes);
         }
     }
 
@@ -197,7 +197,7 @@ impl TunnelState {
         let mut input = datagram;
         // Once the packet is taken, the session may have queued ones to send.
         while let Some(bytes) = self.decapsulate(&peer, index, from, input, out) {
-            self.send(Some(bytes), peer.endpoint).await;
+            self.send(Some(bytes), from).await;
             input = &[];
         }
     }
@@ -249,7 +249,7 @@ impl TunnelState {
         input: &[u8],
         out: &mut [u8],
     ) -> Option<Vec<u8>> {
-        match peer.decapsulate(index, from.ip(), input, out) {
+        match peer.decapsulate(index, from, input, out) {
             TunnResult::WriteToNetwork(bytes) => Some(bytes.to_vec()),
             TunnResult::WriteToTunnelV6(bytes, source) => {
                 // A node may only send from its own address. A full device drops the packet.
@@ -275,9 +275,12 @@ impl TunnelState {
                 let peers = self.peers.read();
                 peers.by_address.values().cloned().collect()
             };
+            let Some(own) = self.newest() else { return };
             let mut sent = Vec::new();
             for peer in peers {
-                peer.tick(&mut out, |bytes| sent.push((bytes, peer.endpoint)));
+                peer.tick(&own.key, &mut out, |bytes| {
+                    sent.push((bytes, peer.endpoint()))
+                });
             }
             for (bytes, to) in sent {
                 self.send(Some(bytes), to).await;

@@ -4,12 +4,13 @@
 //! key. Packets are sent with the newest session that both sides have, and accepted from all of them.
 //! So no packet is lost during a change of keys, however long the nodes take to learn of it.
 
-use std::net::{IpAddr, Ipv6Addr, SocketAddr};
-use std::time::Duration;
+use std::net::{Ipv6Addr, SocketAddr};
+use std::time::{Duration, Instant};
 
-use boringtun::noise::{Tunn, TunnResult};
+use boringtun::noise::{Packet, Tunn, TunnResult};
 use boringtun::x25519::PublicKey;
 use parking_lot::{Mutex, MutexGuard};
+use skep_netlink::wireguard::KEEPALIVE_SECONDS;
 
 use super::key::NodeKey;
 
@@ -35,7 +36,10 @@ pub(super) struct Peer {
     pub number: u32,
     /// The only source address that it may use in the tunnel.
     pub address: Ipv6Addr,
-    pub endpoint: SocketAddr,
+    /// The endpoint that the node advertises.
+    pub advertised: SocketAddr,
+    /// The source of its last authenticated packet, which differs behind NAT.
+    endpoint: Mutex<SocketAddr>,
     sessions: Mutex<Sessions>,
 }
 
@@ -45,6 +49,7 @@ struct Sessions {
     /// The newest last.
     all: Vec<Session>,
     next: u32,
+    keepalive_due: Instant,
 }
 
 struct Session {
@@ -82,18 +87,35 @@ impl Peer {
             published: theirs,
             all: Vec::new(),
             next: 0,
+            keepalive_due: Instant::now(),
         };
         sessions.add(number, key, theirs, false);
         Peer {
             number,
             address,
-            endpoint,
+            advertised: endpoint,
+            endpoint: Mutex::new(endpoint),
             sessions: Mutex::new(sessions),
         }
     }
 
+    /// Where packets for the node are sent.
+    pub fn endpoint(&self) -> SocketAddr {
+        *self.endpoint.lock()
+    }
+
     fn sessions(&self) -> MutexGuard<'_, Sessions> {
         self.sessions.lock()
+    }
+
+    /// At least one session: a new one with this key of ours, if all were retired.
+    fn sessions_with(&self, key: &NodeKey) -> MutexGuard<'_, Sessions> {
+        let mut sessions = self.sessions();
+        if sessions.all.is_empty() {
+            let published = sessions.published;
+            sessions.add(self.number, key, published, false);
+        }
+        sessions
     }
 
     /// The node's keys that are in use.
@@ -138,11 +160,7 @@ impl Peer {
         packet: &[u8],
         out: &'a mut [u8],
     ) -> Option<&'a [u8]> {
-        let mut sessions = self.sessions();
-        if sessions.all.is_empty() {
-            let published = sessions.published;
-            sessions.add(self.number, key, published, false);
-        }
+        let mut sessions = self.sessions_with(key);
         let is_ready = |s: &Session| s.age().is_some_and(|age| age < SESSION_MAX_AGE);
         let last = sessions.all.len() - 1;
         let chosen = sessions.all.iter().rposition(is_ready).unwrap_or(last);
@@ -156,20 +174,29 @@ impl Peer {
     pub fn decapsulate<'a>(
         &self,
         index: u32,
-        from: IpAddr,
+        from: SocketAddr,
         input: &[u8],
         out: &'a mut [u8],
     ) -> TunnResult<'a> {
         let mut sessions = self.sessions();
-        match sessions.all.iter_mut().find(|s| s.index == index) {
-            Some(session) => session.tunnel.decapsulate(Some(from), input, out),
-            None => TunnResult::Done,
+        let Some(session) = sessions.all.iter_mut().find(|s| s.index == index) else {
+            return TunnResult::Done;
+        };
+        let result = session.tunnel.decapsulate(Some(from.ip()), input, out);
+        // Only a data packet that is accepted proves its sender: a handshake may be answered with a cookie.
+        let is_data = matches!(
+            Tunn::parse_incoming_packet(input),
+            Ok(Packet::PacketData(_))
+        );
+        if is_data && !matches!(result, TunnResult::Err(_)) {
+            *self.endpoint.lock() = from;
         }
+        result
     }
 
     /// Runs the sessions' timers and sends what is due.
-    pub fn tick(&self, out: &mut [u8], mut send: impl FnMut(Vec<u8>)) {
-        let mut sessions = self.sessions();
+    pub fn tick(&self, key: &NodeKey, out: &mut [u8], mut send: impl FnMut(Vec<u8>)) {
+        let mut sessions = self.sessions_with(key);
         for session in &mut sessions.all {
             let due = std::mem::take(&mut session.is_due);
             let first = due.then(|| session.tunnel.format_handshake_initiation(out, false));
@@ -180,6 +207,9 @@ impl Peer {
                 send(bytes.to_vec());
             }
         }
+        if let Some(bytes) = sessions.keepalive(out) {
+            send(bytes.to_vec());
+        }
         if sessions.all.last().is_some_and(Session::is_settled) {
             let older = sessions.all.len() - 1;
             sessions.all.drain(..older);
@@ -188,6 +218,19 @@ impl Peer {
 }
 
 impl Sessions {
+    /// An empty packet if one is due, or the handshake that must come first.
+    fn keepalive<'a>(&mut self, out: &'a mut [u8]) -> Option<&'a [u8]> {
+        let now = Instant::now();
+        if now < self.keepalive_due {
+            return None;
+        }
+        self.keepalive_due = now + Duration::from_secs(KEEPALIVE_SECONDS.into());
+        match self.all.last_mut()?.tunnel.encapsulate(&[], out) {
+            TunnResult::WriteToNetwork(bytes) => Some(bytes),
+            _ => None,
+        }
+    }
+
     fn add(&mut self, number: u32, key: &NodeKey, theirs: [u8; 32], is_due: bool) -> u32 {
         let index = (number << SESSION_BITS) | (self.next % (1 << SESSION_BITS));
         self.next = self.next.wrapping_add(1);

@@ -24,7 +24,7 @@ impl Peers {
     pub fn set(&mut self, wanted: &WantedPeers, own: &NodeKey) {
         self.by_address.retain(|address, peer| {
             let wanted = wanted.get(address);
-            wanted.is_some_and(|(_, endpoint)| *endpoint == peer.endpoint)
+            wanted.is_some_and(|(_, endpoint)| *endpoint == peer.advertised)
         });
         for (address, (theirs, endpoint)) in wanted {
             if let Some(peer) = self.by_address.get(address) {
