@@ -39,7 +39,6 @@ mod state;
 mod swarm_networks;
 mod table_sync;
 mod tcp_sockets;
-mod used_backends;
 mod vip;
 mod warning;
 

@@ -41,7 +41,7 @@ fn only_other_nodes_are_peers() {
         task("a", "n", "10.0.1.3", true),
         task("b", "nn", "10.0.1.4", false),
     ]);
-    let Peers { neighbours, fdb } = table.peers("n", &BTreeSet::new(), |_, a| Some(a));
+    let Peers { neighbours, fdb } = table.peers("n", &|_| false, |_, a| Some(a));
     let mac = Mac::from_ip(ip("10.0.1.4"));
     assert_eq!(
         neighbours,
@@ -72,7 +72,7 @@ fn a_local_address_is_never_a_peer_whatever_the_table_says() {
 fn an_unreachable_node_has_no_entries() {
     let table = table(&[task("b", "nn", "10.0.1.4", true)]);
     assert_eq!(
-        table.peers("n", &BTreeSet::new(), |_, _| None),
+        table.peers("n", &|_| false, |_, _| None),
         Default::default()
     );
 }
@@ -112,7 +112,7 @@ fn changed(services: &[&str], tasks: &[&str], addresses: &[&str]) -> TableChange
         named_services: BTreeSet::new(),
         named_tasks: set(tasks),
         addresses: addresses.iter().map(|text| ip(text)).collect(),
-        nodes: false,
+        ..TableChange::default()
     }
 }
 

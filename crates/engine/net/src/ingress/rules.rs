@@ -15,7 +15,7 @@ use super::mesh_port::{MeshPort, Target, targets};
 use super::routing;
 use crate::endpoint_table::NetworkTable;
 use crate::stale_connections::FlowFilter;
-use crate::used_backends;
+use crate::vip::used_backends;
 use crate::vip::{RetirementReason, retired};
 
 /// The host's table of one family.

@@ -39,6 +39,8 @@ pub(crate) struct SwarmNetworks {
     pub warnings: BTreeSet<Warning>,
     /// The last messages of the managers, on disk.
     journal: Journal,
+    /// Whether the managers have sent a message since the daemon started.
+    pub has_current_tables: bool,
     /// MTU beneath overlay networks.
     underlay_mtu: u32,
     wireguard: Option<WireGuard>,
@@ -70,6 +72,7 @@ impl SwarmNetworks {
             ingress: None,
             warnings: BTreeSet::new(),
             journal,
+            has_current_tables: false,
             underlay_mtu: ETHERNET_MTU,
             wireguard: None,
             ipsec: KernelIpsec::default(),
@@ -217,6 +220,7 @@ impl SwarmNetworks {
 
     /// Stores a message of the managers, so that a restart without a manager knows it.
     pub fn store(&mut self, message: &EndpointsMessage) {
+        self.has_current_tables = true;
         let tables = &self.tables;
         let stored = self.journal.append(message, || EndpointsMessage {
             complete: true,

@@ -92,7 +92,11 @@ impl TableSync<'_> {
             results.push(self.swarm.sync_router(self.host, network_id, unchanged));
             results.push(self.mesh_ports(&spec.endpoint_id));
         }
-        if is_overlay || self.swarm.has_service_addresses(network_id) {
+        // A restart attaches a container's networks one by one. Its rules for all of them serve on meanwhile.
+        let sandbox = self.containers.sandboxes.get(&spec.netns);
+        let is_restoring =
+            !self.swarm.has_current_tables && sandbox.is_some_and(|it| it.vips.is_unknown());
+        if !is_restoring && (is_overlay || self.swarm.has_service_addresses(network_id)) {
             results.push(self.service_addresses_of(&spec.netns, &mut BTreeMap::new()));
         }
         self.endpoint_names(spec);

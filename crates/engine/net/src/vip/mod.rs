@@ -4,11 +4,13 @@
 //! - `steering`: which frames of the network's bridges go through that router.
 //! - `table`: the rules, in the network's namespace or in a container's own.
 //! - `retired_backends`: which tracked connections end with a backend.
+//! - `used_backends`: which backends have tracked connections at all.
 
 mod retired_backends;
 mod router;
 mod steering;
 mod table;
+pub(crate) mod used_backends;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -19,10 +19,10 @@ use skep_netlink::nft::{
 use skep_netlink::{Cidr, NetlinkError, Netns};
 
 use super::retired_backends::{flows_to_unknown_backends, stale_flows};
+use super::used_backends;
 use super::{ServiceChanges, Services, retired};
 use crate::endpoint_table::BalancedService;
 use crate::stale_connections::{FlowFilter, StaleConnections};
-use crate::used_backends;
 
 const NAME: &str = "skep";
 /// Has each client's address twice, so that a lookup can compare a packet's two addresses.
@@ -71,7 +71,6 @@ impl VipTables {
         self.families.iter().any(|table| table.applied.is_none())
     }
 
-    /// All service addresses.
     pub fn addresses(&self) -> BTreeSet<IpAddr> {
         let tables = self.families.iter().flat_map(|table| &table.applied);
         tables.flat_map(addresses_of).collect()

@@ -47,14 +47,7 @@ fn remote_backend(dir: &std::path::Path) -> (Swarm, TcpListener, Namespace) {
 
 /// The first node's daemon starts again, and takes over the containers of `web`.
 fn restart(swarm: &mut Swarm, dir: &std::path::Path) {
-    let node = &mut swarm.nodes[0];
-    node.net = open_in(&node.host, dir, "h1");
-    let place = SwarmSpec {
-        node_id: node.id.clone(),
-        data_path_addr: node.addr.parse().unwrap(),
-        data_path_port: 4789,
-    };
-    node.net.set_swarm(Some(place)).unwrap();
+    swarm.restart(0, dir);
     swarm.ensure(&overlay("n1", "10.0.1.0/24", 4097));
     swarm.container(0, "a", &[("n1", &["10.0.1.3/24"])]);
     swarm.container(0, "c", &[("n1", &["10.0.1.5/24"])]);
@@ -167,6 +160,36 @@ fn a_container_with_rules_of_an_earlier_release_keeps_its_connections() {
         assert_eq!(ask(&c, "10.0.1.2:80"), "a 10.0.1.5");
         exchange(&mut open);
         assert!(has_rules(&c) && !has_rules(&a));
+    });
+}
+
+#[test]
+fn a_restart_keeps_a_container_s_own_rules_for_networks_that_are_not_attached_yet() {
+    on_host(|dir| {
+        let (mut swarm, [_, _, c]) = web(dir);
+        let spec = overlay("n2", "10.0.2.0/24", 4098);
+        let second: (&str, &[&str]) = ("n2", &["10.0.2.5/24"]);
+        let on_both = [("n1", &["10.0.1.5/24"][..]), second];
+        swarm.ensure(&spec);
+        swarm.service("n2", "db", &["10.0.2.2"]);
+        swarm.container(0, "c", &[second]);
+        swarm.apply();
+        c.run(|| shell("nft add table ip skep"));
+        let has_both = || {
+            let rules = c.run(|| shell("nft list table ip skep"));
+            rules.contains("10.0.1.2") && rules.contains("10.0.2.2")
+        };
+        for is_written in [false, true] {
+            swarm.restart(0, dir);
+            swarm.ensure(&overlay("n1", "10.0.1.0/24", 4097));
+            swarm.ensure(&spec);
+            for network in on_both {
+                swarm.container(0, "c", &[network]);
+                assert_eq!(has_both(), is_written);
+            }
+            swarm.apply();
+            assert!(has_both());
+        }
     });
 }
 

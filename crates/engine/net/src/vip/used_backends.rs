@@ -9,7 +9,7 @@ use skep_netlink::nft::{
     Element, End, Family, Field, NftSocket, Rule, Set, Table, Transaction, Value,
 };
 
-use crate::vip::RetirementReason;
+use super::RetirementReason;
 
 const USED: &str = "used";
 const USED_BY_UDP: &str = "used-by-udp";
