@@ -11,7 +11,7 @@ pub trait SwarmHost: Send + Sync + 'static {
     /// Whether an interface belongs to a network of this engine: other hosts cannot reach it.
     fn is_own_interface(&self, name: &str) -> bool;
     /// The parts of networking that work only with limitations.
-    fn network_warnings(&self) -> Vec<String> {
+    async fn network_warnings(&self) -> Vec<String> {
         Vec::new()
     }
 }
@@ -44,7 +44,7 @@ impl SwarmHost for EngineHost {
                 .any(|prefix| name.starts_with(prefix))
     }
 
-    fn network_warnings(&self) -> Vec<String> {
-        self.engine.networks().warnings()
+    async fn network_warnings(&self) -> Vec<String> {
+        self.engine.networks().warnings().await
     }
 }

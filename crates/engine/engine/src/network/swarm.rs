@@ -296,15 +296,11 @@ impl Networks {
         self.0.net.endpoints_of(network_id)
     }
 
-    /// Warnings about degraded features, for `info`.
-    #[must_use]
-    pub fn warnings(&self) -> Vec<String> {
-        self.0
-            .net
-            .warnings()
-            .iter()
-            .map(ToString::to_string)
-            .collect()
+    /// Warnings about degraded features, for `info`. It waits for whatever is changing the kernel's network.
+    pub async fn warnings(&self) -> Vec<String> {
+        let net = self.0.net.clone();
+        let warnings = tokio::task::spawn_blocking(move || net.warnings()).await;
+        warnings.iter().flatten().map(ToString::to_string).collect()
     }
 
     /// This node's WireGuard public key; empty without WireGuard.

@@ -85,10 +85,7 @@ pub async fn info(api: &Api) -> api::Info {
     let swarm = api.swarm.info().await;
     let v2 = skep_engine::cgroup_v2();
     let mut warnings = swarm.warnings.clone();
-    // It waits for whatever is changing the kernel's network.
-    let networks = api.engine.networks().clone();
-    let of_networks = tokio::task::spawn_blocking(move || networks.warnings()).await;
-    let of_networks = of_networks.unwrap_or_default().into_iter();
+    let of_networks = api.engine.networks().warnings().await.into_iter();
     warnings.extend(of_networks.map(|warning| format!("WARNING: {warning}")));
     warnings.extend(limits::warnings(Controllers::of_host()));
     warnings.extend(clear_addresses(&config));

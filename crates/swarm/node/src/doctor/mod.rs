@@ -132,7 +132,7 @@ impl SwarmNode {
             targets.extend(node.remotes.iter().filter_map(host));
         }
         found.extend(self.firewall().await);
-        let warnings = self.inner.config.host.network_warnings().into_iter();
+        let warnings = self.inner.config.host.network_warnings().await.into_iter();
         found.extend(warnings.map(|text| host::network(&node.name, text)));
         if let Some(identity) = &node.identity {
             found.extend(ports(&node.remotes, identity).await);

@@ -89,7 +89,11 @@ impl ProbeExchange {
                 let bytes = if is_full { self.packet_bytes } else { 0 };
                 let packet = said.packet(from, *to, port, bytes);
                 // Raw sockets of IPv6 take no port.
-                if let Err(error) = socket.send_to(&packet, &SocketAddr::new(*to, 0).into()) {
+                let sent = socket.send_to(&packet, &SocketAddr::new(*to, 0).into());
+                // A packet that is too large for the path is missed by its receiver, which reports that.
+                if let Err(error) = sent
+                    && error.raw_os_error() != Some(libc::EMSGSIZE)
+                {
                     let size = packet.len();
                     failures.push(format!("send {size} bytes to {to}: {error}"));
                 }

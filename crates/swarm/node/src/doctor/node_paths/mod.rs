@@ -67,8 +67,7 @@ fn examine_node(name: &str, node: &ExaminedNode, report: &ProbeReport) -> Vec<Fi
             "path",
             name,
             format!("sending test packets failed: {first}"),
-            "see the paths from this node below; if its own interface rejects a full-size packet, its MTU is \
-             lower than its networks need",
+            "see the paths from this node below",
         ));
     }
     found
