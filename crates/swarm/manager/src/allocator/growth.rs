@@ -18,7 +18,7 @@ use crate::plugin_records::needs_plugins;
 #[derive(Debug, Default)]
 pub(super) struct FullNetworks {
     pending: BTreeSet<String>,
-    /// Those that could not grow.
+    /// Full networks that got no subnet, and are tried again later.
     blocked: BTreeSet<String>,
 }
 

@@ -67,7 +67,9 @@ impl Allocator {
                 self.blocked.services.insert(id.to_owned());
             }
             Err(error) => {
-                tracing::warn!(service.id = id, %error, "allocating addresses and ports for a service failed");
+                if !error.ends_by_growth(pass.tx) {
+                    tracing::warn!(service.id = id, %error, "allocating addresses and ports for a service failed");
+                }
                 self.blocked.services.insert(id.to_owned());
                 // Its tasks show the error.
                 self.refused.insert(id.to_owned(), error.message(pass.tx));
@@ -129,7 +131,13 @@ impl Allocator {
                     for (network, address) in new {
                         self.networks.release_address(&network, &address);
                     }
-                    return Err(error.into());
+                    return Err(match error {
+                        networks::NetworkError::Address(_) => {
+                            let network = id.clone();
+                            AllocateError::NetworkFull { network, error }
+                        }
+                        other => other.into(),
+                    });
                 }
             };
             // Docker's clients expect one address for each network, so the IPv4 address comes
@@ -211,12 +219,23 @@ pub(super) enum AllocateError {
 }
 
 impl AllocateError {
+    /// Whether the error is about a full network of a kind that gets another subnet.
+    fn ends_by_growth(&self, view: &View) -> bool {
+        matches!(self, Self::NetworkFull { network, .. }
+            if view.network(network).is_some_and(|it| super::may_grow(it, view)))
+    }
+
     /// The text for a task's status. It calls a network by its name, if that still exists.
     pub(super) fn message(&self, view: &View) -> String {
         if let Self::Network(networks::NetworkError::Unknown(id)) = self
             && let Some(network) = view.network(id)
         {
             return networks::NetworkError::Unknown(network.name().to_owned()).to_string();
+        }
+        if let Self::NetworkFull { network, error } = self
+            && let Some(network) = view.network(network)
+        {
+            return format!("network {} is full: {error}", network.name());
         }
         self.to_string()
     }

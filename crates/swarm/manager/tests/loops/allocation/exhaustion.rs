@@ -26,7 +26,8 @@ fn a_freed_address_goes_to_a_waiting_task_before_a_waiting_service() {
     let view = sim.view();
     let task = view.tasks_by_service("silent").next().unwrap();
     let error = &task.status.as_ref().unwrap().err;
-    assert!(error.contains("no available IP addresses"), "{error}");
+    let expected = "network a is full: no available IP addresses";
+    assert!(error.starts_with(expected), "{error}");
     sim.write(|tx| tx.remove_service("silent"));
     sim.write(|tx| tx.remove_service("gone"));
     sim.settle();

@@ -141,7 +141,7 @@ fn a_full_network_says_so_and_goes_on_when_there_is_room() {
     assert_eq!(waiting.len(), 1, "{:#?}", sim.summary());
     assert_eq!(
         waiting[0].status.as_ref().unwrap().err,
-        "no available IP addresses on this pool: 10.10.19.0/29"
+        "network small is full: no available IP addresses on this pool: 10.10.19.0/29"
     );
     sim.update_service("a", |spec| {
         spec.mode = Some(skep_objects::swarmkit::service_spec::Mode::Replicated(
