@@ -106,7 +106,39 @@ fn pages_are_served(site: &Site, since: Instant) -> Result<(), String> {
     let answer = page_in(&site.peers.namespace, first, TRAEFIK_PORT, &domain);
     require(answer.as_ref().ok() == Some(&page), || {
         format!("Traefik: {answer:?}")
+    })?;
+    let answer = page_at_service_address(site)?;
+    require(answer == page, || {
+        format!("the service address: {answer:?}")
     })
+}
+
+/// Traefik's container, which can only run on the first host.
+pub fn traefik(site: &Site) -> Result<Value, String> {
+    let containers = get(site.host(0), "/containers/json")?;
+    let is_it = |it: &&Value| it["Labels"]["com.docker.swarm.service.name"] == "shop_traefik";
+    let id = rows(&containers)
+        .find(is_it)
+        .and_then(|it| it["Id"].as_str());
+    get(
+        site.host(0),
+        &format!("/containers/{}/json", id.ok_or("Traefik does not run")?),
+    )
+}
+
+fn page_at_service_address(site: &Site) -> Result<String, String> {
+    let service = get(site.host(0), &format!("/services/{WEB}"))?;
+    let network = get(site.host(0), "/networks/shop_default")?;
+    let vip = rows(&service["Endpoint"]["VirtualIPs"]).find(|it| it["NetworkID"] == network["Id"]);
+    let address = vip.and_then(|it| it["Addr"].as_str()?.split('/').next()?.parse().ok());
+    let namespace = format!("/proc/{}/ns/net", traefik(site)?["State"]["Pid"]);
+    page_in(
+        namespace.as_ref(),
+        address.ok_or("no service address")?,
+        80,
+        WEB,
+    )
+    .map_err(|error| error.to_string())
 }
 
 /// The probes that have failed for long, each with the time since when.

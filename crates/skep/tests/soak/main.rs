@@ -20,7 +20,7 @@ mod topology;
 
 use std::time::{Instant, SystemTime};
 
-use schedule::{Action, Step};
+use schedule::{Action, Fault, Step};
 use site::Site;
 
 /// The schedule of CI. It has a failover, a restart of the daemon under Traefik, a killed proxy, a drain and a job.
@@ -91,11 +91,25 @@ fn the_guarantees_hold_under_faults() {
 fn run(site: &mut Site, step: &Step) {
     let begun = SystemTime::now();
     site.probes.take_failures();
+    let is_break = matches!(
+        step,
+        Step::Fault(Fault::Partition(_) | Fault::OneWayPartition(_), _)
+    );
+    let traefik = |site: &Site| invariants::traefik(site).unwrap()["Id"].clone();
+    // The old release replaces all tasks of a node that is down.
+    let kept = (is_break && site::old_program().is_none()).then(|| traefik(site));
     match step {
         Step::Action(action, client) => actions::run(site, *action, *client),
         Step::Fault(fault, seconds) => faults::run(site, *fault, *seconds),
     }
     invariants::await_convergence(site);
+    if let Some(before) = kept {
+        assert_eq!(
+            traefik(site),
+            before,
+            "a break replaced a task that cannot run elsewhere"
+        );
+    }
     let lost_requests = site.probes.take_failures();
     match step {
         // The first takes the service away, and the second a node with its ports.

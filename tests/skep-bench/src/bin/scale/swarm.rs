@@ -14,7 +14,7 @@ pub const REPLICAS: usize = 10;
 pub const NETWORK: &str = "shared";
 pub const IMAGE: &str = "box";
 const MANAGERS: usize = 3;
-/// What a leader logs.
+/// Part of the log line for a node that is declared down.
 const DOWN: &str = "marking it as down";
 const FIRST_PORT: usize = 20_000;
 /// Slow, because the questions count as CPU time too.
