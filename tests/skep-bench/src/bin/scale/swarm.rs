@@ -81,7 +81,21 @@ impl Swarm {
             spec["EndpointSpec"] =
                 json!({"Ports": [{"TargetPort": 80, "PublishedPort": FIRST_PORT + number}]});
         }
-        ask(self.follower(), "POST", "/services/create", Some(&spec)).map(drop)
+        // The leader steps down while the disk that all hosts share keeps it waiting.
+        let create = || ask(self.follower(), "POST", "/services/create", Some(&spec));
+        let find = || {
+            ask(
+                self.follower(),
+                "GET",
+                &format!("/services/s{number}"),
+                None,
+            )
+        };
+        create().map(drop).or_else(|_| {
+            wait_for("the service is created", || {
+                find().or_else(|_| create()).map(|_| true)
+            })
+        })
     }
 
     fn await_replicas(&self, path: &str) -> Result<()> {
