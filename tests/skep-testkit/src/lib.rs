@@ -9,6 +9,7 @@ mod directory;
 mod dockerd;
 pub mod images;
 mod load;
+pub mod own_disk;
 mod registry;
 mod site;
 mod wait;

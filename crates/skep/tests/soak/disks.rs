@@ -1,39 +1,15 @@
-//! Each host's own ext4 file system, and its faults.
+//! Faults of the hosts' disks.
 
 use std::fs;
-use std::path::PathBuf;
 use std::process::Command;
 
 use skep_runtime::image_disk::end_writing;
+use skep_testkit::own_disk::{FrozenDisk, disk_of};
 use skep_testkit::{Host, eventually};
 
 use crate::faults::Heal;
 use crate::peers::run;
 use crate::site::Site;
-
-/// The mount point. It is outside the host's folder, in which the lab unmounts lazily.
-fn disk_of(host: &Host) -> PathBuf {
-    host.dir.with_file_name(format!("disk-{}", host.name))
-}
-
-/// Mounts a host's disk as its data root. Returns whether the disk is new.
-pub fn mount(host: &Host) -> bool {
-    let disk = disk_of(host);
-    let (image, is_new) = (disk.with_extension("img"), !disk.exists());
-    if is_new {
-        fs::File::create(&image).unwrap().set_len(3 << 30).unwrap();
-        fs::create_dir_all(&disk).unwrap();
-        run(Command::new("mkfs.ext4").args(["-q", "-m0"]).arg(&image));
-    }
-    fs::create_dir_all(host.data_root()).unwrap();
-    run(Command::new("mount")
-        .args(["--make-private", "-o", "loop"])
-        .args([&image, &disk]));
-    run(Command::new("mount")
-        .arg("--bind")
-        .args([&disk, &host.data_root()]));
-    is_new
-}
 
 /// Ends everything on these hosts, and discards the writes that they have not synced.
 pub fn lose_power(hosts: &mut [Host]) {
@@ -79,17 +55,7 @@ pub fn fill(site: &mut Site, index: usize) -> Heal {
     })
 }
 
-/// Thaws also after a panic: a process that waits for a frozen disk cannot be killed.
-struct FrozenDisk(PathBuf);
-
-impl Drop for FrozenDisk {
-    fn drop(&mut self) {
-        let _ = Command::new("fsfreeze").arg("-u").arg(&self.0).status();
-    }
-}
-
 pub fn freeze(site: &mut Site, index: usize) -> Heal {
-    let disk = FrozenDisk(disk_of(site.host(index)));
-    run(Command::new("fsfreeze").arg("-f").arg(&disk.0));
+    let disk = FrozenDisk::of(site.host(index)).unwrap();
     Box::new(|_, _| drop(disk))
 }

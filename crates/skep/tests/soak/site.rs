@@ -13,7 +13,7 @@ use crate::peers::{self, Peers, run};
 use crate::probes::Probes;
 use crate::schedule::{Client, Target};
 use crate::stack::{self, Stack};
-use crate::{backups, disks, invariants};
+use crate::{backups, invariants};
 
 pub const MANAGERS: usize = 3;
 pub const HOSTS: usize = 6;
@@ -51,7 +51,7 @@ pub fn old_program() -> Option<PathBuf> {
 
 /// Starts the daemon of a host that was off, with its disk as the data root.
 fn boot(host: &mut Host, _: &[&str]) -> anyhow::Result<()> {
-    if disks::mount(host) {
+    if skep_testkit::own_disk::mount(host)? {
         // No name server answers in the lab. Without this, each lookup of a registry waits for its timeout.
         let no_names = "table inet lab { chain output { type filter hook output priority 0; \
                         oifname eth0 udp dport 53 reject; }; }";

@@ -22,16 +22,17 @@ pub const SERVICE: &str = "shop_db";
 pub const VOLUME: &str = "shop_pgdata";
 pub const IMAGE: &str = "postgres:lab";
 
-/// Makes the database where the volume is empty, as the image `postgres` does.
+/// Makes the database where the volume is empty, as the image `postgres` does. A volume at `/wal` gets its log.
 const START: &str = r#"#!/bin/sh
 export PATH="$BIN:/usr/bin:/bin" PGDATA=/data/pg
 nobody="/usr/bin/setpriv --reuid 65534 --regid 65534 --clear-groups"
 if [ ! -e $PGDATA ]; then
   rm -rf /data/new; /usr/bin/install -d -o 65534 -m 700 /data/new
-  $nobody initdb -D /data/new -U postgres -A trust --locale C --data-checksums --no-sync || exit
+  [ -d /wal ] && rm -rf /wal/log && /usr/bin/install -d -o 65534 -m 700 /wal/log && wal='-X /wal/log'
+  $nobody initdb $wal -D /data/new -U postgres -A trust --locale C --data-checksums --no-sync || exit
   echo "host all all all trust" >> /data/new/pg_hba.conf
   echo "create table rows (id bigint primary key, filler text)" | $nobody postgres --single -D /data/new postgres
-  /usr/bin/sync -f /data; mv /data/new $PGDATA; /usr/bin/sync -f /data
+  /usr/bin/sync -f /data ${wal:+/wal}; mv /data/new $PGDATA; /usr/bin/sync -f /data
 fi
 exec $nobody postgres -h '*' -k /tmp -c dynamic_shared_memory_type=sysv
 "#;
@@ -80,17 +81,23 @@ pub fn import_on(host: &Host) -> Result<()> {
 
 /// Deploys the stack `shop` with Docker's command line. `volume` is what the file says of the volume.
 pub fn deploy(manager: &Host, volume: &str, constraint: &str) {
-    let binds = binds().join(", ");
+    deploy_with(manager, &["pgdata:/data"], volume, constraint);
+}
+
+/// The same with these mounts of volumes, as `NAME:PATH`.
+pub fn deploy_with(manager: &Host, mounts: &[&str], volume: &str, constraint: &str) {
+    let names = mounts.iter().filter_map(|mount| mount.split_once(':'));
+    let volumes: Vec<String> = names.map(|(name, _)| format!("{name}: {volume}")).collect();
+    let (volumes, mounts, binds) = (volumes.join(", "), mounts.join(", "), binds().join(", "));
     let file = format!(
         "version: '3.8'
 services:
   db:
     image: {IMAGE}
-    volumes: ['pgdata:/data', {binds}]
+    volumes: [{mounts}, {binds}]
     ports: [{{target: 5432, published: 5432, mode: host}}]
     deploy: {{placement: {{constraints: [{constraint}]}}}}
-volumes:
-  pgdata: {volume}
+volumes: {{{volumes}}}
 "
     );
     let words = [

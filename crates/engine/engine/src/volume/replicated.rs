@@ -47,9 +47,10 @@ impl Volumes {
     pub fn replication_blocker(&self) -> Option<String> {
         let place = image_disk::stands_on(&self.0.root);
         let place = place.map(|place| format!("its data root is on {place}"));
-        let kernel = || image_disk::written::obstacle().map(str::to_owned);
         let program = || image_disk::can_make().err().map(|error| error.to_string());
-        place.or_else(kernel).or_else(program)
+        place
+            .or_else(image_disk::written::obstacle)
+            .or_else(program)
     }
 
     /// The handle for a volume of the swarm. It changes nothing yet.

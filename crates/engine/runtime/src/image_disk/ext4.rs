@@ -3,8 +3,10 @@
 use std::fs::File;
 use std::io;
 use std::path::Path;
+use std::time::{Duration, Instant};
 
 use rustix::fs::{AtFlags, StatxAttributes, StatxFlags};
+use skep_backoff::Backoff;
 
 use super::loop_device::LOOP_MAJOR;
 use super::{BLOCK, control, control_by_number};
@@ -15,6 +17,8 @@ const EXT4_IOC_RESIZE_FS: u32 = 0x4008_6610;
 const EXT4_IOC_SHUTDOWN: u32 = 0x8004_587D;
 /// As if the power had gone: the log is not written either.
 const NO_LOG_FLUSH: u32 = 2;
+/// How long a freeze waits for another one.
+const FREEZE_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The root of an image's file system. Where none is mounted, the folder is one of the host's own file system, which must
 /// never be frozen or shut down.
@@ -34,14 +38,25 @@ pub(super) fn open_mounted(target: &Path) -> io::Result<File> {
 pub struct Frozen(File);
 
 impl Frozen {
-    /// Flushes all written data to disk and blocks all writers.
+    /// Flushes all written data to disk and blocks all writers. Waits for another freeze to end, since backups and
+    /// replication both take snapshots.
     ///
     /// # Errors
-    /// The file system was shut down, or is already frozen.
+    /// The file system was shut down, or stays frozen.
     pub fn new(target: &Path) -> io::Result<Self> {
         let dir = open_mounted(target)?;
-        control_by_number(&dir, FIFREEZE, 0)?;
-        Ok(Self(dir))
+        let deadline = Instant::now() + FREEZE_TIMEOUT;
+        let mut pauses = Backoff::polling(Duration::from_millis(1), Duration::from_millis(20));
+        loop {
+            match control_by_number(&dir, FIFREEZE, 0) {
+                Err(error)
+                    if error.raw_os_error() == Some(libc::EBUSY) && Instant::now() < deadline =>
+                {
+                    std::thread::sleep(pauses.next_delay());
+                }
+                frozen => return frozen.map(|_| Self(dir)),
+            }
+        }
     }
 }
 

@@ -2,7 +2,7 @@
 //!
 //! It gets a listening socket as its standard input. A daemon connects and sends limits: each is eight bytes,
 //! milliseconds of [`now`], little-endian. The watchdog exits when it has stopped all writes, when it is released,
-//! or when there is neither a daemon nor a mount.
+//! or when there is neither a daemon nor a mount. A signal that would end it makes it fence first.
 
 use std::io::{self, Read as _, Write as _};
 use std::os::fd::{AsFd as _, OwnedFd};
@@ -22,6 +22,7 @@ use rustix::time::{
 use super::ext4;
 use super::holders::Holders;
 use crate::helper_process;
+use crate::sys::clone;
 
 /// The program's first argument for this role.
 pub const ROLE: &str = "volume-guard";
@@ -48,8 +49,13 @@ pub fn now() -> Duration {
 /// No image is mounted there.
 pub fn fence(target: &Path) -> io::Result<()> {
     let holders = Holders::of(target)?;
-    let ended = ext4::end_writing(target);
-    holders.kill().and(ended)
+    // On a disk that hangs the shutdown hangs too, and the containers could go on answering from memory.
+    std::thread::scope(|scope| {
+        let killer = std::thread::Builder::new().spawn_scoped(scope, || holders.kill());
+        let ended = ext4::end_writing(target);
+        let killed = killer.ok().and_then(|killer| killer.join().ok());
+        killed.unwrap_or_else(|| holders.kill()).and(ended)
+    })
 }
 
 /// A daemon's connection to a watchdog. The watchdog keeps running when this is dropped.
@@ -164,6 +170,9 @@ impl Watchdog {
 /// The watchdog's process.
 #[must_use]
 pub fn main(target: &Path) -> ExitCode {
+    let _ = rustix::thread::set_name(c"skep-guard");
+    // The OOM killer spares it, where the daemon has the capability for that.
+    let _ = std::fs::write("/proc/self/oom_score_adj", "-1000");
     let ended = match watch(target) {
         Ok(true) => Ok(()),
         // A watchdog that cannot track the time must assume that the deadline has passed.
@@ -183,8 +192,10 @@ pub fn main(target: &Path) -> ExitCode {
     }
 }
 
-/// Returns false when the time is over, and true when no watchdog is needed any more.
+/// Returns false when the time is over or a signal has arrived, and true when no watchdog is needed any more.
 fn watch(target: &Path) -> io::Result<bool> {
+    clone::block_signals();
+    let signals = clone::signal_fd(&[libc::SIGTERM, libc::SIGINT, libc::SIGHUP, libc::SIGQUIT])?;
     let listener = UnixListener::from(io::stdin().as_fd().try_clone_to_owned()?);
     let timer = timerfd_create(TimerfdClockId::Boottime, TimerfdFlags::CLOEXEC)?;
     let mut daemon = Some(listener.accept()?.0);
@@ -201,12 +212,15 @@ fn watch(target: &Path) -> io::Result<bool> {
         };
         timerfd_settime(&timer, TimerfdTimerFlags::ABSTIME, &time)?;
         let other = daemon.as_ref().map_or(listener.as_fd(), |it| it.as_fd());
-        let mut waits =
-            [timer.as_fd(), other].map(|it| PollFd::from_borrowed_fd(it, PollFlags::IN));
+        let mut waits = [timer.as_fd(), other, signals.as_fd()]
+            .map(|it| PollFd::from_borrowed_fd(it, PollFlags::IN));
         match poll(&mut waits, None) {
             Err(rustix::io::Errno::INTR) => continue,
             polled => polled?,
         };
+        if !waits[2].revents().is_empty() {
+            return Ok(false);
+        }
         let has_news = !waits[1].revents().is_empty();
         // A deadline update that is still unread was sent in time.
         if let Some(stream) = daemon.as_mut().filter(|_| has_news) {

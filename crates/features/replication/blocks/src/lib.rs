@@ -22,7 +22,7 @@ pub mod stream;
 
 pub use ranges::{Range, Ranges};
 pub use reader::ImageReader;
-pub use replica::{Base, Parcel, ReplicaError, ReplicaImage, Snapshot};
+pub use replica::{Base, GroupSnapshot, Parcel, ReplicaError, ReplicaImage, Snapshot};
 
 /// Images are read, sent and written in blocks of this size.
 pub const BLOCK: u64 = 4096;

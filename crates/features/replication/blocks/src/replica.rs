@@ -4,7 +4,9 @@
 //! <volume>/
 //!   image       the file system, a complete snapshot
 //!   copy.json   which snapshot that is
-//!   incoming    changes that are still being received; `received` when they are whole and are being written into the image
+//!   incoming    changes that are still being received
+//!   staged      changes that are whole, and wait for those of the other volumes of a consistency group
+//!   received    changes that are being written into the image
 //!   image.new   an image that is being received as a whole
 //! ```
 //! After a crash the next start writes what was received into the image once more, and forgets what was half received.
@@ -40,6 +42,27 @@ pub struct Parcel {
     pub size: u64,
     /// The replica that the pieces change, or none where they are the whole image.
     pub base: Base,
+    /// Set if the pieces are part of one snapshot of several volumes. Earlier releases ignore it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub group: Option<GroupSnapshot>,
+}
+
+/// One snapshot of the volumes of a consistency group. A node applies it to all of them, or to none.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct GroupSnapshot {
+    pub id: u64,
+    /// How many volumes are sent to this node with it.
+    pub volumes: usize,
+}
+
+/// The content of `copy.json`.
+#[derive(Debug, Serialize, Deserialize)]
+struct Stored {
+    #[serde(flatten)]
+    snapshot: Snapshot,
+    /// The id of the [`GroupSnapshot`] that last changed the image.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    group: Option<u64>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -65,6 +88,8 @@ pub enum ReplicaError {
     /// Another node has become the primary since.
     #[error("the changes are from epoch {0}, and the replica is from a later one")]
     Old(u64),
+    #[error("the changes of the task's other volumes did not arrive")]
+    GroupIncomplete,
 }
 
 /// A replica on disk.
@@ -82,7 +107,7 @@ impl ReplicaImage {
         let replica = Self {
             dir: dir.to_owned(),
         };
-        for half in ["incoming", "image.new"] {
+        for half in ["incoming", "staged", "image.new"] {
             remove(&replica.dir.join(half))?;
         }
         if replica.received().exists() {
@@ -108,12 +133,43 @@ impl ReplicaImage {
         self.dir.join("received")
     }
 
+    fn staged(&self) -> PathBuf {
+        self.dir.join("staged")
+    }
+
+    fn stored(&self) -> Option<Stored> {
+        let text = fs::read(self.dir.join("copy.json")).ok()?;
+        let stored = serde_json::from_slice(&text).ok()?;
+        self.image().exists().then_some(stored)
+    }
+
     /// The replica's snapshot; none before it is complete.
     #[must_use]
     pub fn snapshot(&self) -> Option<Snapshot> {
-        let text = fs::read(self.dir.join("copy.json")).ok()?;
-        let snapshot = serde_json::from_slice(&text).ok()?;
-        self.image().exists().then_some(snapshot)
+        Some(self.stored()?.snapshot)
+    }
+
+    /// The id of the group snapshot that the replica has, or will have after [`Self::open`].
+    #[must_use]
+    pub fn group_snapshot(&self) -> Option<u64> {
+        group_of(&self.received()).or_else(|| self.stored()?.group)
+    }
+
+    /// Keeps the staged changes if `is_committed` says that another volume has applied its part of their snapshot. To
+    /// be called before [`Self::open`], which discards them otherwise.
+    ///
+    /// # Errors
+    /// The disk fails.
+    pub fn recover(&self, is_committed: impl FnOnce(u64) -> bool) -> Result<(), ReplicaError> {
+        match group_of(&self.staged()).is_some_and(is_committed) {
+            true => self.rename(&self.staged(), &self.received()),
+            false => Ok(()),
+        }
+    }
+
+    fn rename(&self, from: &Path, to: &Path) -> Result<(), ReplicaError> {
+        fs::rename(from, to).map_err(FileError::on("rename", from))?;
+        Ok(skep_files::sync_folder(&self.dir).map_err(FileError::on("sync", &self.dir))?)
     }
 
     /// Records that nothing has changed up to this snapshot.
@@ -121,9 +177,14 @@ impl ReplicaImage {
     /// # Errors
     /// The disk fails.
     pub fn confirm(&self, snapshot: Snapshot) -> Result<(), ReplicaError> {
+        let group = self.stored().and_then(|stored| stored.group);
+        self.store(&Stored { snapshot, group })
+    }
+
+    fn store(&self, stored: &Stored) -> Result<(), ReplicaError> {
         let path = self.dir.join("copy.json");
         let text =
-            serde_json::to_vec(&snapshot).map_err(|error| FileError::on("write", &path)(error))?;
+            serde_json::to_vec(stored).map_err(|error| FileError::on("write", &path)(error))?;
         skep_files::replace(&path, &text, 0o600, Durability::Content)
             .map_err(FileError::on("write", &path))?;
         Ok(())
@@ -144,18 +205,30 @@ impl ReplicaImage {
     /// # Errors
     /// The disk fails.
     pub fn delete(&self) -> Result<(), ReplicaError> {
-        let files = ["received", "incoming", "image.new", "image", "copy.json"];
+        let files = [
+            "received",
+            "staged",
+            "incoming",
+            "image.new",
+            "image",
+            "copy.json",
+        ];
         files
             .iter()
             .try_for_each(|file| remove(&self.dir.join(file)))
     }
 
     /// Receives an image, or its changes. Blocks. When this returns, the replica is at the new snapshot, also after a
-    /// power cut.
+    /// power cut. Changes of a group are applied only if `await_group` says that all its volumes have theirs on disk.
     ///
     /// # Errors
     /// The stream is interrupted, or does not belong to this replica. Then the replica is unchanged.
-    pub fn receive(&self, parcel: &Parcel, from: impl Read) -> Result<Snapshot, ReplicaError> {
+    pub fn receive(
+        &self,
+        parcel: &Parcel,
+        from: impl Read,
+        await_group: impl FnOnce(GroupSnapshot) -> bool,
+    ) -> Result<Snapshot, ReplicaError> {
         let known = self.snapshot();
         if known.is_some_and(|known| known.epoch > parcel.epoch) {
             return Err(ReplicaError::Old(parcel.epoch));
@@ -166,7 +239,11 @@ impl ReplicaImage {
             Base::Snapshot(snapshot) if known != Some(*snapshot) => {
                 return Err(ReplicaError::OtherSnapshot);
             }
-            Base::Any | Base::Snapshot(_) => self.receive_changes(parcel, from)?,
+            Base::Any | Base::Snapshot(_) => {
+                let at = self.receive_changes(parcel, from)?;
+                self.commit(parcel.group, await_group)?;
+                at
+            }
         };
         Ok(Snapshot {
             epoch: parcel.epoch,
@@ -192,8 +269,7 @@ impl ReplicaImage {
         let image = self.image();
         // The snapshot time of an image before it must never pass for that of this one.
         self.become_original()?;
-        fs::rename(&beside, &image).map_err(FileError::on("rename", &beside))?;
-        skep_files::sync_folder(&self.dir).map_err(FileError::on("sync", &self.dir))?;
+        self.rename(&beside, &image)?;
         self.confirm(Snapshot {
             epoch: parcel.epoch,
             at,
@@ -223,39 +299,62 @@ impl ReplicaImage {
             writer.end(at)?.into_inner()?.sync_data()?;
             Ok(at)
         };
-        let at = attempt().map_err(|error| {
+        attempt().map_err(|error| {
             let _ = fs::remove_file(&incoming);
             ReplicaError::Receive(error)
-        })?;
-        fs::rename(&incoming, self.received()).map_err(FileError::on("rename", &incoming))?;
-        skep_files::sync_folder(&self.dir).map_err(FileError::on("sync", &self.dir))?;
-        self.apply()?;
-        Ok(at)
+        })
+    }
+
+    fn commit(
+        &self,
+        group: Option<GroupSnapshot>,
+        await_group: impl FnOnce(GroupSnapshot) -> bool,
+    ) -> Result<(), ReplicaError> {
+        let mut changes = self.dir.join("incoming");
+        if let Some(group) = group {
+            self.rename(&changes, &self.staged())?;
+            changes = self.staged();
+            if !await_group(group) {
+                remove(&changes)?;
+                return Err(ReplicaError::GroupIncomplete);
+            }
+        }
+        self.rename(&changes, &self.received())?;
+        self.apply()
     }
 
     /// Writes what was received into the image. Doing it twice does no harm.
     fn apply(&self) -> Result<(), ReplicaError> {
         let received = self.received();
-        let attempt = || -> io::Result<Snapshot> {
-            let mut file = BufReader::new(File::open(&received)?);
-            let mut line = Vec::new();
-            file.read_until(b'\n', &mut line)?;
-            let parcel: Parcel = serde_json::from_slice(&line)?;
+        let attempt = || -> io::Result<Stored> {
+            let (parcel, file) = open_changes(&received)?;
             let image = File::options().write(true).open(self.image())?;
             if image.metadata()?.len() < parcel.size {
                 image.set_len(parcel.size)?;
             }
             let at = write_into(&image, &mut PieceReader::new(file, parcel.size))?;
             image.sync_data()?;
-            Ok(Snapshot {
-                epoch: parcel.epoch,
-                at,
+            let epoch = parcel.epoch;
+            Ok(Stored {
+                snapshot: Snapshot { epoch, at },
+                group: parcel.group.map(|group| group.id),
             })
         };
-        let snapshot = attempt().map_err(FileError::on("write into the image", &received))?;
-        self.confirm(snapshot)?;
+        self.store(&attempt().map_err(FileError::on("write into the image", &received))?)?;
         remove(&received)
     }
+}
+
+/// The header of a file with changes, and the pieces that follow it.
+fn open_changes(path: &Path) -> io::Result<(Parcel, BufReader<File>)> {
+    let mut file = BufReader::new(File::open(path)?);
+    let mut line = Vec::new();
+    file.read_until(b'\n', &mut line)?;
+    Ok((serde_json::from_slice(&line)?, file))
+}
+
+fn group_of(changes: &Path) -> Option<u64> {
+    Some(open_changes(changes).ok()?.0.group?.id)
 }
 
 /// Writes pieces at their offsets; returns the snapshot time at their end.

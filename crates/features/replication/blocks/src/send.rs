@@ -1,7 +1,8 @@
 //! One round of replication: what has changed is read from a file system in use, and written to a stream.
 //!
 //! Most is read while the file system is in use. What is written meanwhile is read again, until little is left. For
-//! that the file system is frozen.
+//! that the file system is frozen. Several file systems are frozen at the same time, so that their copies are
+//! consistent with each other.
 
 use std::io::{self, Write};
 use std::time::{Duration, Instant};
@@ -46,97 +47,112 @@ pub trait Live {
     fn stand_still(&self) -> io::Result<Self::Standstill>;
 }
 
-#[derive(Debug)]
-pub struct Sent {
-    /// The replica has it only once the receiver acknowledges it.
-    pub ranges: Ranges,
-    pub bytes: u64,
-    /// How long the file system was frozen.
-    pub pause: Duration,
+/// Where the pieces of one image go.
+pub trait Sink {
+    /// # Errors
+    /// The other end is gone, or has no space.
+    fn piece(&mut self, offset: u64, data: &[u8]) -> io::Result<()>;
 }
 
-/// Sends what is missing at the other end, and what is written meanwhile. `now` returns the milliseconds since 1970.
-///
-/// If this fails, all is missing as before.
-///
-/// # Errors
-/// The stream is interrupted, or a disk fails.
-pub fn send(
-    live: &impl Live,
-    image: &mut ImageReader,
-    missing: &mut Ranges,
-    to: impl Write,
-    now: impl Fn() -> u64,
-) -> io::Result<Sent> {
-    let mut sent = Ranges::default();
-    let result = attempt(live, image, missing, &mut sent, to, now);
-    match result {
-        Ok((bytes, pause)) => Ok(Sent {
-            ranges: sent,
-            bytes,
-            pause,
-        }),
-        Err(error) => {
-            missing.add_all(&sent);
-            Err(error)
-        }
+impl<W: Write> Sink for PieceWriter<W> {
+    fn piece(&mut self, offset: u64, data: &[u8]) -> io::Result<()> {
+        PieceWriter::piece(self, offset, data)
     }
 }
 
-fn attempt(
-    live: &impl Live,
-    image: &mut ImageReader,
-    missing: &mut Ranges,
-    sent: &mut Ranges,
-    to: impl Write,
-    now: impl Fn() -> u64,
-) -> io::Result<(u64, Duration)> {
-    let mut stream = PieceWriter::new(to);
-    live.sync()?;
-    missing.add_all(&live.take()?);
-    for round in 0..MOST_ROUNDS {
+/// The source, the destination and the progress of one image during [`send`].
+#[derive(Debug)]
+pub struct Transfer<'a, L, S> {
+    pub live: &'a L,
+    pub image: &'a mut ImageReader,
+    /// What the other end lacks. If the round fails, it still has all of that.
+    pub missing: &'a mut Ranges,
+    pub sink: S,
+    /// What was taken from `missing`. The other end has it only once it acknowledges the round.
+    pub sent: Ranges,
+}
+
+impl<L: Live, S: Sink> Transfer<'_, L, S> {
+    fn take_missing(&mut self) -> Ranges {
+        let ranges = std::mem::take(self.missing);
+        self.sent.add_all(&ranges);
+        ranges
+    }
+
+    fn note_written(&mut self) -> io::Result<()> {
+        self.missing.add_all(&self.live.take()?);
+        Ok(())
+    }
+
+    fn send_missing(&mut self) -> io::Result<()> {
+        let ranges = self.take_missing();
+        self.live.settle()?;
+        for range in ranges.iter(MAX_PIECE) {
+            self.sink.piece(range.offset, self.image.read(range)?)?;
+        }
+        Ok(())
+    }
+
+    fn read_missing(&mut self) -> io::Result<Vec<(u64, Vec<u8>)>> {
+        let ranges = self.take_missing();
+        let read = |range: Range| Ok((range.offset, self.image.read(range)?.to_vec()));
+        ranges.iter(MAX_PIECE).map(read).collect()
+    }
+}
+
+/// Sends what is missing at the other ends, and what is written meanwhile, up to one point in time. Returns how long
+/// writers were blocked.
+///
+/// The file systems are frozen in the order of `all`, which must be the same for all callers.
+///
+/// # Errors
+/// A sink or a disk fails.
+pub fn send<L: Live, S: Sink>(all: &mut [Transfer<'_, L, S>]) -> io::Result<Duration> {
+    attempt(all).inspect_err(|_| {
+        for transfer in all {
+            transfer.missing.add_all(&transfer.sent);
+        }
+    })
+}
+
+fn attempt<L: Live, S: Sink>(all: &mut [Transfer<'_, L, S>]) -> io::Result<Duration> {
+    let missing_bytes =
+        |all: &[Transfer<'_, L, S>]| all.iter().map(|it| it.missing.bytes()).sum::<u64>();
+    for round in 0..=MOST_ROUNDS {
+        all.iter().try_for_each(|it| it.live.sync())?;
+        all.iter_mut().try_for_each(Transfer::note_written)?;
         let little = match round < ROUNDS {
             true => MOST_FROZEN,
             false => MOST_KEPT / 4,
         };
-        if missing.bytes() <= little {
+        if missing_bytes(all) <= little || round == MOST_ROUNDS {
             break;
         }
-        let ranges = std::mem::take(missing);
-        sent.add_all(&ranges);
-        live.settle()?;
-        for range in ranges.iter(MAX_PIECE) {
-            stream.piece(range.offset, image.read(range)?)?;
-        }
-        live.sync()?;
-        missing.add_all(&live.take()?);
+        all.iter_mut().try_for_each(Transfer::send_missing)?;
     }
     // Read into memory, so that writers never wait for the network.
     let begin = Instant::now();
-    let still = live.stand_still()?;
-    missing.add_all(&live.take()?);
-    if missing.bytes() > MOST_KEPT {
+    let frozen = all.iter().map(|it| it.live.stand_still());
+    let frozen = frozen.collect::<io::Result<Vec<_>>>()?;
+    all.iter_mut().try_for_each(Transfer::note_written)?;
+    if missing_bytes(all) > MOST_KEPT {
         return Err(io::Error::other(
-            "the volume is written faster than it can be replicated",
+            "the volume is written faster than it can be copied",
         ));
     }
-    let ranges = std::mem::take(missing);
-    sent.add_all(&ranges);
-    let read = |range: Range| Ok((range.offset, image.read(range)?.to_vec()));
-    let last: io::Result<Vec<(u64, Vec<u8>)>> = ranges.iter(MAX_PIECE).map(read).collect();
-    let snapshot_time = now();
-    // Any privileged process can thaw it.
-    let late = live.take()?;
-    if !late.is_empty() {
-        missing.add_all(&late);
+    let last = all.iter_mut().map(Transfer::read_missing);
+    let last = last.collect::<io::Result<Vec<_>>>()?;
+    // Any privileged process can thaw them.
+    all.iter_mut().try_for_each(Transfer::note_written)?;
+    if missing_bytes(all) > 0 {
         return Err(io::Error::other("the file system did not stay frozen"));
     }
-    drop(still);
+    drop(frozen);
     let pause = begin.elapsed();
-    for (offset, data) in last? {
-        stream.piece(offset, &data)?;
+    for (transfer, pieces) in all.iter_mut().zip(last) {
+        for (offset, data) in pieces {
+            transfer.sink.piece(offset, &data)?;
+        }
     }
-    let bytes = stream.bytes;
-    stream.end(snapshot_time)?;
-    Ok((bytes, pause))
+    Ok(pause)
 }

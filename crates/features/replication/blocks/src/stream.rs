@@ -67,7 +67,8 @@ impl<W: Write> PieceWriter<W> {
 }
 
 /// Whether there is nothing but zeros.
-pub(crate) fn is_zero(data: &[u8]) -> bool {
+#[must_use]
+pub fn is_zero(data: &[u8]) -> bool {
     const ZEROS: [u8; 4096] = [0; 4096];
     data.chunks(ZEROS.len())
         .all(|chunk| *chunk == ZEROS[..chunk.len()])

@@ -10,9 +10,11 @@ use std::path::PathBuf;
 
 use rand::rngs::StdRng;
 use rand::{Rng as _, SeedableRng as _};
-use skep_blocks::send::{Live, send};
+use skep_blocks::send::{Live, Transfer, send};
+use skep_blocks::stream::PieceWriter;
 use skep_blocks::{
-    BLOCK, Base, ImageReader, Parcel, Range, Ranges, ReplicaError, ReplicaImage, Snapshot, hashes,
+    BLOCK, Base, GroupSnapshot, ImageReader, Parcel, Range, Ranges, ReplicaError, ReplicaImage,
+    Snapshot, hashes,
 };
 
 const SIZE: u64 = 8 * 1024 * 1024;
@@ -79,10 +81,16 @@ impl Live for Original {
 }
 
 fn stream(original: &Original, missing: &mut Ranges, now: u64) -> Vec<u8> {
-    let mut sent = Vec::new();
-    let mut reader = ImageReader::open(&original.image()).unwrap();
-    send(original, &mut reader, missing, &mut sent, || now).unwrap();
-    sent
+    let mut all = [Transfer {
+        live: original,
+        image: &mut ImageReader::open(&original.image()).unwrap(),
+        missing,
+        sink: PieceWriter::new(Vec::new()),
+        sent: Ranges::default(),
+    }];
+    send(&mut all).unwrap();
+    let [transfer] = all;
+    transfer.sink.end(now).unwrap()
 }
 
 fn parcel(base: Base) -> Parcel {
@@ -90,6 +98,7 @@ fn parcel(base: Base) -> Parcel {
         epoch: 1,
         size: SIZE,
         base,
+        group: None,
     }
 }
 
@@ -107,7 +116,7 @@ fn a_replica_follows_its_original_through_broken_streams() {
         assert_eq!(replica.snapshot(), None);
         let sent = stream(&original, &mut missing, 10);
         let mut snapshot = replica
-            .receive(&parcel(Base::Nothing), sent.as_slice())
+            .receive(&parcel(Base::Nothing), sent.as_slice(), |_| true)
             .unwrap();
         for round in 11..25 {
             original.write(if round % 7 == 0 { 1500 } else { 50 });
@@ -118,14 +127,14 @@ fn a_replica_follows_its_original_through_broken_streams() {
             let half = sent.as_slice().take(sent.len() as u64 / 2);
             let base = parcel(Base::Snapshot(snapshot));
             assert!(matches!(
-                replica.receive(&base, half),
+                replica.receive(&base, half, |_| true),
                 Err(ReplicaError::Receive(_))
             ));
             assert!(
                 std::fs::read(replica.image()).unwrap() == before,
                 "half a stream changes nothing"
             );
-            snapshot = replica.receive(&base, sent.as_slice()).unwrap();
+            snapshot = replica.receive(&base, sent.as_slice(), |_| true).unwrap();
             assert_eq!(
                 snapshot,
                 Snapshot {
@@ -148,12 +157,12 @@ fn what_was_received_is_written_into_the_image_after_a_crash() {
     let mut missing = Ranges::default();
     let whole = stream(&original, &mut missing, 1);
     let first = replica
-        .receive(&parcel(Base::Nothing), whole.as_slice())
+        .receive(&parcel(Base::Nothing), whole.as_slice(), |_| true)
         .unwrap();
     let old = std::fs::read(replica.image()).unwrap();
     let sent = stream(&original, &mut missing, 2);
     replica
-        .receive(&parcel(Base::Snapshot(first)), sent.as_slice())
+        .receive(&parcel(Base::Snapshot(first)), sent.as_slice(), |_| true)
         .unwrap();
     // The crash came after the first sync, and half of the image had been written.
     let new = std::fs::read(replica.image()).unwrap();
@@ -188,7 +197,7 @@ fn a_comparison_finds_all_that_differs_and_little_else() {
         1,
     );
     replica
-        .receive(&parcel(Base::Nothing), whole.as_slice())
+        .receive(&parcel(Base::Nothing), whole.as_slice(), |_| true)
         .unwrap();
     original.write(3);
     drop(original.take());
@@ -198,7 +207,7 @@ fn a_comparison_finds_all_that_differs_and_little_else() {
     assert!(missing.bytes() <= 3 * hashes::CHUNK);
     let sent = stream(&original, &mut missing, 2);
     replica
-        .receive(&parcel(Base::Any), sent.as_slice())
+        .receive(&parcel(Base::Any), sent.as_slice(), |_| true)
         .unwrap();
     assert!(std::fs::read(replica.image()).unwrap() == std::fs::read(original.image()).unwrap());
 }
@@ -209,7 +218,7 @@ fn changes_that_belong_to_another_snapshot_or_an_old_epoch_are_refused() {
     let dir = tempfile::tempdir().unwrap();
     let replica = ReplicaImage::open(dir.path()).unwrap();
     let sent = stream(&original, &mut Ranges::default(), 5);
-    let refused = replica.receive(&parcel(Base::Any), sent.as_slice());
+    let refused = replica.receive(&parcel(Base::Any), sent.as_slice(), |_| true);
     assert!(
         matches!(refused, Err(ReplicaError::OtherSnapshot)),
         "there is no replica"
@@ -218,7 +227,7 @@ fn changes_that_belong_to_another_snapshot_or_an_old_epoch_are_refused() {
         epoch: 7,
         ..parcel(Base::Nothing)
     };
-    replica.receive(&newer, sent.as_slice()).unwrap();
+    replica.receive(&newer, sent.as_slice(), |_| true).unwrap();
     let other = Snapshot { epoch: 7, at: 4 };
     let refused = replica.receive(
         &Parcel {
@@ -226,8 +235,40 @@ fn changes_that_belong_to_another_snapshot_or_an_old_epoch_are_refused() {
             ..parcel(Base::Snapshot(other))
         },
         sent.as_slice(),
+        |_| true,
     );
     assert!(matches!(refused, Err(ReplicaError::OtherSnapshot)));
-    let refused = replica.receive(&parcel(Base::Nothing), sent.as_slice());
+    let refused = replica.receive(&parcel(Base::Nothing), sent.as_slice(), |_| true);
     assert!(matches!(refused, Err(ReplicaError::Old(1))));
+}
+
+#[test]
+fn changes_of_a_group_are_applied_only_with_those_of_the_other_volumes() {
+    let (original, dir) = (Original::new(2), tempfile::tempdir().unwrap());
+    let replica = ReplicaImage::open(dir.path()).unwrap();
+    let mut missing = Ranges::default();
+    let whole = stream(&original, &mut missing, 1);
+    let first = replica.receive(&parcel(Base::Nothing), whole.as_slice(), |_| true);
+    let changes = Parcel {
+        group: Some(GroupSnapshot { id: 7, volumes: 2 }),
+        ..parcel(Base::Snapshot(first.unwrap()))
+    };
+    let sent = stream(&original, &mut missing, 2);
+    let (staged, mut at_crash) = (dir.path().join("staged"), Vec::new());
+    let refused = replica.receive(&changes, sent.as_slice(), |_| {
+        at_crash = std::fs::read(&staged).unwrap();
+        false
+    });
+    assert!(matches!(refused, Err(ReplicaError::GroupIncomplete)));
+    for (committed, expected) in [(6, (1, None)), (7, (2, Some(7)))] {
+        std::fs::write(&staged, &at_crash).unwrap();
+        replica.recover(|id| id == committed).unwrap();
+        assert_eq!(replica.group_snapshot(), expected.1);
+        let replica = ReplicaImage::open(dir.path()).unwrap();
+        let found = (replica.snapshot().unwrap().at, replica.group_snapshot());
+        assert_eq!((found, staged.exists()), (expected, false));
+    }
+    assert!(std::fs::read(replica.image()).unwrap() == std::fs::read(original.image()).unwrap());
+    replica.confirm(Snapshot { epoch: 1, at: 3 }).unwrap();
+    assert_eq!(replica.group_snapshot(), Some(7));
 }

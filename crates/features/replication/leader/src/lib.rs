@@ -4,8 +4,10 @@
 //! set follows.
 //!
 //! - `run`: writes the next replica set, which [`skep_lease::plan`] makes, when the store or a report changes.
+//! - `failover`: decides on a standby's request for a failover.
 //! - `server`: sends the nodes their assignments, and receives their requests and reports.
 
+mod failover;
 mod metrics;
 mod problems;
 mod run;
@@ -19,6 +21,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use parking_lot::Mutex;
 use skep_lease::VolumeRecord as _;
+use skep_lease::group::FailoverRequest;
 use skep_lease::messages::{Reports, VolumeAssignment};
 use skep_lease::replica_set::{self, STATUS_NOTE};
 use skep_lease::{ReplicaSet, status};
@@ -48,6 +51,8 @@ struct Heard {
     addrs: BTreeMap<String, SocketAddr>,
     /// The volumes that have a problem, and since when.
     problems_since: BTreeMap<String, tokio::time::Instant>,
+    /// The last request for a failover, by volume.
+    failovers: BTreeMap<String, FailoverRequest>,
     /// Volumes to look at.
     marked: BTreeSet<String>,
 }
@@ -88,6 +93,9 @@ impl ReplicatedVolumes {
             notes::set(volume, STATUS_NOTE, Some(&status.to_string()));
         } else if let Some((replica_set, copies)) = read(volume) {
             let mut status = status::of(&replica_set, copies, &self.reports(&volume.id), now());
+            if let Some(why) = failover::obstacle(&self.store.view(), &replica_set) {
+                status["NoFailover"] = why.into();
+            }
             if volume.pending_delete {
                 status["Problem"] = "it is being removed, and waits for these nodes".into();
             }

@@ -144,10 +144,13 @@ impl Planner {
                 let reports = heard.reports.entry(id.to_owned()).or_default();
                 reports.retain(|node, _| assignment.replica_set.member(node).is_some());
                 heard.marked.insert(id.to_owned());
+                let siblings = assignment.replica_set.siblings.iter().cloned();
+                heard.marked.extend(siblings);
             }
             None => {
                 heard.reports.remove(id);
                 heard.problems_since.remove(id);
+                heard.failovers.remove(id);
             }
         }
         drop(heard);
@@ -169,7 +172,11 @@ impl Planner {
         let mut tasks = self.users.of(id).filter_map(|(task, _)| view.task(task));
         let task = tasks.find(|task| task.wanted_state() <= TaskState::Complete);
         let task = task.map(|task| &**task);
+        let mut next = replica_set.clone();
+        next.siblings = siblings(view, id, task, &replica_set);
+        let shared = shared_node(view, id, &next);
         let situation = Situation {
+            shared: shared.as_deref(),
             copies: usize::from(copies),
             is_removed: volume.pending_delete,
             task: task.map(|task| (task.id.as_str(), task.node_id.as_str())),
@@ -180,7 +187,7 @@ impl Planner {
                 task,
             },
         };
-        let next = situation.next(replica_set.clone());
+        let next = situation.next(next);
         (next != Some(replica_set)).then_some(next)
     }
 
@@ -191,6 +198,33 @@ impl Planner {
             Some(Some(replica_set)) => write(tx, id, &replica_set),
         }
     }
+}
+
+/// The other replicated volumes of a volume's task. Without a task they stay, as long as they name this one too.
+fn siblings(view: &View, id: &str, task: Option<&Task>, replica_set: &ReplicaSet) -> Vec<String> {
+    let state = |other: &str| Some(read(view.volume(other)?)?.0);
+    let mut all: Vec<String> = match task {
+        Some(task) => task.volumes.iter().map(|it| it.id.clone()).collect(),
+        None => replica_set.siblings.clone(),
+    };
+    all.retain(|other| {
+        let is_mutual = |it: ReplicaSet| task.is_some() || it.siblings.iter().any(|it| it == id);
+        other != id && state(other).is_some_and(is_mutual)
+    });
+    all.sort();
+    all.dedup();
+    all
+}
+
+/// The node on which all volumes of a consistency group need a replica. The volume with the lowest id chooses it.
+fn shared_node(view: &View, id: &str, replica_set: &ReplicaSet) -> Option<String> {
+    let first = replica_set.siblings.first().filter(|it| it.as_str() < id)?;
+    let (first, _) = read(view.volume(first)?)?;
+    let mut replicas = first.members.iter().filter(|it| {
+        !it.is_leaving && !it.is_down && it.failure.is_none() && first.primary() != Some(&it.node)
+    });
+    let common = replicas.clone().find(|it| replica_set.has(&it.node));
+    Some(common.or_else(|| replicas.next())?.node.clone())
 }
 
 /// Stores a volume's replica set.

@@ -6,10 +6,9 @@ use std::pin::Pin;
 use futures::{Stream, StreamExt as _};
 use serde::de::DeserializeOwned;
 use skep_lease::Request as Change;
+use skep_lease::group::FailoverRequest;
 use skep_lease::messages::{Assignments, Hello, NodeMessage, Report, VolumeAssignment};
-use skep_manager::volumes::replicated as nodes;
 use skep_manager::{Sessions, support::LeaderPart};
-use skep_objects::swarmkit::node_status::State;
 use skep_rpc::{caller_of, skep_v1::copies_server};
 use skep_store::{Tx, TxError};
 use tonic::{Request, Response, Status};
@@ -115,21 +114,17 @@ impl ReplicatedVolumes {
         change: &Change,
         snapshot_time: Option<u64>,
     ) -> Result<(), TxError> {
+        if let Change::FailOver { epoch } = *change {
+            let request = FailoverRequest {
+                node: node.to_owned(),
+                epoch,
+                snapshot_time,
+            };
+            return self.fail_over(tx, id, request);
+        }
         let Some((mut replica_set, _)) = tx.volume(id).and_then(|volume| read(volume)) else {
             return Ok(());
         };
-        let primary = replica_set.primary().unwrap_or_default();
-        // A failover loses changes. A primary that is up, or reconnecting, has them.
-        let is_lost = tx
-            .node(primary)
-            .is_none_or(|it| nodes::state(it) == State::Down)
-            || self
-                .reports(id)
-                .get(primary)
-                .is_some_and(|it| !it.has_image && it.problem.is_some());
-        if matches!(change, Change::FailOver { .. }) && !is_lost {
-            return Ok(());
-        }
         replica_set.grant(node, change, snapshot_time);
         run::write(tx, id, &replica_set)
     }

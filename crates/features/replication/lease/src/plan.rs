@@ -35,6 +35,8 @@ pub struct Situation<'a> {
     /// The task that is to run with the volume, and its node.
     pub task: Option<(&'a str, &'a str)>,
     pub reports: &'a Reports,
+    /// A node with a replica of another volume of the consistency group. This volume needs one there too.
+    pub shared: Option<&'a str>,
     pub swarm: &'a dyn Surroundings,
 }
 
@@ -206,6 +208,10 @@ impl Situation<'_> {
     /// Adds missing replicas. A replica is removed only when enough others are up to date.
     fn keep_count(&self, replica_set: &mut ReplicaSet) {
         let primary = replica_set.primary().unwrap_or_default().to_owned();
+        let shared = self.shared.filter(|node| *node != primary);
+        if let Some(node) = shared.filter(|node| replica_set.member(node).is_none()) {
+            self.add(replica_set, node);
+        }
         loop {
             let staying = replica_set.members.iter().filter(|it| !it.is_leaving);
             let fit = staying
@@ -229,12 +235,17 @@ impl Situation<'_> {
             .wanted
             .as_ref()
             .is_some_and(|node| *node != primary);
-        if is_moving || good.len() + 1 < self.copies {
+        let awaits_shared = shared.is_some_and(|node| !good.iter().any(|it| it == node));
+        if is_moving || awaits_shared || good.len() + 1 < self.copies {
             return;
         }
         good.sort_by_key(|node| {
             let is_drained = self.swarm.node(node).is_none_or(|it| it.is_drained);
-            (is_drained, replica_set.standby() != Some(node))
+            (
+                shared != Some(node),
+                is_drained,
+                replica_set.standby() != Some(node),
+            )
         });
         good.truncate(self.copies - 1);
         let mut has_dropped = false;

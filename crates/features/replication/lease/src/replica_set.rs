@@ -32,6 +32,10 @@ pub struct ReplicaSet {
     pub architecture: String,
     #[serde(rename = "takeover")]
     pub failover: Option<Failover>,
+    /// The ids of the other replicated volumes of its last task. Together they are a consistency group: they are
+    /// replicated at one point in time, and fail over together.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub siblings: Vec<String>,
 }
 
 /// A node that has the volume, or is to get it.

@@ -13,6 +13,7 @@ struct Swarm {
     nodes: BTreeMap<&'static str, NodeFacts>,
     reports: Reports,
     task: Option<&'static str>,
+    shared: Option<&'static str>,
     replica_set: ReplicaSet,
 }
 
@@ -35,6 +36,7 @@ impl Swarm {
             nodes: ["a", "b", "c"].map(|id| (id, NodeFacts::default())).into(),
             reports: Reports::new(),
             task: Some("a"),
+            shared: None,
             replica_set: ReplicaSet::default(),
         };
         assert_eq!(swarm.plan(), "a*", "no replica before there is an image");
@@ -63,6 +65,7 @@ impl Swarm {
             is_removed,
             task: self.task.map(|node| ("task", node)),
             reports: &self.reports,
+            shared: self.shared,
             swarm: self,
         };
         situation.next(self.replica_set.clone())
@@ -159,6 +162,15 @@ fn the_node_of_the_task_gets_a_replica_and_none_is_given_up_during_the_move() {
     swarm.replica("c", 6);
     assert_eq!(swarm.plan(), "a* b c");
     assert_eq!(swarm.replica_set.wanted.as_deref(), Some("c"));
+}
+
+#[test]
+fn a_replica_moves_to_the_node_that_has_the_other_volume_of_the_task() {
+    let mut swarm = Swarm::settled();
+    swarm.shared = Some("c");
+    assert_eq!(swarm.plan(), "a* b c");
+    swarm.replica("c", 6);
+    assert_eq!(swarm.plan(), "a* b- c");
 }
 
 #[test]

@@ -1,5 +1,6 @@
 //! What the managers grant, and what a node that lost a volume makes of its image.
 
+use skep_lease::group::{FailoverRequest, fail_over};
 use skep_lease::replica_set::has_changes_of_its_own;
 use skep_lease::{Lease, Member, ReplicaSet, Request};
 
@@ -59,4 +60,33 @@ fn an_image_is_a_mere_replica_only_if_the_next_writer_began_with_all_of_it() {
     );
     assert!(has_changes_of_its_own(None, Some(6)), "died while mounted");
     assert!(has_changes_of_its_own(None, None));
+}
+
+#[test]
+fn the_volumes_of_a_task_fail_over_together_or_not_at_all() {
+    let made = ReplicaSet {
+        is_made: true,
+        ..with_standby()
+    };
+    let request = |node: &str, epoch| FailoverRequest {
+        node: node.to_owned(),
+        epoch,
+        snapshot_time: Some(77),
+    };
+    let first = request("b", 2);
+    let primaries = |second: &ReplicaSet, asked: Option<&FailoverRequest>| {
+        let next = fail_over("b", [(made.clone(), Some(&first)), (second.clone(), asked)])?;
+        let primaries = next.iter().filter_map(ReplicaSet::primary);
+        Some(primaries.collect::<String>())
+    };
+    assert_eq!(primaries(&made, Some(&first)).unwrap(), "bb");
+    for refused in [None, Some(request("c", 2)), Some(request("b", 1))] {
+        assert_eq!(primaries(&made, refused.as_ref()), None, "{refused:?}");
+    }
+    let handed_over = ReplicaSet {
+        lease: Some(Lease::first("b")),
+        ..made.clone()
+    };
+    assert_eq!(primaries(&handed_over, None).unwrap(), "bb");
+    assert_eq!(primaries(&ReplicaSet::default(), None).unwrap(), "b");
 }

@@ -18,6 +18,8 @@ use tonic::Status;
 use tonic::transport::Channel;
 use tracing::debug;
 
+use super::group_commit::GroupCommits;
+
 pub(super) struct Context {
     pub identity: NodeIdentity,
     pub node: String,
@@ -35,6 +37,7 @@ pub(super) struct Context {
     pub news: Notify,
     /// Held while assignments are applied, and while a volume that they do not list is forgotten.
     pub listing: Mutex<()>,
+    pub group_commits: GroupCommits,
     pub stop: CancellationToken,
     pub threads: TaskTracker,
     pub status: StatusHandle,
@@ -59,6 +62,7 @@ impl Context {
             managers: Mutex::default(),
             news: Notify::new(),
             listing: Mutex::default(),
+            group_commits: GroupCommits::default(),
             stop: CancellationToken::new(),
             threads: TaskTracker::new(),
         }

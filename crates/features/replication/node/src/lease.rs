@@ -10,6 +10,8 @@ use skep_lease::{Message, RENEW_INTERVAL, Request, STANDBY_TIMEOUT};
 use skep_runtime::image_disk::watchdog;
 use tracing::{debug, error};
 
+use super::disk_probe::{self, PROBE_PERIOD};
+use super::group::Group;
 use super::volume::Volume;
 use super::wire::{Answer, Call, Wire};
 
@@ -28,7 +30,7 @@ struct Ask {
 }
 
 struct LeaseLoop<'a> {
-    volume: &'a Volume,
+    volume: &'a Arc<Volume>,
     asks: mpsc::Sender<Ask>,
     begun: Duration,
     /// Whether there was a watchdog, and this node could write, at the last check.
@@ -40,9 +42,10 @@ struct LeaseLoop<'a> {
 /// Runs until the volume is stopped.
 pub(super) fn run(volume: &Arc<Volume>) {
     let (asks, asked) = mpsc::channel();
-    let asker = Arc::clone(volume);
+    let (asker, prober) = (Arc::clone(volume), Arc::clone(volume));
     let context = &volume.context;
-    if let Err(error) = context.spawn("volume renewer", move || ask_all(&asker, &asked)) {
+    let started = context.spawn("volume renewer", move || ask_all(&asker, &asked));
+    if let Err(error) = started.and(context.spawn("volume probe", move || probe_disk(&prober))) {
         error!(volume.name = %volume.name, %error, "volume replication failed on this node");
     }
     let mut lease = LeaseLoop {
@@ -63,24 +66,19 @@ pub(super) fn run(volume: &Arc<Volume>) {
 impl LeaseLoop<'_> {
     fn tick(&mut self) {
         let volume = self.volume;
-        let replicas = volume.replicas();
-        let (has_image, has_replica) = {
-            let facts = volume.facts.lock();
-            (facts.has_image, facts.snapshot_time.is_some())
-        };
+        let (replicas, group) = (volume.replicas(), Group::of(volume));
+        report_disk_failure(volume);
+        let has_image = group.has_images();
+        let has_replica = group.has_consistent_replicas();
+        // A daemon that stops leaves its task running: there must be no failover then.
         let is_used = volume.is_ending() && !volume.place.users().is_empty();
+        let replica = group.best_standby().filter(|_| !is_used);
         let mut state = volume.state.lock();
         let now = watchdog::now();
         let standby = state
             .lease_state
             .lease()
             .and_then(|lease| lease.standby.clone());
-        let fresh = replicas.iter().filter(|(node, replica)| {
-            // A daemon that stops leaves its task running: there must be no failover then.
-            let is_standby = standby.as_ref() == Some(node);
-            replica.is_fresh && !is_used && (is_standby || replica.failure.is_none())
-        });
-        let replica = fresh.min_by_key(|(node, _)| standby.as_ref() != Some(node));
         let has_waited = state.heard.is_some() || now >= self.begun + START_TIMEOUT;
         let can_fail_over =
             has_replica && has_waited && !state.record.is_behind && !volume.is_ending();
@@ -89,7 +87,7 @@ impl LeaseLoop<'_> {
             true => Vec::new(),
             false => state
                 .lease_state
-                .tick(replica.map(|(node, _)| &**node), can_fail_over, now),
+                .tick(replica.as_deref(), can_fail_over, now),
         };
         let resigns = volume.is_ending()
             && standby.as_ref() == Some(&volume.context.node)
@@ -134,6 +132,42 @@ impl LeaseLoop<'_> {
             error!(volume.name = %volume.name, %error, "volume replication failed on this node");
         }
         self.problem = problem;
+    }
+}
+
+/// Probes the disk while this node writes to the volume, and until a disk that has failed works again.
+fn probe_disk(volume: &Volume) {
+    // The first probe after a failure must begin while the replicas are within the maximum lag.
+    let period = PROBE_PERIOD.min(volume.options.every / 8);
+    let (mut heard, mut due) = (0, Duration::ZERO);
+    while !volume.stop.is_cancelled() {
+        let now = watchdog::now();
+        if now < due {
+            volume.notify.wait(&mut heard, due - now);
+            continue;
+        }
+        let is_doubted = volume.facts.lock().disk.doubted_since.is_some();
+        if is_doubted || volume.is_primary() {
+            volume.facts.lock().disk.begin_probe(now);
+            let result = disk_probe::probe(&volume.context.records);
+            volume.facts.lock().disk.end_probe(&result);
+        }
+        due = watchdog::now() + period;
+    }
+    // The probe of another volume creates it again.
+    let _ = std::fs::remove_file(volume.context.records.join(disk_probe::FILE));
+}
+
+/// Tells the managers of a lost disk. The reconciler, which writes the reports, may be waiting for that disk.
+fn report_disk_failure(volume: &Volume) {
+    let Some(failure) = volume.disk_failure() else {
+        return;
+    };
+    let mut report = volume.report.lock();
+    if let Some(report) = report.as_mut().filter(|it| it.has_image) {
+        error!(volume.name = %volume.name, error = %failure, "volume replication failed on this node");
+        (report.has_image, report.problem) = (false, Some(failure));
+        volume.context.news.notify_one();
     }
 }
 

@@ -7,7 +7,9 @@
 //! - `reconciler`: the thread that brings the image to what the replica set says; `primary` is its work where this node
 //!   writes.
 //! - `original`: the image that is written to, and what was written.
-//! - `sender`, `receiver`, `wire`: replicas and grants between two nodes.
+//! - `sender`, `link`, `receiver`, `wire`: replicas and grants between two nodes.
+//! - `group`, `group_commit`: the volumes of one task, which are replicated and fail over together.
+//! - `disk_probe`: detects a failed disk on the primary.
 //!
 //! They are threads because nearly all they do waits for a disk.
 //!
@@ -15,7 +17,11 @@
 //! changes which the next writer lacks is never written over or deleted, unless the volume is removed.
 
 mod context;
+mod disk_probe;
+mod group;
+mod group_commit;
 mod lease;
+mod link;
 mod managers;
 mod notify;
 mod original;
@@ -41,6 +47,7 @@ use tokio::time::timeout;
 use tracing::{error, warn};
 
 use self::context::Context;
+use self::sender::Senders;
 use self::volume::{AllVolumes, Record, Volume};
 use self::wire::Wire;
 
@@ -53,6 +60,7 @@ const LEAVE_TIMEOUT: Duration = Duration::from_secs(30);
 struct ReplicationNode {
     context: Arc<Context>,
     all: AllVolumes,
+    senders: Senders,
     /// Wakes the reconcilers when a container has released a volume.
     users: JoinHandle<()>,
 }
@@ -114,28 +122,36 @@ impl ReplicationNode {
         let service = Arc::new(Self {
             context,
             all,
+            senders: Senders::default(),
             users,
         });
-        for record in Record::load_all(&service.context.records) {
-            service.start(record);
-        }
+        service.start(Record::load_all(&service.context.records));
         service
     }
 
-    fn start(&self, record: Record) {
-        let name = record.assignment.name.clone();
-        let started = Volume::new(&self.context, record).and_then(|volume| {
-            self.all.lock().insert(volume.id.clone(), volume.clone());
-            let (reconciler, lease, all) = (volume.clone(), volume.clone(), self.all.clone());
-            let context = &self.context;
-            context.spawn("volume reconciler", move || {
-                reconciler::run(&reconciler, &all)
-            })?;
-            context.spawn("volume lease", move || lease::run(&lease))
-        });
-        if let Err(error) = started {
-            error!(volume.name = %name, %error, "volume replication failed on this node");
+    /// Lists all volumes before any thread starts, so that each finds the others of its consistency group.
+    fn start(&self, records: Vec<Record>) {
+        let list = |record: Record| {
+            let name = record.assignment.name.clone();
+            let volume = Volume::new(&self.context, &self.all, record);
+            let insert = |it: &Arc<Volume>| drop(self.all.lock().insert(it.id.clone(), it.clone()));
+            (name, volume.inspect(insert))
+        };
+        let listed: Vec<_> = records.into_iter().map(list).collect();
+        for (name, volume) in listed {
+            if let Err(error) = volume.and_then(|volume| self.start_threads(volume)) {
+                error!(volume.name = %name, %error, "volume replication failed on this node");
+            }
         }
+    }
+
+    fn start_threads(&self, volume: Arc<Volume>) -> Result<(), String> {
+        let (reconciler, all, senders) = (volume.clone(), self.all.clone(), self.senders.clone());
+        let context = &self.context;
+        context.spawn("volume reconciler", move || {
+            reconciler::run(&reconciler, &all, &senders)
+        })?;
+        context.spawn("volume lease", move || lease::run(&volume))
     }
 
     fn volumes(&self) -> Vec<Arc<Volume>> {
@@ -155,13 +171,15 @@ impl ReplicationNode {
                 volume.unlist();
             }
         }
+        let mut new = Vec::new();
         for assignment in assignments.volumes {
             let known = self.all.lock().get(&assignment.id).cloned();
             match known {
                 Some(volume) => volume.take(assignment),
-                None => self.start(Record::new(assignment)),
+                None => new.push(Record::new(assignment)),
             }
         }
+        self.start(new);
         drop(turn);
         self.context.volumes.set_names_of_swarm(assignments.names);
     }

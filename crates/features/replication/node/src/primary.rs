@@ -18,9 +18,10 @@ use skep_runtime::image_disk::{
 use tokio_util::sync::CancellationToken;
 use tracing::{error, info, warn};
 
+use super::link::Link;
 use super::original::Original;
 use super::receiver;
-use super::sender::Sender;
+use super::sender::Senders;
 use super::volume::Volume;
 
 const NO_LEASE: &str = "this node has no lease: it reaches neither the managers nor the standby";
@@ -29,6 +30,7 @@ const NO_LEASE: &str = "this node has no lease: it reaches neither the managers 
 pub(super) struct Primary {
     volume: Arc<Volume>,
     original: Arc<Original>,
+    all_senders: Senders,
     senders: BTreeMap<String, CancellationToken>,
     /// The epoch in which the managers were asked to hand the volume over.
     passed: Option<u64>,
@@ -38,7 +40,7 @@ pub(super) struct Primary {
 
 impl Primary {
     /// Takes the image as it is: a replica, what an earlier daemon has mounted, or what a crash has left.
-    pub fn begin(volume: &Arc<Volume>) -> Result<Self, String> {
+    pub fn begin(volume: &Arc<Volume>, all_senders: &Senders) -> Result<Self, String> {
         let data = volume.place.data();
         let watchdog =
             Watchdog::find(&volume.watchdog_socket(), &data).filter(|_| is_mounted(&data));
@@ -55,6 +57,7 @@ impl Primary {
         Ok(Self {
             volume: Arc::clone(volume),
             original: original.map_err(|error| format!("its image cannot be watched: {error}"))?,
+            all_senders: all_senders.clone(),
             senders: BTreeMap::new(),
             passed: None,
             fenced: None,
@@ -192,8 +195,8 @@ impl Primary {
                     .replicas
                     .entry(node.clone())
                     .or_default();
-                let sender = Sender::new(volume, node, self.original.follow(), stop.clone());
-                volume.context.spawn("volume sender", || sender.run())?;
+                let link = Link::new(volume, node, self.original.follow(), stop.clone());
+                self.all_senders.start(link)?;
                 self.senders.insert(node.clone(), stop);
             }
         }

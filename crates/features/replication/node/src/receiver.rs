@@ -106,16 +106,27 @@ fn round(volume: &Volume, wire: &mut Wire) -> io::Result<Snapshot> {
             _ => return Err(out_of_turn()),
         }
     };
+    let group_snapshot = replica.group_snapshot();
     let mut facts = volume.facts.lock();
+    facts.group_snapshot = group_snapshot;
     (facts.snapshot_time, facts.refusal, facts.has_image) = (Some(snapshot.at), None, true);
     Ok(snapshot)
 }
 
 /// The replica, with all that was received written into it. The caller must hold the lock on the volume's files.
 pub(super) fn open(volume: &Volume) -> Result<ReplicaImage, ReplicaError> {
-    let replica = ReplicaImage::open(&volume.place.dir());
+    let at = |volume: &Volume| ReplicaImage::at(&volume.place.dir());
+    let is_committed = |id| {
+        let mut siblings = volume.siblings().into_iter();
+        siblings.any(|it| at(&it).group_snapshot() == Some(id))
+    };
+    let recovered = at(volume).recover(is_committed);
+    let replica = recovered.and_then(|()| ReplicaImage::open(&volume.place.dir()));
     let snapshot = replica.as_ref().ok().and_then(ReplicaImage::snapshot);
-    volume.facts.lock().snapshot_time = snapshot.map(|snapshot| snapshot.at);
+    let group_snapshot = at(volume).group_snapshot();
+    let mut facts = volume.facts.lock();
+    facts.snapshot_time = snapshot.map(|snapshot| snapshot.at);
+    facts.group_snapshot = group_snapshot;
     replica
 }
 
@@ -140,7 +151,11 @@ fn receive(
         ));
     }
     wire.say(&Answer::Ready)?;
-    let snapshot = replica.receive(parcel, wire).map_err(|error| match error {
+    let (commits, stop) = (&volume.context.group_commits, wire.stop.clone());
+    let await_group = |group| commits.await_all(group, &stop, STALL_TIMEOUT);
+    let received = replica.receive(parcel, wire, await_group);
+    let snapshot = received.map_err(|error| match error {
+        error @ ReplicaError::GroupIncomplete => io::Error::other(error),
         ReplicaError::Receive(error) if error.kind() != ErrorKind::StorageFull => error,
         error => {
             // The image may be half written.
@@ -148,7 +163,8 @@ fn receive(
             refuse(volume, error.to_string())
         }
     })?;
-    if is_whole && let Err(error) = volume.place.reserve(volume.options.size) {
+    // Zeros were written as holes.
+    if let Err(error) = volume.place.reserve(volume.options.size) {
         debug!(volume.name = %volume.name, %error, "reserving space for a replica failed");
     }
     Ok(snapshot)

@@ -15,6 +15,7 @@ use tracing::{error, info, warn};
 use super::context::wall_clock;
 use super::primary::{self, Primary};
 use super::receiver;
+use super::sender::Senders;
 use super::volume::{AllVolumes, Volume};
 
 /// Replicas grow old without an event, and what has failed is tried again.
@@ -35,6 +36,7 @@ enum Role {
 
 struct Reconciler<'a> {
     volume: &'a Arc<Volume>,
+    senders: &'a Senders,
     primary: Option<Primary>,
     /// The role whose work is done, as long as nothing changes.
     settled: Option<Role>,
@@ -45,9 +47,10 @@ struct Reconciler<'a> {
 }
 
 /// Runs until the volume is stopped, or no longer belongs to this node.
-pub(super) fn run(volume: &Arc<Volume>, all: &AllVolumes) {
+pub(super) fn run(volume: &Arc<Volume>, all: &AllVolumes, senders: &Senders) {
     let mut reconciler = Reconciler {
         volume,
+        senders,
         primary: None,
         settled: None,
         behind: Vec::new(),
@@ -135,6 +138,10 @@ impl Reconciler<'_> {
                 .map_err(|it| it.to_string())?;
         }
         if role == Role::Primary {
+            // Starting again would discard what is known of the replicas, and the standby would be cleared.
+            if volume.facts.lock().disk.has_error() {
+                return Ok(Err("its disk has failed".to_owned()));
+            }
             return self.hold(assignment);
         }
         let facts = volume.facts.lock();
@@ -184,7 +191,7 @@ impl Reconciler<'_> {
                 if !assignment.replica_set.is_made {
                     return Ok(Err("it is being created".to_owned()));
                 }
-                Primary::begin(volume)?
+                Primary::begin(volume, self.senders)?
             }
         };
         let gate = primary.step(assignment).inspect_err(|_| {
@@ -253,11 +260,12 @@ impl Reconciler<'_> {
         let lease = volume.state.lock().lease_state.lease().cloned();
         let grows = self.primary.is_some() && volume.options.size.is_none();
         let full = || (grows && !volume.has_space(0)).then(|| "its disk is full".to_owned());
-        let problem = problem.or_else(full);
+        let disk_failure = volume.disk_failure();
+        let problem = disk_failure.clone().or(problem).or_else(full);
         let facts = volume.facts.lock();
         let report = Report {
             lease,
-            has_image: facts.has_image,
+            has_image: facts.has_image && disk_failure.is_none(),
             snapshot_time: facts.snapshot_time,
             problem: problem.or_else(|| facts.refusal.clone()),
             is_gone: matches!(self.settled, Some(Role::Leaving | Role::Removed)),
@@ -302,7 +310,7 @@ impl Reconciler<'_> {
             volume.context.news.notify_one();
         }
         let told = before.and_then(|before| before.problem);
-        if report.problem != told {
+        if report.problem != told || report.problem.is_some() != self.failure.is_some() {
             self.failure = report.problem.map(|error| {
                 error!(volume.name = %name, %error, "volume replication failed on this node");
                 volume

@@ -1,255 +1,256 @@
-//! The thread that keeps one other node's replica up to date.
+//! The threads that keep the replicas on other nodes up to date, one for each volume and node.
+//!
+//! A round covers all volumes of a consistency group that the node has. Whichever of their threads is due runs it.
 
-use std::io::{self, Read as _};
+use std::collections::BTreeMap;
+use std::hash::{BuildHasher as _, RandomState};
+use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use rustix::io::Errno;
-use skep_blocks::send::{Live as _, send};
-use skep_blocks::{BLOCK, Base, ImageReader, Parcel, Ranges, Snapshot, hashes};
+use parking_lot::Mutex;
+use skep_blocks::send::{Transfer, send};
+use skep_blocks::stream::PieceWriter;
+use skep_blocks::{Base, GroupSnapshot, Ranges, Snapshot};
 use skep_rpc::Backoff;
 use skep_runtime::image_disk::watchdog;
 use tokio_util::sync::CancellationToken;
-use tracing::debug;
 
 use super::context::wall_clock;
-use super::original::Follower;
+use super::link::{Confirmed, Link, OpenRound};
 use super::volume::Volume;
-use super::wire::{Answer, Call, IMAGE_TIMEOUT, STALL_TIMEOUT, Wire, out_of_turn};
+use super::wire::Call;
 
-/// Snapshot times that were sent and not confirmed. Beyond this limit, the oldest are dropped.
-const MOST_KNOWN: usize = 16;
+/// How soon a thread looks again for the sender of a sibling that is about to start.
+const SIBLING_PAUSE: Duration = Duration::from_millis(100);
 
-pub(super) struct Sender {
+/// A volume's id, and the node with its replica.
+type Key = (String, String);
+
+/// The senders of this node.
+#[derive(Clone, Default)]
+pub(super) struct Senders(Arc<Mutex<BTreeMap<Key, Arc<Sender>>>>);
+
+struct Sender {
     volume: Arc<Volume>,
     node: String,
-    follower: Follower,
     stop: CancellationToken,
-    /// A replica at one of these snapshots lacks only `missing`, and what the follower has noted.
-    known: Vec<u64>,
-    missing: Ranges,
-    /// The last round came as far as reading the image.
-    has_read: bool,
+    /// Locked for a round, in the order of the volumes' names. Backups freeze them in that order too.
+    state: Mutex<(Link, Schedule)>,
 }
 
-/// A round that the other node has confirmed.
-struct Confirmed {
-    at: u64,
-    /// When the replica lacked nothing, by the lease's clock.
-    whole: Duration,
-    bytes: u64,
-    pause: Duration,
+struct Schedule {
+    /// By the lease's clock.
+    due: Duration,
+    /// Since when the image had been unmounted at the last round.
+    tried: Option<u64>,
+    calling: Backoff,
+    reading: Backoff,
 }
 
-impl Sender {
-    pub fn new(
-        volume: &Arc<Volume>,
-        node: &str,
-        follower: Follower,
-        stop: CancellationToken,
-    ) -> Self {
-        Self {
-            volume: Arc::clone(volume),
-            node: node.to_owned(),
-            known: follower.origin.into_iter().collect(),
-            follower,
-            stop,
-            missing: Ranges::default(),
-            has_read: false,
-        }
-    }
-
-    pub fn run(mut self) {
-        let mut calling = Backoff::polling(Duration::from_millis(20), Duration::from_secs(1));
-        let mut reading = Backoff::polling(Duration::from_millis(200), Duration::from_secs(30));
-        let (mut wire, mut heard) = (None, 0);
-        let (mut due, mut tried) = (Duration::ZERO, None);
-        while !self.stop.is_cancelled() {
-            let (now, resting) = (watchdog::now(), self.follower.original.resting());
-            // The last changes go at once: a task waits for them.
-            if now < due && (resting.is_none() || resting == tried) {
-                self.volume.notify.wait(&mut heard, due - now);
-                continue;
-            }
-            (tried, self.has_read) = (resting, false);
-            let connected = wire.take().map_or_else(
-                || Wire::connect(&self.volume, &self.node, self.stop.clone()),
-                Ok,
-            );
-            let outcome = connected.and_then(|mut connected| {
-                let confirmed = self.round(&mut connected)?;
-                wire = Some(connected);
-                Ok(confirmed)
-            });
-            due = match &outcome {
-                Ok(confirmed) => {
-                    calling.reset();
-                    reading.reset();
-                    // Half of the time is for the next round, so that no replica exceeds the maximum lag.
-                    confirmed.whole + self.volume.options.every / 2
-                }
-                Err(_) if self.has_read => watchdog::now() + reading.next_delay(),
-                Err(_) => watchdog::now() + calling.next_delay(),
-            };
-            self.tell(outcome);
-        }
-    }
-
-    fn tell(&self, outcome: io::Result<Confirmed>) {
-        let mut facts = self.volume.facts.lock();
-        // The entry may be that of a later sender.
-        if self.stop.is_cancelled() {
-            return;
-        }
-        // Errors of the other node arrive as text.
-        let errno = outcome.as_ref().err().and_then(Errno::from_io_error);
-        let is_own = matches!(errno, Some(Errno::ROFS | Errno::IO | Errno::NOSPC));
-        facts.has_disk_error |= is_own;
-        let (replica, whole) = facts.replicas.entry(self.node.clone()).or_default();
-        match outcome {
-            Ok(confirmed) => {
-                *whole = Some(confirmed.whole);
-                (replica.snapshot_time, replica.failure) = (Some(confirmed.at), None);
-                replica.sent_bytes += confirmed.bytes;
-                replica.pause_millis = u64::try_from(confirmed.pause.as_millis()).unwrap_or(0);
-            }
-            Err(error) => {
-                debug!(volume.name = %self.volume.name, node.id = %self.node, %error, "replica update failed");
-                replica.failure = Some(match is_own {
-                    true => format!("the primary's file system has failed: {error}"),
-                    false => error.to_string(),
-                });
-            }
-        }
-        drop(facts);
-        self.volume.notify.notify_all();
-    }
-
-    fn round(&mut self, wire: &mut Wire) -> io::Result<Confirmed> {
-        wire.timeout = STALL_TIMEOUT;
-        let volume = self.volume.id.clone();
-        let Answer::Has(theirs) = wire.call(&Call::Round { volume })? else {
-            return Err(out_of_turn());
+impl Senders {
+    /// Runs rounds until the link is stopped.
+    pub fn start(&self, link: Link) -> Result<(), String> {
+        let schedule = Schedule {
+            due: Duration::ZERO,
+            tried: None,
+            calling: Backoff::polling(Duration::from_millis(20), Duration::from_secs(1)),
+            reading: Backoff::polling(Duration::from_millis(200), Duration::from_secs(30)),
         };
-        wire.timeout = IMAGE_TIMEOUT;
-        let state = self.volume.state.lock();
-        let epoch = state.lease_state.lease().map_or(0, |lease| lease.epoch);
-        drop(state);
-        let mut image = ImageReader::open(&self.follower.original.image)?;
-        let base = self.base(wire, theirs, &mut image)?;
-        if matches!(base, Base::Snapshot(_))
-            && let Some(confirmed) = self.confirm_unchanged(wire, epoch)?
-        {
-            return Ok(confirmed);
-        }
-        let size = self.follower.original.size;
-        let call = Call::Parcel {
-            parcel: Parcel { epoch, size, base },
-            bytes: self.missing.bytes(),
-        };
-        if wire.call(&call)? != Answer::Ready {
-            return Err(out_of_turn());
-        }
-        self.has_read = true;
-        let round = self.follower.round();
-        let snapshot_time = || round.still.get().map_or(0, |(at, _)| at);
-        let sent = send(
-            &round,
-            &mut image,
-            &mut self.missing,
-            &mut *wire,
-            snapshot_time,
-        )?;
-        let (at, whole) = round.still.get().unwrap_or_default();
-        if let Err(error) = self.await_snapshot(wire, at) {
-            self.missing.add_all(&sent.ranges);
-            return Err(error);
-        }
-        Ok(Confirmed {
-            at,
-            whole,
-            bytes: sent.bytes,
-            pause: sent.pause,
+        let sender = Arc::new(Sender {
+            volume: Arc::clone(&link.volume),
+            node: link.node.clone(),
+            stop: link.stop.clone(),
+            state: Mutex::new((link, schedule)),
+        });
+        let (all, context) = (self.clone(), Arc::clone(&sender.volume.context));
+        context.spawn("volume sender", move || {
+            let key = (sender.volume.id.clone(), sender.node.clone());
+            all.0.lock().insert(key, Arc::clone(&sender));
+            all.run(&sender);
+            all.0.lock().retain(|_, it| !Arc::ptr_eq(it, &sender));
         })
     }
 
-    /// Determines how the other node's replica relates to this image, and adjusts `missing`.
-    fn base(
-        &mut self,
-        wire: &mut Wire,
-        theirs: Option<Snapshot>,
-        image: &mut ImageReader,
-    ) -> io::Result<Base> {
-        if let Some(snapshot) = theirs
-            && self.known.contains(&snapshot.at)
-            && !self.follower.has_lost_track()
-        {
-            return Ok(Base::Snapshot(snapshot));
+    fn run(&self, sender: &Arc<Sender>) {
+        let mut heard = 0;
+        while !sender.stop.is_cancelled() {
+            let pause = sender.until_due();
+            match pause.is_zero().then(|| self.group_of(sender)) {
+                Some(Some(group)) => run_round(&group),
+                Some(None) => sender.volume.notify.wait(&mut heard, SIBLING_PAUSE),
+                None => sender.volume.notify.wait(&mut heard, pause),
+            }
         }
-        self.known.clear();
-        if let Some((replica, whole)) = self.volume.facts.lock().replicas.get_mut(&self.node)
-            && theirs.is_none()
-        {
-            (replica.snapshot_time, *whole) = (None, None);
-        }
-        self.follower.reset()?;
-        if theirs.is_none() {
-            self.missing = image.content()?;
-            return Ok(Base::Nothing);
-        }
-        self.has_read = true;
-        wire.say(&Call::Compare)?;
-        let (own, size) = (hashes::of(image)?, self.follower.original.size);
-        let length = match wire.call(&Call::Hashes)? {
-            Answer::Hashes(length) if length <= hashes::most_bytes(size) => length,
-            _ => return Err(out_of_turn()),
-        };
-        let mut others = Vec::new();
-        if wire.take(length).read_to_end(&mut others)? as u64 != length {
-            return Err(io::ErrorKind::UnexpectedEof.into());
-        }
-        self.missing = hashes::differences(size, &own, &others);
-        Ok(Base::Any)
     }
 
-    /// Ends the round without a freeze if nothing was written.
-    fn confirm_unchanged(&mut self, wire: &mut Wire, epoch: u64) -> io::Result<Option<Confirmed>> {
-        let (whole, resting) = (watchdog::now(), self.follower.original.resting());
-        let at = resting.unwrap_or_else(wall_clock);
-        let round = self.follower.round();
-        round.sync()?;
-        self.missing.add_all(&round.take()?);
-        // The end of each freeze writes the superblock, which has one mark. A large image has coarser marks.
-        let harmless = match resting {
-            Some(_) => 0,
-            None => BLOCK.max(self.follower.original.size >> 24),
-        };
-        let mut ranges = self.missing.iter(u64::MAX);
-        if ranges.any(|range| range.offset + range.length > harmless) {
-            return Ok(None);
+    /// The senders of a round, in the order of their locks. None while one is missing that the task's writes depend on.
+    fn group_of(&self, sender: &Arc<Sender>) -> Option<Vec<Arc<Sender>>> {
+        let is_mounted = sender.state.lock().0.follower.original.resting().is_none();
+        let mut group = vec![Arc::clone(sender)];
+        for sibling in sender.volume.siblings() {
+            let key = (sibling.id.clone(), sender.node.clone());
+            let found = self.0.lock().get(&key).cloned();
+            let is_expected = || {
+                let state = sibling.state.lock();
+                let has_replica = state.record.assignment.replica_set.has(&sender.node);
+                is_mounted && has_replica && state.lease_state.is_primary()
+            };
+            match found.filter(|it| !it.stop.is_cancelled()) {
+                Some(found) => group.push(found),
+                None if is_expected() => return None,
+                None => {}
+            }
         }
-        drop(ranges);
-        wire.say(&Call::Unchanged(Snapshot { epoch, at }))?;
-        self.await_snapshot(wire, at)?;
-        Ok(Some(Confirmed {
+        group.sort_by(|one, other| one.volume.name.cmp(&other.volume.name));
+        Some(group)
+    }
+}
+
+impl Sender {
+    fn until_due(&self) -> Duration {
+        let (link, schedule) = &*self.state.lock();
+        schedule.until_due(link)
+    }
+}
+
+impl Schedule {
+    fn until_due(&self, link: &Link) -> Duration {
+        match link.follower.original.resting() {
+            // The last changes go at once: a task waits for them.
+            resting @ Some(_) if resting != self.tried => Duration::ZERO,
+            _ => self.due.saturating_sub(watchdog::now()),
+        }
+    }
+}
+
+/// Runs a round, records its outcome, and schedules the next one.
+fn run_round(group: &[Arc<Sender>]) {
+    let mut locks: Vec<_> = group.iter().map(|it| it.state.lock()).collect();
+    // The thread of a sibling may have run it meanwhile.
+    if !locks.iter().any(|it| it.1.until_due(&it.0).is_zero()) {
+        return;
+    }
+    let mut links = Vec::new();
+    for (link, schedule) in locks.iter_mut().map(|it| &mut **it) {
+        (schedule.tried, link.has_read) = (link.follower.original.resting(), false);
+        links.push(link);
+    }
+    let outcome = round(&mut links);
+    let has_read = links.iter().any(|link| link.has_read);
+    for (number, (link, schedule)) in locks.iter_mut().map(|it| &mut **it).enumerate() {
+        let outcome = outcome.as_ref().map(|all| &all[number]);
+        schedule.due = match outcome {
+            Ok(confirmed) => {
+                schedule.calling.reset();
+                schedule.reading.reset();
+                // Half of the time is for the next round, so that no replica exceeds the maximum lag.
+                confirmed.whole + link.volume.options.every / 2
+            }
+            Err(_) if has_read => watchdog::now() + schedule.reading.next_delay(),
+            Err(_) => watchdog::now() + schedule.calling.next_delay(),
+        };
+        if outcome.is_err() {
+            (link.wire, link.group_snapshot) = (None, None);
+        }
+        link.tell(outcome);
+    }
+}
+
+fn round(links: &mut [&mut Link]) -> io::Result<Vec<Confirmed>> {
+    let is_group = links.len() > 1 || !links[0].volume.siblings().is_empty();
+    let mut rounds = Vec::new();
+    for link in links.iter_mut() {
+        let mut round = link.open()?;
+        // A whole image cannot be staged. It goes first and alone, and does not count as a replica of the group yet.
+        if is_group && round.base == Base::Nothing {
+            send_changes(&mut [&mut **link], vec![round], None)?;
+            round = link.open()?;
+        }
+        rounds.push(round);
+    }
+    let last = links[0]
+        .group_snapshot
+        .filter(|it| it.volumes == links.len());
+    let is_consistent =
+        !is_group || last.is_some() && links.iter().all(|link| link.group_snapshot == last);
+    let (now, whole) = (wall_clock(), watchdog::now());
+    let times = links.iter().map(|link| link.follower.original.resting());
+    let times: Vec<u64> = times.map(|resting| resting.unwrap_or(now)).collect();
+    let mut is_unchanged = is_consistent;
+    for (link, round) in links.iter_mut().zip(&rounds) {
+        is_unchanged = is_unchanged && link.is_unchanged(&round.base)?;
+    }
+    if !is_unchanged {
+        let group = is_group.then(|| GroupSnapshot {
+            id: RandomState::new().hash_one(now),
+            volumes: links.len(),
+        });
+        return send_changes(links, rounds, group);
+    }
+    let confirm = |((link, mut round), at): ((&mut &mut Link, OpenRound), u64)| {
+        let epoch = round.epoch;
+        link.expect(at);
+        round.wire.say(&Call::Unchanged(Snapshot { epoch, at }))?;
+        link.await_snapshot(round.wire, at)?;
+        Ok(Confirmed {
             at,
             whole,
             bytes: 0,
             pause: Duration::ZERO,
-        }))
-    }
+        })
+    };
+    links
+        .iter_mut()
+        .zip(rounds)
+        .zip(times)
+        .map(confirm)
+        .collect()
+}
 
-    /// Waits until the other node says that its replica is at this snapshot. The replica may reach it even if the
-    /// confirmation is lost.
-    fn await_snapshot(&mut self, wire: &mut Wire, at: u64) -> io::Result<()> {
-        if self.known.len() >= MOST_KNOWN {
-            self.known.remove(1);
-        }
-        self.known.push(at);
-        match wire.answer()? {
-            Answer::Has(Some(snapshot)) if snapshot.at == at => self.known = vec![at],
-            _ => return Err(out_of_turn()),
-        }
-        Ok(())
+/// Sends what the replicas lack at one point in time, and waits until they have applied it.
+fn send_changes(
+    links: &mut [&mut Link],
+    mut rounds: Vec<OpenRound>,
+    group: Option<GroupSnapshot>,
+) -> io::Result<Vec<Confirmed>> {
+    for (link, round) in links.iter_mut().zip(&mut rounds) {
+        link.announce(round, group)?;
     }
+    let parts = links
+        .iter_mut()
+        .map(|link| (link.follower.round(), &mut link.missing));
+    let (lives, missing): (Vec<_>, Vec<_>) = parts.unzip();
+    let parts = lives.iter().zip(missing).zip(&mut rounds);
+    let transfers = parts.map(|((live, missing), round)| Transfer {
+        live,
+        image: &mut round.image,
+        missing,
+        sink: PieceWriter::new(&mut round.wire),
+        sent: Ranges::default(),
+    });
+    let mut transfers: Vec<_> = transfers.collect();
+    let pause = send(&mut transfers)?;
+    let (mut confirmed, mut sent, mut ended) = (Vec::new(), Vec::new(), Ok(()));
+    for transfer in transfers {
+        let (at, whole) = transfer.live.still.get().unwrap_or_default();
+        confirmed.push(Confirmed {
+            at,
+            whole,
+            bytes: transfer.sink.bytes,
+            pause,
+        });
+        sent.push(transfer.sent);
+        ended = ended.and_then(|()| transfer.sink.end(at).map(drop));
+    }
+    let parts = links.iter_mut().zip(rounds).zip(&confirmed).zip(&sent);
+    for (((link, round), confirmed), sent) in parts {
+        link.expect(confirmed.at);
+        ended = ended.and_then(|()| link.await_snapshot(round.wire, confirmed.at));
+        link.group_snapshot = group;
+        if ended.is_err() {
+            link.missing.add_all(sent);
+        }
+    }
+    ended.map(|()| confirmed)
 }

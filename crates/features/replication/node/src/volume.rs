@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -17,6 +17,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::error;
 
 use super::context::Context;
+use super::disk_probe::DiskHealth;
 use super::notify::Notify;
 
 /// The space on the host's disk that a volume leaves free.
@@ -45,6 +46,7 @@ pub(super) struct Volume {
     pub name: String,
     pub options: VolumeOptions,
     pub place: ReplicatedVolume,
+    all: Weak<Mutex<BTreeMap<String, Arc<Volume>>>>,
     /// Never held for long: grants wait for it.
     pub state: Mutex<State>,
     pub facts: Mutex<Facts>,
@@ -79,6 +81,9 @@ pub(super) struct Facts {
     pub has_image: bool,
     /// That of the replica here, if it is whole.
     pub snapshot_time: Option<u64>,
+    /// The id of the group snapshot that the replica here has.
+    pub group_snapshot: Option<u64>,
+    pub disk: DiskHealth,
     /// Why the last changes could not be applied.
     pub refusal: Option<String>,
     /// Syncing or reading the image has failed since the reconciler last looked.
@@ -110,7 +115,11 @@ impl Record {
 }
 
 impl Volume {
-    pub fn new(context: &Arc<Context>, record: Record) -> Result<Arc<Self>, String> {
+    pub fn new(
+        context: &Arc<Context>,
+        all: &AllVolumes,
+        record: Record,
+    ) -> Result<Arc<Self>, String> {
         let assignment = &record.assignment;
         // It is a part of paths.
         if assignment.id.len() < 12 || !assignment.id.bytes().all(|it| it.is_ascii_alphanumeric()) {
@@ -131,6 +140,7 @@ impl Volume {
             name: assignment.name.clone(),
             options: VolumeOptions::parse(&assignment.options)?,
             place,
+            all: Arc::downgrade(all),
             state: Mutex::new(State {
                 record,
                 on_disk: None,
@@ -176,6 +186,30 @@ impl Volume {
         state.update_watchdog();
         drop(state);
         self.notify.notify_all();
+    }
+
+    /// The other volumes of its consistency group that this node has. The caller must not hold the state's lock.
+    pub fn siblings(&self) -> Vec<Arc<Self>> {
+        let ids = self
+            .state
+            .lock()
+            .record
+            .assignment
+            .replica_set
+            .siblings
+            .clone();
+        let all = self.all.upgrade().unwrap_or_default();
+        let all = all.lock();
+        ids.iter().filter_map(|id| all.get(id).cloned()).collect()
+    }
+
+    pub fn is_primary(&self) -> bool {
+        self.state.lock().lease_state.is_primary()
+    }
+
+    /// Why this node's disk counts as lost, if it does.
+    pub fn disk_failure(&self) -> Option<String> {
+        self.facts.lock().disk.failure(watchdog::now())
     }
 
     pub fn unlist(&self) {
@@ -246,7 +280,9 @@ impl Volume {
 
     /// The replicas on other nodes as they are now.
     pub fn replicas(&self) -> BTreeMap<String, ReplicaReport> {
-        let (facts, now) = (self.facts.lock(), watchdog::now());
+        let facts = self.facts.lock();
+        // Replicas do not age while the disk takes no writes. Otherwise the standby would be cleared before a failover.
+        let now = facts.disk.doubted_since.unwrap_or_else(watchdog::now);
         let replicas = facts.replicas.iter().map(|(node, (replica, whole))| {
             let is_fresh = whole.is_some_and(|whole| now <= whole + self.options.every);
             let replica = replica.clone();

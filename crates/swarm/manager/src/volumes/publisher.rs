@@ -122,7 +122,9 @@ fn eviction(volume: &Volume, task: &Task) -> Option<String> {
         .unusable()
         .find(|it| *it.node == *task.node_id)?;
     let is_waiting = task.observed_state() < TaskState::Running;
-    is_waiting.then(|| replicated::failed_on(volume.name(), member))
+    // A node whose disk has failed may be unable to report that its task has ended.
+    let has_failed_over = replica_set.is_made && member.taken_at.is_some();
+    (is_waiting || has_failed_over).then(|| replicated::failed_on(volume.name(), member))
 }
 
 fn is_down(node: &Node) -> bool {

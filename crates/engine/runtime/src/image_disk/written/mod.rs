@@ -36,7 +36,7 @@ pub struct Written {
     programs: Vec<OwnedFd>,
     /// How often each program had been skipped at the last check.
     skipped: [AtomicU64; PROGRAMS],
-    _links: Vec<OwnedFd>,
+    links: Vec<OwnedFd>,
 }
 
 /// A range of bytes.
@@ -54,10 +54,22 @@ pub struct Taken {
     pub is_incomplete: bool,
 }
 
-/// Why this host cannot track writes, as far as is known without trying.
+/// Why this host cannot track writes. It loads the program once, since some kernels with BTF refuse it.
 #[must_use]
-pub fn obstacle() -> Option<&'static str> {
-    (!std::path::Path::new(BTF).exists()).then_some("its kernel has no BTF")
+pub fn obstacle() -> Option<String> {
+    static IS_LOADABLE: OnceLock<()> = OnceLock::new();
+    if !std::path::Path::new(BTF).exists() {
+        return Some("its kernel has no BTF".to_owned());
+    }
+    if IS_LOADABLE.get().is_none()
+        && let Err(error) = Written::load(0, 1 << BLOCK_SHIFT)
+    {
+        return Some(format!(
+            "its kernel refuses the BPF program that tracks writes: {error}"
+        ));
+    }
+    IS_LOADABLE.get_or_init(|| ());
+    None
 }
 
 fn offsets() -> &'static Result<Offsets, String> {
@@ -74,6 +86,13 @@ impl Written {
     /// # Errors
     /// The kernel has no BTF, or refuses the program.
     pub fn watch(minor: u32, bytes: u64) -> io::Result<Self> {
+        let mut written = Self::load(minor, bytes)?;
+        let links = written.programs.iter().map(attach);
+        written.links = links.collect::<io::Result<_>>()?;
+        Ok(written)
+    }
+
+    fn load(minor: u32, bytes: u64) -> io::Result<Self> {
         const BPF_RAW_TRACEPOINT: u32 = 17;
         let offsets = offsets().as_ref();
         let offsets = offsets.map_err(|why| io::Error::other(why.clone()))?;
@@ -89,17 +108,13 @@ impl Written {
         // The kernel lets only GPL-licensed programs read its memory.
         let load = |_| bpf::load(BPF_RAW_TRACEPOINT, &code, c"Dual MIT/GPL");
         let programs = (0..PROGRAMS).map(load).collect::<io::Result<Vec<_>>>()?;
-        let links = programs
-            .iter()
-            .map(attach)
-            .collect::<io::Result<Vec<_>>>()?;
         Ok(Self {
             memory,
             marks,
             shift,
             programs,
             skipped: Default::default(),
-            _links: links,
+            links: Vec::new(),
         })
     }
 

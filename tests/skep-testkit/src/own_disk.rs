@@ -1,0 +1,56 @@
+//! An ext4 file system of its own as a host's data root, so that it can fail alone.
+
+use std::fs;
+use std::path::PathBuf;
+use std::process::Command;
+
+use anyhow::{Result, ensure};
+use skep_lab::Host;
+
+fn run(command: &mut Command) -> Result<()> {
+    let output = command.output()?;
+    ensure!(output.status.success(), "{command:?}: {output:?}");
+    Ok(())
+}
+
+/// The mount point. It is outside the host's folder, in which the lab unmounts lazily.
+pub fn disk_of(host: &Host) -> PathBuf {
+    host.dir.with_file_name(format!("disk-{}", host.name))
+}
+
+/// Mounts a host's disk as its data root. Returns whether the disk is new.
+pub fn mount(host: &Host) -> Result<bool> {
+    let disk = disk_of(host);
+    let (image, is_new) = (disk.with_extension("img"), !disk.exists());
+    if is_new {
+        fs::File::create(&image)?.set_len(3 << 30)?;
+        fs::create_dir_all(&disk)?;
+        run(Command::new("mkfs.ext4").args(["-q", "-m0"]).arg(&image))?;
+    }
+    fs::create_dir_all(host.data_root())?;
+    run(Command::new("mount")
+        .args(["--make-private", "-o", "loop"])
+        .args([&image, &disk]))?;
+    run(Command::new("mount")
+        .arg("--bind")
+        .args([&disk, &host.data_root()]))?;
+    Ok(is_new)
+}
+
+/// A disk whose writes hang. It is thawed also after a panic: a process that waits for it cannot be killed.
+#[derive(Debug)]
+pub struct FrozenDisk(PathBuf);
+
+impl FrozenDisk {
+    pub fn of(host: &Host) -> Result<Self> {
+        let disk = Self(disk_of(host));
+        run(Command::new("fsfreeze").arg("-f").arg(&disk.0))?;
+        Ok(disk)
+    }
+}
+
+impl Drop for FrozenDisk {
+    fn drop(&mut self) {
+        let _ = Command::new("fsfreeze").arg("-u").arg(&self.0).status();
+    }
+}
