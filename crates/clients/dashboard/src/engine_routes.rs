@@ -95,6 +95,7 @@ const OPERATOR: &[&str] = &[
     "PUT volumes/*",
     "DELETE volumes/*",
     "GET backups",
+    "POST backups/check",
     "POST secrets/create",
     "POST secrets/*/update",
     "DELETE secrets/*",

@@ -41,6 +41,13 @@ impl VolumeContent {
     pub fn path(&self) -> &Path {
         &self.path
     }
+
+    /// The image file that is mounted at the path, for a volume of the driver `skep`.
+    #[must_use]
+    pub fn image(&self) -> Option<PathBuf> {
+        let is_image = self.volumes.is_image(&self.name);
+        is_image.then(|| self.volumes.image(&self.name))
+    }
 }
 
 impl Drop for VolumeContent {

@@ -1,4 +1,4 @@
-//! Backups of volumes, which only skep has: `POST /volumes/NAME/backup` and `/restore`, `GET /backups`.
+//! Backups of volumes, which only skep has: `POST /volumes/NAME/backup` and `/restore`, `GET /backups`, `POST /backups/check`.
 //!
 //! Passwords and keys come in a header, so that they are in no log of requests.
 
@@ -6,15 +6,39 @@ use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use skep_backup::{BackupFailure, RestoreRequest, Target};
 use skep_image::Progress;
-use skep_restic::{Choice, Credentials};
+use skep_restic::{Choice, Credentials, Subset};
 use tokio_util::sync::CancellationToken;
 
 use super::call::{self, Call, Response};
+use super::cluster::engines;
+use super::cluster::volume_nodes::{self, Search};
 use super::error::{ApiError, Result};
 use super::images::Operation;
 
 /// JSON in base64, as `X-Registry-Auth` is.
 pub(super) const CREDENTIALS_HEADER: &str = "x-skep-backup-credentials";
+
+/// Marks a request that a manager has forwarded to the volume's node.
+const FORWARDED_HEADER: &str = "x-skep-forwarded";
+
+/// The node that has to handle a request about a volume, unless it is this one.
+async fn node_for(call: &Call, volume: &str, search: Search) -> Result<Option<String>> {
+    match call.query.get("node") {
+        _ if !call.header(FORWARDED_HEADER).is_empty() => Ok(None),
+        "" => volume_nodes::find(call, volume, search).await,
+        node => Ok(Some(node.to_owned())),
+    }
+}
+
+/// `root` is the first part of the request's path after the version.
+async fn forward(mut call: Call, node: &str, root: &str) -> Result<Response> {
+    let path = call.request.uri().path_and_query();
+    let path = path.map_or("", |path| path.as_str());
+    let rest = path[path.find(root).unwrap_or_default()..].to_owned();
+    let headers = call.request.headers_mut();
+    headers.insert(FORWARDED_HEADER, http::HeaderValue::from_static("1"));
+    engines::forward(call, node, &rest).await
+}
 
 async fn target(call: &Call, volume: Option<&str>, destination: &str) -> Result<Target> {
     let given = BASE64_STANDARD.decode(call.header(CREDENTIALS_HEADER));
@@ -56,6 +80,9 @@ where
 /// `POST /volumes/NAME/backup?to=PLACE`. The last line has the backup. An error follows it if the backup lacks files, or
 /// old ones could not be removed.
 pub async fn make(call: Call, volume: &str) -> Result<Response> {
+    if let Some(node) = node_for(&call, volume, Search::Any).await? {
+        return forward(call, &node, "volumes").await;
+    }
     let target = target(&call, Some(volume), call.query.get("to")).await?;
     let (backups, volume) = (call.api.backups.clone(), volume.to_owned());
     answer(|progress, cancelled| async move {
@@ -71,9 +98,9 @@ pub async fn make(call: Call, volume: &str) -> Result<Response> {
                 made.missing_packs
             ));
         }
-        let id = made.backup.id.clone();
+        let (id, problem) = (made.backup.id.clone(), made.problem());
         progress.aux(serde_json::to_value(made.backup).unwrap_or_default());
-        match made.missing.or(made.retention_error) {
+        match problem {
             Some(problem) => Err(BackupFailure::Partial { id, problem }),
             None => Ok(()),
         }
@@ -83,6 +110,9 @@ pub async fn make(call: Call, volume: &str) -> Result<Response> {
 
 /// `POST /volumes/NAME/restore?from=PLACE`. The last line has the backup.
 pub async fn restore(call: Call, volume: &str) -> Result<Response> {
+    if let Some(node) = node_for(&call, volume, Search::OfServices).await? {
+        return forward(call, &node, "volumes").await;
+    }
     let query = &call.query;
     let target = target(&call, Some(volume), query.get("from")).await?;
     let source = Some(query.get("volume")).filter(|name| !name.is_empty());
@@ -111,8 +141,33 @@ pub async fn restore(call: Call, volume: &str) -> Result<Response> {
     .await
 }
 
-/// `GET /backups?from=PLACE`.
-pub async fn list(call: &Call) -> Result<Response> {
-    let target = target(call, None, call.query.get("from")).await?;
-    call::ok(&call.api.backups.list(target).await?)
+/// `GET /backups` and `POST /backups/check`. The repository is `from`, or that of `volume` on its node, or the default.
+pub async fn route(call: Call, path: &[&str]) -> Result<Response> {
+    let is_check = match (call.method().as_str(), path) {
+        ("GET", ["backups"]) => false,
+        ("POST", ["backups", "check"]) => true,
+        _ => return Err(ApiError::no_route()),
+    };
+    let from = call.query.get("from");
+    let volume = Some(call.query.get("volume")).filter(|it| !it.is_empty() && from.is_empty());
+    // If several nodes have the volume, this node's default destination is as good as any.
+    if let Ok(Some(node)) = node_for(&call, volume.unwrap_or_default(), Search::Any).await {
+        return forward(call, &node, "backups").await;
+    }
+    let target = target(&call, volume, from).await?;
+    let backups = call.api.backups.clone();
+    if !is_check {
+        return call::ok(&backups.list(target).await?);
+    }
+    let data = call.query.flag("data").then_some(Subset::ALL);
+    answer(|progress, cancelled| async move {
+        let checked = backups.check(target, data, &progress, cancelled).await?;
+        checked.problems.iter().for_each(|it| progress.status(it));
+        progress.aux(serde_json::to_value(&checked).unwrap_or_default());
+        match checked.problems.len() {
+            0 => Ok(()),
+            count => Err(BackupFailure::Damaged(count)),
+        }
+    })
+    .await
 }

@@ -174,7 +174,7 @@ async fn route(call: Call, path: &str) -> error::Result<Response> {
     match path.first().copied().unwrap_or_default() {
         "containers" | "commit" => containers::route(call, &path).await,
         "exec" => exec::route(call, &path).await,
-        "backups" if path.len() == 1 && call.method() == Method::GET => backups::list(&call).await,
+        "backups" => backups::route(call, &path).await,
         "volumes" => volumes::route(call, &path).await,
         "networks" => networks::route(call, &path).await,
         "images" | "distribution" => images::route(call, &path).await,

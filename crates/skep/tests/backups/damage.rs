@@ -189,3 +189,50 @@ fn a_prune_that_finds_the_repository_locked_is_logged() {
     let log = host.log_tail();
     assert!(log.contains("pruning skipped"), "{log}");
 }
+
+#[test]
+fn the_schedule_finds_a_lost_pack_file_and_a_check_names_the_backup() {
+    let site = Site::new(1);
+    let (host, bucket) = (site.host(0), &site.bucket);
+    skep(host, "volume create old").ok();
+    let id = back_up(host, "old", "old");
+    bucket.delete("data/");
+    let refused = skep(host, "volume backup check");
+    let lost = format!("backup {id:.8} of old cannot be restored");
+    assert!(
+        refused.code == 1 && refused.stderr.contains(&lost),
+        "{}",
+        refused.stderr
+    );
+    host.skep(&["volume", "create", "--label=skep.backup=@every 2s", "data"])
+        .ok();
+    eventually("`docker info` warns", || {
+        let info = host.api("GET", "/info", None).unwrap().text();
+        info.contains("the repository is damaged")
+            .then_some(())
+            .ok_or(info)
+    });
+    assert!(status(host, "data")["LastCheck"].is_string());
+}
+
+#[test]
+fn a_volume_in_use_without_room_for_a_snapshot_is_backed_up_with_an_error() {
+    let site = Site::new(1);
+    let host = site.host(0);
+    crate::busybox(host);
+    let snapshots = host.data_root().join("backup-snapshots");
+    fs::create_dir(&snapshots).unwrap();
+    let mut mount = std::process::Command::new("mount");
+    let mounted = mount
+        .args(["-t", "tmpfs", "-o", "size=1m", "tmpfs"])
+        .arg(&snapshots)
+        .status();
+    assert!(mounted.unwrap().success());
+    skep(host, "volume create -d skep -o size=32m data").ok();
+    skep(host, "volume backup data").ok();
+    skep(host, "run -d -v data:/data busybox sleep 1000").ok();
+    let refused = skep(host, "volume backup data").refused();
+    let why = "has no snapshot: the host's disk has no space for a copy";
+    assert!(refused.contains(why), "{refused}");
+    assert_eq!(backups(host, "data", "").len(), 2);
+}

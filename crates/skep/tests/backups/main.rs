@@ -6,6 +6,7 @@ mod damage;
 mod manual;
 mod replicated;
 mod retention;
+mod swarm;
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;

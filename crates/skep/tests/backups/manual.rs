@@ -67,3 +67,25 @@ fn the_failed_after_hook_of_a_cancelled_backup_is_reported_until_one_succeeds() 
     skep(host, "volume backup data").ok();
     assert!(status(host, "data")["Error"].is_null());
 }
+
+#[test]
+fn volumes_that_were_backed_up_together_stay_together_without_their_container() {
+    let site = Site::new(1);
+    let host = site.host(0);
+    busybox(host);
+    skep(host, "volume create -d skep -o size=32m data").ok();
+    skep(host, "volume create -d skep -o size=32m wal").ok();
+    skep(
+        host,
+        "run -d --name db -v data:/data -v wal:/wal busybox sleep 1000",
+    )
+    .ok();
+    skep(host, "volume backup data").ok();
+    skep(host, "rm -f db").ok();
+    skep(host, "volume backup wal").ok();
+    let counts = || ["data", "wal"].map(|volume| crate::backups(host, volume, "").len());
+    assert_eq!(counts(), [2, 2]);
+    skep(host, "volume rm data").ok();
+    skep(host, "volume backup wal").ok();
+    assert_eq!(counts(), [2, 3]);
+}

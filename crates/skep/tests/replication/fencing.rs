@@ -16,9 +16,15 @@ fn watchdog(host: &Host) -> Option<Pid> {
     Pid::from_raw(found?.file_name().to_str()?.parse().ok()?)
 }
 
-#[test]
-fn a_primary_without_a_working_watchdog_is_fenced_and_its_task_says_so() {
-    let cluster = Cluster::standard().start(SKEP).unwrap();
+fn node_in(cluster: &Cluster, state: &str) -> usize {
+    eventually(state, || {
+        copy_in(cluster, &status(&cluster.hosts[0], "notes"), state)
+    })
+    .0
+}
+
+/// Returns the indices of the standby and the primary.
+fn start_task(cluster: &Cluster) -> (usize, usize) {
     let client = &cluster.hosts[0];
     let archive = images::busybox().unwrap();
     client
@@ -27,9 +33,17 @@ fn a_primary_without_a_working_watchdog_is_fenced_and_its_task_says_so() {
     let create = "service create -d --name one --stop-grace-period 1s --restart-delay 100ms --constraint node.role==worker \
         --mount source=notes,target=/n,volume-driver=skep,volume-opt=copies=2,volume-opt=size=32m box sleep 1000";
     docker(client, create).ok();
-    let node_in =
-        |state| eventually(state, || copy_in(&cluster, &status(client, "notes"), state)).0;
-    let (standby, primary) = (node_in("can take over"), node_in("writes"));
+    (
+        node_in(cluster, "can take over"),
+        node_in(cluster, "writes"),
+    )
+}
+
+#[test]
+fn a_primary_without_a_working_watchdog_is_fenced_and_its_task_says_so() {
+    let cluster = Cluster::standard().start(SKEP).unwrap();
+    let client = &cluster.hosts[0];
+    let (standby, primary) = start_task(&cluster);
     let containers = |node: usize| docker(&cluster.hosts[node], "ps -q").ok().lines().count();
     let await_task = |node| {
         eventually("the task runs", || {
@@ -65,7 +79,7 @@ fn a_primary_without_a_working_watchdog_is_fenced_and_its_task_says_so() {
     docker(&cluster.hosts[primary], &format!("kill {container}")).ok();
     assert_eq!(errors(2), [false, true]);
     await_task(primary);
-    assert_eq!(node_in("can take over"), standby);
+    assert_eq!(node_in(&cluster, "can take over"), standby);
 
     let pid = watchdog(&cluster.hosts[primary]).unwrap();
     kill_process(pid, Signal::STOP).unwrap();
@@ -78,4 +92,23 @@ fn a_primary_without_a_working_watchdog_is_fenced_and_its_task_says_so() {
         let now = watchdog(&cluster.hosts[primary]);
         (now != Some(pid)).then_some(()).ok_or("it runs".to_owned())
     });
+}
+
+#[test]
+fn a_watchdog_that_is_terminated_fences_also_without_its_daemon() {
+    let mut cluster = Cluster::standard().start(SKEP).unwrap();
+    let (_, primary) = start_task(&cluster);
+    let host = &mut cluster.hosts[primary];
+    let data = host.data_root().join("volumes/notes/_data");
+    let is_writable = || skep_runtime::image_disk::is_in_service(&data);
+    host.kill();
+    assert!(is_writable());
+    kill_process(watchdog(host).unwrap(), Signal::TERM).unwrap();
+    eventually("the watchdog exits", || {
+        watchdog(host)
+            .is_none()
+            .then_some(())
+            .ok_or("it runs".to_owned())
+    });
+    assert!(!is_writable());
 }

@@ -3,9 +3,11 @@
 
 #![allow(clippy::unwrap_used)] // helpers of tests panic as tests do
 
+mod disk_failure;
 mod existing;
 mod failed_replica;
 mod fencing;
+mod group;
 mod nodes;
 mod postgres;
 

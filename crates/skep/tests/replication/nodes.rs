@@ -87,6 +87,8 @@ fn whatever_could_give_two_writers_or_too_few_replicas_is_refused_with_the_reaso
         );
     }
     assert_refused(worker, "volume rm -f notes", "remove it on a manager");
+    let has_warning = status(manager, "notes")["NoFailover"].is_string();
+    assert_eq!(has_warning, primary.name == manager.name);
     if primary.name == worker.name {
         assert_refused(manager, "node rm -f host2", "drain the node first");
     }

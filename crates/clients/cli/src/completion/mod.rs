@@ -89,7 +89,7 @@ fn names(all: &[Command], words: &[String]) -> Vec<(String, String)> {
         [group] => {
             let members =
                 shown.filter_map(|command| Some((command, command.path.split_once(' ')?)));
-            let of_group = members.filter(|(_, (of, _))| of == group);
+            let of_group = members.filter(|(_, (of, name))| of == group && !name.contains(' '));
             found.extend(of_group.map(|(c, (_, name))| (name.to_owned(), c.about.to_owned())));
         }
         _ => {}

@@ -56,7 +56,7 @@ pub fn group_help(group: &str, about: &str, commands: &[&Command]) -> String {
         .iter()
         .map(|command| {
             (
-                command.path.rsplit(' ').next().unwrap_or(command.path),
+                command.path.split_once(' ').map_or(command.path, |it| it.1),
                 command.about,
             )
         })

@@ -139,7 +139,7 @@ impl Volumes {
         Ok(elsewhere || self.is_image(name))
     }
 
-    pub(super) fn is_image(&self, name: &str) -> bool {
+    pub(crate) fn is_image(&self, name: &str) -> bool {
         let known = self.known();
         known.get(name).is_some_and(|entry| entry.record.is_image())
     }

@@ -47,8 +47,21 @@ pub(super) fn forget_made(dir: &Path) {
 }
 
 impl Volumes {
-    pub(super) fn image(&self, name: &str) -> PathBuf {
+    pub(crate) fn image(&self, name: &str) -> PathBuf {
         self.dir(name).join("image")
+    }
+
+    /// If a volume has the driver `skep`: the others with that driver that this container has.
+    #[must_use]
+    pub fn images_beside(&self, name: &str, container: &str) -> Vec<String> {
+        let known = self.known();
+        let images = known
+            .iter()
+            .filter(|(_, it)| it.record.is_image() && it.users.contains(container));
+        let mut names: Vec<String> = images.map(|(name, _)| name.clone()).collect();
+        let is_image = names.iter().any(|it| it == name);
+        names.retain(|it| is_image && it != name);
+        names
     }
 
     /// Makes a volume, or lets the one of that name grow to the size that is asked for.

@@ -1,7 +1,9 @@
 //! Backups of this host's volumes. Each runs in a separate process ([`skep_restic`]); this crate is the engine's side.
 
+mod check;
 mod command;
 mod credentials;
+mod hooks;
 mod host;
 mod make;
 mod policy;
@@ -9,7 +11,10 @@ mod policy_labels;
 mod process;
 mod records;
 mod restore;
+mod retention;
 mod schedule;
+mod snapshot;
+mod source;
 mod status;
 
 use std::collections::BTreeMap;
@@ -65,6 +70,12 @@ pub enum BackupFailure {
     /// There is a new backup, but it lacks files or the retention failed.
     #[error("backup {id} was made, but {problem}")]
     Partial { id: String, problem: String },
+    #[error("the backup was cancelled")]
+    Cancelled,
+    #[error("the backup was cancelled, because the volume is no longer available on this node")]
+    Moved,
+    #[error("the check found {0} problems in the repository")]
+    Damaged(usize),
     #[error("the backup thread panicked")]
     Broken,
 }
@@ -81,13 +92,15 @@ impl BackupFailure {
                 FailureKind::Conflict => ErrorKind::Conflict,
                 FailureKind::Internal => ErrorKind::Internal,
             },
-            Self::Busy(_) | Self::InUse { .. } => ErrorKind::Conflict,
+            Self::Busy(_) | Self::InUse { .. } | Self::Moved => ErrorKind::Conflict,
             Self::NoDestination => ErrorKind::InvalidArgument,
             Self::Command { .. }
             | Self::Credentials(_)
             | Self::Start(_)
             | Self::Files { .. }
             | Self::Partial { .. }
+            | Self::Cancelled
+            | Self::Damaged(_)
             | Self::Broken => ErrorKind::Internal,
         }
     }
@@ -107,13 +120,26 @@ pub struct Made {
     /// It is the first one at its destination.
     pub is_first: bool,
     /// Names files that could not be read, with the reasons.
-    pub missing: Option<String>,
+    missing: Option<String>,
+    /// Why its files may not be from one point in time, although the volume's driver promises that.
+    inconsistency: Option<String>,
+    /// The repository's id.
+    repository: String,
     /// How many pack files the repository has lost. This backup needs none of them.
     pub missing_packs: usize,
     /// The ids of the snapshots that the repository had before.
     earlier: Vec<String>,
     /// Why old backups were not removed.
-    pub retention_error: Option<String>,
+    retention_error: Option<String>,
+}
+
+impl Made {
+    /// What is wrong, although the backup exists.
+    #[must_use]
+    pub fn problem(&self) -> Option<String> {
+        let all = [&self.missing, &self.inconsistency, &self.retention_error];
+        all.into_iter().find_map(Clone::clone)
+    }
 }
 
 /// A cheap clone.
@@ -136,20 +162,22 @@ struct Inner {
     records: Records,
 }
 
-/// Holds exclusive access to a volume until it is dropped.
+/// Holds exclusive access to volumes until it is dropped.
 #[derive(Debug)]
-struct VolumeLock(Backups, String);
+struct VolumeLock(Backups, Vec<String>);
 
 impl Drop for VolumeLock {
     fn drop(&mut self) {
-        self.0.0.busy.lock().remove(&self.1);
+        self.0.0.busy.lock().retain(|it, _| !self.1.contains(it));
         self.0.update_metrics();
     }
 }
 
 impl Backups {
     pub fn new(engine: Engine, host: Arc<dyn BackupHost>, status: StatusHandle) -> Self {
-        let records = Records::load(&host.config().engine.data_root);
+        let data_root = host.config().engine.data_root;
+        snapshot::remove_leftovers(&data_root);
+        let records = Records::load(&data_root);
         Self(Arc::new(Inner {
             engine,
             host,
@@ -174,15 +202,17 @@ impl Backups {
         })
     }
 
-    fn lock_volume(&self, volume: &str) -> Result<VolumeLock> {
+    /// Locks all or none.
+    fn lock_volumes<'a>(&self, volumes: impl IntoIterator<Item = &'a str>) -> Result<VolumeLock> {
+        let volumes: Vec<String> = volumes.into_iter().map(str::to_owned).collect();
         let mut busy = self.0.busy.lock();
-        if busy.contains_key(volume) {
-            return Err(BackupFailure::Busy(volume.to_owned()));
+        if let Some(volume) = volumes.iter().find(|it| busy.contains_key(*it)) {
+            return Err(BackupFailure::Busy(volume.clone()));
         }
-        busy.insert(volume.to_owned(), Timestamp::now());
+        busy.extend(volumes.iter().map(|it| (it.clone(), Timestamp::now())));
         drop(busy);
         self.update_metrics();
-        Ok(VolumeLock(self.clone(), volume.to_owned()))
+        Ok(VolumeLock(self.clone(), volumes))
     }
 
     /// Resolves the destination: the caller's, or else that of the labels or daemon.json. Credentials that the caller
@@ -322,7 +352,7 @@ fn report_progress(progress: &Progress, what: &str, volume: &str, files: u64, by
 }
 
 /// Unmounting may block.
-async fn close(content: VolumeContent) {
+async fn close(content: impl Send + 'static) {
     let closed = tokio::task::spawn_blocking(move || drop(content)).await;
     debug_assert!(closed.is_ok());
 }

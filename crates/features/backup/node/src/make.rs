@@ -1,18 +1,13 @@
-//! Makes a backup of a volume: runs its hooks in the volume's container, and records the result.
+//! Makes a backup of a volume and of those that belong with it, and records the results.
 
-use skep_engine::{Filters, ListOptions};
 use skep_image::Progress;
 use skep_restic::{Destination, Outcome, Replicas, Retention, Task, Timestamp};
 use tokio_util::sync::CancellationToken;
 
-use super::policy::BackupPolicy;
-use super::records::{PendingHook, Record};
-use super::{
-    BackupFailure, Backups, Made, Result, Target, close, command, process, report_progress,
-};
-
-/// How often the space of old backups is freed: that reads all folders of all backups.
-const PRUNE_SECONDS: i64 = 20 * 60 * 60;
+use super::policy::{BackupPolicy, LABEL};
+use super::records::Record;
+use super::source::Source;
+use super::{BackupFailure, Backups, Made, Result, Target, close, process, report_progress};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum By {
@@ -20,6 +15,16 @@ pub(super) enum By {
     User,
     /// The destination has to be as it was.
     Schedule,
+}
+
+/// The backup of one volume.
+struct Attempt {
+    volume: String,
+    policy: BackupPolicy,
+    /// The record to keep if the attempt does not count. It also has the state of the hooks.
+    before: Record,
+    record: Record,
+    replicas: Option<Replicas>,
 }
 
 impl Backups {
@@ -52,63 +57,125 @@ impl Backups {
         progress: &Progress,
         cancelled: CancellationToken,
     ) -> Result<Made> {
-        let _lock = self.lock_volume(volume)?;
-        let mut before = self.record_of(volume).await?;
+        let group = self.group_of(volume, policy).await?;
+        let names: Vec<String> = group.iter().map(|(volume, _)| volume.clone()).collect();
+        let _lock = self.lock_volumes(names.iter().map(String::as_str))?;
+        let mut attempts = Vec::new();
+        for (volume, policy) in group {
+            attempts.push(self.begin(volume, policy, &names).await?);
+        }
+        let destination = target.as_ref().ok().map(|it| it.destination.clone());
+        let made = match target {
+            Ok(target) => {
+                self.run(by, &mut attempts, &target, progress, &cancelled)
+                    .await
+            }
+            Err(error) => Err(error),
+        };
+        let is_cancelled = made.is_err() && cancelled.is_cancelled();
+        for (number, attempt) in attempts.into_iter().enumerate() {
+            // The schedule and the status are about the labels' destination only.
+            let own = &attempt.policy.destination;
+            let is_elsewhere = Destination::parse(own).is_ok()
+                && (destination.as_ref()).is_some_and(|it| !Destination::is_same(it, own));
+            let counts = by == By::Schedule || !(is_elsewhere || is_cancelled);
+            self.record(attempt, made.as_ref().map(|all| &all[number]), counts);
+        }
+        if made.is_ok() {
+            self.0.status.succeeded();
+        }
+        self.update_metrics();
+        let mut others = made?;
+        let mut own = others.remove(0);
+        for other in others {
+            let volume = &other.backup.volume;
+            progress.status(format!("Backed up {volume} with it: {}", other.backup.id));
+            let problem = other.problem().map(|it| format!("volume {volume}: {it}"));
+            own.retention_error = own.retention_error.or(problem);
+        }
+        Ok(own)
+    }
+
+    /// The volume, and the other volumes of the driver `skep` that its container has: a database's files are only
+    /// consistent at one point in time. One without a policy gets this one's destination and retention.
+    async fn group_of(
+        &self,
+        volume: &str,
+        policy: &BackupPolicy,
+    ) -> Result<Vec<(String, BackupPolicy)>> {
+        let mut group = vec![(volume.to_owned(), policy.clone())];
+        for other in self.companions(volume).await? {
+            let (labels, config) = (self.labels_of(&other).await, self.0.host.config());
+            let is_apart = |own: &BackupPolicy| {
+                !policy.destination.is_empty()
+                    && !Destination::is_same(&own.destination, &policy.destination)
+            };
+            let own = match BackupPolicy::read(&labels, config.backup_to.as_deref()) {
+                Some(own) if is_apart(&own) => continue,
+                Some(own) => own,
+                None if labels.contains_key(LABEL) => continue,
+                None => BackupPolicy {
+                    destination: policy.destination.clone(),
+                    keep: policy.keep.clone(),
+                    ..BackupPolicy::default()
+                },
+            };
+            group.push((other, own));
+        }
+        Ok(group)
+    }
+
+    async fn companions(&self, volume: &str) -> Result<Vec<String>> {
+        let volumes = self.0.engine.volumes();
+        if let Some(container) = self.container_of(volume).await? {
+            return Ok(volumes.images_beside(volume, &container));
+        }
+        let mut companions = Vec::new();
+        for other in self.record_of(volume).await?.companions {
+            // It may have been removed or created again, or have gone to another container.
+            let record = self.record_of(&other).await.unwrap_or_default();
+            if record.companions.iter().any(|it| it == volume) && !volumes.is_closed(&other) {
+                companions.push(other);
+            }
+        }
+        Ok(companions)
+    }
+
+    /// `group` has the names of all volumes of this backup.
+    async fn begin(
+        &self,
+        volume: String,
+        policy: BackupPolicy,
+        group: &[String],
+    ) -> Result<Attempt> {
+        let mut before = self.record_of(&volume).await?;
+        before.companions = group.iter().filter(|it| **it != volume).cloned().collect();
         if before.local_id.is_empty() {
             before.local_id = Timestamp::now().to_string();
         }
-        let mut record = Record {
+        let record = Record {
             begun: Some(Timestamp::now()),
             ..before.clone()
         };
-        // The schedule and the status are about the labels' destination only.
-        let is_elsewhere = by == By::User
-            && Destination::parse(&policy.destination).is_ok()
-            && (target.as_ref())
-                .is_ok_and(|it| !Destination::is_same(&it.destination, &policy.destination));
-        let attempt = async {
-            let target = target?;
-            if !Destination::is_same(&record.destination, &target.destination) {
-                (record.repository, record.pruned) = (String::new(), None);
-            }
-            record.destination.clone_from(&target.destination);
-            let known = record.repository.clone();
-            let expected = Some(known.clone()).filter(|it| by == By::Schedule && !it.is_empty());
-            let replicas = self.replicas(volume).await?;
-            let local_id = before.local_id.clone();
-            let store = self.store(
-                (volume, &local_id),
-                replicas.clone(),
-                &target,
-                expected,
-                progress,
-                cancelled.clone(),
-            );
-            let (mut made, repository) = self
-                .with_commands(volume, policy, &mut before, store)
-                .await?;
-            let retention = Retention {
-                replicas,
-                created: Timestamp::parse(&record.volume_created),
-                is_known_repository: known == repository,
-            };
-            record.repository = repository;
-            if Destination::is_same(&target.destination, &policy.destination)
-                && made.missing.is_none()
-            {
-                let forgot = self.forget(&made, policy, retention, target, &mut record);
-                if let Err(error) = forgot.await {
-                    tracing::error!(volume.name = %volume, %error, "removing old backups of a volume failed");
-                    made.retention_error = Some(format!("removing old backups failed: {error}"));
-                }
-            }
-            Ok::<_, BackupFailure>(made)
-        };
-        let made = attempt.await;
-        match &made {
+        Ok(Attempt {
+            volume,
+            policy,
+            before,
+            record,
+            replicas: None,
+        })
+    }
+
+    fn record(
+        &self,
+        attempt: Attempt,
+        made: std::result::Result<&Made, &BackupFailure>,
+        counts: bool,
+    ) {
+        let (before, mut record) = (attempt.before, attempt.record);
+        match made {
             Ok(made) => {
-                record.failures = 0;
-                record.error = made.missing.clone().or(made.retention_error.clone());
+                (record.failures, record.error) = (0, made.problem());
                 record.backup = Some(made.backup.clone());
             }
             Err(error) => {
@@ -116,183 +183,169 @@ impl Backups {
                 record.error = Some(error.to_string());
             }
         }
-        let is_cancelled = by == By::User && made.is_err() && cancelled.is_cancelled();
         (record.owed, record.hook_error) = (before.owed.clone(), before.hook_error.clone());
-        let record = if is_elsewhere || is_cancelled {
-            before
-        } else {
-            record
-        };
-        self.0.records.set(volume, record);
-        if made.is_ok() {
-            self.0.status.succeeded();
-        }
-        self.update_metrics();
-        made
+        self.0
+            .records
+            .set(&attempt.volume, if counts { record } else { before });
     }
 
-    async fn store(
+    /// Old backups are removed only if all volumes have a complete and consistent new one.
+    async fn run(
         &self,
-        (volume, local_id): (&str, &str),
-        replicas: Option<Replicas>,
+        by: By,
+        attempts: &mut [Attempt],
         target: &Target,
-        repository: Option<String>,
+        progress: &Progress,
+        cancelled: &CancellationToken,
+    ) -> Result<Vec<Made>> {
+        for attempt in attempts.iter_mut() {
+            let record = &mut attempt.record;
+            if !Destination::is_same(&record.destination, &target.destination) {
+                (record.repository, record.pruned, record.check) = (String::new(), None, None);
+            }
+            record.destination.clone_from(&target.destination);
+            attempt.replicas = self.replicas(&attempt.volume).await?;
+        }
+        let mut all = self
+            .with_hooks(by, attempts, target, progress, cancelled)
+            .await?;
+        let is_complete = all.iter().all(|made| made.problem().is_none());
+        for (attempt, made) in attempts.iter_mut().zip(&mut all) {
+            let (record, policy) = (&mut attempt.record, &attempt.policy);
+            let retention = Retention {
+                replicas: attempt.replicas.clone(),
+                created: Timestamp::parse(&record.volume_created),
+                is_known_repository: record.repository == made.repository,
+            };
+            record.repository.clone_from(&made.repository);
+            if is_complete && Destination::is_same(&target.destination, &policy.destination) {
+                let forgot = self.forget(made, policy, retention, target.clone(), record);
+                if let Err(error) = forgot.await {
+                    tracing::error!(volume.name = %attempt.volume, %error, "removing old backups of a volume failed");
+                    made.retention_error = Some(format!("removing old backups failed: {error}"));
+                }
+            }
+        }
+        // A failed check is repeated by the volume whose record has it.
+        let checker = attempts
+            .iter_mut()
+            .min_by_key(|it| it.record.check_error().is_none());
+        if let Some(checker) = checker.filter(|_| by == By::Schedule) {
+            self.check_if_due(&mut checker.record, target, cancelled)
+                .await;
+        }
+        Ok(all)
+    }
+
+    /// If a before hook fails, no backup is made. The after hooks always run, as soon as the volumes are no longer read.
+    async fn with_hooks(
+        &self,
+        by: By,
+        attempts: &mut [Attempt],
+        target: &Target,
+        progress: &Progress,
+        cancelled: &CancellationToken,
+    ) -> Result<Vec<Made>> {
+        let volumes: Vec<String> = attempts.iter().map(|it| it.volume.clone()).collect();
+        let prepared = async {
+            for it in attempts.iter_mut() {
+                self.run_before_hook(&it.volume, &it.policy, &mut it.before)
+                    .await?;
+            }
+            self.source(&volumes, progress, cancelled).await
+        };
+        let source = prepared.await;
+        let is_live = matches!(source, Ok(Source::Live { .. }));
+        let mut after = Ok(());
+        if !is_live {
+            after = self.run_after_hooks(attempts).await;
+        }
+        let source = source?;
+        let held = if is_live { &volumes[..] } else { &[] };
+        let (all, from) = (&*attempts, &source);
+        let store = |stop| self.store_all(by, all, from, target, progress, stop);
+        let made = self.unless_moved(held, cancelled, store).await;
+        close(source).await;
+        if is_live {
+            after = self.run_after_hooks(attempts).await;
+        }
+        made.and_then(|made| after.map(|()| made))
+    }
+
+    async fn run_after_hooks(&self, attempts: &mut [Attempt]) -> Result<()> {
+        let mut result = Ok(());
+        for it in attempts.iter_mut().rev() {
+            result = result.and(self.run_pending_hook(&it.volume, &mut it.before).await);
+        }
+        result
+    }
+
+    async fn store_all(
+        &self,
+        by: By,
+        attempts: &[Attempt],
+        source: &Source,
+        target: &Target,
         progress: &Progress,
         cancelled: CancellationToken,
-    ) -> Result<(Made, String)> {
-        let content = self.open(volume).await?;
-        let task = Task::Backup {
-            volume: volume.to_owned(),
-            local_id: local_id.to_owned(),
-            replicas,
-            folder: content.path().to_owned(),
-            ids: self.ids(),
-            repository,
-        };
-        let tell = |files, bytes| report_progress(progress, "Backing up", volume, files, bytes);
-        let done = process::run(self.job(target.clone(), task), tell, progress, cancelled).await;
-        close(content).await;
-        match done? {
-            Outcome::Made {
-                backup,
-                is_first,
-                missing,
-                missing_packs,
-                earlier,
-                repository,
-            } => {
-                if missing_packs > 0 {
-                    tracing::warn!(volume.name = %volume, "backup repository lacks pack files, restoring older backups may fail");
-                }
-                let made = Made {
-                    backup,
-                    is_first,
-                    missing,
-                    missing_packs,
-                    earlier,
-                    retention_error: None,
-                };
-                Ok((made, repository))
+    ) -> Result<Vec<Made>> {
+        let has_hook = attempts.iter().any(|it| !it.policy.before.is_empty());
+        let mut all = Vec::new();
+        for (number, attempt) in attempts.iter().enumerate() {
+            let (volume, record) = (&attempt.volume, &attempt.record);
+            let known = Some(record.repository.clone());
+            let task = Task::Backup {
+                volume: volume.clone(),
+                local_id: record.local_id.clone(),
+                replicas: attempt.replicas.clone(),
+                folder: source.path(number, volume),
+                ids: self.ids(),
+                repository: known.filter(|it| by == By::Schedule && !it.is_empty()),
+                snapshot: source.snapshot(),
+            };
+            let was_used = self.container_of(volume).await?.is_some();
+            let tell = |files, bytes| report_progress(progress, "Backing up", volume, files, bytes);
+            let job = self.job(target.clone(), task);
+            let mut made = made_of(process::run(job, tell, progress, cancelled.clone()).await?)?;
+            if let Source::Live {
+                failure: Some(why), ..
+            } = source
+                && !has_hook
+                && (was_used || self.container_of(volume).await?.is_some())
+            {
+                made.inconsistency = Some(format!(
+                    "its files may be inconsistent, because the volume is in use and has no snapshot: {why}"
+                ));
             }
-            _ => Err(BackupFailure::Broken),
+            all.push(made);
         }
+        Ok(all)
     }
+}
 
-    /// Runs the hooks from the volume's labels before and after `work`. If the first fails, `work` is skipped. The
-    /// second always runs, even after a crash of this daemon.
-    async fn with_commands<T>(
-        &self,
-        volume: &str,
-        policy: &BackupPolicy,
-        record: &mut Record,
-        work: impl Future<Output = Result<T>>,
-    ) -> Result<T> {
-        let has_any = !policy.before.is_empty() || !policy.after.is_empty();
-        let container = match has_any {
-            true => self.container_of(volume).await?,
-            false => None,
-        };
-        // The files of an unused volume are consistent.
-        let Some(container) = container else {
-            record.hook_error = None;
-            return work.await;
-        };
-        if !policy.after.is_empty() {
-            record.owed = Some(PendingHook {
-                container: container.clone(),
-                command: policy.after.clone(),
-            });
-            self.0.records.set(volume, record.clone());
-        }
-        let prepared = match policy.before.as_str() {
-            "" => Ok(()),
-            before => command::run(&self.0.engine, &container, before).await,
-        };
-        let done = match prepared {
-            Ok(()) => work.await,
-            Err(why) => Err(BackupFailure::Command {
-                which: "before",
-                why,
-            }),
-        };
-        let after = self.run_pending_hook(volume, record).await;
-        done.and_then(|done| after.map(|()| done))
+fn made_of(outcome: Outcome) -> Result<Made> {
+    let Outcome::Made {
+        backup,
+        is_first,
+        missing,
+        missing_packs,
+        earlier,
+        repository,
+    } = outcome
+    else {
+        return Err(BackupFailure::Broken);
+    };
+    if missing_packs > 0 {
+        tracing::warn!(volume.name = %backup.volume, "backup repository lacks pack files, restoring older backups may fail");
     }
-
-    /// Runs the after hook, if one is pending, and notes its result in the record.
-    pub(super) async fn run_pending_hook(&self, volume: &str, record: &mut Record) -> Result<()> {
-        record.hook_error = None;
-        let Some(owed) = record.owed.take() else {
-            return Ok(());
-        };
-        let Err(why) = command::run(&self.0.engine, &owed.container, &owed.command).await else {
-            return Ok(());
-        };
-        let error = BackupFailure::Command {
-            which: "after",
-            why,
-        };
-        tracing::warn!(volume.name = %volume, %error, "the after hook of a backup failed");
-        // A container that has exited holds no lock.
-        let container = self.0.engine.inspect(&owed.container, false).await;
-        if container.is_ok_and(|it| it.state.running) {
-            record.hook_error = Some(error.to_string());
-        }
-        Err(error)
-    }
-
-    /// The container that has run longest with a volume.
-    async fn container_of(&self, volume: &str) -> Result<Option<String>> {
-        let options = ListOptions {
-            filters: Filters::default().with("volume", volume),
-            ..ListOptions::default()
-        };
-        let users = self.0.engine.list(&options).await?;
-        let first = users.into_iter().min_by_key(|container| container.created);
-        Ok(first.map(|container| container.id))
-    }
-
-    /// Removes backups that are not kept.
-    async fn forget(
-        &self,
-        made: &Made,
-        policy: &BackupPolicy,
-        retention: Retention,
-        target: Target,
-        record: &mut Record,
-    ) -> Result<()> {
-        let may_remove = retention.is_known_repository || retention.replicas.is_some();
-        if policy.keep.is_empty() || !may_remove {
-            return Ok(());
-        }
-        let now = Timestamp::now();
-        let age = record.pruned.map(|then| now.seconds() - then.seconds());
-        let prune = age.is_none_or(|age| age > PRUNE_SECONDS);
-        let task = Task::Forget {
-            made: made.backup.id.clone(),
-            earlier: made.earlier.clone(),
-            keep: policy.keep.clone(),
-            retention,
-            prune,
-        };
-        let cancelled = CancellationToken::new();
-        match process::run(
-            self.job(target, task),
-            |_, _| {},
-            &Progress::default(),
-            cancelled,
-        )
-        .await?
-        {
-            Outcome::Forgot { is_pruned, .. } => {
-                if is_pruned {
-                    record.pruned = Some(now);
-                } else if prune {
-                    tracing::warn!(volume.name = %made.backup.volume, "pruning skipped: the backup repository is locked, the next backup retries");
-                }
-                Ok(())
-            }
-            _ => Err(BackupFailure::Broken),
-        }
-    }
+    Ok(Made {
+        backup,
+        is_first,
+        missing,
+        missing_packs,
+        earlier,
+        repository,
+        inconsistency: None,
+        retention_error: None,
+    })
 }

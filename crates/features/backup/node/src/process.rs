@@ -42,10 +42,5 @@ pub(super) async fn run(
     };
     let ended = cancelled.run_until_cancelled(ended).await;
     running.end().await;
-    ended.unwrap_or_else(|| {
-        Err(BackupFailure::Job {
-            kind: skep_restic::FailureKind::Internal,
-            message: "the backup was cancelled".to_owned(),
-        })
-    })
+    ended.unwrap_or(Err(BackupFailure::Cancelled))
 }

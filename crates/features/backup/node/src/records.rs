@@ -15,6 +15,15 @@ pub struct PendingHook {
     pub command: String,
 }
 
+/// The last scheduled check of a repository.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LastCheck {
+    pub time: Timestamp,
+    /// The part of the data that was read.
+    pub part: u8,
+    pub error: Option<String>,
+}
+
 /// The backup record of one volume.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
@@ -42,15 +51,28 @@ pub struct Record {
     /// Why the last after hook failed. It may have left a database locked, whoever began the backup and however that ended.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub hook_error: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub check: Option<LastCheck>,
+    /// The volumes that were last backed up with it. They still belong together while no container runs.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub companions: Vec<String>,
 }
 
 impl Record {
     /// What is wrong with the volume's backups, if anything.
     pub fn problem(&self) -> Option<String> {
-        match (self.error.clone(), self.hook_error.clone()) {
-            (Some(error), Some(hook)) if error != hook => Some(format!("{error}; {hook}")),
-            (error, hook) => error.or(hook),
-        }
+        let all = [
+            self.error.as_deref(),
+            self.hook_error.as_deref(),
+            self.check_error(),
+        ];
+        let mut all: Vec<&str> = all.into_iter().flatten().collect();
+        all.dedup();
+        (!all.is_empty()).then(|| all.join("; "))
+    }
+
+    pub fn check_error(&self) -> Option<&str> {
+        self.check.as_ref()?.error.as_deref()
     }
 }
 

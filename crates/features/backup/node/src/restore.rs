@@ -39,7 +39,7 @@ impl Backups {
         cancelled: CancellationToken,
     ) -> Result<Backup> {
         let volume = &request.volume;
-        let _lock = self.lock_volume(volume)?;
+        let _lock = self.lock_volumes([volume.as_str()])?;
         let volumes = self.0.engine.volumes();
         let is_new = match volumes.inspect(volume).await {
             Err(error) if error.kind() == ErrorKind::NotFound => true,
@@ -130,7 +130,14 @@ impl Backups {
         let tell =
             |files, bytes| report_progress(progress, "Restoring", &request.volume, files, bytes);
         match process::run(self.job(target, task), tell, progress, cancelled).await? {
-            Outcome::Restored(backup) => Ok(backup),
+            Outcome::Restored { backup, damaged } => {
+                if damaged > 0 {
+                    progress.status(format!(
+                        "WARNING: {damaged} damaged backups were skipped, which may be newer: see `skep volume backup check`"
+                    ));
+                }
+                Ok(backup)
+            }
             _ => Err(BackupFailure::Broken),
         }
     }

@@ -224,7 +224,7 @@ impl Backups {
             }
         };
         match made {
-            Ok(made) => match &made.missing {
+            Ok(made) => match made.missing.or(made.inconsistency) {
                 None => tracing::info!(volume.name = %volume, "volume backup completed"),
                 Some(missing) => {
                     tracing::error!(volume.name = %volume, error = %missing, "volume backup failed for some files");

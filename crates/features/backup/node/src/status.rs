@@ -27,6 +27,8 @@ struct Status {
     last: Option<Backup>,
     #[serde(skip_serializing_if = "Option::is_none")]
     next: Option<Timestamp>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    last_check: Option<Timestamp>,
     /// The start of a backup or restore that has not ended.
     #[serde(skip_serializing_if = "Option::is_none")]
     running_since: Option<Timestamp>,
@@ -62,6 +64,7 @@ impl Backups {
             keep: policy.keep,
             last_try: record.begun,
             last: record.backup,
+            last_check: record.check.map(|check| check.time),
             next: next
                 .ok()
                 .flatten()

@@ -115,6 +115,7 @@ fn back_up(repository: &Arc<Repository>, dir: &Path, name: &str, texts: &[&str])
         host: "host",
         replicas: None,
         ids: &IdMap::default(),
+        snapshot: None,
     };
     let made = write::backup(repository, &source, &Progress::default());
     made.unwrap().snapshot

@@ -5,10 +5,11 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use crate::check::{Checked, Subset, check};
 use crate::destination::{Credentials, Destination};
 use crate::error::{BackupError, FailureKind, Result};
 use crate::ids::IdMap;
-use crate::repository::{Choice, Replicas, Repository, Snapshot};
+use crate::repository::{Choice, Replicas, Repository, Snapshot, VolumeSnapshot};
 use crate::retention::Retention;
 use crate::write::{Progress, Source};
 use crate::{host_name, prune, read, write};
@@ -35,6 +36,8 @@ pub enum Task {
         ids: IdMap,
         /// The repository that was there the last time. Without one, a new one is made where there is none.
         repository: Option<String>,
+        /// Set if the folder is a snapshot.
+        snapshot: Option<VolumeSnapshot>,
     },
     /// Restores a backup to a path that does not exist yet.
     Restore {
@@ -45,6 +48,8 @@ pub enum Task {
         ids: IdMap,
     },
     List,
+    /// Verifies the repository, and reads these packs.
+    Check(Option<Subset>),
     /// Removes the backups of a volume that are not kept.
     Forget {
         /// The id of the volume's backup that was just made.
@@ -89,7 +94,12 @@ pub enum Outcome {
         /// The ids of the snapshots that were listed when the backup began. A prune checks its own listing against them.
         earlier: Vec<String>,
     },
-    Restored(Backup),
+    Restored {
+        backup: Backup,
+        /// How many snapshots could not be read. One of them may be a later backup of the volume.
+        damaged: usize,
+    },
+    Checked(Checked),
     /// Of all volumes, the oldest first.
     List(Vec<Backup>),
     Forgot {
@@ -116,6 +126,9 @@ pub struct Backup {
     /// It lacks files that could not be read.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub incomplete: bool,
+    /// Its snapshot cannot be read, so only its id is known.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub damaged: bool,
 }
 
 impl Backup {
@@ -132,6 +145,7 @@ impl Backup {
             size: summary.total_bytes_processed,
             added: summary.data_added_packed,
             incomplete: snapshot.is_incomplete(),
+            damaged: false,
         }
     }
 }
@@ -148,6 +162,7 @@ impl Job {
                 folder,
                 ids,
                 repository,
+                snapshot,
             } => {
                 let source = Source {
                     folder,
@@ -156,6 +171,7 @@ impl Job {
                     host: &host_name(),
                     replicas: replicas.as_ref(),
                     ids,
+                    snapshot: snapshot.as_ref(),
                 };
                 self.back_up(&destination, &source, repository.as_deref(), progress)
             }
@@ -167,8 +183,18 @@ impl Job {
             } => self.restore(&destination, choice, (part, into), ids, progress),
             Task::List => {
                 let repository = Repository::open(&destination, &self.credentials)?;
-                let all = Snapshot::all(&repository)?;
-                Ok(Outcome::List(all.iter().map(Backup::of).collect()))
+                let all = Snapshot::readable(&repository)?;
+                let damaged = all.damaged.into_iter().map(|(id, _)| Backup {
+                    id,
+                    damaged: true,
+                    ..Backup::default()
+                });
+                let readable = all.files.iter().map(Backup::of);
+                Ok(Outcome::List(damaged.chain(readable).collect()))
+            }
+            Task::Check(data) => {
+                let repository = Arc::new(Repository::open(&destination, &self.credentials)?);
+                Ok(Outcome::Checked(check(&repository, *data, progress)?))
             }
             Task::Forget {
                 made,
@@ -223,7 +249,8 @@ impl Job {
         progress: &Progress,
     ) -> Result<Outcome> {
         let repository = Arc::new(Repository::open(destination, &self.credentials)?);
-        let snapshot = read::restore(&repository, choice, part, into, ids, progress)?;
-        Ok(Outcome::Restored(Backup::of(&snapshot)))
+        let (snapshot, damaged) = read::restore(&repository, choice, part, into, ids, progress)?;
+        let backup = Backup::of(&snapshot);
+        Ok(Outcome::Restored { backup, damaged })
     }
 }

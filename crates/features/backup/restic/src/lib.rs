@@ -8,12 +8,14 @@
 //! - `client`, `worker` - the daemon's side of a job, and the process that does it.
 //! - `job` - what can be asked for.
 //! - `prune` - removes old backups; `retention`, `retention_policy` - which these are.
+//! - `check` - verifies a repository.
 //! - `schedule` - when new ones are due.
 //! - `read`, `write` - restores, and makes backups.
 //! - `repository` - keys, packs, indexes, locks and snapshots.
 //! - `store` - folders and servers that keep files; `destination` - how users name them.
 //! - `parallel`, `ids`, `chunker`, `format`, `error`.
 
+mod check;
 mod chunker;
 mod client;
 mod destination;
@@ -33,6 +35,7 @@ mod store;
 pub mod worker;
 mod write;
 
+pub use check::{Checked, Subset};
 pub use client::Running;
 pub use destination::{Credentials, Destination, VARIABLES};
 pub use error::{BackupError, FailureKind};
@@ -40,7 +43,7 @@ pub use format::timestamp::Timestamp;
 pub use ids::{IdMap, IdRange};
 pub use job::{Backup, Event, Job, Outcome, Task};
 pub use read::put_in_place;
-pub use repository::{Choice, Replicas};
+pub use repository::{Choice, Replicas, VolumeSnapshot};
 pub use retention::Retention;
 pub use write::Progress;
 
@@ -49,6 +52,8 @@ fn host_name() -> String {
     name.nodename().to_string_lossy().into_owned()
 }
 
+#[cfg(test)]
+mod damage_tests;
 #[cfg(test)]
 mod fault_tests;
 #[cfg(test)]

@@ -31,8 +31,9 @@ pub(crate) fn forget(
     keep: &RetentionPolicy,
     retention: &Retention,
 ) -> Result<usize> {
-    let (all, made) = Snapshot::all_with(repository, made)?;
-    let expired = retention.expired(keep, &made, &all);
+    // A damaged snapshot does not count, so that more of the others are kept.
+    let all = Snapshot::readable(repository)?.files;
+    let expired = retention.expired(keep, Snapshot::find_made(repository, &all, made)?, &all);
     for id in &expired {
         repository.remove(FileKind::Snapshot, &id.to_string())?;
     }
@@ -53,8 +54,9 @@ pub(crate) fn prune(
         Err(BackupError::Locked { .. }) => return Ok(false),
         lock => lock?,
     };
-    let (snapshots, _) = Snapshot::all_with(repository, made)?;
-    let files = index_files(repository)?;
+    let snapshots = Snapshot::all(repository)?;
+    Snapshot::find_made(repository, &snapshots, made)?;
+    let files = index_files(repository)?.strict()?;
     let stored = StoredPacks::list(repository)?;
     let packs = files.iter().flat_map(|(_, file)| &file.packs);
     let (packs, missing): (Vec<_>, Vec<_>) = packs.partition(|pack| stored.has(pack));

@@ -28,7 +28,7 @@ impl Retention {
         made: &Snapshot,
         all: &[Snapshot],
     ) -> Vec<Id> {
-        if made.is_incomplete() {
+        if !made.is_complete_in(all) {
             return Vec::new();
         }
         let is_of_name = |it: &&Snapshot| it.paths == made.paths && it.is_made_by_skep();
@@ -36,7 +36,7 @@ impl Retention {
         let history = History::of(&made.hostname, self.replicas.as_ref(), &own);
         own.retain(|it| history.contains(it));
         let mut complete = own.clone();
-        complete.retain(|it| !it.is_incomplete());
+        complete.retain(|it| it.is_complete_in(all));
 
         // Also if others are newer, by a clock that was wrong.
         let mut kept = HashSet::from([made.id]);

@@ -7,18 +7,18 @@ use std::process::Command;
 
 use super::*;
 
-struct Fixture {
+pub(crate) struct Fixture {
     dir: tempfile::TempDir,
 }
 
 impl Fixture {
-    fn new() -> Self {
+    pub fn new() -> Self {
         let dir = tempfile::tempdir().unwrap();
         fs::create_dir(dir.path().join("data")).unwrap();
         Self { dir }
     }
 
-    fn path(&self, name: &str) -> PathBuf {
+    pub fn path(&self, name: &str) -> PathBuf {
         self.dir.path().join(name)
     }
 
@@ -32,14 +32,19 @@ impl Fixture {
         }
     }
 
-    fn run(&self, task: Task) -> Result<Outcome, String> {
+    pub fn run(&self, task: Task) -> Result<Outcome, String> {
         let done = self.job(task).run(&Progress::default());
         done.map_err(|error| error.to_string())
     }
 
-    fn back_up(&self) -> Backup {
+    pub fn back_up(&self) -> Backup {
+        self.back_up_as("data", None)
+    }
+
+    pub fn back_up_as(&self, volume: &str, snapshot: Option<VolumeSnapshot>) -> Backup {
         let task = Task::Backup {
-            volume: "data".to_owned(),
+            snapshot,
+            volume: volume.to_owned(),
             local_id: "1".to_owned(),
             replicas: None,
             folder: self.path("data"),
@@ -56,7 +61,7 @@ impl Fixture {
         backup
     }
 
-    fn restore(&self, moment: &str, part: &str, into: &str) -> Result<Outcome, String> {
+    pub fn restore(&self, moment: &str, part: &str, into: &str) -> Result<Outcome, String> {
         self.run(Task::Restore {
             choice: Choice {
                 volume: "data".to_owned(),
@@ -69,9 +74,10 @@ impl Fixture {
         })
     }
 
-    fn restic(&self, args: &[&str]) -> String {
+    pub fn restic(&self, args: &[&str]) -> String {
         let mut command = Command::new("restic");
         let command = command.arg("-r").arg(self.path("repo")).arg("--no-cache");
+        command.current_dir(self.path("data"));
         let output = command
             .env("RESTIC_PASSWORD", "secret")
             .args(args)
@@ -272,6 +278,7 @@ fn a_missing_password_or_repository_is_reported() {
         folder: fixture.path("data"),
         ids: IdMap::default(),
         repository: Some("some".to_owned()),
+        snapshot: None,
     });
     assert!(
         again

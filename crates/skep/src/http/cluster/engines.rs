@@ -27,6 +27,15 @@ fn pull_credentials(call: &Call, path: &str) -> Option<HeaderValue> {
 
 /// Forwards the request and its response, with any stream that follows.
 pub async fn ask(call: Call, node: &str) -> Result<Response> {
+    let path = call.request.uri().path_and_query();
+    let path = path.map_or("", |path| path.as_str());
+    // The first one: a path may lead on to another node.
+    let rest = path.split_once("/engine/").unwrap_or_default().1.to_owned();
+    forward(call, node, &rest).await
+}
+
+/// The same for any request. `rest` is its path on that node, without the version.
+pub async fn forward(call: Call, node: &str, rest: &str) -> Result<Response> {
     let node = lookup::node(&call.api.manager()?, node).await?;
     let is_own = call.api.swarm.node_id().as_ref() == Some(&node.id);
     let io = match is_own {
@@ -37,10 +46,6 @@ pub async fn ask(call: Call, node: &str) -> Result<Response> {
         false => tunnel::open(&call.api.swarm.local_dialer()?, &node.id).await?,
     };
     let lost = |error: hyper::Error| ApiError::unavailable(format!("node {}: {error}", node.id));
-    let path = call.request.uri().path_and_query();
-    let path = path.map_or("", |path| path.as_str());
-    // The first one: a path may lead on to another node.
-    let (_, rest) = path.split_once("/engine/").unwrap_or_default();
     let target = format!("/v{}/{rest}", call.version);
     let credentials = pull_credentials(&call, rest);
     let mut request = call.request;

@@ -4,7 +4,7 @@
 pub mod addresses;
 mod backup;
 mod configs;
-mod engines;
+pub mod engines;
 mod feed;
 mod filters;
 mod log_subscription;
@@ -19,6 +19,7 @@ mod services;
 mod swarm;
 mod tasks;
 pub mod volume_names;
+pub mod volume_nodes;
 pub mod volumes;
 
 use std::sync::Arc;

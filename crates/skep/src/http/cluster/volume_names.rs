@@ -18,11 +18,11 @@ use crate::http::error::{ApiError, Result};
 use crate::http::tunnel;
 
 /// How long a node may take to answer. After an election it first has to find the new leader.
-const NODE_TIMEOUT: Duration = Duration::from_secs(10);
-const CONCURRENT_NODES: usize = 32;
+pub(super) const NODE_TIMEOUT: Duration = Duration::from_secs(10);
+pub(super) const CONCURRENT_NODES: usize = 32;
 const MAX_ANSWER_BYTES: usize = 1 << 20;
 
-fn name_of(volume: &proto::Volume) -> &str {
+pub(super) fn name_of(volume: &proto::Volume) -> &str {
     let annotations = volume.spec.as_ref().and_then(|it| it.annotations.as_ref());
     annotations.map_or("", |it| &it.name)
 }
@@ -92,7 +92,7 @@ pub(super) async fn check_update(
 }
 
 /// The managers refuse other names, with the rules for names.
-fn is_plain(name: &str) -> bool {
+pub(super) fn is_plain(name: &str) -> bool {
     name.len() >= 2
         && name
             .chars()
@@ -157,7 +157,11 @@ async fn has_volume(call: &Call, node: &str, name: &str) -> Result<bool, String>
     Ok(inspect(call, node, name).await?.is_some_and(is_own))
 }
 
-async fn inspect(call: &Call, node: &str, name: &str) -> Result<Option<serde_json::Value>, String> {
+pub(super) async fn inspect(
+    call: &Call,
+    node: &str,
+    name: &str,
+) -> Result<Option<serde_json::Value>, String> {
     let dialer = call.api.swarm.local_dialer().map_err(|it| it.to_string())?;
     let io = tunnel::open(&dialer, node).await.map_err(|it| it.message)?;
     let handshake = hyper::client::conn::http1::handshake(TokioIo::new(io));

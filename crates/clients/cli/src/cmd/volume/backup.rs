@@ -1,4 +1,4 @@
-//! `volume backup`, `volume restore` and `volume backups`.
+//! `volume backup`, `volume backup check`, `volume restore` and `volume backups`.
 
 use std::env;
 use std::io::{IsTerminal as _, Read as _};
@@ -39,8 +39,17 @@ pub(in crate::cmd) const COMMANDS: &[Command] = &[
         "[OPTIONS] VOLUME [REPOSITORY]",
         "Back up a volume",
         Arity::Between(1, 2),
-        "--password-file string\n-q, --quiet",
+        "--node string\n--password-file string\n-q, --quiet",
         |c, m| Box::pin(back_up(c, m)),
+    ),
+    command(
+        "volume backup check",
+        &[],
+        "[OPTIONS] [REPOSITORY]",
+        "Verify a backup repository",
+        Arity::AtMost(1),
+        "--node string\n--password-file string\n--read-data\n--volume string",
+        |c, m| Box::pin(check(c, m)),
     ),
     command(
         "volume backups",
@@ -48,7 +57,7 @@ pub(in crate::cmd) const COMMANDS: &[Command] = &[
         "[OPTIONS] [REPOSITORY]",
         "List backups of volumes",
         Arity::AtMost(1),
-        "--format string\n--no-trunc\n--password-file string\n-q, --quiet\n--volume string",
+        "--format string\n--no-trunc\n--node string\n--password-file string\n-q, --quiet\n--volume string",
         |c, m| Box::pin(ls(c, m)),
     ),
     command(
@@ -62,6 +71,7 @@ pub(in crate::cmd) const COMMANDS: &[Command] = &[
 -f, --force
 --from string
 --host string
+--node string
 --password-file string
 --path string
 -q, --quiet
@@ -103,7 +113,7 @@ impl Credentials {
     async fn confirm(&self, context: &Context, repository: &str) -> Result<(), CliError> {
         let is_new = |error: &CliError| error.to_string().contains("there are no backups in ");
         let is_new = self.is_typed
-            && list(context, repository, self)
+            && list(context, &[("from", repository)], self)
                 .await
                 .is_err_and(|it| is_new(&it));
         if is_new && self.found[PASSWORD] != prompt("Confirm password: ", Echo::Off)? {
@@ -158,11 +168,28 @@ async fn back_up(context: &Context, matches: &Matches) -> Result<(), CliError> {
     let credentials = given.header();
     let path = url(
         &format!("/volumes/{}/backup", escape(volume)),
-        &[("to", repository)],
+        &[("to", repository), ("node", matches.text("node"))],
     );
     let quiet = matches.flag("quiet");
     let backup = follow(context, &path, &credentials, quiet).await?;
     println!("{}", text(&backup, "/ID"));
+    Ok(())
+}
+
+async fn check(context: &Context, matches: &Matches) -> Result<(), CliError> {
+    let repository = matches.arg(0);
+    let credentials = Credentials::read(matches, repository)?.header();
+    let query = [
+        ("from", repository),
+        ("volume", matches.text("volume")),
+        ("node", matches.text("node")),
+        ("data", if matches.flag("read-data") { "1" } else { "" }),
+    ];
+    let checked = follow(context, &url("/backups/check", &query), &credentials, false).await?;
+    println!(
+        "No problems found in {} backups; read {} of {} pack files",
+        checked["Backups"], checked["PacksRead"], checked["Packs"]
+    );
     Ok(())
 }
 
@@ -182,6 +209,7 @@ async fn restore(context: &Context, matches: &Matches) -> Result<(), CliError> {
         ("moment", &moment),
         ("path", matches.text("path")),
         ("force", force),
+        ("node", matches.text("node")),
     ];
     let path = url(&format!("/volumes/{}/restore", escape(volume)), &query);
     let quiet = matches.flag("quiet");
@@ -213,8 +241,12 @@ const LIST: List<'_> = List {
     raw: &[("id", "ID"), ("volume", "Volume"), ("created", "CreatedAt")],
 };
 
-async fn list(context: &Context, repository: &str, given: &Credentials) -> Result<Value, CliError> {
-    let path = url("/backups", &[("from", repository)]);
+async fn list(
+    context: &Context,
+    query: &[(&str, &str)],
+    given: &Credentials,
+) -> Result<Value, CliError> {
+    let path = url("/backups", query);
     let credentials = given.header();
     let headers = [(CREDENTIALS_HEADER, credentials.as_str())];
     let answer = context.client.json_with(Method::GET, &path, None, &headers);
@@ -223,13 +255,13 @@ async fn list(context: &Context, repository: &str, given: &Credentials) -> Resul
 
 async fn ls(context: &Context, matches: &Matches) -> Result<(), CliError> {
     let repository = matches.arg(0);
-    let answer = list(
-        context,
-        repository,
-        &Credentials::read(matches, repository)?,
-    )
-    .await?;
     let volume = matches.text("volume");
+    let query = [
+        ("from", repository),
+        ("volume", volume),
+        ("node", matches.text("node")),
+    ];
+    let answer = list(context, &query, &Credentials::read(matches, repository)?).await?;
     let all = answer.as_array().into_iter().flatten();
     // Newest first.
     let all = all.filter(|one| volume.is_empty() || text(one, "/Volume") == volume);
@@ -248,6 +280,7 @@ async fn ls(context: &Context, matches: &Matches) -> Result<(), CliError> {
         let time = text(one, "/Time");
         let status = match one["Incomplete"] == true {
             true => "incomplete",
+            false if one["Damaged"] == true => "damaged",
             false => "complete",
         };
         let row = Row::from([

@@ -106,6 +106,30 @@ impl Tree {
 }
 
 impl Node {
+    /// A folder of root's with this content.
+    pub(crate) fn folder(subtree: Id, time: Timestamp) -> Self {
+        Self {
+            name: String::new(),
+            kind: NodeKind::Dir,
+            mode: 0o755,
+            mtime: time,
+            atime: time,
+            ctime: time,
+            uid: 0,
+            gid: 0,
+            inode: 0,
+            device_id: 0,
+            size: 0,
+            links: 0,
+            linktarget: String::new(),
+            linktarget_raw: None,
+            extended_attributes: Vec::new(),
+            device: 0,
+            content: None,
+            subtree: Some(subtree),
+        }
+    }
+
     pub(crate) fn target(&self) -> &OsStr {
         use std::os::unix::ffi::OsStrExt as _;
         match &self.linktarget_raw {

@@ -14,11 +14,11 @@ use crate::error::{BackupError, Result};
 use crate::format::name;
 use crate::format::tree::Node;
 use crate::ids::IdMap;
-use crate::repository::{BlobReader, Choice, Index, Lock, LockKind, Repository, Snapshot};
+use crate::repository::{BlobReader, Choice, Index, Lock, Repository, Snapshot};
 use crate::write::Progress;
 
 /// Writes a volume as it was, or one file or folder of it, to `into`, which must not exist. Its parent has to.
-/// Returns the backup that it took.
+/// Returns the backup that it took, and the number of damaged ones, which may be newer.
 pub(crate) fn restore(
     repository: &Arc<Repository>,
     choice: &Choice,
@@ -26,11 +26,11 @@ pub(crate) fn restore(
     into: &Path,
     ids: &IdMap,
     progress: &Progress,
-) -> Result<Snapshot> {
+) -> Result<(Snapshot, usize)> {
     // First the lock: the blobs of a backup that is removed after the choice stay while it is held.
-    let _lock = Lock::take(repository, LockKind::Shared, progress)?;
-    let all = Snapshot::all(repository)?;
-    let snapshot = choice.find(&all, &crate::host_name())?;
+    let _lock = Lock::take_to_read(repository, progress)?;
+    let all = Snapshot::readable(repository)?;
+    let snapshot = choice.find(&all.files, &crate::host_name())?;
     let index = Index::load(repository)?;
     let reader = BlobReader::new(repository, &index);
     let node = find(&reader, snapshot, part)?;
@@ -42,7 +42,7 @@ pub(crate) fn restore(
     let folder = std::fs::File::open(into.parent().unwrap_or(into));
     let synced = folder.and_then(|folder| Ok(rustix::fs::syncfs(folder)?));
     synced.map_err(skep_files::FileError::on("sync", into))?;
-    Ok(snapshot.clone())
+    Ok((snapshot.clone(), all.damaged.len()))
 }
 
 /// What was backed up, or what is at `part` below it.
@@ -51,21 +51,41 @@ fn find(reader: &BlobReader<'_>, snapshot: &Snapshot, part: &Path) -> Result<Nod
         let moment = snapshot.time.to_string();
         BackupError::NotInBackup(part.display().to_string(), moment)
     };
-    // restic stores the folders above it, too.
-    let [path] = snapshot.paths.as_slice() else {
-        return Err(missing());
-    };
-    let (mut tree, mut found) = (Some(snapshot.tree), None);
-    for component in Path::new(path).components().chain(part.components()) {
+    let mut found = top_folder(reader, snapshot)?;
+    for component in part.components() {
         let wanted = match component {
             Component::RootDir | Component::CurDir => continue,
             Component::Normal(name) => name::quote(name),
             Component::ParentDir | Component::Prefix(_) => return Err(missing()),
         };
-        let mut nodes = reader.tree(tree.ok_or_else(missing)?)?.nodes.into_iter();
-        let node = nodes.find(|node| node.name == wanted).ok_or_else(missing)?;
-        tree = node.subtree;
-        found = Some(node);
+        let mut nodes = reader
+            .tree(found.subtree.ok_or_else(missing)?)?
+            .nodes
+            .into_iter();
+        found = nodes.find(|node| node.name == wanted).ok_or_else(missing)?;
     }
-    found.ok_or_else(missing)
+    Ok(found)
+}
+
+/// The folder that was backed up. If that is not a single folder, it is one with everything in the snapshot.
+///
+/// restic also stores the folders above it, as far as its command line named them, while `paths` is always absolute.
+fn top_folder(reader: &BlobReader<'_>, snapshot: &Snapshot) -> Result<Node> {
+    let names: Vec<String> = match snapshot.paths.as_slice() {
+        [path] => Path::new(path).iter().skip(1).map(name::quote).collect(),
+        _ => Vec::new(),
+    };
+    let root = Node::folder(snapshot.tree, snapshot.time);
+    'suffixes: for first in 0..names.len() {
+        let mut found = root.clone();
+        for name in &names[first..] {
+            let nodes = found.subtree.map(|tree| reader.tree(tree)).transpose()?;
+            match nodes.unwrap_or_default().nodes.as_slice() {
+                [only] if only.name == *name && only.subtree.is_some() => found = only.clone(),
+                _ => continue 'suffixes,
+            }
+        }
+        return Ok(found);
+    }
+    Ok(root)
 }

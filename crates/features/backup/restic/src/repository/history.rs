@@ -6,12 +6,30 @@
 use serde::{Deserialize, Serialize};
 
 use super::Snapshot;
+use crate::format::timestamp::Timestamp;
 
 /// Followed by an id that the host gives the volume at its first backup.
 const LOCAL_TAG: &str = "skep.local=";
 /// Followed by the volume's id.
 const REPLICATED_TAG: &str = "skep.replicated=";
 const INCOMPLETE_TAG: &str = "skep.incomplete";
+/// Followed by the name of another volume whose backup has the same time.
+const COMPANION_TAG: &str = "skep.with=";
+
+/// The snapshot of one or more volumes that a backup is made from.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct VolumeSnapshot {
+    pub time: Timestamp,
+    pub volumes: Vec<String>,
+}
+
+impl VolumeSnapshot {
+    /// The tags for the backup of one of its volumes.
+    pub(crate) fn tags(&self, volume: &str) -> impl Iterator<Item = String> {
+        let others = self.volumes.iter().filter(move |it| *it != volume);
+        others.map(|other| format!("{COMPANION_TAG}{other}"))
+    }
+}
 
 /// A replicated volume.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -68,6 +86,23 @@ impl Snapshot {
     /// Whether it lacks files that could not be read.
     pub(crate) fn is_incomplete(&self) -> bool {
         self.tags.iter().any(|tag| tag == INCOMPLETE_TAG)
+    }
+
+    /// A volume that was to be backed up with this one, and has no complete backup of the same time in `all`.
+    pub(crate) fn missing_companion(&self, all: &[Self]) -> Option<&str> {
+        let mut companions = self
+            .tags
+            .iter()
+            .filter_map(|tag| tag.strip_prefix(COMPANION_TAG));
+        companions.find(|volume| {
+            let mut same_time = all.iter().filter(|it| it.time == self.time);
+            !same_time.any(|it| it.volume() == Some(volume) && !it.is_incomplete())
+        })
+    }
+
+    /// Whether it lacks neither files nor a companion.
+    pub(crate) fn is_complete_in(&self, all: &[Self]) -> bool {
+        !self.is_incomplete() && self.missing_companion(all).is_none()
     }
 
     pub(crate) fn is_made_by_skep(&self) -> bool {

@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::Repository;
 use super::pack::{BlobKind, PackEntry};
+use super::readable::Readable;
 use crate::error::Result;
 use crate::format::id::Id;
 use crate::parallel;
@@ -115,18 +116,18 @@ impl Index {
 }
 
 fn stored_and_missing(repository: &Repository) -> Result<(Vec<IndexedPack>, Vec<IndexedPack>)> {
-    let files = files(repository)?;
+    let files = files(repository)?.files;
     let stored = StoredPacks::list(repository)?;
     let packs = files.into_iter().flat_map(|(_, file)| file.packs);
     Ok(packs.partition(|pack| stored.has(pack)))
 }
 
 /// All files of the folder `index`, with their names.
-pub(crate) fn files(repository: &Repository) -> Result<Vec<(String, IndexFile)>> {
+pub(crate) fn files(repository: &Repository) -> Result<Readable<(String, IndexFile)>> {
     let names = repository.list(FileKind::Index)?;
     let names: Vec<String> = names.into_iter().map(|(name, _)| name).collect();
-    parallel::map(names, |name| {
-        let file = repository.read_json(FileKind::Index, &name)?;
-        Ok((name, file))
-    })
+    Readable::of(parallel::map(names, |name| {
+        let file = repository.read_json(FileKind::Index, &name);
+        Ok((name.clone(), file.map(|file| (name, file))))
+    })?)
 }

@@ -196,6 +196,21 @@ impl Lock {
         })
     }
 
+    /// A shared lock, or none if the storage takes no writes. A reader verifies every blob, so a prune beside it can
+    /// only make it fail.
+    pub(crate) fn take_to_read(
+        repository: &Arc<Repository>,
+        progress: &Progress,
+    ) -> Result<Option<Self>> {
+        match Self::take(repository, LockKind::Shared, progress) {
+            Err(BackupError::Store {
+                action: "write" | "remove",
+                ..
+            }) => Ok(None),
+            taken => taken.map(Some),
+        }
+    }
+
     /// Fails if the lock has expired, or is known to be gone. Sends no request.
     pub(crate) fn check(&self) -> Result<()> {
         self.held.check(Timestamp::now())

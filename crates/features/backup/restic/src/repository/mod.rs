@@ -16,6 +16,7 @@ mod index;
 mod key_file;
 mod lock;
 mod pack;
+mod readable;
 mod snapshot;
 #[cfg(test)]
 mod tests;
@@ -35,8 +36,8 @@ use crate::format::zstd;
 use crate::store::{self, FileKind, Store};
 
 pub(crate) use blobs::BlobReader;
-pub use history::Replicas;
 pub(crate) use history::{History, Origin};
+pub use history::{Replicas, VolumeSnapshot};
 pub(crate) use index::{
     BlobLocation, Index, IndexFile, IndexedPack, StoredPacks, files as index_files,
 };

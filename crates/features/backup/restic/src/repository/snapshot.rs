@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::Repository;
 use super::history::{History, Origin, Replicas};
+use super::readable::Readable;
 use crate::error::{BackupError, Result};
 use crate::format::id::Id;
 use crate::format::timestamp::Timestamp;
@@ -63,12 +64,17 @@ impl Snapshot {
         }
     }
 
-    /// Those of volumes, the oldest first.
+    /// All snapshots, the oldest first. One that is damaged is an error.
+    pub(crate) fn all(repository: &Repository) -> Result<Vec<Self>> {
+        Self::readable(repository)?.strict()
+    }
+
+    /// The snapshots that can be read, the oldest first, and the damaged ones.
     ///
     /// Old ones are removed without a lock, when a newer one is there. So if one is gone before it is read, the list lacks
     /// that newer one, and is read again. One that is listed again and cannot be read is an error: a prune would take its
     /// blobs for unused.
-    pub(crate) fn all(repository: &Repository) -> Result<Vec<Self>> {
+    pub(crate) fn readable(repository: &Repository) -> Result<Readable<Self>> {
         let mut gone = HashSet::new();
         loop {
             let names = repository.list(FileKind::Snapshot)?.into_iter();
@@ -79,7 +85,7 @@ impl Snapshot {
                 {
                     Ok(Err(name))
                 }
-                read => read.map(Ok),
+                read => Ok(Ok((name, read))),
             })?;
             let mut all = Vec::new();
             for one in read {
@@ -89,19 +95,21 @@ impl Snapshot {
                 }
             }
             if all.len() == names.len() {
-                all.sort_by_key(|snapshot| snapshot.time);
+                let mut all = Readable::of(all)?;
+                all.files.sort_by_key(|snapshot| snapshot.time);
                 return Ok(all);
             }
         }
     }
 
-    /// Like [`Self::all`], for those who delete: a listing that lacks the snapshot just made is an error. Also returns
-    /// that snapshot.
-    pub(crate) fn all_with(repository: &Repository, made: &str) -> Result<(Vec<Self>, Self)> {
-        let all = Self::all(repository)?;
-        let found = all.iter().find(|it| it.id.to_string() == made).cloned();
-        let found = found.ok_or_else(|| repository.not_listed(FileKind::Snapshot, made))?;
-        Ok((all, found))
+    /// For those who delete: a listing that lacks the snapshot just made is an error.
+    pub(crate) fn find_made<'a>(
+        repository: &Repository,
+        all: &'a [Self],
+        made: &str,
+    ) -> Result<&'a Self> {
+        let found = all.iter().find(|it| it.id.to_string() == made);
+        found.ok_or_else(|| repository.not_listed(FileKind::Snapshot, made))
     }
 
     /// Asks for the file itself, since a listing may lack it.
@@ -112,7 +120,7 @@ impl Snapshot {
         }
     }
 
-    fn short_id(&self) -> String {
+    pub(crate) fn short_id(&self) -> String {
         format!("{:.8}", self.id.to_string())
     }
 
@@ -178,7 +186,9 @@ impl Choice {
             host => candidates.filter(|it| it.hostname == host).collect(),
         };
         match (own.last().copied(), until) {
-            (Some(found), _) if found.is_incomplete() => Err(self.incomplete(found, &own)),
+            (Some(found), _) if !found.is_complete_in(all) => {
+                Err(self.incomplete(found, &own, all))
+            }
             (Some(found), _) => Ok(found),
             (None, Some(_)) => self.none(&format!("of {volume} is as old as")),
             (None, None) => Err(BackupError::NoBackup(format!("of {volume} was found"))),
@@ -213,15 +223,20 @@ impl Choice {
         }
     }
 
-    /// Restoring an incomplete backup deletes the files that it lacks, so it has to be named by its id.
-    fn incomplete(&self, found: &Snapshot, own: &[&Snapshot]) -> BackupError {
-        let complete = own.iter().rfind(|it| !it.is_incomplete());
+    /// Restoring an incomplete backup deletes the files that it lacks, or leaves a container's volumes at different
+    /// points in time. So it has to be named by its id.
+    fn incomplete(&self, found: &Snapshot, own: &[&Snapshot], all: &[Snapshot]) -> BackupError {
+        let lack = match found.missing_companion(all) {
+            Some(volume) => format!("has no backup of {volume} from the same moment"),
+            None => "lacks files that could not be read".to_owned(),
+        };
+        let complete = own.iter().rfind(|it| it.is_complete_in(all));
         let complete = complete.map_or_else(
             || "there is no complete one".to_owned(),
             |it| format!("the last complete one is {}", it.short_id()),
         );
         BackupError::NoSafeDefault(format!(
-            "backup {} of {} lacks files that could not be read, and {complete}",
+            "backup {} of {} {lack}, and {complete}",
             found.short_id(),
             self.volume
         ))

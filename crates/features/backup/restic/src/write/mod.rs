@@ -27,6 +27,7 @@ use crate::ids::IdMap;
 use crate::parallel::THREADS;
 use crate::repository::{
     BlobKind, BlobReader, Index, Lock, LockKind, Replicas, Repository, Snapshot, Summary,
+    VolumeSnapshot,
 };
 use crate::store::FileKind;
 
@@ -42,6 +43,8 @@ pub(crate) struct Source<'a> {
     pub host: &'a str,
     pub replicas: Option<&'a Replicas>,
     pub ids: &'a IdMap,
+    /// Set if the folder is a snapshot.
+    pub snapshot: Option<&'a VolumeSnapshot>,
 }
 
 /// A backup that was made, and what it lacks.
@@ -62,7 +65,7 @@ pub(crate) fn backup(
 ) -> Result<Made> {
     let lock = Lock::take(repository, LockKind::Shared, progress)?;
     let path = format!("/{}", source.name);
-    let all = Snapshot::all(repository)?;
+    let all = Snapshot::readable(repository)?.files;
     let is_before = |it: &&Snapshot| it.hostname == source.host && it.paths == [path.as_str()];
     let before = all.iter().rfind(is_before);
     let (index, missing_packs) = Index::load_stored(repository)?;
@@ -74,7 +77,7 @@ pub(crate) fn backup(
     let folder = rustix::fs::open(source.folder, flags, Mode::empty());
     let folder =
         folder.map_err(|error| read_failed(&source.folder.display().to_string(), error))?;
-    let time = Timestamp::now();
+    let time = source.snapshot.map_or_else(Timestamp::now, |it| it.time);
     let storing = Storing {
         chunker: Chunker::new(repository.polynomial()?),
         packer: &packer,
@@ -86,6 +89,8 @@ pub(crate) fn backup(
     packer.finish()?;
     progress.check()?;
     let missing = progress.missing();
+    let mut tags = Snapshot::tags_of(source.replicas, source.local_id, missing.is_some());
+    tags.extend(source.snapshot.iter().flat_map(|it| it.tags(source.name)));
     let mut snapshot = Snapshot {
         time,
         parent: before.map(|it| it.id),
@@ -93,7 +98,7 @@ pub(crate) fn backup(
         paths: vec![path],
         hostname: source.host.to_owned(),
         username: "root".to_owned(),
-        tags: Snapshot::tags_of(source.replicas, source.local_id, missing.is_some()),
+        tags,
         program_version: format!("skep {}", env!("CARGO_PKG_VERSION")),
         summary: Some(Summary {
             data_added: packer.added.load(Ordering::Relaxed),

@@ -94,6 +94,11 @@ impl Refusal {
                 _ => ErrorResponse::default(),
             };
         let is_missing = status == StatusCode::NOT_FOUND && code != "NoSuchBucket";
+        // S3 answers these with 400 or 409.
+        let is_transient = matches!(
+            code.as_str(),
+            "RequestTimeout" | "IncompleteBody" | "BadDigest" | "OperationAborted"
+        );
         let text = match code.is_empty() {
             true => format!("the server answered {status}"),
             false => format!("{message} ({code})"),
@@ -104,7 +109,8 @@ impl Refusal {
                 false => io::ErrorKind::Other,
             },
             text,
-            may_pass: status.is_server_error() && status != StatusCode::NOT_IMPLEMENTED
+            may_pass: is_transient
+                || status.is_server_error() && status != StatusCode::NOT_IMPLEMENTED
                 || matches!(
                     status,
                     StatusCode::TOO_MANY_REQUESTS | StatusCode::REQUEST_TIMEOUT
@@ -166,6 +172,8 @@ mod tests {
         assert_eq!(refusal.text, "It is gone (NoSuchBucket)");
         let missing = Refusal::read(StatusCode::NOT_FOUND, b"");
         assert_eq!(missing.kind, io::ErrorKind::NotFound);
+        let timeout = b"<Error><Code>RequestTimeout</Code></Error>";
+        assert!(Refusal::read(StatusCode::BAD_REQUEST, timeout).may_pass);
         assert!(Refusal::read(StatusCode::SERVICE_UNAVAILABLE, b"").may_pass);
     }
 }

@@ -105,8 +105,7 @@ impl S3 {
             let failed = match answer {
                 Ok((status, content)) if status.is_success() => return Ok(content),
                 Ok((status, content)) => Refusal::read(status, &content),
-                Err(Failed::Moved) => continue,
-                Err(Failed::Unreachable(why)) => Refusal::unreachable(why),
+                Err(why) => Refusal::unreachable(why),
             };
             if !failed.may_pass || backoff.attempts() + 1 >= TRIES {
                 return Err(failed.into());
@@ -115,10 +114,11 @@ impl S3 {
         }
     }
 
+    /// An error says why the request got no final response.
     async fn send_once(
         &self,
         request: &Request<'_>,
-    ) -> std::result::Result<(StatusCode, Vec<u8>), Failed> {
+    ) -> std::result::Result<(StatusCode, Vec<u8>), String> {
         let mut headers = Vec::new();
         // The signature does not cover the body, but it covers this digest, which the server checks.
         let digest = STANDARD.encode(Md5::digest(request.content));
@@ -147,8 +147,7 @@ impl S3 {
         if request.method == Method::PUT {
             builder = builder.body(request.content.to_vec());
         }
-        let unreachable =
-            |error: reqwest::Error| Failed::Unreachable(innermost(&error.without_url()));
+        let unreachable = |error: reqwest::Error| innermost(&error.without_url());
         let answer = builder.send().await.map_err(unreachable)?;
         let status = answer.status();
         let is_elsewhere = answer.headers().get("x-amz-bucket-region");
@@ -156,9 +155,9 @@ impl S3 {
             && !status.is_success()
             && elsewhere != bucket.region()
         {
-            let moved = locate(&self.endpoint, bucket.name(), elsewhere);
-            *self.bucket.lock() = moved.map_err(Failed::Unreachable)?;
-            return Err(Failed::Moved);
+            let endpoint = endpoint_in(&self.endpoint, elsewhere)?;
+            *self.bucket.lock() = locate(&endpoint, bucket.name(), elsewhere)?;
+            return Err(format!("the bucket is in the region {elsewhere}"));
         }
         let content = answer.bytes().await.map_err(unreachable)?;
         Ok((status, content.into()))
@@ -169,10 +168,24 @@ impl S3 {
     }
 }
 
-/// The reason why a request got no final response.
-enum Failed {
-    Moved,
-    Unreachable(String),
+/// Amazon has a host for each region, and answers path-style requests at another one with 301. Other servers stay.
+fn endpoint_in(endpoint: &Url, region: &str) -> std::result::Result<Url, String> {
+    let is_label = |text: &str| {
+        text.chars()
+            .all(|it| it.is_ascii_alphanumeric() || it == '-')
+    };
+    let labels: Vec<&str> = endpoint.host_str().unwrap_or_default().split('.').collect();
+    let service = match labels[..] {
+        ["s3", "dualstack", _, "amazonaws", "com"] => "s3.dualstack",
+        ["s3", "amazonaws", "com"] | ["s3", _, "amazonaws", "com"] => "s3",
+        _ => return Ok(endpoint.clone()),
+    };
+    let mut moved = endpoint.clone();
+    let host = format!("{service}.{region}.amazonaws.com");
+    match is_label(region) && moved.set_host(Some(&host)).is_ok() {
+        true => Ok(moved),
+        false => Err(format!("the server names an invalid region: {region:?}")),
+    }
 }
 
 fn locate(
@@ -307,4 +320,28 @@ impl Store for S3 {
 /// For the fuzzer.
 pub(super) fn read_listing(bytes: &[u8]) {
     let _ = Listing::read(bytes);
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_amazon_s_host_changes_with_the_region() {
+        let host = |host: &str, region| {
+            let moved = endpoint_in(&format!("https://{host}/").parse().unwrap(), region);
+            moved.map(|url| url.host_str().unwrap().to_owned()).ok()
+        };
+        for amazon in ["s3.amazonaws.com", "s3.us-east-1.amazonaws.com"] {
+            assert_eq!(
+                host(amazon, "eu-west-1").unwrap(),
+                "s3.eu-west-1.amazonaws.com"
+            );
+            assert_eq!(host(amazon, "example.com/"), None);
+        }
+        assert_eq!(
+            host("s3.example.com", "eu-west-1").unwrap(),
+            "s3.example.com"
+        );
+    }
 }

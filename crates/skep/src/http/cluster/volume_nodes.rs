@@ -1,0 +1,95 @@
+//! Finds the node that has a volume, so that any manager can back it up or restore it.
+
+use futures::StreamExt as _;
+use skep_lease::replica_set::mounts;
+use skep_lease::{ReplicaSet, VolumeRecord as _};
+use skep_objects::swarmkit::{self as proto, mount, node_status::State};
+
+use super::volume_names::{CONCURRENT_NODES, NODE_TIMEOUT, inspect, is_plain, name_of};
+use super::{Manager, ask};
+use crate::http::call::Call;
+use crate::http::error::{ApiError, Result};
+
+/// Which local volumes of other nodes count.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Search {
+    Any,
+    /// Those that a service mounts. A restore under any other name creates a volume on this node.
+    OfServices,
+}
+
+/// The id of the other node that has a volume: the primary of a replicated one. None on a worker, without a leader, if
+/// this node has it, or if no node has.
+pub async fn find(call: &Call, name: &str, search: Search) -> Result<Option<String>> {
+    let Some(manager) = call.api.manager().ok().filter(|_| is_plain(name)) else {
+        return Ok(None);
+    };
+    let local = call.api.engine.volumes().inspect(name).await;
+    if local.is_ok_and(|it| it.driver != skep_lease::DRIVER || it.scope != "global") {
+        return Ok(None);
+    }
+    // The leader is asked, since this manager's store may lag. A restore must also work after a loss of the quorum.
+    let Ok(listed) = ask!(manager, list_volumes, proto::ListVolumesRequest::default()) else {
+        return Ok(None);
+    };
+    let own = call.api.swarm.node_id();
+    let mut named = listed.volumes.iter().filter(|it| name_of(it) == name);
+    if let Some(replica_set) = named.find_map(|it| ReplicaSet::of(it).ok()?) {
+        let primary = replica_set.primary().ok_or_else(|| {
+            ApiError::invalid(format!(
+                "volume {name} is on no node yet: start its service once"
+            ))
+        })?;
+        return Ok(Some(primary.to_owned()).filter(|it| Some(it) != own.as_ref()));
+    }
+    if search == Search::OfServices && !is_mounted_by_service(&manager, name).await? {
+        return Ok(None);
+    }
+    let mut nodes = ask!(manager, list_nodes, proto::ListNodesRequest::default())?.nodes;
+    nodes.retain(|node| {
+        let is_down = node.status.as_ref().map(|it| it.state()) == Some(State::Down);
+        !is_down && Some(&node.id) != own.as_ref() && !skep_manager::is_dockerd(node)
+    });
+    only_node_with(call, nodes, name).await
+}
+
+async fn only_node_with(
+    call: &Call,
+    nodes: Vec<proto::Node>,
+    name: &str,
+) -> Result<Option<String>> {
+    let answers = futures::stream::iter(nodes).map(|node| async move {
+        let found = tokio::time::timeout(NODE_TIMEOUT, inspect(call, &node.id, name)).await;
+        let host = node.description.map_or(node.id.clone(), |it| it.hostname);
+        match found {
+            Ok(Ok(found)) => Ok(found.map(|_| (host, node.id))),
+            Ok(Err(_)) | Err(_) => Err(ApiError::unavailable(format!(
+                "cannot check whether node {host} has the volume {name}: try again, or say where it is with --node"
+            ))),
+        }
+    });
+    let answers: Vec<_> = answers.buffer_unordered(CONCURRENT_NODES).collect().await;
+    let found = answers.into_iter().filter_map(Result::transpose);
+    let mut found = found.collect::<Result<Vec<(String, String)>>>()?;
+    found.sort();
+    if found.len() > 1 {
+        let hosts: Vec<String> = found.into_iter().map(|(host, _)| host).collect();
+        let hosts = hosts.join(", ");
+        return Err(ApiError::invalid(format!(
+            "{hosts} have a volume {name}: say which with --node"
+        )));
+    }
+    Ok(found.pop().map(|(_, id)| id))
+}
+
+async fn is_mounted_by_service(manager: &Manager, name: &str) -> Result<bool> {
+    let services = ask!(
+        manager,
+        list_services,
+        proto::ListServicesRequest::default()
+    )?
+    .services;
+    let tasks = services.iter().map(|it| it.spec.as_ref()?.task.as_deref());
+    let mut all = tasks.flat_map(mounts);
+    Ok(all.any(|it| it.r#type() == mount::Type::Volume && it.source == name))
+}

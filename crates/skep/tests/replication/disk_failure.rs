@@ -1,0 +1,42 @@
+//! A primary whose disk fails or hangs, while its daemon keeps running.
+
+use std::collections::BTreeSet;
+use std::time::SystemTime;
+
+use skep_testkit::database::{self, SERVICE, Writers};
+use skep_testkit::own_disk::{self, FrozenDisk};
+use skep_testkit::{Cluster, Host};
+
+use crate::{SKEP, await_text};
+
+fn boot(host: &mut Host, flags: &[&str]) -> anyhow::Result<()> {
+    own_disk::mount(host)?;
+    host.start_with(flags)
+}
+
+#[test]
+fn the_standby_takes_over_from_a_disk_that_hangs_and_from_one_that_fails() {
+    let cluster = Cluster::standard().started_by(boot).start(SKEP).unwrap();
+    database::import(&cluster).unwrap();
+    let (client, volume) = (
+        &cluster.hosts[0],
+        "{driver: skep, driver_opts: {copies: '2'}}",
+    );
+    database::deploy(client, volume, "node.role == worker");
+    let writers = Writers::start(&cluster.hosts);
+    let tasks = format!("service ps --no-trunc {SERVICE}");
+
+    let first = database::await_standby(&cluster, &writers);
+    let frozen = FrozenDisk::of(&cluster.hosts[first]).unwrap();
+    let failure = (first, SystemTime::now());
+    let loss = database::await_failover(&cluster, &writers, failure, &BTreeSet::new()).unwrap();
+    await_text(client, &tasks, "its disk does not respond");
+    assert!(database::query(&cluster.hosts[first], "select 1").is_err());
+    drop(frozen);
+
+    let second = database::await_standby(&cluster, &writers);
+    let disk = own_disk::disk_of(&cluster.hosts[second]);
+    skep_runtime::image_disk::end_writing(&disk).unwrap();
+    database::await_failover(&cluster, &writers, (second, SystemTime::now()), &loss.lost).unwrap();
+    await_text(client, &tasks, "its disk has failed");
+}
