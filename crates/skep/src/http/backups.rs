@@ -164,9 +164,9 @@ pub async fn route(call: Call, path: &[&str]) -> Result<Response> {
         let checked = backups.check(target, data, &progress, cancelled).await?;
         checked.problems.iter().for_each(|it| progress.status(it));
         progress.aux(serde_json::to_value(&checked).unwrap_or_default());
-        match checked.problems.len() {
-            0 => Ok(()),
-            count => Err(BackupFailure::Damaged(count)),
+        match checked.problems.is_empty() {
+            true => Ok(()),
+            false => Err(BackupFailure::Damaged),
         }
     })
     .await

@@ -142,4 +142,25 @@ fn a_backup_at_any_manager_has_the_volumes_of_a_task_at_one_point_in_time() {
     assert!(refused.contains("is in use by shop_db.1"), "{refused}");
     let snapshots = std::fs::read_dir(primary.data_root().join("backup-snapshots"));
     assert_eq!(snapshots.unwrap().count(), 0);
+
+    // The next primary has neither a container nor a record of an earlier backup.
+    docker(manager, &format!("service scale {}=0", database::SERVICE)).ok();
+    docker(
+        manager,
+        &format!("node update --availability drain {}", primary.name),
+    )
+    .ok();
+    let printed = eventually("the next primary makes a backup", || {
+        let (host, _) = copy_in(&cluster, &status(manager, WAL), "writes")?;
+        let has_moved = cluster.hosts[host].name != primary.name;
+        let made = has_moved.then(|| skep(&format!("backup {WAL}")));
+        let made = made.ok_or("the volume has not moved")?;
+        (made.code == 0)
+            .then(|| made.stderr.clone())
+            .ok_or(made.stderr)
+    });
+    assert!(
+        printed.contains(&format!("Backed up {VOLUME} with it")),
+        "{printed}"
+    );
 }

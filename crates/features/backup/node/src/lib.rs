@@ -2,6 +2,7 @@
 
 mod check;
 mod command;
+mod companions;
 mod credentials;
 mod hooks;
 mod host;
@@ -74,8 +75,10 @@ pub enum BackupFailure {
     Cancelled,
     #[error("the backup was cancelled, because the volume is no longer available on this node")]
     Moved,
-    #[error("the check found {0} problems in the repository")]
-    Damaged(usize),
+    #[error("volume {0} belongs to the same backup, and is not available on this node")]
+    CompanionUnavailable(String),
+    #[error("the repository is damaged")]
+    Damaged,
     #[error("the backup thread panicked")]
     Broken,
 }
@@ -92,7 +95,9 @@ impl BackupFailure {
                 FailureKind::Conflict => ErrorKind::Conflict,
                 FailureKind::Internal => ErrorKind::Internal,
             },
-            Self::Busy(_) | Self::InUse { .. } | Self::Moved => ErrorKind::Conflict,
+            Self::Busy(_) | Self::InUse { .. } | Self::Moved | Self::CompanionUnavailable(_) => {
+                ErrorKind::Conflict
+            }
             Self::NoDestination => ErrorKind::InvalidArgument,
             Self::Command { .. }
             | Self::Credentials(_)
@@ -100,7 +105,7 @@ impl BackupFailure {
             | Self::Files { .. }
             | Self::Partial { .. }
             | Self::Cancelled
-            | Self::Damaged(_)
+            | Self::Damaged
             | Self::Broken => ErrorKind::Internal,
         }
     }

@@ -4,7 +4,7 @@ use skep_image::Progress;
 use skep_restic::{Destination, Outcome, Replicas, Retention, Task, Timestamp};
 use tokio_util::sync::CancellationToken;
 
-use super::policy::{BackupPolicy, LABEL};
+use super::policy::BackupPolicy;
 use super::records::Record;
 use super::source::Source;
 use super::{BackupFailure, Backups, Made, Result, Target, close, process, report_progress};
@@ -94,51 +94,6 @@ impl Backups {
             own.retention_error = own.retention_error.or(problem);
         }
         Ok(own)
-    }
-
-    /// The volume, and the other volumes of the driver `skep` that its container has: a database's files are only
-    /// consistent at one point in time. One without a policy gets this one's destination and retention.
-    async fn group_of(
-        &self,
-        volume: &str,
-        policy: &BackupPolicy,
-    ) -> Result<Vec<(String, BackupPolicy)>> {
-        let mut group = vec![(volume.to_owned(), policy.clone())];
-        for other in self.companions(volume).await? {
-            let (labels, config) = (self.labels_of(&other).await, self.0.host.config());
-            let is_apart = |own: &BackupPolicy| {
-                !policy.destination.is_empty()
-                    && !Destination::is_same(&own.destination, &policy.destination)
-            };
-            let own = match BackupPolicy::read(&labels, config.backup_to.as_deref()) {
-                Some(own) if is_apart(&own) => continue,
-                Some(own) => own,
-                None if labels.contains_key(LABEL) => continue,
-                None => BackupPolicy {
-                    destination: policy.destination.clone(),
-                    keep: policy.keep.clone(),
-                    ..BackupPolicy::default()
-                },
-            };
-            group.push((other, own));
-        }
-        Ok(group)
-    }
-
-    async fn companions(&self, volume: &str) -> Result<Vec<String>> {
-        let volumes = self.0.engine.volumes();
-        if let Some(container) = self.container_of(volume).await? {
-            return Ok(volumes.images_beside(volume, &container));
-        }
-        let mut companions = Vec::new();
-        for other in self.record_of(volume).await?.companions {
-            // It may have been removed or created again, or have gone to another container.
-            let record = self.record_of(&other).await.unwrap_or_default();
-            if record.companions.iter().any(|it| it == volume) && !volumes.is_closed(&other) {
-                companions.push(other);
-            }
-        }
-        Ok(companions)
     }
 
     /// `group` has the names of all volumes of this backup.

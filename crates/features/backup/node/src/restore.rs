@@ -133,7 +133,7 @@ impl Backups {
             Outcome::Restored { backup, damaged } => {
                 if damaged > 0 {
                     progress.status(format!(
-                        "WARNING: {damaged} damaged backups were skipped, which may be newer: see `skep volume backup check`"
+                        "WARNING: damaged backups were skipped ({damaged}), which may be newer: see `skep volume backup check`"
                     ));
                 }
                 Ok(backup)

@@ -230,8 +230,10 @@ impl Backups {
                     tracing::error!(volume.name = %volume, error = %missing, "volume backup failed for some files");
                 }
             },
-            // A manual backup or restore is running.
-            Err(BackupFailure::Busy(_)) => tokio::time::sleep(Duration::from_secs(5)).await,
+            // Another backup or a restore is running, or the task is moving.
+            Err(BackupFailure::Busy(_) | BackupFailure::CompanionUnavailable(_)) => {
+                tokio::time::sleep(Duration::from_secs(5)).await
+            }
             Err(error) => {
                 tracing::error!(volume.name = %volume, %error, "volume backup failed, and is retried");
             }

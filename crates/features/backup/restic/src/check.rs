@@ -55,42 +55,54 @@ pub(crate) fn check(
     let packs = indexes.files.iter().flat_map(|(_, file)| &file.packs);
     let packs: HashMap<Id, &IndexedPack> = packs.map(|pack| (pack.id, pack)).collect();
     let is_read = |pack: &IndexedPack| data.is_some_and(|subset| subset.contains(pack.id));
-    let verdicts = parallel::map(packs.values().copied().collect(), |pack| {
-        let fault = match stored.has(pack) {
-            false => Some("it is missing or truncated"),
-            true if is_read(pack) && !is_intact(repository, pack, progress)? => {
-                Some("its content has changed")
-            }
-            true => None,
-        };
-        Ok((pack, fault))
+    let (present, missing): (Vec<_>, Vec<_>) =
+        packs.values().copied().partition(|it| stored.has(it));
+    let packs_read = present.iter().filter(|pack| is_read(pack)).count();
+    let verdicts = parallel::map(present, |pack| {
+        Ok((
+            pack,
+            !is_read(pack) || is_intact(repository, pack, progress)?,
+        ))
     })?;
-    let mut intact = Vec::new();
-    for (pack, fault) in verdicts {
+    let fault = |pack: &IndexedPack, why| {
         let name = FileKind::Pack.path(&pack.id.to_string());
-        match fault {
-            Some(why) => problems.push(repository.damaged(&name, why).to_string()),
-            None => intact.push(pack),
+        repository.damaged(&name, why).to_string()
+    };
+    let mut intact = Vec::new();
+    for (pack, is_intact) in verdicts {
+        match is_intact {
+            true => intact.push(pack),
+            false => problems.push(fault(pack, "its content has changed")),
         }
     }
-    problems.sort();
     let index = Index::of(intact.into_iter());
     let mut trees = Trees {
         reader: BlobReader::new(repository, &index),
         progress,
         known: HashMap::new(),
     };
+    let mut lost = Vec::new();
     for snapshot in &snapshots.files {
         if !trees.is_whole(snapshot.tree)? {
             let (id, paths) = (snapshot.short_id(), snapshot.paths.join(" "));
             let volume = snapshot.volume().unwrap_or(&paths);
-            problems.push(format!("backup {id} of {volume} cannot be restored"));
+            lost.push(format!("backup {id} of {volume} cannot be restored"));
         }
     }
+    // A missing pack does no harm once its data is stored again. The next prune drops it from the index.
+    if !lost.is_empty() {
+        problems.extend(
+            missing
+                .iter()
+                .map(|it| fault(it, "it is missing or truncated")),
+        );
+    }
+    problems.sort();
+    problems.append(&mut lost);
     Ok(Checked {
         backups: snapshots.files.len() + snapshots.damaged.len(),
         packs: packs.len(),
-        packs_read: packs.values().filter(|pack| is_read(pack)).count(),
+        packs_read,
         problems,
     })
 }

@@ -48,6 +48,11 @@ fn a_check_finds_any_file_that_is_changed_or_missing() {
         assert!(problems(&fixture, None).contains(&lost));
         fs::write(&path, intact).unwrap();
     }
+    for pack in files(&fixture, "repo/data") {
+        fs::remove_file(pack).unwrap();
+    }
+    fixture.back_up();
+    assert_eq!(problems(&fixture, Some(Subset::ALL)), [""; 0]);
 }
 
 #[test]

@@ -280,6 +280,11 @@ impl Reconciler<'_> {
             // Only the primary and the managers know of all replicas.
             shown.remove("Problem");
         }
+        // Backups read this.
+        let siblings: Vec<String> = volume.siblings().iter().map(|it| it.name.clone()).collect();
+        if !siblings.is_empty() {
+            shown["Siblings"] = siblings.into();
+        }
         volume.place.set_status(shown);
         for (node, replica) in report
             .replicas
