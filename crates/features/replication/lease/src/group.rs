@@ -8,7 +8,7 @@ use crate::{ReplicaSet, Request};
 pub struct FailoverRequest {
     pub node: String,
     pub epoch: u64,
-    /// That of the standby's replica.
+    /// None if the standby's replica is incomplete, which rules out the failover.
     pub snapshot_time: Option<u64>,
 }
 
