@@ -1,10 +1,11 @@
 //! `cargo xtask test`: builds, lints and runs all tests.
 
 use std::fs::File;
+use std::io::{BufRead as _, BufReader};
 use std::path::Path;
-use std::process::Command;
+use std::process::{Command, Stdio};
 
-use anyhow::{Context as _, Result, anyhow};
+use anyhow::{Context as _, Result, anyhow, ensure};
 
 use crate::compiler::{self, Purpose};
 use crate::{FAKES, arm, cargo, dashboard, dependencies, install, run};
@@ -67,14 +68,43 @@ fn host_tests_first() -> Result<()> {
     others.args(["--all-targets", "--quiet"]);
     let others = std::thread::spawn(move || run(&mut others));
     let nextest = || tests(&["nextest", "run"]);
-    let hosts = run(nextest()
-        .args(["-E", HOST_TESTS, "--binaries-metadata"])
-        .arg(&binaries));
+    let hosts = run_keeping_failures(
+        nextest()
+            .args(["-E", HOST_TESTS, "--binaries-metadata"])
+            .arg(&binaries),
+    );
     others
         .join()
         .map_err(|_| anyhow!("the thread of the build panicked"))??;
     let rest = format!("not ({HOST_TESTS})");
-    hosts.and(run(linting(nextest())?.args(WORKSPACE).args(["-E", &rest])))
+    let rest = run(linting(nextest())?.args(WORKSPACE).args(["-E", &rest]));
+    hosts.and(rest)
+}
+
+/// Runs nextest. The error repeats the names and panic messages of failed tests, which thousands of lines may follow.
+fn run_keeping_failures(nextest: &mut Command) -> Result<()> {
+    let mut child = nextest.stderr(Stdio::piped()).spawn()?;
+    let output = BufReader::new(child.stderr.take().context("read nextest's output")?);
+    let (mut kept, mut lines_to_keep) = (String::new(), 0);
+    for line in output.split(b'\n') {
+        let line = String::from_utf8_lossy(&line?).into_owned();
+        eprintln!("{line}");
+        let first = line.split_whitespace().next().unwrap_or_default();
+        if line.contains("panicked at") {
+            lines_to_keep = 4;
+        } else if matches!(first, "FAIL" | "TIMEOUT" | "Summary") || first.starts_with("SIG") {
+            lines_to_keep = 1;
+        }
+        if lines_to_keep > 0 {
+            lines_to_keep -= 1;
+            kept.extend(line.chars().take(600).chain(['\n']));
+        }
+    }
+    ensure!(
+        child.wait()?.success(),
+        "tests with daemons failed:\n{kept}"
+    );
+    Ok(())
 }
 
 /// Cargo's flags for the integration tests of the package `skep`.

@@ -12,6 +12,8 @@ use nix::sched::{CloneFlags, setns};
 use serde_json::Value;
 
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(30);
+/// The daemon answers when it has compressed and unpacked the image.
+const UPLOAD_TIMEOUT: Duration = Duration::from_secs(180);
 
 #[derive(Debug, Clone)]
 pub struct Answer {
@@ -63,8 +65,8 @@ pub fn request_with(
 pub fn upload(socket: &Path, path: &str, body: &[u8]) -> Result<Answer> {
     let stream =
         UnixStream::connect(socket).with_context(|| format!("connect {}", socket.display()))?;
-    stream.set_read_timeout(Some(ANSWER_TIMEOUT))?;
-    stream.set_write_timeout(Some(ANSWER_TIMEOUT))?;
+    stream.set_read_timeout(Some(UPLOAD_TIMEOUT))?;
+    stream.set_write_timeout(Some(UPLOAD_TIMEOUT))?;
     exchange(
         stream,
         "POST",

@@ -62,6 +62,10 @@ fn a_service_is_routed_by_its_domain_on_every_node() {
     let (client, _) = cluster.make_client().unwrap();
     let manager = &cluster.hosts[0];
     import_nginx(manager, "shop", "EXPOSE 80");
+    // The proxy holds a request for 5 s. An update that has to pull the image first may take longer than that.
+    let pull = "service create --quiet --name pull --mode global-job shop nginx -v";
+    manager.docker(&pull.split(' ').collect::<Vec<_>>()).ok();
+    manager.docker(&["service", "rm", "pull"]).ok();
     let label = format!("skep.http={NAME},{LOCAL_NAME}");
     let create = [
         "service", "create", "--quiet", "--name", "shop", "--label", &label, "shop",
