@@ -69,7 +69,8 @@ pub(crate) fn copy_attributes(source: &Path, target: &Path) -> Result<()> {
     set_attributes(source, target, &meta)
 }
 
-fn set_attributes(source: &Path, target: &Path, meta: &std::fs::Metadata) -> Result<()> {
+/// The same with the metadata that the caller has read.
+pub(crate) fn set_attributes(source: &Path, target: &Path, meta: &std::fs::Metadata) -> Result<()> {
     let fail = |doing: &'static str| {
         move |error: rustix::io::Errno| EngineError::io(doing, target)(error.into())
     };

@@ -47,25 +47,19 @@ impl Volumes {
         }
         let (device, mounted) = self.device(name)?;
         let data = self.data_dir(name);
-        if self.is_image(name) {
-            let mut users = mounted.lock();
-            match self.replicated_id(name) {
-                Some(id) => self.pass_gate(name, &id)?,
-                None => self.mount_image(name)?,
-            }
-            users.insert(user.to_owned());
-            return Ok(data);
+        // A conversion changes the driver under this lock.
+        let mut users = mounted.lock();
+        if let Some(id) = self.replicated_id(name) {
+            self.pass_gate(name, &id)?;
+        } else if self.is_image(name) {
+            self.mount_image(name)?;
+        } else if let Some(device) = device.filter(|_| !device_mount::is_mounted(&data)) {
+            mount_in_time(device, &data).map_err(|why| {
+                let text = format!("error while mounting volume '{}': {why}", data.display());
+                EngineError::refused(ErrorKind::Internal, text)
+            })?;
         }
-        if let Some(device) = device {
-            let mut users = mounted.lock();
-            if !device_mount::is_mounted(&data) {
-                mount_in_time(device, &data).map_err(|why| {
-                    let text = format!("error while mounting volume '{}': {why}", data.display());
-                    EngineError::refused(ErrorKind::Internal, text)
-                })?;
-            }
-            users.insert(user.to_owned());
-        }
+        users.insert(user.to_owned());
         Ok(data)
     }
 
@@ -74,19 +68,17 @@ impl Volumes {
         if let Ok(Some(mounts)) = self.plugin_mounts(name) {
             return self.unmount_by_plugin(&mounts, name, user);
         }
-        let is_image = self.is_image(name);
-        let mounted = match self.device(name) {
-            Ok((device, mounted)) if device.is_some() || is_image => mounted,
-            _ => return,
+        let Ok((device, mounted)) = self.device(name) else {
+            return;
         };
         let mut users = mounted.lock();
         users.remove(user);
         if self.is_kept_by_swarm(name) {
             return self.tell_of_users();
         }
-        if users.is_empty() && is_image {
+        if users.is_empty() && self.is_image(name) {
             self.unmount_image(name);
-        } else if users.is_empty() {
+        } else if users.is_empty() && device.is_some() {
             self.take_down(name);
         }
     }
@@ -96,12 +88,8 @@ impl Volumes {
         if let Ok(Some(mounts)) = self.plugin_mounts(name) {
             return Self::adopt_plugin_mount(&mounts, user);
         }
-        let is_image = self.is_image(name);
-        if let Ok((device, mounted)) = self.device(name)
-            && (device.is_some() || is_image)
-        {
-            let mut users = mounted.lock();
-            users.insert(user.to_owned());
+        if let Ok((_, mounted)) = self.device(name) {
+            mounted.lock().insert(user.to_owned());
         }
     }
 

@@ -113,9 +113,14 @@ impl Volumes {
             size: before.size,
             ..options.clone()
         };
+        if !record.copied.is_empty() && user.is_some() {
+            // The managers have checked the options of the task's mount, and the volume's own count.
+            entry.users.extend(user.map(str::to_owned));
+            return Ok(Some(self.view(&record)));
+        }
         if !record.copied.is_empty() && !given.is_empty() && *options != before {
             return Err(EngineError::conflict(format!(
-                "a volume named \"{name}\" already exists with different options: those of a replicated volume cannot change"
+                "a volume named \"{name}\" already exists with different options: change those of a replicated volume on a manager"
             )));
         }
         let shrinks = options
@@ -146,13 +151,11 @@ impl Volumes {
         let (_, mounted) = self.device(name)?;
         // Prevents concurrent mounts and unmounts.
         let _users = mounted.lock();
-        reserve(&image, size)?;
-        if is_mounted(&data) {
-            let grown = image_disk::grow(&image, &data, size);
-            return grown.map_err(EngineError::io("grow", &image));
+        if !is_mounted(&data) {
+            return grow_at_rest(&image, size);
         }
-        let grown = image_disk::grow_at_rest(&image, size);
-        grown.map_err(|error| EngineError::refused(ErrorKind::Internal, error.to_string()))
+        reserve(&image, size)?;
+        image_disk::grow(&image, &data, size).map_err(EngineError::io("grow", &image))
     }
 
     pub(super) fn mount_image(&self, name: &str) -> Result<()> {
@@ -190,6 +193,15 @@ pub(super) fn make(name: &str, dir: &Path, limit: Option<u64>) -> Result<()> {
     image_disk::make(&made, size).map_err(|error| failed(name, &error))?;
     let reserved = limit.map_or(Ok(()), |size| reserve(&made, size));
     reserved.inspect_err(|_| forget_made(dir))
+}
+
+/// Makes an image larger that is not mounted.
+pub(super) fn grow_at_rest(image: &Path, size: u64) -> Result<()> {
+    reserve(image, size)?;
+    let grown = image_disk::grow_at_rest(image, size);
+    grown.map_err(|error| EngineError::refused(ErrorKind::Internal, error.to_string()))?;
+    // resize2fs may punch holes.
+    reserve(image, size)
 }
 
 /// Takes the room on the host that the image may need.

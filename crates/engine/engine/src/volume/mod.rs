@@ -8,6 +8,7 @@
 //!   image         of the driver `skep`: the file system that is mounted at `_data` (see `image`), or a replica
 //!                 (see `replicated`)
 //!   _filling/     what is copied out of an image; `_filled/` when that is whole (see `fill`)
+//!   _converting/  content that is to replace the present one (see `staging`, `swap`)
 //! .removed-*/     what a removal has still to delete
 //! ```
 //!
@@ -19,12 +20,16 @@ mod device;
 mod fill;
 mod image;
 mod measure;
+mod mirror;
 mod options;
 mod plugin_mounts;
 mod plugin_view;
 mod record;
 mod remove;
 mod replicated;
+mod set_aside;
+mod staging;
+mod swap;
 mod turns;
 mod view;
 
@@ -47,6 +52,7 @@ pub(crate) use measure::bytes_below;
 pub(crate) use record::VolumeRecord;
 pub use replicated::{Gate, ReplicatedVolume, SET_ASIDE_LABEL};
 pub(crate) use skep_lease::DRIVER;
+pub use staging::Staging;
 
 /// Marks an anonymous volume; Docker's own label.
 pub(crate) const ANONYMOUS: &str = "com.docker.volume.anonymous";
@@ -98,6 +104,12 @@ impl Volumes {
     /// The directory cannot be used.
     pub(crate) fn open(root: PathBuf, events: Events, plugins: Plugins) -> Result<Self> {
         std::fs::create_dir_all(&root).map_err(EngineError::io("create", &root))?;
+        // First, because a swap adds a directory.
+        for entry in std::fs::read_dir(&root).into_iter().flatten().flatten() {
+            if let Err(error) = swap::settle(&entry.path()) {
+                tracing::error!(volume.dir = %entry.path().display(), %error, "completing the conversion of a volume failed");
+            }
+        }
         let (mut known, mut doomed) = (BTreeMap::new(), Vec::new());
         for entry in std::fs::read_dir(&root).map_err(EngineError::io("read", &root))? {
             let entry = entry.map_err(EngineError::io("read", &root))?;

@@ -32,6 +32,9 @@ pub(crate) struct VolumeRecord {
     /// The swarm's id of a replicated volume, of which this is a node's part.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub copied: String,
+    /// The id of the conversion that has produced the content.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub conversion: String,
 }
 
 impl VolumeRecord {

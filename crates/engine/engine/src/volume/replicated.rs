@@ -36,9 +36,9 @@ pub(super) struct Replication {
 /// A replicated volume for the agent that keeps it. All methods may block.
 #[derive(Debug, Clone)]
 pub struct ReplicatedVolume {
-    volumes: Volumes,
-    id: String,
-    name: String,
+    pub(super) volumes: Volumes,
+    pub(super) id: String,
+    pub(super) name: String,
 }
 
 impl Volumes {
@@ -229,7 +229,7 @@ impl ReplicatedVolume {
         let (volumes, name) = (&self.volumes, &self.name);
         volumes.in_turn(name, || {
             if self.is_placed() {
-                return Ok(());
+                return self.update_options(assignment);
             }
             let users = volumes.known().get(name).map(|it| it.users.clone());
             let is_left = volumes.replicated_id(name).is_some() && !volumes.is_kept_by_swarm(name);
@@ -239,18 +239,51 @@ impl ReplicatedVolume {
             }
             let data = self.data();
             std::fs::create_dir_all(&data).map_err(EngineError::io("create", &data))?;
-            let record = VolumeRecord {
-                labels: Some(assignment.labels.clone()),
-                options: Some(assignment.options.clone()),
-                copied: self.id.clone(),
-                ..new_record(name)
-            };
-            volumes.enter(record, None)?;
+            volumes.enter(self.record(assignment), None)?;
             for user in users.into_iter().flatten() {
                 volumes.hold(name, &user);
             }
             Ok(())
         })
+    }
+
+    pub(super) fn record(&self, assignment: &VolumeAssignment) -> VolumeRecord {
+        VolumeRecord {
+            labels: Some(assignment.labels.clone()),
+            options: Some(assignment.options.clone()),
+            copied: self.id.clone(),
+            ..new_record(&self.name)
+        }
+    }
+
+    fn update_options(&self, assignment: &VolumeAssignment) -> Result<()> {
+        let mut known = self.volumes.known();
+        let record = known.get_mut(&self.name).map(|it| &mut it.record);
+        let Some(record) = record.filter(|it| it.options.as_ref() != Some(&assignment.options))
+        else {
+            return Ok(());
+        };
+        record.options = Some(assignment.options.clone());
+        let record = record.clone();
+        drop(known);
+        record.save(&self.dir())
+    }
+
+    /// Whether the host has a volume of this name that is not replicated.
+    #[must_use]
+    pub fn has_local_namesake(&self) -> bool {
+        let known = self.volumes.known();
+        known
+            .get(&self.name)
+            .is_some_and(|it| it.record.copied.is_empty())
+    }
+
+    /// Grows the image, which must not be mounted.
+    ///
+    /// # Errors
+    /// The host has no space, or the file system is damaged.
+    pub fn grow(&self, size: u64) -> Result<()> {
+        image::grow_at_rest(&self.image(), size)
     }
 
     /// Makes an empty image.
@@ -268,7 +301,11 @@ impl ReplicatedVolume {
     /// # Errors
     /// The host has not as much.
     pub fn reserve(&self, size: Option<u64>) -> Result<()> {
-        size.map_or(Ok(()), |size| image::reserve(&self.image(), size))
+        // The file is longer only once its file system has grown.
+        let length = || self.image().metadata().map_or(0, |it| it.len());
+        size.map_or(Ok(()), |size| {
+            image::reserve(&self.image(), size.min(length()))
+        })
     }
 
     pub fn set_gate(&self, gate: Gate) {
@@ -291,47 +328,6 @@ impl ReplicatedVolume {
         self.volumes.users_of(&self.name)
     }
 
-    /// Makes the image a volume of this host alone, `NAME-of-HOST-DATE`. No byte is copied. Returns the name.
-    ///
-    /// # Errors
-    /// The disk fails.
-    pub fn set_aside(&self, size: Option<u64>) -> Result<String> {
-        let volumes = &self.volumes;
-        let host = rustix::system::uname();
-        let host = host.nodename().to_string_lossy();
-        let host = host.replace(|it: char| !it.is_ascii_alphanumeric() && it != '-', ".");
-        let time = timestamp::text_in_seconds(SystemTime::now());
-        let first = format!("{}-of-{host}-{}", self.name, &time[..10]);
-        let further = (2..u32::MAX).map(|count| format!("{first}-{count}"));
-        let mut names = std::iter::once(first.clone()).chain(further);
-        let name = names.find(|name| !volumes.dir(name).exists());
-        let name = name.unwrap_or_default();
-        volumes.in_turn(&name, || {
-            let data = volumes.data_dir(&name);
-            std::fs::create_dir_all(&data).map_err(EngineError::io("create", &data))?;
-            // An image without a record gets one at the next start. A record without an image would be of no use.
-            let moved = std::fs::rename(self.image(), volumes.image(&name));
-            moved.map_err(EngineError::io("rename", self.image()))?;
-            let label = (SET_ASIDE_LABEL.to_owned(), self.id.clone());
-            let record = VolumeRecord {
-                labels: Some(BTreeMap::from([label])),
-                options: size.map(|size| BTreeMap::from([("size".to_owned(), size.to_string())])),
-                ..new_record(&name)
-            };
-            volumes.enter(record, None)
-        })?;
-        Ok(name)
-    }
-
-    /// The volumes that [`Self::set_aside`] created and that still exist.
-    #[must_use]
-    pub fn all_set_aside(&self) -> Vec<String> {
-        let known = self.volumes.known();
-        let later = known.range(format!("{}-of-", self.name)..format!("{}-of.", self.name));
-        let own = later.filter(|(_, it)| it.labels().get(SET_ASIDE_LABEL) == Some(&self.id));
-        own.map(|(name, _)| name.clone()).collect()
-    }
-
     /// The agent stops managing the volume. Without an image, the record is removed once no container refers to it.
     pub fn forget(&self) {
         let replication = &self.volumes.0.replication;
@@ -343,7 +339,7 @@ impl ReplicatedVolume {
     }
 }
 
-fn new_record(name: &str) -> VolumeRecord {
+pub(super) fn new_record(name: &str) -> VolumeRecord {
     VolumeRecord {
         name: name.to_owned(),
         created: timestamp::text_in_seconds(SystemTime::now()),

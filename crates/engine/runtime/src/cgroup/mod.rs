@@ -58,6 +58,16 @@ pub enum CgroupError {
     NotFrozen { path: PathBuf, state: String },
 }
 
+/// Takes a process out of the daemon's cgroups, so that it is not killed or frozen with them. It stays where the kernel
+/// refuses that, as in a cgroup namespace.
+pub(crate) fn move_to_root(pid: u32) {
+    if let Ok(root) = layout::Layout::of_host().and_then(|it| it.paths_for(Path::new("/"))) {
+        for dir in root.directories() {
+            let _ = std::fs::write(dir.join("cgroup.procs"), pid.to_string());
+        }
+    }
+}
+
 #[derive(Debug, Clone)]
 pub struct Cgroup {
     paths: CgroupPaths,

@@ -5,7 +5,7 @@
 
 use std::fs::File;
 use std::io;
-use std::os::unix::fs::OpenOptionsExt as _;
+use std::os::unix::fs::{FileExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
@@ -22,6 +22,10 @@ pub const BLOCK: u64 = 4096;
 const RELEASE: Duration = Duration::from_millis(500);
 /// The kernel would write zeros where there are some already.
 const OPTIONS: &str = "noinit_itable,nodiscard";
+
+/// Images go to other nodes, so the host's `mke2fs.conf` must not add features that their kernels may lack.
+const FEATURES: &str = "none,has_journal,ext_attr,resize_inode,dir_index,filetype,extent,64bit,flex_bg,sparse_super,\
+                        large_file,huge_file,dir_nlink,extra_isize,metadata_csum";
 
 #[derive(Debug, thiserror::Error)]
 pub enum ImageError {
@@ -79,13 +83,17 @@ pub fn make(image: &Path, bytes: u64) -> Result<(), ImageError> {
         })
 }
 
-/// Removes the `lost+found` directory of a new file system: databases reject a non-empty directory, and a
+/// Removes an empty `lost+found` directory: databases reject a non-empty directory, and a
 /// non-empty volume is not populated from its image.
 fn empty(image: &Path) -> Result<(), ImageError> {
     let place = image.with_extension("emptying");
     std::fs::create_dir_all(&place).map_err(failed("create", &place))?;
     let emptied = mount(image, &place, |_| {}).and_then(|()| {
-        let removed = std::fs::remove_dir(place.join("lost+found"));
+        let removed = match std::fs::remove_dir(place.join("lost+found")) {
+            Err(error) if error.kind() == io::ErrorKind::DirectoryNotEmpty => Ok(()),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+            removed => removed,
+        };
         unmount(image, &place).and(removed.map_err(failed("empty", image)))
     });
     let _ = std::fs::remove_dir(&place);
@@ -94,6 +102,7 @@ fn empty(image: &Path) -> Result<(), ImageError> {
 
 fn format(image: &Path, bytes: u64) -> Result<(), ImageError> {
     let mut words = vec!["-q", "-F", "-b", "4096", "-m", "0", "-e", "remount-ro"];
+    words.extend(["-O", FEATURES]);
     // A new file is zero already.
     words.extend(["-E", "lazy_itable_init=1,lazy_journal_init=1,nodiscard"]);
     if bytes >= 1 << 30 {
@@ -116,7 +125,26 @@ pub fn grow_at_rest(image: &Path, bytes: u64) -> Result<(), ImageError> {
         false => Ok(()),
     });
     grown.map_err(failed("lengthen", image))?;
-    run("resize2fs", &[], image, 0)
+    run("resize2fs", &[], image, 0)?;
+    // The check has created that directory again.
+    empty(image)
+}
+
+/// Whether the file system in an image is smaller than one that is made with this size.
+///
+/// # Errors
+/// The image cannot be read.
+pub fn can_grow_to(image: &Path, bytes: u64) -> io::Result<bool> {
+    const SUPERBLOCK: u64 = 1024;
+    const GROUP: u64 = 128 << 20;
+    /// e2fsprogs leaves out a last block group that is too small for its own tables.
+    const SMALLEST_GROUP: u64 = 8 << 20;
+    let (file, mut low, mut high) = (File::open(image)?, [0; 4], [0; 4]);
+    file.read_exact_at(&mut low, SUPERBLOCK + 0x4)?;
+    file.read_exact_at(&mut high, SUPERBLOCK + 0x150)?;
+    let blocks = u64::from(u32::from_le_bytes(high)) << 32 | u64::from(u32::from_le_bytes(low));
+    let rest = Some(bytes % GROUP).filter(|rest| bytes > GROUP && *rest < SMALLEST_GROUP);
+    Ok(blocks < (bytes - rest.unwrap_or(0)) / BLOCK)
 }
 
 /// The programs may be outside the search path of a service.

@@ -108,6 +108,7 @@ impl Watchdog {
             .stdout(Stdio::null())
             .process_group(0)
             .spawn()?;
+        crate::cgroup::move_to_root(child.id());
         // The kernel keeps its pid until the process is reaped.
         let waiter = std::thread::Builder::new().name("watchdog exit".to_owned());
         waiter.spawn(move || match child.wait() {

@@ -14,12 +14,14 @@
 //! - [`lease_state`]: one node's state machine for one lease.
 //! - [`replica_set`]: the lease, and the nodes that store the volume. [`plan`] computes the next one.
 //! - [`group`]: the failover of a task's volumes, which is all or nothing.
+//! - [`conversion`]: between local and replicated volumes.
 //! - [`messages`]: what managers and nodes tell each other.
 //! - [`options`]: the driver's options, and [`status`]: the status that users see.
 //!
 //! **Invariants.** No clock, no I/O, no randomness: time is an argument. What [`LeaseState::saved`] says is on disk
 //! before a message leaves. `tests/sim` simulates thousands of failure scenarios and looks for two writers.
 
+pub mod conversion;
 pub mod group;
 pub mod lease;
 pub mod lease_state;
@@ -29,6 +31,7 @@ pub mod plan;
 pub mod replica_set;
 pub mod status;
 
+pub use conversion::{Conversion, ConversionKind, ConversionProgress};
 pub use lease::{Lease, Request};
 pub use lease_state::{LeaseState, Message, Saved, Writing};
 pub use options::{DRIVER, VolumeOptions};

@@ -8,9 +8,9 @@ use serde::{Deserialize, Serialize};
 use skep_objects::records::notes::VolumeRecord;
 use skep_objects::swarmkit::mount::Type;
 use skep_objects::swarmkit::task_spec::Runtime;
-use skep_objects::swarmkit::{Driver, Mount, TaskSpec, Volume};
+use skep_objects::swarmkit::{Driver, Mount, ServiceSpec, TaskSpec, Volume};
 
-use crate::{DRIVER, Lease, Request, VolumeOptions};
+use crate::{Conversion, DRIVER, Lease, Request, VolumeOptions};
 
 /// A note that is in no store: the leader adds it to its answers, with [`crate::status::of`].
 pub const STATUS_NOTE: &str = "skep.copies.status";
@@ -36,6 +36,11 @@ pub struct ReplicaSet {
     /// replicated at one point in time, and fail over together.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub siblings: Vec<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub conversion: Option<Conversion>,
+    /// Nodes whose local volume of this name was not chosen for the conversion. They rename it if they get a replica.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub superseded: Vec<String>,
 }
 
 /// A node that has the volume, or is to get it.
@@ -87,6 +92,20 @@ impl ReplicaSet {
         self.members.iter().find(|member| member.node == node)
     }
 
+    /// The conversion, unless it has failed.
+    #[must_use]
+    pub fn converting(&self) -> Option<&Conversion> {
+        self.conversion.as_ref().filter(|it| it.failure.is_none())
+    }
+
+    /// Why no new task may have the volume, if a conversion is the reason.
+    #[must_use]
+    pub fn conversion_blocker(&self) -> Option<String> {
+        let conversion = self.conversion.as_ref()?;
+        (conversion.changes_driver() || conversion.is_swapping())
+            .then(|| conversion.describe(self.host(&conversion.node)))
+    }
+
     /// Whether a node has the volume or is to get it, and is to keep it.
     #[must_use]
     pub fn has(&self, node: &str) -> bool {
@@ -113,6 +132,10 @@ impl ReplicaSet {
         let needs_replica = match request {
             Request::ClearStandby => node,
             Request::SetStandby { standby: to, .. } | Request::HandOver { to, .. } => to,
+            // The replica may have the content from before the swap.
+            Request::FailOver { .. } if self.converting().is_some_and(|it| it.is_committed) => {
+                return;
+            }
             Request::FailOver { .. } if snapshot_time.is_some() => node,
             Request::FailOver { .. } => return,
         };
@@ -180,4 +203,19 @@ pub fn driver_of(mount: &Mount) -> Option<&Driver> {
 #[must_use]
 pub fn asks_for_replication(driver: &Driver) -> bool {
     driver.name == DRIVER && driver.options.get("copies").is_some_and(|it| it != "1")
+}
+
+/// The drivers of a spec's mounts that ask for replicated volumes, with the volumes' names.
+pub fn replicating_drivers(spec: &mut ServiceSpec) -> Vec<(&str, &mut Driver)> {
+    let runtime = spec.task.as_mut().and_then(|task| task.runtime.as_mut());
+    let Some(Runtime::Container(container)) = runtime else {
+        return Vec::new();
+    };
+    let mounts = container.mounts.iter_mut();
+    let asking = mounts.filter(|mount| driver_of(mount).is_some_and(asks_for_replication));
+    let drivers = asking.filter_map(|mount| {
+        let driver = mount.volume_options.as_mut()?.driver_config.as_mut()?;
+        Some((mount.source.as_str(), driver))
+    });
+    drivers.collect()
 }

@@ -230,9 +230,9 @@ impl Mounts {
         });
     }
 
-    /// Gives back the devices of volumes with which a container ran.
+    /// Gives back the volumes with which a container ran, and their devices.
     pub(in crate::container) async fn unmount_volumes(&self, container: &Container) {
-        let names = self.volumes_with_device(container);
+        let names: Vec<String> = container.with(|record, _| record.volumes().cloned().collect());
         if names.is_empty() {
             return;
         }

@@ -1,0 +1,68 @@
+//! Keeps the content that a replicated volume or a conversion leaves behind, as a local volume `NAME-of-HOST-DATE`.
+
+use std::collections::BTreeMap;
+use std::time::SystemTime;
+
+use skep_objects::SET_ASIDE_LABEL;
+
+use super::replicated::new_record;
+use super::{ReplicatedVolume, VolumeRecord};
+use crate::error::{EngineError, Result};
+use crate::timestamp;
+
+impl ReplicatedVolume {
+    /// The record of a new volume for an image, under an unused name.
+    fn aside_record(&self, size: Option<String>) -> VolumeRecord {
+        let host = rustix::system::uname();
+        let host = host.nodename().to_string_lossy();
+        let host = host.replace(|it: char| !it.is_ascii_alphanumeric() && it != '-', ".");
+        let time = timestamp::text_in_seconds(SystemTime::now());
+        let first = format!("{}-of-{host}-{}", self.name, &time[..10]);
+        let further = (2..u32::MAX).map(|count| format!("{first}-{count}"));
+        let mut names = std::iter::once(first.clone()).chain(further);
+        let name = names.find(|name| !self.volumes.dir(name).exists());
+        let label = (SET_ASIDE_LABEL.to_owned(), self.id.clone());
+        VolumeRecord {
+            labels: Some(BTreeMap::from([label])),
+            options: size.map(|size| BTreeMap::from([("size".to_owned(), size)])),
+            ..new_record(&name.unwrap_or_default())
+        }
+    }
+
+    /// The same for whatever the host has under this volume's name. None for a replica without an image.
+    pub(super) fn record_for_old_content(&self) -> Option<VolumeRecord> {
+        let old = self.volumes.known().get(&self.name)?.record.clone();
+        let size = old.options.as_ref().and_then(|it| it.get("size").cloned());
+        (!old.is_image() || self.image().exists()).then(|| VolumeRecord {
+            driver: old.driver,
+            ..self.aside_record(size)
+        })
+    }
+
+    /// Makes the image a volume of this host alone. No byte is copied. Returns the name.
+    ///
+    /// # Errors
+    /// The disk fails.
+    pub fn set_aside(&self, size: Option<u64>) -> Result<String> {
+        let record = self.aside_record(size.map(|size| size.to_string()));
+        let (volumes, name) = (&self.volumes, record.name.clone());
+        volumes.in_turn(&name, || {
+            let data = volumes.data_dir(&name);
+            std::fs::create_dir_all(&data).map_err(EngineError::io("create", &data))?;
+            // An image without a record gets one at the next start. A record without an image would be of no use.
+            let moved = std::fs::rename(self.image(), volumes.image(&name));
+            moved.map_err(EngineError::io("rename", self.image()))?;
+            volumes.enter(record, None)
+        })?;
+        Ok(name)
+    }
+
+    /// The volumes that were set aside and still exist.
+    #[must_use]
+    pub fn all_set_aside(&self) -> Vec<String> {
+        let known = self.volumes.known();
+        let later = known.range(format!("{}-of-", self.name)..format!("{}-of.", self.name));
+        let own = later.filter(|(_, it)| it.labels().get(SET_ASIDE_LABEL) == Some(&self.id));
+        own.map(|(name, _)| name.clone()).collect()
+    }
+}
