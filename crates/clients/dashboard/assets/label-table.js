@@ -37,6 +37,7 @@ export const HTTP_CONNECTIONS_LABEL = "skep.http.connections";
 export const WEBHOOK_LABEL = "skep.webhook";
 export const BACKUP_LABEL = "skep.backup";
 export const BACKUP_TO_LABEL = "skep.backup.to";
+export const BACKUP_SECRET_LABEL = "skep.backup.secret";
 export const BACKUP_KEEP_LABEL = "skep.backup.keep";
 export const BACKUP_BEFORE_LABEL = "skep.backup.before";
 export const BACKUP_AFTER_LABEL = "skep.backup.after";
@@ -122,6 +123,11 @@ export const BACKUP_SETTINGS = [
     label: "skep.backup.to",
     flag: "",
     help: "The destination. The default is backup-to of daemon.json",
+  },
+  {
+    label: "skep.backup.secret",
+    flag: "",
+    help: "The swarm secret with the repository's password and keys",
   },
   {
     label: "skep.backup.keep",

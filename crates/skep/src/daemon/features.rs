@@ -22,6 +22,7 @@ pub fn in_swarm(facts: &Facts) -> Features {
             Arc::new(skep_csi_leader::CsiLeader),
             Arc::new(skep_alerts::Alerts(Box::new(move || proxies.rule()))),
             Arc::new(super::dashboard_users::DashboardUsers),
+            Arc::new(super::backup_secrets::BackupSecrets::default()),
         ],
         vec![
             ("volume replication", skep_replication_node::start),

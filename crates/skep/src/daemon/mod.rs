@@ -4,6 +4,7 @@
 //! bounded time. Containers continue to run after the daemon exits, unless `--stop-containers` is set.
 
 mod activation;
+mod backup_secrets;
 pub mod builder;
 mod dashboard;
 mod dashboard_users;

@@ -40,7 +40,7 @@ async fn forward(mut call: Call, node: &str, root: &str) -> Result<Response> {
     engines::forward(call, node, &rest).await
 }
 
-async fn target(call: &Call, volume: Option<&str>, destination: &str) -> Result<Target> {
+pub(super) async fn target(call: &Call, volume: Option<&str>, destination: &str) -> Result<Target> {
     let given = BASE64_STANDARD.decode(call.header(CREDENTIALS_HEADER));
     let read = given.map(|text| match text.is_empty() {
         true => Ok(Credentials::default()),
@@ -150,9 +150,11 @@ pub async fn route(call: Call, path: &[&str]) -> Result<Response> {
     };
     let from = call.query.get("from");
     let volume = Some(call.query.get("volume")).filter(|it| !it.is_empty() && from.is_empty());
-    // If several nodes have the volume, this node's default destination is as good as any.
-    if let Ok(Some(node)) = node_for(&call, volume.unwrap_or_default(), Search::Any).await {
-        return forward(call, &node, "backups").await;
+    match node_for(&call, volume.unwrap_or_default(), Search::Any).await {
+        Ok(Some(node)) => return forward(call, &node, "backups").await,
+        // A check must not pass for another repository than the one that is meant.
+        Err(error) if is_check => return Err(error),
+        Ok(None) | Err(_) => {}
     }
     let target = target(&call, volume, from).await?;
     let backups = call.api.backups.clone();

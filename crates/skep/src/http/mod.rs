@@ -5,6 +5,7 @@
 //! types and back. Every refusal is an [`error::ApiError`]; its status is decided in `error.rs`.
 
 mod authorization;
+mod backup_host;
 mod backups;
 pub mod build;
 pub mod call;
@@ -203,7 +204,10 @@ impl Api {
             copies: skep_registry::Registry::of_copies(engine.images().clone()),
             backups: Backups::new(
                 engine.clone(),
-                facts.clone(),
+                Arc::new(backup_host::BackupHost {
+                    facts: facts.clone(),
+                    swarm: swarm.clone(),
+                }),
                 facts.supervisor.register("volume backups"),
             ),
             engine,

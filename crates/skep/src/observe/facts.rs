@@ -38,25 +38,6 @@ pub fn go_arch() -> &'static str {
     }
 }
 
-impl skep_backup::BackupHost for Facts {
-    fn config(&self) -> skep_backup::BackupConfig {
-        let config = self.config.load();
-        skep_backup::BackupConfig {
-            engine: config.engine.clone(),
-            backup_to: config.backup_to.clone(),
-            backup_credentials: config.backup_credentials.clone(),
-        }
-    }
-
-    fn host_name(&self) -> String {
-        Facts::host_name(self)
-    }
-
-    fn set_last_backups(&self, all: Vec<skep_backup::LastBackup>) {
-        self.last_backups.set(all);
-    }
-}
-
 impl Facts {
     /// Reads them from the machine.
     pub fn gather(config: &Config) -> Self {

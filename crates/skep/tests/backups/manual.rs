@@ -89,3 +89,34 @@ fn volumes_that_were_backed_up_together_stay_together_without_their_container() 
     skep(host, "volume backup wal").ok();
     assert_eq!(counts(), [2, 3]);
 }
+
+#[test]
+fn folders_get_their_attributes_back_also_above_a_restored_path() {
+    use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
+
+    let site = Site::new(1);
+    let (host, flags) = (site.host(0), rustix::fs::XattrFlags::empty());
+    skep(host, "volume create data").ok();
+    let (root, inner) = (content(host, "data"), content(host, "data").join("a/b"));
+    fs::create_dir_all(&inner).unwrap();
+    fs::write(inner.join("file"), "text").unwrap();
+    std::os::unix::fs::chown(&inner, Some(999), Some(998)).unwrap();
+    fs::set_permissions(&inner, fs::Permissions::from_mode(0o2750)).unwrap();
+    rustix::fs::setxattr(&root, "user.note", b"root", flags).unwrap();
+    let time = root.metadata().unwrap().modified().unwrap();
+    skep(host, "volume backup data").ok();
+
+    skep(host, "volume restore --from data --path a/b/file part").ok();
+    let made = content(host, "part").join("a/b").metadata().unwrap();
+    assert_eq!(
+        (made.uid(), made.gid(), made.mode() & 0o7777),
+        (999, 998, 0o2750)
+    );
+    skep(host, "volume restore --from data whole").ok();
+    let (root, mut note) = (content(host, "whole"), [0; 4]);
+    rustix::fs::getxattr(&root, "user.note", &mut note).unwrap();
+    assert_eq!(
+        (&note, root.metadata().unwrap().modified().unwrap()),
+        (b"root", time)
+    );
+}

@@ -228,7 +228,7 @@ impl SwarmNode {
 
     /// A channel to a manager with this node's identity: to the manager in this process, or to a known
     /// one.
-    async fn channel(&self, attempt: usize) -> Result<Channel, SwarmError> {
+    pub(crate) async fn channel(&self, attempt: usize) -> Result<Channel, SwarmError> {
         let (identity, manager, remotes) = {
             let membership = self.membership();
             let MembershipState::Member(member) = &*membership else {

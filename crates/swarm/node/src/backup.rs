@@ -1,8 +1,11 @@
-//! Writes a swarm's state to a backup and restores it.
+//! Writes a swarm's state to a backup and restores it, and fetches the credentials of volume backups.
+
+use std::time::Duration;
 
 use skep_manager::backup::{self, Header, Restoration};
 use skep_objects::api::swarm::InitRequest;
 use skep_rpc::Kek;
+use skep_rpc::skep_v1::backup_secrets_client::BackupSecretsClient;
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
 use tracing::info;
@@ -10,7 +13,33 @@ use tracing::info;
 use crate::error::SwarmError;
 use crate::{SwarmNode, request};
 
+/// How long managers may take to provide a secret: longer than an election.
+const SECRET_TIMEOUT: Duration = Duration::from_secs(20);
+/// How long one of them may take, and the pause before the next.
+const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(4);
+const RETRY_DELAY: Duration = Duration::from_millis(250);
+
 impl SwarmNode {
+    /// The content of a secret that a volume of this node names for its backups, or why there is none.
+    pub async fn backup_secret(&self, name: &str) -> Result<Vec<u8>, String> {
+        let begun = tokio::time::Instant::now();
+        for attempt in (0..).take_while(|_| begun.elapsed() < SECRET_TIMEOUT) {
+            let ask = async {
+                let mut client = BackupSecretsClient::new(self.channel(attempt).await?);
+                Ok::<_, SwarmError>(client.get(name.to_owned()).await)
+            };
+            match tokio::time::timeout(ATTEMPT_TIMEOUT, ask).await {
+                Ok(Ok(Ok(content))) => return Ok(content.into_inner()),
+                Ok(Ok(Err(status))) if status.code() != tonic::Code::Unavailable => {
+                    return Err(status.message().to_owned());
+                }
+                Ok(Err(SwarmError::NotMember)) => return Err("this node is in no swarm".to_owned()),
+                _ => tokio::time::sleep(RETRY_DELAY).await,
+            }
+        }
+        Err("the managers do not answer".to_owned())
+    }
+
     /// Returns an encrypted backup of the swarm. The key is the given one, otherwise the swarm's unlock
     /// key, otherwise a new one, which is returned.
     pub async fn backup(&self, key: &str) -> Result<(Vec<u8>, Option<String>), SwarmError> {

@@ -109,6 +109,8 @@ table! {
             "The schedule: a cron expression, or a word such as `@daily`";
         BACKUP_TO_LABEL = "skep.backup.to", [Volume], destination, "", "",
             "The destination. The default is `backup-to` of daemon.json";
+        BACKUP_SECRET_LABEL = "skep.backup.secret", [Volume], any, "", "",
+            "The swarm secret with the repository's password and keys";
         BACKUP_KEEP_LABEL = "skep.backup.keep", [Volume], retention, "", "",
             "The retention policy";
         BACKUP_BEFORE_LABEL = "skep.backup.before", [Volume], any, "", "",
@@ -150,7 +152,7 @@ table! {
         DASHBOARD_STOPPED_LABEL = "skep.dashboard.stopped", [Service], any, "", "",
             "What the dashboard restores when a stopped stack is started";
         SET_ASIDE_LABEL = "skep.set-aside", [Volume], any, "", "",
-            "The volume has changes of a former primary that no replica received";
+            "The volume has former content of the replicated volume with this id";
         ADOPT_DRAINED_LABEL = "skep.adopt.drained", [Node], any, "", "",
             "`skep adopt` has drained the node, and will activate it again";
         OBSTACLE_LABEL = "skep.copies.obstacle", [Engine], any, "", "",

@@ -12,6 +12,7 @@ use skep_client::{escape, full, url};
 use skep_files::{Durability, NewFile};
 
 use super::objects::text;
+use super::volume::post_with_credentials;
 use crate::context::Context;
 use crate::error::CliError;
 use crate::grammar::{Arity, Command, Matches};
@@ -23,26 +24,29 @@ pub(super) const COMMANDS: &[Command] = &[
     Command {
         path: "swarm backup",
         aliases: &[],
-        usage: "[OPTIONS] FILE",
+        usage: "[OPTIONS] [FILE]",
         about: "Back up the swarm's state to an encrypted file",
-        arity: Arity::Exactly(1),
+        arity: Arity::AtMost(1),
         stops_at_argument: false,
-        flags: "--key string\n--key-file string\n-q, --quiet",
+        flags: "--key string\n--key-file string\n--password-file string\n-q, --quiet\n--repository string",
         run: |context, matches| Box::pin(backup(context, matches)),
     },
     Command {
         path: "swarm restore",
         aliases: &[],
-        usage: "[OPTIONS] FILE",
+        usage: "[OPTIONS] [FILE]",
         about: "Restore a swarm from a backup, with this node as its only manager",
-        arity: Arity::Exactly(1),
+        arity: Arity::AtMost(1),
         stops_at_argument: false,
         flags: "
 --advertise-addr string
+--at string
 --data-path-addr string
 --key string
 --key-file string
---listen-addr node-addr=0.0.0.0:2377",
+--listen-addr node-addr=0.0.0.0:2377
+--password-file string
+--repository string",
         run: |context, matches| Box::pin(restore(context, matches)),
     },
 ];
@@ -59,7 +63,30 @@ fn backup_key(matches: &Matches) -> Result<String, CliError> {
     }
 }
 
+/// The repository, if that is given instead of a file.
+fn repository(matches: &Matches) -> Result<Option<&str>, CliError> {
+    let any = |flags: &[&str]| flags.iter().any(|flag| matches.given(flag));
+    match (matches.arg(0), matches.text("repository")) {
+        ("", "") => Err(CliError::new("specify a file, or --repository")),
+        (_, "") if any(&["password-file"]) => {
+            Err(CliError::new("--password-file needs --repository"))
+        }
+        (_, "") => Ok(None),
+        ("", repository) if !any(&["key", "key-file"]) => Ok(Some(repository)),
+        _ => Err(CliError::new("--repository takes neither a file nor a key")),
+    }
+}
+
 async fn backup(context: &Context, matches: &Matches) -> Result<(), CliError> {
+    if let Some(repository) = repository(matches)? {
+        let path = url("/swarm/backup", &[("to", repository)]);
+        let made = post_with_credentials(context, matches, (repository, true), &path).await?;
+        println!("{}", text(&made, "/ID"));
+        return match matches.flag("quiet") {
+            true => Ok(()),
+            false => name_volumes_without_backup(context).await,
+        };
+    }
     let path = PathBuf::from(&matches.args()[0]);
     if path.exists() {
         return Err(CliError::new(format!(
@@ -98,6 +125,10 @@ async fn backup(context: &Context, matches: &Matches) -> Result<(), CliError> {
         None if key.is_empty() => println!("The backup is encrypted with the swarm's unlock key."),
         None => {}
     }
+    name_volumes_without_backup(context).await
+}
+
+async fn name_volumes_without_backup(context: &Context) -> Result<(), CliError> {
     let missing = volumes_without_backup(context).await?;
     if !missing.is_empty() {
         println!(
@@ -159,8 +190,14 @@ async fn write_whole_file(path: &Path, body: hyper::body::Incoming) -> Result<u6
     Ok(bytes)
 }
 
-async fn restore(context: &Context, matches: &Matches) -> Result<(), CliError> {
-    let path = &matches.args()[0];
+async fn restore_from_file(
+    context: &Context,
+    matches: &Matches,
+    path: &str,
+) -> Result<(), CliError> {
+    if matches.given("at") {
+        return Err(CliError::new("--at needs --repository"));
+    }
     let key = backup_key(matches)?;
     if key.is_empty() {
         return Err(CliError::new(
@@ -168,25 +205,34 @@ async fn restore(context: &Context, matches: &Matches) -> Result<(), CliError> {
              key: pass it with --key or --key-file",
         ));
     }
-    let file = fs::read(path).map_err(|error| CliError::new(format!("read {path}: {error}")))?;
+    let name = matches.arg(0);
+    let file = fs::read(name).map_err(|error| CliError::new(format!("read {name}: {error}")))?;
+    let headers = [
+        (KEY_HEADER, key.as_str()),
+        ("content-type", "application/octet-stream"),
+    ];
+    let sent = context
+        .client
+        .send(Method::POST, path, &headers, full(file));
+    sent.await.map(drop)
+}
+
+async fn restore(context: &Context, matches: &Matches) -> Result<(), CliError> {
     let listen = listen_addr(matches)?;
     let query = [
         ("listenAddr", listen.as_str()),
         ("advertiseAddr", matches.text("advertise-addr")),
         ("dataPathAddr", matches.text("data-path-addr")),
+        ("from", matches.text("repository")),
+        ("id", matches.text("at")),
     ];
-    context
-        .client
-        .send(
-            Method::POST,
-            &url("/swarm/restore", &query),
-            &[
-                (KEY_HEADER, &key),
-                ("content-type", "application/octet-stream"),
-            ],
-            full(file),
-        )
-        .await?;
+    let path = url("/swarm/restore", &query);
+    match repository(matches)? {
+        Some(repository) => {
+            post_with_credentials(context, matches, (repository, false), &path).await?;
+        }
+        None => restore_from_file(context, matches, &path).await?,
+    }
     let info = context.client.get("/info").await?;
     let node = info["Swarm"]["NodeID"].as_str().unwrap_or_default();
     println!("Swarm restored: current node ({node}) is now its only manager.");

@@ -1,4 +1,4 @@
-//! The file with the passwords and keys for scheduled backups.
+//! The file or swarm secret with the passwords and keys for scheduled backups.
 
 use std::fs::File;
 use std::io::Read as _;
@@ -7,7 +7,7 @@ use std::path::Path;
 
 use skep_restic::Credentials;
 
-use super::{BackupFailure, Result};
+use super::{BackupFailure, BackupHost, Result};
 
 /// Reads the file on each call, so that changes apply at once. Only root may have read access to it.
 pub(super) fn read(path: &Path) -> Result<Credentials> {
@@ -27,4 +27,14 @@ pub(super) fn read(path: &Path) -> Result<Credentials> {
     file.read_to_string(&mut text)
         .map_err(|error| failed(&error))?;
     Credentials::parse(&text).map_err(|error| failed(&error))
+}
+
+/// Fetches a secret on each call, and keeps nothing of it. It has the format of the file.
+pub(super) async fn of_secret(host: &dyn BackupHost, name: &str) -> Result<Credentials> {
+    let parse = |content: Vec<u8>| {
+        Credentials::parse(&String::from_utf8_lossy(&content)).map_err(|it| it.to_string())
+    };
+    let found = host.swarm_secret(name).await.and_then(parse);
+    let name = name.to_owned();
+    found.map_err(|why| BackupFailure::Secret { name, why })
 }

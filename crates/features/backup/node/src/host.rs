@@ -2,6 +2,7 @@
 
 use std::path::PathBuf;
 
+use futures::future::BoxFuture;
 use skep_engine::EngineConfig;
 
 /// The daemon's settings, which a reload may change.
@@ -30,6 +31,8 @@ pub struct LastBackup {
 pub trait BackupHost: std::fmt::Debug + Send + Sync {
     fn config(&self) -> BackupConfig;
     fn host_name(&self) -> String;
+    /// The content of a swarm secret, from the managers.
+    fn swarm_secret<'a>(&'a self, name: &'a str) -> BoxFuture<'a, Result<Vec<u8>, String>>;
     /// Updates the metrics.
     fn set_last_backups(&self, all: Vec<LastBackup>);
 }

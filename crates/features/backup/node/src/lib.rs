@@ -17,6 +17,7 @@ mod schedule;
 mod snapshot;
 mod source;
 mod status;
+mod swarm_state;
 
 use std::collections::BTreeMap;
 use std::io;
@@ -68,6 +69,8 @@ pub enum BackupFailure {
     NoDestination,
     #[error("backup-credentials of daemon.json: {0}")]
     Credentials(String),
+    #[error("secret {name} of the label skep.backup.secret: {why}")]
+    Secret { name: String, why: String },
     /// There is a new backup, but it lacks files or the retention failed.
     #[error("backup {id} was made, but {problem}")]
     Partial { id: String, problem: String },
@@ -77,6 +80,8 @@ pub enum BackupFailure {
     Moved,
     #[error("volume {0} belongs to the same backup, and is not available on this node")]
     CompanionUnavailable(String),
+    #[error("the repository has no such swarm backup")]
+    NoSwarmBackup,
     #[error("the repository is damaged")]
     Damaged,
     #[error("the backup thread panicked")]
@@ -98,9 +103,11 @@ impl BackupFailure {
             Self::Busy(_) | Self::InUse { .. } | Self::Moved | Self::CompanionUnavailable(_) => {
                 ErrorKind::Conflict
             }
+            Self::NoSwarmBackup => ErrorKind::NotFound,
             Self::NoDestination => ErrorKind::InvalidArgument,
             Self::Command { .. }
             | Self::Credentials(_)
+            | Self::Secret { .. }
             | Self::Start(_)
             | Self::Files { .. }
             | Self::Partial { .. }
@@ -158,6 +165,8 @@ struct Inner {
     status: StatusHandle,
     /// One for each volume whose last backup failed.
     failures: Mutex<Vec<Degradation>>,
+    /// One for each volume whose scheduled backup could not start.
+    waiting: Mutex<BTreeMap<String, Degradation>>,
     /// Volumes that are backed up or restored.
     busy: Mutex<BTreeMap<String, Timestamp>>,
     /// The backup policies from labels, by volume.
@@ -182,12 +191,15 @@ impl Backups {
     pub fn new(engine: Engine, host: Arc<dyn BackupHost>, status: StatusHandle) -> Self {
         let data_root = host.config().engine.data_root;
         snapshot::remove_leftovers(&data_root);
+        restore::remove_leftovers(&data_root);
+        swarm_state::remove_leftovers(&host.config().engine.exec_root);
         let records = Records::load(&data_root);
         Self(Arc::new(Inner {
             engine,
             host,
             status,
             failures: Mutex::default(),
+            waiting: Mutex::default(),
             busy: Mutex::default(),
             policies: Mutex::default(),
             labels: Mutex::default(),
@@ -221,7 +233,7 @@ impl Backups {
     }
 
     /// Resolves the destination: the caller's, or else that of the labels or daemon.json. Credentials that the caller
-    /// does not pass are taken from the daemon's file.
+    /// does not pass are taken from the volume's secret, or the daemon's file.
     ///
     /// # Errors
     /// No destination is configured, or the daemon's file cannot be used.
@@ -247,7 +259,12 @@ impl Backups {
         let has = |name| credentials.get(name).is_some();
         let needs_no_file = has("RESTIC_PASSWORD")
             && (!destination.starts_with("s3:") || has("AWS_SECRET_ACCESS_KEY"));
-        let credentials = match config.backup_credentials.as_deref().map(credentials::read) {
+        let secret = labels.get(skep_objects::BACKUP_SECRET_LABEL);
+        let stored = match secret.map(|it| it.trim()).filter(|it| !it.is_empty()) {
+            Some(secret) => Some(credentials::of_secret(&*self.0.host, secret).await),
+            None => config.backup_credentials.as_deref().map(credentials::read),
+        };
+        let credentials = match stored {
             Some(Ok(stored)) => credentials.or(&stored),
             Some(Err(error)) if !needs_no_file => return Err(error),
             _ => credentials,
@@ -263,15 +280,7 @@ impl Backups {
     /// # Errors
     /// There are none, or they cannot be read.
     pub async fn list(&self, target: Target) -> Result<Vec<Backup>> {
-        let cancelled = CancellationToken::new();
-        match process::run(
-            self.job(target, Task::List),
-            |_, _| {},
-            &Progress::default(),
-            cancelled,
-        )
-        .await?
-        {
+        match self.run_quietly(target, Task::List).await? {
             Outcome::List(all) => Ok(all),
             _ => Err(BackupFailure::Broken),
         }

@@ -19,6 +19,8 @@ pub struct BackupPolicy {
     /// Commands for the shell of the container that has the volume.
     pub before: String,
     pub after: String,
+    /// The credentials are in a swarm secret.
+    pub has_secret: bool,
     /// None if a label is invalid.
     pub due: Option<Schedule>,
     pub problem: Option<String>,
@@ -40,6 +42,7 @@ impl BackupPolicy {
             keep: part(BACKUP_KEEP_LABEL),
             before: part(BACKUP_BEFORE_LABEL),
             after: part(BACKUP_AFTER_LABEL),
+            has_secret: !part(skep_objects::BACKUP_SECRET_LABEL).is_empty(),
             schedule,
             ..Self::default()
         };

@@ -6,7 +6,7 @@ use skep_engine::{Filters, ListOptions};
 use skep_image::Progress;
 use skep_objects::ErrorKind;
 use skep_objects::api::volume::VolumeCreate;
-use skep_restic::{Backup, Choice, Outcome, Task, put_in_place};
+use skep_restic::{Backup, Choice, Outcome, Task, parents_beside, put_in_place};
 use tokio_util::sync::CancellationToken;
 
 use super::{BackupFailure, Backups, Result, Target, close, process, report_progress};
@@ -172,14 +172,27 @@ async fn move_into_volume(staged: PathBuf, volume: PathBuf, part: PathBuf) -> Re
         })
 }
 
-/// Removes a file or folder, if there is one.
-async fn remove(path: PathBuf) -> Result<()> {
-    let work = move || match std::fs::symlink_metadata(&path) {
+/// Removes what a killed daemon's restores have left beside local volumes. Blocks.
+pub(super) fn remove_leftovers(data_root: &Path) {
+    let volumes = std::fs::read_dir(data_root.join("volumes"));
+    for volume in volumes.into_iter().flatten().flatten() {
+        // The next restore of that volume tries again, and reports the error.
+        let _ = remove_now(&volume.path().join(BESIDE));
+    }
+}
+
+fn remove_now(staged: &Path) -> std::io::Result<()> {
+    let remove = |path: &Path| match std::fs::symlink_metadata(path) {
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(()),
-        Ok(meta) if meta.is_dir() => skep_image::tree::remove_all(&path),
-        _ => std::fs::remove_file(&path),
+        Ok(meta) if meta.is_dir() => skep_image::tree::remove_all(path),
+        _ => std::fs::remove_file(path),
     };
-    let removed = tokio::task::spawn_blocking(work).await;
+    remove(staged).and_then(|()| remove(&parents_beside(staged)))
+}
+
+/// Removes what a restore has staged, if anything.
+async fn remove(path: PathBuf) -> Result<()> {
+    let removed = tokio::task::spawn_blocking(move || remove_now(&path)).await;
     let what = "remove what is left of";
     removed
         .map_err(|_| BackupFailure::Broken)?

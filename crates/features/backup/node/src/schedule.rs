@@ -231,13 +231,19 @@ impl Backups {
                 }
             },
             // Another backup or a restore is running, or the task is moving.
-            Err(BackupFailure::Busy(_) | BackupFailure::CompanionUnavailable(_)) => {
-                tokio::time::sleep(Duration::from_secs(5)).await
+            Err(why @ (BackupFailure::Busy(_) | BackupFailure::CompanionUnavailable(_))) => {
+                let cause = format!("volume {volume}: its backup waits: {why}");
+                let report = || self.0.status.degrade_after(SLOT_TIME, cause);
+                let waiting = self.0.waiting.lock().remove(&volume).unwrap_or_else(report);
+                self.0.waiting.lock().insert(volume.clone(), waiting);
+                tokio::time::sleep(Duration::from_secs(5)).await;
+                return volume.clone();
             }
             Err(error) => {
                 tracing::error!(volume.name = %volume, %error, "volume backup failed, and is retried");
             }
         }
+        self.0.waiting.lock().remove(&volume);
         volume.clone()
     }
 

@@ -82,7 +82,7 @@ impl Backups {
 
     /// Why the scheduled backups of a policy will not start.
     pub(super) fn credentials_error(&self, policy: &BackupPolicy) -> Option<String> {
-        policy.due.as_ref()?;
+        policy.due.as_ref().filter(|_| !policy.has_secret)?;
         let file = self.0.host.config().backup_credentials.clone()?;
         Some(credentials::read(&file).err()?.to_string())
     }
@@ -109,6 +109,8 @@ impl Backups {
     /// Updates the metrics and the service's status, for all volumes that have backups, or should.
     pub(super) fn update_metrics(&self) {
         let policies = self.0.policies.lock().clone();
+        let is_here = |volume: &str| !self.0.engine.volumes().is_closed(volume);
+        (self.0.waiting.lock()).retain(|it, _| policies.contains_key(it) && is_here(it));
         let mut all = self.0.records.all();
         for volume in policies.keys() {
             all.entry(volume.clone()).or_default();

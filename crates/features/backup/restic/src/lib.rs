@@ -42,7 +42,7 @@ pub use error::{BackupError, FailureKind};
 pub use format::timestamp::Timestamp;
 pub use ids::{IdMap, IdRange};
 pub use job::{Backup, Event, Job, Outcome, Task};
-pub use read::put_in_place;
+pub use read::{parents_beside, put_in_place};
 pub use repository::{Choice, Replicas, VolumeSnapshot};
 pub use retention::Retention;
 pub use write::Progress;

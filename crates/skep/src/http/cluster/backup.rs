@@ -7,6 +7,7 @@ use http::HeaderValue;
 use skep_objects::api::swarm::InitRequest;
 use tokio::io::AsyncReadExt as _;
 
+use crate::http::backups;
 use crate::http::call::{self, Call, Response};
 use crate::http::error::{ApiError, Result};
 
@@ -16,6 +17,13 @@ const MAX_BYTES: u64 = 4 << 30;
 const CHUNK_BYTES: usize = 64 << 10;
 
 pub async fn make(call: Call) -> Result<Response> {
+    let repository = call.query.get("to");
+    if !repository.is_empty() {
+        let target = backups::target(&call, None, repository).await?;
+        let key = skep_rpc::Kek::generate().to_string();
+        let (file, _) = call.api.swarm.backup(&key).await?;
+        return call::ok(&call.api.backups.store_swarm(&file, &key, target).await?);
+    }
     let (file, key) = call.api.swarm.backup(call.header(KEY_HEADER)).await?;
     let file = Bytes::from(file);
     let length = file.len();
@@ -39,6 +47,13 @@ pub async fn restore(call: Call) -> Result<Response> {
         data_path_addr: call.query.get("dataPathAddr").to_owned(),
         ..InitRequest::default()
     };
+    let repository = call.query.get("from");
+    if !repository.is_empty() {
+        let target = backups::target(&call, None, repository).await?;
+        let fetched = call.api.backups.fetch_swarm(call.query.get("id"), target);
+        let (file, key) = fetched.await?;
+        return call::ok(&node.restore(&file, &key, request).await?);
+    }
     let mut file = Vec::new();
     let mut body = call.into_reader().take(MAX_BYTES);
     let read = body.read_to_end(&mut file).await;

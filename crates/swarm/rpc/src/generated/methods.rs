@@ -64,6 +64,7 @@ const METHODS: &[Method] = &[
     Method { service: "docker.swarmkit.v1.ResourceAllocator", name: "AttachNetwork", allowed: AllowedCallers::Members, forwarding: Forwarding::Always, streams_in: false },
     Method { service: "docker.swarmkit.v1.ResourceAllocator", name: "DetachNetwork", allowed: AllowedCallers::Members, forwarding: Forwarding::Always, streams_in: false },
     Method { service: "docker.swarmkit.v1.Watch", name: "Watch", allowed: AllowedCallers::Managers, forwarding: Forwarding::Never, streams_in: false },
+    Method { service: "skep.v1.BackupSecrets", name: "Get", allowed: AllowedCallers::Members, forwarding: Forwarding::Always, streams_in: false },
     Method { service: "skep.v1.Copies", name: "Tell", allowed: AllowedCallers::Members, forwarding: Forwarding::Always, streams_in: false },
     Method { service: "skep.v1.Copies", name: "Watch", allowed: AllowedCallers::Members, forwarding: Forwarding::Always, streams_in: false },
     Method { service: "skep.v1.Endpoints", name: "Watch", allowed: AllowedCallers::Members, forwarding: Forwarding::Always, streams_in: true },
@@ -79,5 +80,6 @@ const METHODS: &[Method] = &[
     Method { service: "skep.v1.Networks", name: "Find", allowed: AllowedCallers::Members, forwarding: Forwarding::Always, streams_in: false },
     Method { service: "skep.v1.Probes", name: "Attend", allowed: AllowedCallers::Members, forwarding: Forwarding::Always, streams_in: true },
     Method { service: "skep.v1.Probes", name: "Examine", allowed: AllowedCallers::Managers, forwarding: Forwarding::Always, streams_in: false },
+    Method { service: "skep.v1.Promotions", name: "Begin", allowed: AllowedCallers::Managers, forwarding: Forwarding::Always, streams_in: false },
     Method { service: "skep.v1.Quorum", name: "Messages", allowed: AllowedCallers::Managers, forwarding: Forwarding::Never, streams_in: true },
 ];

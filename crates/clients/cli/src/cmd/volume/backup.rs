@@ -140,6 +140,23 @@ fn read_password(path: &str) -> Result<String, CliError> {
     }
 }
 
+/// Sends a request about a repository, with its credentials. `may_create` has a new password confirmed.
+pub(in crate::cmd) async fn post_with_credentials(
+    context: &Context,
+    matches: &Matches,
+    (repository, may_create): (&str, bool),
+    path: &str,
+) -> Result<Value, CliError> {
+    let given = Credentials::read(matches, repository)?;
+    if may_create {
+        given.confirm(context, repository).await?;
+    }
+    let credentials = given.header();
+    let headers = [(CREDENTIALS_HEADER, credentials.as_str())];
+    let answer = context.client.json_with(Method::POST, path, None, &headers);
+    answer.await
+}
+
 /// Sends a request whose answer comes in lines, shows these, and returns the backup that the last one has.
 async fn follow(
     context: &Context,
@@ -187,7 +204,7 @@ async fn check(context: &Context, matches: &Matches) -> Result<(), CliError> {
     ];
     let checked = follow(context, &url("/backups/check", &query), &credentials, false).await?;
     println!(
-        "No problems found in {} backups; read {} of {} pack files",
+        "No problems found. Backups: {}. Pack files read: {} of {}",
         checked["Backups"], checked["PacksRead"], checked["Packs"]
     );
     Ok(())

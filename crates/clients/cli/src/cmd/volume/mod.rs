@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use skep_client::{escape, url};
 use skep_objects::SNAPSHOT_LABEL;
 
-pub(super) use self::backup::COMMANDS as BACKUP_COMMANDS;
+pub(super) use self::backup::{COMMANDS as BACKUP_COMMANDS, post_with_credentials};
 use self::cluster::{cluster_spec, cluster_status};
 use super::listing::{self, Listing};
 use super::objects::{TemplateRules, label_text, text};
@@ -79,6 +79,15 @@ pub(super) const COMMANDS: &[Command] = &[
         Arity::None,
         "-a, --all\n--filter filter\n-f, --force",
         |c, m| Box::pin(super::prune::volumes(c, m)),
+    ),
+    command(
+        "volume promote",
+        &[],
+        "[OPTIONS] VOLUME [VOLUME...]",
+        "Make set-aside volumes the content of their replicated volumes",
+        Arity::AtLeast(1),
+        "--node string",
+        |c, m| Box::pin(promote(c, m)),
     ),
     command(
         "volume update",
@@ -208,6 +217,15 @@ async fn show(context: &Context, matches: &Matches) -> Result<(), CliError> {
 async fn rm(context: &Context, matches: &Matches) -> Result<(), CliError> {
     let force = if matches.flag("force") { "1" } else { "" };
     listing::remove(context, matches.args(), "/volumes", &[("force", force)]).await
+}
+
+async fn promote(context: &Context, matches: &Matches) -> Result<(), CliError> {
+    let body = json!({"Volumes": matches.args(), "Node": matches.text("node")});
+    let answer = context.client.post("/volumes/promote", &body).await?;
+    for name in answer["Volumes"].as_array().into_iter().flatten() {
+        println!("{}", name.as_str().unwrap_or_default());
+    }
+    Ok(())
 }
 
 async fn update(context: &Context, matches: &Matches) -> Result<(), CliError> {

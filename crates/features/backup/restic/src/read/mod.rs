@@ -8,7 +8,7 @@ mod plan;
 use std::path::{Component, Path};
 use std::sync::Arc;
 
-pub use self::placing::put_in_place;
+pub use self::placing::{parents_beside, put_in_place};
 use self::plan::Plan;
 use crate::error::{BackupError, Result};
 use crate::format::name;
@@ -33,7 +33,13 @@ pub(crate) fn restore(
     let snapshot = choice.find(&all.files, &crate::host_name())?;
     let index = Index::load(repository)?;
     let reader = BlobReader::new(repository, &index);
-    let node = find(&reader, snapshot, part)?;
+    let (node, parents) = find(&reader, snapshot, part)?;
+    for (number, parent) in parents.into_iter().skip(1).enumerate() {
+        let (folder, subtree) = (parents_beside(into), None);
+        std::fs::create_dir_all(&folder).map_err(skep_files::FileError::on("create", &folder))?;
+        let (empty, path) = (Node { subtree, ..parent }, folder.join(number.to_string()));
+        attributes::apply(&Plan::make(&reader, empty, &path, progress)?, ids, progress)?;
+    }
     let plan = Plan::make(&reader, node, into, progress)?;
     contents::write(&reader, &plan, progress)?;
     plan.link()?;
@@ -45,13 +51,13 @@ pub(crate) fn restore(
     Ok((snapshot.clone(), all.damaged.len()))
 }
 
-/// What was backed up, or what is at `part` below it.
-fn find(reader: &BlobReader<'_>, snapshot: &Snapshot, part: &Path) -> Result<Node> {
+/// What was backed up, or what is at `part` below it, and the folders above that.
+fn find(reader: &BlobReader<'_>, snapshot: &Snapshot, part: &Path) -> Result<(Node, Vec<Node>)> {
     let missing = || {
         let moment = snapshot.time.to_string();
         BackupError::NotInBackup(part.display().to_string(), moment)
     };
-    let mut found = top_folder(reader, snapshot)?;
+    let (mut found, mut parents) = (top_folder(reader, snapshot)?, Vec::new());
     for component in part.components() {
         let wanted = match component {
             Component::RootDir | Component::CurDir => continue,
@@ -62,9 +68,10 @@ fn find(reader: &BlobReader<'_>, snapshot: &Snapshot, part: &Path) -> Result<Nod
             .tree(found.subtree.ok_or_else(missing)?)?
             .nodes
             .into_iter();
-        found = nodes.find(|node| node.name == wanted).ok_or_else(missing)?;
+        let next = nodes.find(|node| node.name == wanted).ok_or_else(missing)?;
+        parents.push(std::mem::replace(&mut found, next));
     }
-    Ok(found)
+    Ok((found, parents))
 }
 
 /// The folder that was backed up. If that is not a single folder, it is one with everything in the snapshot.

@@ -6,13 +6,19 @@ use std::ffi::{OsStr, OsString};
 use std::fs;
 use std::os::fd::OwnedFd;
 use std::os::unix::fs::MetadataExt as _;
-use std::path::{Component, Path};
+use std::path::{Component, Path, PathBuf};
 
-use rustix::fs::{CWD, Mode, OFlags, RenameFlags, ResolveFlags};
+use rustix::fs::{CWD, Mode, OFlags, RenameFlags, ResolveFlags, XattrFlags};
 use rustix::io::Errno;
 use skep_files::FileError;
 
 use crate::error::{BackupError, Result};
+
+/// Where the restore of a part leaves the folders above it, empty and numbered, in case the volume lacks them.
+#[must_use]
+pub fn parents_beside(restored: &Path) -> PathBuf {
+    restored.with_extension("parents")
+}
 
 /// Replaces a volume, or `part` of it, with the content at `restored`. The old content is at `restored` afterwards.
 ///
@@ -33,8 +39,11 @@ pub fn put_in_place(restored: &Path, volume: &Path, part: &Path) -> Result<()> {
         return replace_all(restored, root, volume);
     };
     let mut folder = root;
-    for name in above {
-        let made = rustix::fs::mkdirat(&folder, name, Mode::from_raw_mode(0o755));
+    for (number, name) in above.iter().enumerate() {
+        let parent = parents_beside(restored).join(number.to_string());
+        let made = rustix::fs::renameat_with(CWD, parent, &folder, name, RenameFlags::NOREPLACE);
+        // File servers do not have that flag.
+        let made = made.or_else(|_| rustix::fs::mkdirat(&folder, name, Mode::from_raw_mode(0o755)));
         if let Err(error) = made.or_else(|error| match error {
             Errno::EXIST => Ok(()),
             error => Err(error),
@@ -82,6 +91,8 @@ fn replace_all(restored: &Path, volume: OwnedFd, path: &Path) -> Result<()> {
         let entries = fs::read_dir(folder).map_err(FileError::on("read", folder))?;
         Ok(entries.flatten().map(|entry| entry.file_name()).collect())
     };
+    // Before the exchanges change its time.
+    let meta = fs::metadata(restored).map_err(FileError::on("read", restored))?;
     let new = names(restored)?;
     let from = open(CWD, restored.as_os_str(), ResolveFlags::empty());
     let from = from.map_err(failed(OsStr::new("")))?;
@@ -94,9 +105,30 @@ fn replace_all(restored: &Path, volume: OwnedFd, path: &Path) -> Result<()> {
             exchange(&volume, &name, &from, &name).map_err(failed(&name))?;
         }
     }
-    let meta = fs::metadata(restored).map_err(FileError::on("read", restored))?;
     std::os::unix::fs::chown(path, Some(meta.uid()), Some(meta.gid()))
+        .and_then(|()| copy_xattrs(restored, path))
         .and_then(|()| fs::set_permissions(path, meta.permissions()))
+        .and_then(|()| fs::File::open(path)?.set_modified(meta.modified()?))
         .map_err(FileError::on("set the attributes of", path))?;
+    Ok(())
+}
+
+/// Includes ACLs. Labels of the host's security module stay as they are.
+fn copy_xattrs(from: &Path, to: &Path) -> std::io::Result<()> {
+    let mut buffer = vec![0_u8; 64 << 10];
+    let mut names = |path: &Path| -> Vec<Vec<u8>> {
+        let length = rustix::fs::listxattr(path, &mut buffer[..]).unwrap_or(0);
+        let names = buffer[..length].split(|byte| *byte == 0);
+        let names = names.filter(|it| !it.is_empty() && !it.starts_with(b"security."));
+        names.map(Vec::from).collect()
+    };
+    let (wanted, found) = (names(from), names(to));
+    for name in found.iter().filter(|it| !wanted.contains(it)) {
+        rustix::fs::removexattr(to, &name[..])?;
+    }
+    for name in wanted {
+        let length = rustix::fs::getxattr(from, &name[..], &mut buffer[..])?;
+        rustix::fs::setxattr(to, &name[..], &buffer[..length], XattrFlags::empty())?;
+    }
     Ok(())
 }
