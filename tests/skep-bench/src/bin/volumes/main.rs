@@ -1,7 +1,9 @@
 //! PostgreSQL on a replicated volume: its transactions beside a plain volume, what copying costs, the pause at a move,
-//! and twenty deaths of its node. It fails if a row is lost that should not be, or two databases take rows at once.
+//! and twenty deaths of its node; and backups beside restic. It fails if a row is lost that should not be, or two databases take rows at once.
 //!
 //! `SKEP_BENCH_QUICK=1` only shows that it runs. `SKEP_PROGRAM` names another program than that of the packages.
+
+mod backups;
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -23,6 +25,7 @@ struct Size {
     seconds: u32,
     moves: usize,
     kills: usize,
+    files: usize,
 }
 
 /// A swarm with the database on one of two workers.
@@ -39,17 +42,20 @@ fn main() -> Result<()> {
             seconds: 6,
             moves: 2,
             kills: 2,
+            files: 1000,
         },
         None => Size {
             pairs: 3,
             seconds: 20,
             moves: 6,
             kills: 20,
+            files: 100_000,
         },
     };
     let program = std::env::var_os("SKEP_PROGRAM").map(Into::into);
     let program = program.map_or_else(skep_bench::program, Ok)?;
     transactions(&program, &size)?;
+    backups::compare(&program, size.files)?;
     let mut swarm = Swarm::start(&program, COPIED)?;
     let writers = Writers::start(&swarm.cluster.hosts);
     moves(&swarm.cluster, &writers, size.moves)?;
@@ -169,7 +175,7 @@ fn transactions(program: &Path, size: &Size) -> Result<()> {
     }
     row("transactions on a plain volume", alone.median(), "/s");
     row("transactions with two copies", with.median(), "/s");
-    row("  ratio (goal 0.8)", with.median() / alone.median(), "");
+    row("  ratio (goal 0.9)", with.median() / alone.median(), "");
     row("  sent", sent.median(), "MB/s");
     row(
         "  more processor time of the daemons",
