@@ -42,7 +42,7 @@ const content = () => [
     "Replication",
     "copies",
     { tag: "select", options: COPIES },
-    "A replicated volume follows its task, and is created where that first runs. This cannot be changed later",
+    "A replicated volume follows its task, and is created where that first runs",
   ),
   ui.copies &&
     formField("Maximum lag", "every", { placeholder: "10s" }, "A failover loses the writes of up to this time"),

@@ -90,6 +90,7 @@ const OPERATOR: &[&str] = &[
     "DELETE networks/*",
     "POST volumes/create",
     "POST volumes/prune",
+    "POST volumes/promote",
     "POST volumes/*/backup",
     "POST volumes/*/restore",
     "PUT volumes/*",

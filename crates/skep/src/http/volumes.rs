@@ -42,6 +42,7 @@ pub async fn route(mut call: Call, path: &[&str]) -> Result<Response> {
             };
             label_warnings::created(&created, label_warnings)
         }
+        ("POST", ["volumes", "promote"]) => cluster::volume_promotion::promote(call).await,
         ("POST", ["volumes", "prune"]) => {
             let mut filters = call.query.filters()?;
             // Clients below 1.42 mean every unused volume, not only anonymous ones.

@@ -57,6 +57,7 @@ impl LeaderServices {
             Grant::unreadable(view),
             Lease::unreadable(view),
             RebalanceRequest::unreadable(view),
+            crate::volumes::restored::RestoredNodes::unreadable(view),
         ];
         let records = own
             .into_iter()

@@ -6,7 +6,7 @@ use skep_manager::volumes::replicated as nodes;
 use skep_objects::swarmkit::{NodeRole, node_status::State};
 use skep_store::{Tx, TxError, View};
 
-use super::{ReplicatedVolumes, read, run};
+use super::{ReplicatedVolumes, inventory, read, run};
 
 impl ReplicatedVolumes {
     /// Records the request. Fails the volume and its siblings over once the same node has asked for all of them.
@@ -18,6 +18,9 @@ impl ReplicatedVolumes {
     ) -> Result<(), TxError> {
         let state = |id: &str| Some((id.to_owned(), read(tx.volume(id)?)?.0));
         let node = request.node.clone();
+        if inventory::is_awaited(tx) {
+            return Ok(());
+        }
         let Some(own) = state(id).filter(|(_, it)| it.standby() == Some(&node)) else {
             return Ok(());
         };

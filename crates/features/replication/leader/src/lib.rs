@@ -5,9 +5,13 @@
 //!
 //! - `run`: writes the next replica set, which [`skep_lease::plan`] makes, when the store or a report changes.
 //! - `failover`: decides on a standby's request for a failover.
+//! - `conversions`: commits and completes conversions and promotions.
+//! - `inventory`: what nodes know better after a restore of the swarm.
 //! - `server`: sends the nodes their assignments, and receives their requests and reports.
 
+mod conversions;
 mod failover;
+mod inventory;
 mod metrics;
 mod problems;
 mod run;
@@ -81,6 +85,34 @@ impl ReplicatedVolumes {
         })
     }
 
+    /// Sends a volume's stored state to the nodes, and forgets the reports of those that no longer have it.
+    fn note_volume(&self, id: &str) {
+        // The store is read under this lock, so that an older state never replaces a newer one.
+        self.assignments.send_if_modified(|assignments| {
+            let view = self.store.view();
+            let mut heard = self.heard.lock();
+            let Some(assignment) = view.volume(id).and_then(|volume| assignment_of(volume)) else {
+                heard.reports.remove(id);
+                heard.problems_since.remove(id);
+                heard.failovers.remove(id);
+                return assignments.remove(id).is_some();
+            };
+            if assignment.is_unreadable {
+                tracing::error!(
+                    volume.name = assignment.name,
+                    "replication state of a volume cannot be decoded, it does not fail over"
+                );
+            } else {
+                let reports = heard.reports.entry(id.to_owned()).or_default();
+                reports.retain(|node, _| assignment.replica_set.member(node).is_some());
+                heard.marked.insert(id.to_owned());
+                let siblings = assignment.replica_set.siblings.iter().cloned();
+                heard.marked.extend(siblings);
+            }
+            assignments.insert(id.to_owned(), assignment.clone()) != Some(assignment)
+        });
+    }
+
     fn reports(&self, volume: &str) -> Reports {
         let reports = self.heard.lock().reports.get(volume).cloned();
         reports.unwrap_or_default()
@@ -95,6 +127,9 @@ impl ReplicatedVolumes {
             let mut status = status::of(&replica_set, copies, &self.reports(&volume.id), now());
             if let Some(why) = failover::obstacle(&self.store.view(), &replica_set) {
                 status["NoFailover"] = why.into();
+            }
+            if copies == 1 {
+                status["NoFailover"] = "it has no replica: copies=1".into();
             }
             if volume.pending_delete {
                 status["Problem"] = "it is being removed, and waits for these nodes".into();

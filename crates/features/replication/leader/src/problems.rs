@@ -7,7 +7,7 @@ use skep_objects::problems::{Level, Problem, Subject};
 use skep_store::StoreObject as _;
 use tokio::time::Instant;
 
-use crate::{ReplicatedVolumes, read};
+use crate::{ReplicatedVolumes, failover, read};
 
 /// Replicas are behind for a moment after every handover, and unknown after an election.
 const GRACE: Duration = Duration::from_secs(5);
@@ -18,14 +18,21 @@ impl ReplicatedVolumes {
         let volume = view.volume(id).filter(|volume| !volume.pending_delete)?;
         let ((replica_set, copies), reports) = (read(volume)?, self.reports(id));
         let name = volume.name();
-        Some(Problem {
-            why: status::problem(&replica_set, copies, &reports)?,
-            level: match status::is_first_copy(&replica_set, &reports) {
-                true => Level::Odd,
-                false => Level::Bad,
+        let (what, why, level) = match status::problem(&replica_set, copies, &reports) {
+            Some(why) => match status::is_first_copy(&replica_set, &reports) {
+                true => ("is not fully replicated", why, Level::Odd),
+                false => ("is not fully replicated", why, Level::Bad),
             },
+            None => {
+                let why = failover::obstacle(&view, &replica_set).filter(|_| copies > 1)?;
+                ("cannot fail over", why, Level::Odd)
+            }
+        };
+        Some(Problem {
+            why,
+            level,
             check: "volumes".to_owned(),
-            text: format!("The volume {name} is not fully replicated"),
+            text: format!("The volume {name} {what}"),
             advice: format!("to see all replicas: `docker volume inspect {name}`"),
             about: vec![Subject::new("volumes", id, name)],
             ..Problem::default()

@@ -8,16 +8,18 @@ use skep_lease::VolumeRecord as _;
 use skep_lease::plan::{NodeFacts, Situation, Surroundings};
 use skep_lease::{ReplicaSet, replica_set};
 use skep_manager::support::{affects_tasks, availability, meets_constraints};
+use skep_manager::volumes::restored::RestoredNodes;
 use skep_manager::volumes::{VolumeUsers, replicated as nodes};
 use skep_objects::swarmkit::node_spec::Availability;
 use skep_objects::swarmkit::{Node, Task, TaskState, node_status::State};
+use skep_store::records::Record as _;
 use skep_store::{Event, Object, StoreObject as _, Tx, TxError, View};
 use skep_supervisor::StatusHandle;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
-use tracing::{debug, error, warn};
+use tracing::{debug, warn};
 
-use super::{ReplicatedVolumes, assignment_of, read};
+use super::{ReplicatedVolumes, inventory, read};
 
 /// How long a node may be down or drained before its replicas are made elsewhere: longer than it takes to restart.
 const AWAY_DELAY: Duration = Duration::from_secs(5 * 60);
@@ -35,6 +37,7 @@ struct Planner {
 struct Around<'a> {
     planner: &'a Planner,
     view: &'a View,
+    name: &'a str,
     task: Option<&'a Task>,
 }
 
@@ -56,14 +59,14 @@ pub(crate) async fn run(
     view.nodes().for_each(|node| planner.note_node(node));
     let known: Vec<String> = copies.assignments.borrow().keys().cloned().collect();
     let all = view.volumes().map(|volume| volume.id.clone());
-    all.chain(known).for_each(|id| planner.note_volume(&id));
+    all.chain(known).for_each(|id| copies.note_volume(&id));
     drop(view);
     let mut wake = Some(Instant::now());
     loop {
         let marked = std::mem::take(&mut copies.heard.lock().marked);
         for id in marked {
             let write = |tx: &mut Tx| planner.write(tx, &id);
-            if planner.change(&copies.store.view(), &id).is_some()
+            if planner.is_due(&copies.store.view(), &id)
                 && let Err(error) = copies.store.update(write).await
             {
                 debug!(%error, "storing the replica set of a volume failed, retrying");
@@ -103,7 +106,7 @@ impl Planner {
                 let volumes = task.volumes.iter().map(|volume| volume.id.clone());
                 self.copies.heard.lock().marked.extend(volumes);
             }
-            Some(Object::Volume(volume)) => self.note_volume(&volume.id),
+            Some(Object::Volume(volume)) => self.copies.note_volume(&volume.id),
             Some(Object::Node(node)) if is_removal => {
                 self.away.remove(&node.id);
                 self.copies.heard.lock().addrs.remove(&node.id);
@@ -113,6 +116,13 @@ impl Planner {
                 self.note_node(node);
                 return !matches!(event, Event::Updated { old: Object::Node(old), .. }
                     if !affects_tasks(old, node));
+            }
+            _ if RestoredNodes::name_in(event).is_some() => {
+                let view = self.copies.store.view();
+                view.volumes()
+                    .for_each(|it| self.copies.note_volume(&it.id));
+                // Nodes that have sent their inventories get their assignments.
+                self.copies.assignments.send_modify(|_| {});
             }
             _ => {}
         }
@@ -126,42 +136,6 @@ impl Planner {
         } else {
             self.away.remove(&node.id);
         }
-    }
-
-    /// Sends a volume's stored state to the nodes, and forgets the reports of those that no longer have it.
-    fn note_volume(&self, id: &str) {
-        let view = self.copies.store.view();
-        let assignment = view.volume(id).and_then(|volume| assignment_of(volume));
-        let mut heard = self.copies.heard.lock();
-        match &assignment {
-            Some(assignment) if assignment.is_unreadable => {
-                error!(
-                    volume.name = assignment.name,
-                    "replication state of a volume cannot be decoded, it does not fail over"
-                );
-            }
-            Some(assignment) => {
-                let reports = heard.reports.entry(id.to_owned()).or_default();
-                reports.retain(|node, _| assignment.replica_set.member(node).is_some());
-                heard.marked.insert(id.to_owned());
-                let siblings = assignment.replica_set.siblings.iter().cloned();
-                heard.marked.extend(siblings);
-            }
-            None => {
-                heard.reports.remove(id);
-                heard.problems_since.remove(id);
-                heard.failovers.remove(id);
-            }
-        }
-        drop(heard);
-        self.copies
-            .assignments
-            .send_if_modified(|assignments| match assignment {
-                Some(assignment) => {
-                    assignments.insert(id.to_owned(), assignment.clone()) != Some(assignment)
-                }
-                None => assignments.remove(id).is_some(),
-            });
     }
 
     /// The replica set that a volume should have, if that is another one. The inner none: the volume is to be
@@ -184,6 +158,7 @@ impl Planner {
             swarm: &Around {
                 planner: self,
                 view,
+                name: volume.name(),
                 task,
             },
         };
@@ -191,7 +166,13 @@ impl Planner {
         (next != Some(replica_set)).then_some(next)
     }
 
+    fn is_due(&self, view: &View, id: &str) -> bool {
+        let converts = || !self.copies.conversion_steps(view, id).is_empty();
+        !inventory::is_awaited(view) && (self.change(view, id).is_some() || converts())
+    }
+
     fn write(&self, tx: &mut Tx, id: &str) -> Result<(), TxError> {
+        self.copies.advance_conversion(tx, id)?;
         match self.change(tx, id) {
             None => Ok(()),
             Some(None) => tx.remove_volume(id).map(drop),
@@ -232,7 +213,8 @@ pub(super) fn write(tx: &mut Tx, id: &str, replica_set: &ReplicaSet) -> Result<(
     let before = tx.volume(id).and_then(|it| read(it)).map(|it| it.0);
     let volume = tx.edit_volume(id, |volume| replica_set.write(volume))?;
     let snapshot_time = |replica_set: &ReplicaSet| Some(replica_set.failover.as_ref()?.at);
-    if before.as_ref().and_then(snapshot_time) != snapshot_time(replica_set) {
+    let now = snapshot_time(replica_set);
+    if now.is_some() && before.as_ref().and_then(snapshot_time) != now {
         warn!(
             volume.name = volume.name(),
             node.id = replica_set.primary(),
@@ -278,7 +260,16 @@ impl Surroundings for Around<'_> {
                 *counts.entry(member.node).or_default() += 1;
             }
         }
-        let spec = self.task.and_then(|task| task.spec.as_deref());
+        // After a conversion the task is scheduled only when the volume is ready.
+        let of_service = || {
+            nodes::service_with(self.view, self.name, None)?
+                .spec
+                .as_ref()
+        };
+        let spec = match self.task {
+            Some(task) => task.spec.as_deref(),
+            None => of_service().and_then(|it| it.task.as_deref()),
+        };
         let candidates = self.view.nodes().filter(|node| {
             nodes::state(node) == State::Ready
                 && availability(node) == Availability::Active

@@ -8,12 +8,13 @@ use serde::de::DeserializeOwned;
 use skep_lease::Request as Change;
 use skep_lease::group::FailoverRequest;
 use skep_lease::messages::{Assignments, Hello, NodeMessage, Report, VolumeAssignment};
+use skep_manager::volumes::restored::RestoredNodes;
 use skep_manager::{Sessions, support::LeaderPart};
-use skep_rpc::{caller_of, skep_v1::copies_server};
+use skep_rpc::{caller_of, skep_v1::copies_server, skep_v1::promotions_server};
 use skep_store::{Tx, TxError};
 use tonic::{Request, Response, Status};
 
-use super::{ReplicatedVolumes, read, run};
+use super::{ReplicatedVolumes, conversions, inventory, read, run};
 
 /// A report is kept in memory, and shown to users.
 const MAX_MESSAGE_BYTES: usize = 64 * 1024;
@@ -43,6 +44,9 @@ impl copies_server::Copies for CopiesServer {
         let node = caller_of(&request)?.node_id;
         let hello: Hello = decode(request.get_ref())?;
         let ended = self.sessions.check(&node, &hello.session_id)?;
+        if !hello.sends_inventory && copies.is_restored(&node) {
+            copies.take_inventory(&node, None).await?;
+        }
         let mut assignments = copies.assignments.subscribe();
         let own = assignments_for(&assignments.borrow(), &node).volumes;
         let mut heard = copies.heard.lock();
@@ -54,15 +58,23 @@ impl copies_server::Copies for CopiesServer {
         copies.news.notify_one();
         assignments.mark_changed();
         let news = futures::stream::unfold(
-            (assignments, None, node),
-            |(mut assignments, told, node)| async move {
+            (assignments, None, node, copies),
+            |(mut assignments, told, node, copies)| async move {
                 loop {
                     assignments.changed().await.ok()?;
-                    let now = Some(assignments_for(&assignments.borrow_and_update(), &node));
+                    // First, so that the assignments are at least as new.
+                    let is_restored = copies.is_restored(&node);
+                    let now = Some(match is_restored {
+                        true => Assignments {
+                            is_restored,
+                            ..Assignments::default()
+                        },
+                        false => assignments_for(&assignments.borrow(), &node),
+                    });
                     if now != told {
                         let text = serde_json::to_vec(&now);
                         let text = text.map_err(|error| Status::internal(error.to_string()));
-                        return Some((text, (assignments, now, node)));
+                        return Some((text, (assignments, now, node, copies)));
                     }
                 }
             },
@@ -76,6 +88,7 @@ impl copies_server::Copies for CopiesServer {
         let node = caller_of(&request)?.node_id;
         match decode(request.get_ref())? {
             NodeMessage::Report { volume, report } => copies.hear(&volume, node, *report),
+            NodeMessage::Inventory(held) => copies.take_inventory(&node, held.as_deref()).await?,
             NodeMessage::Change {
                 volume,
                 request,
@@ -90,7 +103,40 @@ impl copies_server::Copies for CopiesServer {
     }
 }
 
+#[tonic::async_trait]
+impl promotions_server::Promotions for CopiesServer {
+    async fn begin(&self, request: Request<Vec<u8>>) -> Result<Response<()>, Status> {
+        let (copies, promotion) = (self.copies.get()?, decode(request.get_ref())?);
+        let begun = copies
+            .store
+            .update(|tx| conversions::promote(tx, &promotion));
+        let begun = begun
+            .await
+            .map_err(|it| Status::unavailable(it.to_string()))?;
+        begun.map(Response::new).map_err(Status::invalid_argument)
+    }
+}
+
 impl ReplicatedVolumes {
+    fn is_restored(&self, node: &str) -> bool {
+        RestoredNodes::of(&self.store.view()).nodes.contains(node)
+    }
+
+    async fn take_inventory(
+        &self,
+        node: &str,
+        held: Option<&VolumeAssignment>,
+    ) -> Result<(), Status> {
+        let taken = self
+            .store
+            .update(|tx| inventory::take(tx, node, held))
+            .await;
+        taken.map_err(|error| Status::unavailable(error.to_string()))?;
+        // The node must not get assignments from before its inventory.
+        held.inspect(|held| self.note_volume(&held.id));
+        Ok(())
+    }
+
     /// Records a report, if the volume is stored on that node.
     fn hear(&self, volume: &str, node: String, report: Report) {
         let assignments = self.assignments.borrow();
@@ -138,6 +184,7 @@ fn assignments_for(assignments: &BTreeMap<String, VolumeAssignment>, node: &str)
     Assignments {
         unreadable: unreadable.map(|assignment| assignment.id.clone()).collect(),
         volumes: own.cloned().collect(),
+        is_restored: false,
         names: assignments
             .values()
             .map(|assignment| assignment.name.clone())

@@ -7,6 +7,7 @@ use skep_manager::{LeaderService, Sessions, Term};
 use skep_objects::problems::Problem;
 use skep_objects::swarmkit::{Task, Volume};
 use skep_rpc::skep_v1::copies_server::CopiesServer as CopiesGrpc;
+use skep_rpc::skep_v1::promotions_server::PromotionsServer;
 use skep_store::Store;
 use skep_supervisor::{ServiceError, StatusHandle};
 use tonic::service::RoutesBuilder;
@@ -31,10 +32,9 @@ impl LeaderService for ReplicationLeader {
     }
 
     fn add_routes(&self, routes: &mut RoutesBuilder, sessions: &Sessions) {
-        routes.add_service(CopiesGrpc::new(CopiesServer::new(
-            self.0.clone(),
-            sessions.clone(),
-        )));
+        let server = CopiesServer::new(self.0.clone(), sessions.clone());
+        routes.add_service(PromotionsServer::new(server.clone()));
+        routes.add_service(CopiesGrpc::new(server));
     }
 
     fn begin_term(&self, store: &Store) {

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{Lease, ReplicaSet, Request};
+use crate::{ConversionProgress, Lease, ReplicaSet, Request};
 
 /// A node's request to start watching.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -13,6 +13,9 @@ pub struct Hello {
     pub session_id: String,
     /// The port that other nodes send replicas to.
     pub addr: SocketAddr,
+    /// The node answers [`Assignments::is_restored`]. Earlier releases do not.
+    #[serde(default)]
+    pub sends_inventory: bool,
 }
 
 /// All that a node has to know.
@@ -25,6 +28,9 @@ pub struct Assignments {
     /// Ids of volumes whose state the leader cannot decode. A node keeps what it has of them.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub unreadable: BTreeSet<String>,
+    /// The managers were restored from a backup. The node applies nothing of this, and sends its inventory.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_restored: bool,
 }
 
 /// A volume as its nodes know it, and save it.
@@ -58,6 +64,8 @@ pub enum NodeMessage {
         volume: String,
         report: Box<Report>,
     },
+    /// A volume that the node has, for managers that were restored from a backup. None ends the inventory.
+    Inventory(Option<Box<VolumeAssignment>>),
 }
 
 /// A volume's state on a node. The leader keeps it in memory. Snapshot times are in milliseconds since 1970.
@@ -80,6 +88,9 @@ pub struct Report {
     /// What the primary knows of the replicas, by node.
     #[serde(rename = "copies")]
     pub replicas: BTreeMap<String, ReplicaReport>,
+    /// The id of the conversion that it works on, and how far it is.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub conversion: Option<(String, ConversionProgress)>,
 }
 
 /// A replica as the primary sees it.

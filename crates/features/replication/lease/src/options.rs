@@ -5,6 +5,8 @@ use std::time::Duration;
 
 use skep_objects::go_duration;
 
+use crate::conversion::FROM_OPTION;
+
 /// What `--driver` says.
 pub const DRIVER: &str = "skep";
 
@@ -52,6 +54,8 @@ impl VolumeOptions {
                     let every = every.filter(|every| (2..=3600).contains(&every.as_secs()));
                     parsed.every = every.ok_or_else(|| bad("a duration from 2s to 1h"))?;
                 }
+                // The managers read it when they convert a volume.
+                FROM_OPTION if options.contains_key("copies") => {}
                 "sync" => match value.as_str() {
                     "false" | "0" => {}
                     "true" | "1" => return Err(NO_SYNC.to_owned()),

@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 
 use crate::messages::Reports;
-use crate::{Lease, Member, ReplicaSet, Request, status};
+use crate::{ConversionKind, Lease, Member, ReplicaSet, Request, status};
 
 /// Members beyond the number of replicas. Where that many cannot have the volume, more would not help.
 const MOST_SPARE: usize = 2;
@@ -52,11 +52,16 @@ impl Situation<'_> {
         self.catch_up(&mut replica_set);
         self.follow_nodes(&mut replica_set);
         if self.is_removed {
+            let is_now_local = replica_set.converting().is_some_and(|it| it.is_committed);
             let members = &mut replica_set.members;
             members.retain(|it| self.swarm.node(&it.node).is_some() && !self.is_gone(it));
+            // The task waits for this removal. Such a node sets its replica aside later.
+            members.retain(|it| !(is_now_local && (it.is_down || it.failure.is_some())));
             return (!replica_set.members.is_empty()).then_some(replica_set);
         }
-        self.follow_task(&mut replica_set);
+        if !self.follow_conversion(&mut replica_set) {
+            self.follow_task(&mut replica_set);
+        }
         self.replace_removed_primary(&mut replica_set);
         let primary = replica_set
             .primary()
@@ -128,6 +133,35 @@ impl Situation<'_> {
                 ..Member::default()
             }),
         }
+    }
+
+    /// Returns whether a conversion, and not the task, decides on the primary.
+    fn follow_conversion(&self, replica_set: &mut ReplicaSet) -> bool {
+        let Some(conversion) = replica_set.converting().cloned() else {
+            // The data of a failed conversion is still in the local volume, so no node may begin with an empty one.
+            let failed = replica_set.conversion.as_ref();
+            return failed.is_some_and(|it| it.kind == ConversionKind::ToReplicated);
+        };
+        let node = conversion.node.as_str();
+        self.add(replica_set, node);
+        if replica_set.is_made && !conversion.is_committed {
+            return false;
+        }
+        replica_set.wanted = Some(node.to_owned());
+        match &replica_set.lease {
+            None => replica_set.lease = Some(Lease::first(node)),
+            Some(lease) if lease.primary == node => {}
+            Some(lease) if !replica_set.is_made || self.swarm.node(&lease.primary).is_none() => {
+                let (before, next) = (lease.primary.clone(), lease.given_up(node));
+                replica_set.lease = Some(next);
+                let is_kept = self.swarm.node(&before).is_some();
+                let members = &mut replica_set.members;
+                members.retain(|it| is_kept || it.node != before);
+            }
+            // The primary hands it over.
+            Some(_) => {}
+        }
+        true
     }
 
     fn follow_task(&self, replica_set: &mut ReplicaSet) {
@@ -236,7 +270,8 @@ impl Situation<'_> {
             .as_ref()
             .is_some_and(|node| *node != primary);
         let awaits_shared = shared.is_some_and(|node| !good.iter().any(|it| it == node));
-        if is_moving || awaits_shared || good.len() + 1 < self.copies {
+        let is_converting = replica_set.converting().is_some();
+        if is_moving || is_converting || awaits_shared || good.len() + 1 < self.copies {
             return;
         }
         good.sort_by_key(|node| {
@@ -264,7 +299,7 @@ impl Situation<'_> {
 }
 
 /// Clears the standby and increments the epoch, which invalidates all requests in flight.
-fn bump_epoch(replica_set: &mut ReplicaSet) {
+pub fn bump_epoch(replica_set: &mut ReplicaSet) {
     let lease = replica_set.lease.as_ref();
     replica_set.lease = lease.and_then(|lease| lease.after(&lease.primary, &Request::ClearStandby));
 }

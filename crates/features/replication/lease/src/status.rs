@@ -28,6 +28,10 @@ pub fn of(replica_set: &ReplicaSet, copies: u8, reports: &Reports, now: u64) -> 
     if let Some(problem) = problem(replica_set, copies, reports) {
         status["Problem"] = problem.into();
     }
+    if let Some(conversion) = &replica_set.conversion {
+        let host = replica_set.host(&conversion.node);
+        status["Conversion"] = conversion.describe(host).into();
+    }
     if let Some(failover) = &replica_set.failover {
         status["Takeover"] = json!({"From": failover.from, "Moment": time(failover.at)});
     }
@@ -105,7 +109,7 @@ fn member(replica_set: &ReplicaSet, member: &Member, reports: &Reports, now: u64
     shown.into()
 }
 
-/// Whether a replica is receiving its first copy, and nothing has failed.
+/// Whether a replica is receiving its first copy or the volume is being converted, and nothing has failed.
 #[must_use]
 pub fn is_first_copy(replica_set: &ReplicaSet, reports: &Reports) -> bool {
     let members = || replica_set.members.iter();
@@ -113,12 +117,19 @@ pub fn is_first_copy(replica_set: &ReplicaSet, reports: &Reports) -> bool {
         replica_set.primary() != Some(&it.node)
             && snapshot_time_of(replica_set, &it.node, reports).is_none()
     };
-    members().all(|it| problem_of(replica_set, it, reports).is_none()) && members().any(is_empty)
+    let is_copying = match &replica_set.conversion {
+        Some(conversion) => conversion.failure.is_none(),
+        None => members().any(is_empty),
+    };
+    is_copying && members().all(|it| problem_of(replica_set, it, reports).is_none())
 }
 
 /// Why the volume is not as safe as it should be, if so.
 #[must_use]
 pub fn problem(replica_set: &ReplicaSet, copies: u8, reports: &Reports) -> Option<String> {
+    if let Some(why) = replica_set.conversion_blocker() {
+        return Some(why);
+    }
     let primary = replica_set.primary()?;
     let Some(first) = replica_set.member(primary).filter(|it| !it.is_leaving) else {
         let text = "the primary has left the swarm, and no other node has a replica";

@@ -2,6 +2,7 @@
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
+use std::sync::atomic::AtomicBool;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use parking_lot::Mutex;
@@ -25,6 +26,7 @@ pub(super) struct Context {
     pub node: String,
     /// Where other nodes reach this one.
     pub addr: SocketAddr,
+    pub engine: Engine,
     pub volumes: Volumes,
     /// The folder with a file for each volume.
     pub records: PathBuf,
@@ -33,6 +35,8 @@ pub(super) struct Context {
     pub runtime: Handle,
     /// The client for the managers, while there is a session.
     pub managers: Mutex<Option<Channel>>,
+    /// Whether the assignments are the managers', and not only what an earlier daemon has saved.
+    pub has_assignments: AtomicBool,
     /// Signals that a volume's report has changed.
     pub news: Notify,
     /// Held while assignments are applied, and while a volume that they do not list is forgotten.
@@ -55,11 +59,13 @@ impl Context {
             identity: identity.clone(),
             node: identity.node_id().to_owned(),
             addr,
+            engine: engine.clone(),
             volumes: engine.volumes().clone(),
             records: engine.config().data_root.join("volume-copies"),
             sockets: engine.config().exec_root.join("guards"),
             runtime: Handle::current(),
             managers: Mutex::default(),
+            has_assignments: AtomicBool::new(false),
             news: Notify::new(),
             listing: Mutex::default(),
             group_commits: GroupCommits::default(),

@@ -137,8 +137,6 @@ impl LeaseLoop<'_> {
 
 /// Probes the disk while this node writes to the volume, and until a disk that has failed works again.
 fn probe_disk(volume: &Volume) {
-    // The first probe after a failure must begin while the replicas are within the maximum lag.
-    let period = PROBE_PERIOD.min(volume.options.every / 8);
     let (mut heard, mut due) = (0, Duration::ZERO);
     while !volume.stop.is_cancelled() {
         let now = watchdog::now();
@@ -152,7 +150,8 @@ fn probe_disk(volume: &Volume) {
             let result = disk_probe::probe(&volume.context.records);
             volume.facts.lock().disk.end_probe(&result);
         }
-        due = watchdog::now() + period;
+        // The first probe after a failure must begin while the replicas are within the maximum lag.
+        due = watchdog::now() + PROBE_PERIOD.min(volume.options().every / 8);
     }
     // The probe of another volume creates it again.
     let _ = std::fs::remove_file(volume.context.records.join(disk_probe::FILE));

@@ -9,6 +9,7 @@
 //! - `original`: the image that is written to, and what was written.
 //! - `sender`, `link`, `receiver`, `wire`: replicas and grants between two nodes.
 //! - `group`, `group_commit`: the volumes of one task, which are replicated and fail over together.
+//! - `converter`, `growth`: the reconciler's work for a conversion, and for a larger size.
 //! - `disk_probe`: detects a failed disk on the primary.
 //!
 //! They are threads because nearly all they do waits for a disk.
@@ -17,9 +18,11 @@
 //! changes which the next writer lacks is never written over or deleted, unless the volume is removed.
 
 mod context;
+mod converter;
 mod disk_probe;
 mod group;
 mod group_commit;
+mod growth;
 mod lease;
 mod link;
 mod managers;
@@ -34,6 +37,7 @@ mod wire;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -180,6 +184,7 @@ impl ReplicationNode {
             }
         }
         self.start(new);
+        self.context.has_assignments.store(true, Ordering::Relaxed);
         drop(turn);
         self.context.volumes.set_names_of_swarm(assignments.names);
     }

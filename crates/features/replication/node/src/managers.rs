@@ -28,18 +28,23 @@ impl ReplicationNode {
         *self.context.managers.lock() = Some(channel.clone());
         let _leave = Leave(&self.context);
         let (session_id, addr) = (session.id.clone(), self.context.addr);
-        let hello = serde_json::to_vec(&Hello { session_id, addr }).unwrap_or_default();
+        let hello = Hello {
+            session_id,
+            addr,
+            sends_inventory: true,
+        };
+        let hello = serde_json::to_vec(&hello).unwrap_or_default();
         let mut client = CopiesClient::new(channel.clone());
         match client.watch(hello).await {
             Ok(assignments) => tokio::select! {
-                error = self.listen(assignments.into_inner()) => error,
+                error = self.listen(assignments.into_inner(), channel) => error,
                 error = self.report(channel) => error,
             },
             Err(error) => error,
         }
     }
 
-    async fn listen(self: &Arc<Self>, mut stream: Streaming<Vec<u8>>) -> Status {
+    async fn listen(self: &Arc<Self>, mut stream: Streaming<Vec<u8>>, channel: &Channel) -> Status {
         loop {
             let assignments: Assignments = match stream.message().await {
                 Ok(Some(text)) => match serde_json::from_slice(&text) {
@@ -49,10 +54,31 @@ impl ReplicationNode {
                 Ok(None) => return Status::unavailable("the manager has ended the stream"),
                 Err(error) => return error,
             };
+            if assignments.is_restored {
+                match self.send_inventory(channel).await {
+                    Ok(()) => continue,
+                    Err(error) => return error,
+                }
+            }
             let service = Arc::clone(self);
             let _ = tokio::task::spawn_blocking(move || service.apply(assignments)).await;
             self.context.status.succeeded();
         }
+    }
+
+    async fn send_inventory(&self, channel: &Channel) -> Result<(), Status> {
+        for volume in self.volumes() {
+            let assignment = volume.state.lock().record.assignment.clone();
+            let message = NodeMessage::Inventory(Some(Box::new(assignment)));
+            tell(channel.clone(), &message).await?;
+            // The managers have dropped its report if they did not know that the volume is here.
+            let report = volume.report.lock().clone();
+            if let Some(report) = report {
+                let (volume, report) = (volume.id.clone(), Box::new(report));
+                tell(channel.clone(), &NodeMessage::Report { volume, report }).await?;
+            }
+        }
+        tell(channel.clone(), &NodeMessage::Inventory(None)).await
     }
 
     /// Reports all volumes, and then each one that changes.

@@ -205,17 +205,9 @@ impl Primary {
 
     fn mount(&self) -> Result<(), String> {
         let volume = &self.volume;
-        let mut state = volume.state.lock();
-        state.record.is_original = true;
-        volume.save(&mut state)?;
-        drop(state);
-        volume.facts.lock().snapshot_time = None;
-        let replica = ReplicaImage::at(&volume.place.dir());
-        replica
-            .become_original()
-            .map_err(|error| error.to_string())?;
+        volume.become_original()?;
         // A replica has holes where the image had zeros. Without the space it is still of use.
-        let _ = volume.place.reserve(volume.options.size);
+        let _ = volume.place.reserve(volume.options().size);
         release_watchdog(volume)?;
         let name = volume.name.clone();
         let failed = move |status| {
@@ -315,6 +307,18 @@ pub(super) fn unmount(volume: &Volume) -> Result<(), String> {
         image_disk::end_others(&image).map_err(|error| error.to_string())?;
     }
     release_watchdog(volume)
+}
+
+/// Readies the image for a change that is not tracked, after which the replicas are compared with it. There must be no
+/// [`Primary`].
+pub(super) fn take_offline(volume: &Volume) -> Result<(), String> {
+    if !volume.place.is_placed() {
+        return Ok(());
+    }
+    unmount(volume)?;
+    let _files = volume.files.lock();
+    receiver::open(volume).map_err(|error| error.to_string())?;
+    volume.become_original()
 }
 
 /// For a volume that is not mounted.

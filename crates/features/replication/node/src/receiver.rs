@@ -138,7 +138,7 @@ fn receive(
     bytes: u64,
 ) -> io::Result<Snapshot> {
     let is_whole = parcel.base == Base::Nothing;
-    let needed = match (is_whole, volume.options.size) {
+    let needed = match (is_whole, volume.options().size) {
         (true, size) => size.unwrap_or(bytes),
         // Changes are stored beside the image before they are written into it.
         (false, Some(_)) => bytes,
@@ -164,7 +164,7 @@ fn receive(
         }
     })?;
     // Zeros were written as holes.
-    if let Err(error) = volume.place.reserve(volume.options.size) {
+    if let Err(error) = volume.place.reserve(volume.options().size) {
         debug!(volume.name = %volume.name, %error, "reserving space for a replica failed");
     }
     Ok(snapshot)

@@ -145,7 +145,7 @@ fn run_round(group: &[Arc<Sender>]) {
                 schedule.calling.reset();
                 schedule.reading.reset();
                 // Half of the time is for the next round, so that no replica exceeds the maximum lag.
-                confirmed.whole + link.volume.options.every / 2
+                confirmed.whole + link.volume.options().every / 2
             }
             Err(_) if has_read => watchdog::now() + schedule.reading.next_delay(),
             Err(_) => watchdog::now() + schedule.calling.next_delay(),

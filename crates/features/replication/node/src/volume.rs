@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
+use skep_blocks::ReplicaImage;
 use skep_engine::volume::ReplicatedVolume;
 use skep_files::Durability;
 use skep_lease::messages::{NodeMessage, ReplicaReport, Report, VolumeAssignment};
@@ -44,7 +45,7 @@ pub(super) struct Volume {
     pub context: Arc<Context>,
     pub id: String,
     pub name: String,
-    pub options: VolumeOptions,
+    options: Mutex<VolumeOptions>,
     pub place: ReplicatedVolume,
     all: Weak<Mutex<BTreeMap<String, Arc<Volume>>>>,
     /// Never held for long: grants wait for it.
@@ -138,7 +139,7 @@ impl Volume {
             context: Arc::clone(context),
             id: assignment.id.clone(),
             name: assignment.name.clone(),
-            options: VolumeOptions::parse(&assignment.options)?,
+            options: Mutex::new(VolumeOptions::parse(&assignment.options)?),
             place,
             all: Arc::downgrade(all),
             state: Mutex::new(State {
@@ -179,6 +180,9 @@ impl Volume {
                 .lease
                 .iter()
                 .for_each(|it| state.lease_state.learn(it));
+            if let Ok(options) = VolumeOptions::parse(&assignment.options) {
+                *self.options.lock() = options;
+            }
             state.record.assignment = assignment;
         }
         // If it fails, the lease's thread tries again and says why.
@@ -201,6 +205,21 @@ impl Volume {
         let all = self.all.upgrade().unwrap_or_default();
         let all = all.lock();
         ids.iter().filter_map(|id| all.get(id).cloned()).collect()
+    }
+
+    pub fn options(&self) -> VolumeOptions {
+        self.options.lock().clone()
+    }
+
+    /// Records that the image is about to be written to, so that it is no longer taken for a replica.
+    pub fn become_original(&self) -> Result<(), String> {
+        let mut state = self.state.lock();
+        state.record.is_original = true;
+        self.save(&mut state)?;
+        drop(state);
+        self.facts.lock().snapshot_time = None;
+        let replica = ReplicaImage::at(&self.place.dir());
+        replica.become_original().map_err(|error| error.to_string())
     }
 
     pub fn is_primary(&self) -> bool {
@@ -284,7 +303,7 @@ impl Volume {
         // Replicas do not age while the disk takes no writes. Otherwise the standby would be cleared before a failover.
         let now = facts.disk.doubted_since.unwrap_or_else(watchdog::now);
         let replicas = facts.replicas.iter().map(|(node, (replica, whole))| {
-            let is_fresh = whole.is_some_and(|whole| now <= whole + self.options.every);
+            let is_fresh = whole.is_some_and(|whole| now <= whole + self.options().every);
             let replica = replica.clone();
             (
                 node.clone(),

@@ -20,6 +20,7 @@ mod swarm;
 mod tasks;
 pub mod volume_names;
 pub mod volume_nodes;
+pub mod volume_promotion;
 pub mod volumes;
 
 use std::sync::Arc;

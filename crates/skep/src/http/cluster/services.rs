@@ -129,7 +129,7 @@ async fn to_spec(
     if let Some(task) = &mut spec.task {
         networks::to_ids(&call.api, manager, &mut task.networks).await?;
     }
-    volume_names::check_service(call, &spec).await?;
+    volume_names::check_service(call, &mut spec).await?;
     Ok(spec)
 }
 

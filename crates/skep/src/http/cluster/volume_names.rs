@@ -1,4 +1,5 @@
-//! Keeps a replicated volume from taking the name of a volume that a node has. Its service would start on an empty volume.
+//! Finds the volumes that nodes have under the name of a new replicated volume. One of them is converted, because the
+//! service would otherwise start on an empty volume.
 
 use std::time::Duration;
 
@@ -6,7 +7,11 @@ use futures::{StreamExt as _, TryStreamExt as _};
 use http::{Request, StatusCode, header};
 use http_body_util::{BodyExt as _, Limited};
 use hyper_util::rt::TokioIo;
-use skep_lease::replica_set::{asks_for_replication, driver_of, is_replicated, mounts};
+use skep_lease::conversion::{FROM_OPTION, SOURCES_OPTION};
+use skep_lease::replica_set::{
+    asks_for_replication, driver_of, is_replicated, mounts, replicating_drivers,
+};
+use skep_lease::{DRIVER, VolumeOptions};
 use skep_objects::ErrorKind;
 use skep_objects::swarmkit::{self as proto, node_status::State};
 use skep_rpc::Backoff;
@@ -27,25 +32,22 @@ pub(super) fn name_of(volume: &proto::Volume) -> &str {
     annotations.map_or("", |it| &it.name)
 }
 
-/// Checks the replicated volumes that a service would create.
-pub(super) async fn check_service(call: &Call, spec: &proto::ServiceSpec) -> Result<()> {
-    for mount in mounts(spec.task.as_deref()) {
-        if driver_of(mount).is_some_and(asks_for_replication) {
-            check(call, &mount.source).await?;
-        }
+/// [`find_sources`] for the replicated volumes that a service would create.
+pub(super) async fn check_service(call: &Call, spec: &mut proto::ServiceSpec) -> Result<()> {
+    for (name, driver) in replicating_drivers(spec) {
+        find_sources(call, name, driver).await?;
     }
     Ok(())
 }
 
-/// Refuses an update that gives the driver `skep` to a volume that a node with a task of the service has with another
-/// driver. The update would stop that task, and the node would reject the next one.
+/// Refuses an update that gives the driver `skep`, without replicas, to a volume that a node with a task of the service
+/// has with another driver. The update would stop that task, and the node would reject the next one.
 pub(super) async fn check_update(
     call: &Call,
     service: &proto::Service,
     spec: &proto::ServiceSpec,
 ) -> Result<()> {
-    let is_skep =
-        |mount: &&proto::Mount| driver_of(mount).is_some_and(|it| it.name == skep_lease::DRIVER);
+    let is_skep = |mount: &&proto::Mount| driver_of(mount).is_some_and(|it| it.name == DRIVER);
     let before = mounts(service.spec.as_ref().and_then(|it| it.task.as_deref()));
     let is_new = |mount: &&proto::Mount| {
         !before
@@ -57,7 +59,7 @@ pub(super) async fn check_update(
         .iter()
         .filter(is_skep)
         .filter(is_new)
-        .filter(|it| is_plain(&it.source))
+        .filter(|it| is_plain(&it.source) && !driver_of(it).is_some_and(asks_for_replication))
         .collect();
     if added.is_empty() {
         return Ok(());
@@ -80,10 +82,10 @@ pub(super) async fn check_update(
             .flatten()
             .flatten()
             .flatten()
-            .find(|it| it["Driver"] != skep_lease::DRIVER)
+            .find(|it| it["Driver"] != DRIVER)
         {
             return Err(ApiError::invalid(format!(
-                "volume {name} already exists with the driver {}, which cannot be changed: use a new name, and restore a backup into it",
+                "volume {name} already exists with the driver {}, and can only be converted to a replicated volume: add copies=2",
                 volume["Driver"]
             )));
         }
@@ -99,8 +101,15 @@ pub(super) fn is_plain(name: &str) -> bool {
             .all(|it| it.is_ascii_alphanumeric() || "-_.".contains(it))
 }
 
-/// Refuses the name for a new replicated volume unless every skep node confirms that it has no such volume.
-pub(super) async fn check(call: &Call, name: &str) -> Result<()> {
+/// For a new replicated volume: adds the nodes that have a volume of its name to the options. Every skep node has to
+/// answer.
+pub(super) async fn find_sources(
+    call: &Call,
+    name: &str,
+    driver: &mut proto::Driver,
+) -> Result<()> {
+    let invalid = |why: String| ApiError::invalid(format!("volume {name}: {why}"));
+    VolumeOptions::parse(&driver.options).map_err(invalid)?;
     if !is_plain(name) {
         return Ok(());
     }
@@ -114,31 +123,66 @@ pub(super) async fn check(call: &Call, name: &str) -> Result<()> {
     }
     let mut nodes = ask!(manager, list_nodes, proto::ListNodesRequest::default())?.nodes;
     nodes.retain(|node| !skep_manager::is_dockerd(node));
-    let answers = futures::stream::iter(nodes).map(|node| host_with_volume(call, node, name));
+    let answers = futures::stream::iter(nodes).map(|node| source_on(call, node, name));
     let answers = answers.buffer_unordered(CONCURRENT_NODES);
-    let hosts: Vec<Option<String>> = answers.try_collect().await?;
-    let mut hosts: Vec<String> = hosts.into_iter().flatten().collect();
-    hosts.sort();
-    match hosts.is_empty() {
-        true => Ok(()),
-        false => Err(ApiError::invalid(format!(
-            "volume {name} already exists on {}, and an existing volume cannot be replicated: use a new name, \
-             and restore a backup into it",
-            hosts.join(", ")
-        ))),
+    let sources: Vec<Option<Source>> = answers.try_collect().await?;
+    let from = driver.options.get(FROM_OPTION).map(String::as_str);
+    let sources = choose(sources.into_iter().flatten().collect(), from).map_err(invalid)?;
+    if !sources.is_empty() {
+        let sources = sources.join(" ");
+        driver.options.insert(SOURCES_OPTION.to_owned(), sources);
     }
+    Ok(())
 }
 
-/// The node's host name, if it has a volume of its own with this name.
-async fn host_with_volume(call: &Call, node: proto::Node, name: &str) -> Result<Option<String>> {
+/// A node's own volume with the name of a new replicated one.
+struct Source {
+    host: String,
+    node: String,
+    volume: serde_json::Value,
+}
+
+/// The ids of the nodes, first that whose volume is converted.
+fn choose(mut sources: Vec<Source>, from: Option<&str>) -> Result<Vec<String>, String> {
+    let is_chosen = |it: &Source| from.is_none_or(|from| from == it.host || from == it.node);
+    sources.sort_by_key(|it| (!is_chosen(it), it.host.clone()));
+    match (sources.iter().filter(|it| is_chosen(it)).count(), from) {
+        (0, None) => return Ok(Vec::new()),
+        (0, Some(from)) => return Err(format!("{from} has no volume of this name to convert")),
+        (1, _) => {}
+        _ => {
+            let hosts: Vec<&str> = sources.iter().map(|it| it.host.as_str()).collect();
+            return Err(format!(
+                "{} have a volume of this name: choose the one to convert with the driver option from=NODE",
+                hosts.join(", ")
+            ));
+        }
+    }
+    let Source { host, volume, .. } = &sources[0];
+    let has_options = volume["Options"]
+        .as_object()
+        .is_some_and(|it| !it.is_empty());
+    if volume["Driver"] != DRIVER && (volume["Driver"] != "local" || has_options) {
+        return Err(format!(
+            "it already exists on {host}, and is not stored on that node's disk: use a new name, and restore a \
+             backup into it"
+        ));
+    }
+    Ok(sources.into_iter().map(|it| it.node).collect())
+}
+
+async fn source_on(call: &Call, node: proto::Node, name: &str) -> Result<Option<Source>> {
     let host = node.description.map_or(node.id.clone(), |it| it.hostname);
     let (deadline, mut cause) = (Instant::now() + NODE_TIMEOUT, "it is down".to_owned());
     let mut backoff = Backoff::doubling(Duration::from_millis(50), Duration::from_secs(1));
     while node.status.as_ref().map(|it| it.state()) != Some(State::Down)
         && Instant::now() < deadline
     {
-        cause = match timeout_at(deadline, has_volume(call, &node.id, name)).await {
-            Ok(Ok(has)) => return Ok(has.then_some(host)),
+        cause = match timeout_at(deadline, inspect(call, &node.id, name)).await {
+            Ok(Ok(found)) => {
+                let (own, node) = (found.filter(is_own), node.id);
+                return Ok(own.map(|volume| Source { host, node, volume }));
+            }
             Ok(Err(error)) => error,
             Err(_) => "it does not answer".to_owned(),
         };
@@ -150,11 +194,9 @@ async fn host_with_volume(call: &Call, node: proto::Node, name: &str) -> Result<
     )))
 }
 
-async fn has_volume(call: &Call, node: &str, name: &str) -> Result<bool, String> {
-    // The leftovers of a removed replicated volume on a node do not count as a volume.
-    let is_own =
-        |it: serde_json::Value| it["Driver"] != skep_lease::DRIVER || it["Scope"] != "global";
-    Ok(inspect(call, node, name).await?.is_some_and(is_own))
+/// Whether a node's volume is not its part of a replicated one, or the leftover of that.
+pub(super) fn is_own(volume: &serde_json::Value) -> bool {
+    volume["Driver"] != DRIVER || volume["Scope"] != "global"
 }
 
 pub(super) async fn inspect(

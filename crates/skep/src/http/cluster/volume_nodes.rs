@@ -5,7 +5,7 @@ use skep_lease::replica_set::mounts;
 use skep_lease::{ReplicaSet, VolumeRecord as _};
 use skep_objects::swarmkit::{self as proto, mount, node_status::State};
 
-use super::volume_names::{CONCURRENT_NODES, NODE_TIMEOUT, inspect, is_plain, name_of};
+use super::volume_names::{CONCURRENT_NODES, NODE_TIMEOUT, inspect, is_own, is_plain, name_of};
 use super::{Manager, ask};
 use crate::http::call::Call;
 use crate::http::error::{ApiError, Result};
@@ -45,6 +45,16 @@ pub async fn find(call: &Call, name: &str, search: Search) -> Result<Option<Stri
     if search == Search::OfServices && !is_mounted_by_service(&manager, name).await? {
         return Ok(None);
     }
+    other_node_with(call, &manager, name).await
+}
+
+/// The only other node that has a volume of its own with this name.
+pub(super) async fn other_node_with(
+    call: &Call,
+    manager: &Manager,
+    name: &str,
+) -> Result<Option<String>> {
+    let own = call.api.swarm.node_id();
     let mut nodes = ask!(manager, list_nodes, proto::ListNodesRequest::default())?.nodes;
     nodes.retain(|node| {
         let is_down = node.status.as_ref().map(|it| it.state()) == Some(State::Down);
@@ -62,7 +72,7 @@ async fn only_node_with(
         let found = tokio::time::timeout(NODE_TIMEOUT, inspect(call, &node.id, name)).await;
         let host = node.description.map_or(node.id.clone(), |it| it.hostname);
         match found {
-            Ok(Ok(found)) => Ok(found.map(|_| (host, node.id))),
+            Ok(Ok(found)) => Ok(found.filter(is_own).map(|_| (host, node.id))),
             Ok(Err(_)) | Err(_) => Err(ApiError::unavailable(format!(
                 "cannot check whether node {host} has the volume {name}: try again, or say where it is with --node"
             ))),

@@ -100,10 +100,16 @@ pub async fn create(
 
 /// Whether a request is for a replicated volume, and this node is a manager.
 pub async fn asks_for_replication(call: &Call, request: &VolumeCreate) -> bool {
-    if !skep_lease::replica_set::asks_for_replication(&driver_of(request)) {
+    let driver = driver_of(request);
+    if driver.name != skep_lease::DRIVER || !driver.options.contains_key("copies") {
         return false;
     }
     call.api.swarm.settled().await;
+    if !skep_lease::replica_set::asks_for_replication(&driver) {
+        // `copies=1` removes the replicas of one that exists.
+        let known = find(call, &request.name).await;
+        return known.is_ok_and(|it| it.is_some_and(|it| is_replicated(&it)));
+    }
     call.api.manager().is_ok()
 }
 
@@ -115,9 +121,10 @@ fn driver_of(request: &VolumeCreate) -> proto::Driver {
 }
 
 pub async fn create_replicated(call: &Call, request: VolumeCreate) -> Result<Volume> {
-    volume_names::check(call, &request.name).await?;
+    let mut driver = driver_of(&request);
+    volume_names::find_sources(call, &request.name, &mut driver).await?;
     let spec = proto::VolumeSpec {
-        driver: Some(driver_of(&request)),
+        driver: Some(driver),
         annotations: Some(proto::Annotations {
             name: request.name,
             labels: request.labels.unwrap_or_default(),

@@ -15,6 +15,7 @@ use skep_objects::timestamp::timestamp;
 use skep_store::{Store, StoreObject, Tx, TxError, UpdateError};
 
 use crate::ca::expiry::certificate_expiry;
+use crate::volumes::{replicated, restored::RestoredNodes};
 
 /// Changes in one entry of the log.
 const MAX_CHANGES: usize = 200;
@@ -124,6 +125,13 @@ impl Restoration {
         put(store, &all.nodes).await?;
         put(store, &all.services).await?;
         put(store, &all.tasks).await?;
+        let able = all
+            .nodes
+            .iter()
+            .filter(|it| replicated::blocker(it).is_none());
+        let nodes = able.map(|it| it.id.clone()).collect();
+        let stored = store.update(|tx| RestoredNodes { nodes }.store(tx)).await;
+        stored.map_err(|error| RestoreError::Write(error.to_string()))?;
         put(store, &all.clusters).await
     }
 }

@@ -39,7 +39,9 @@ pub fn create(tx: &mut Tx, request: CreateVolumeRequest) -> Answer<CreateVolumeR
         .clone()
         .filter(|it| it.name == skep_lease::DRIVER)
     {
-        if !asks_for_replication(&driver) || spec.access_mode.is_some() {
+        let name = spec.annotations.as_ref().map_or("", |it| &it.name);
+        let is_known = crate::volumes::replicated::named(tx, name).is_some();
+        if !(is_known || asks_for_replication(&driver)) || spec.access_mode.is_some() {
             return refuse("the driver skep does not support cluster volume options: use copies=2");
         }
         let volume = replicated_volume::create(tx, spec.annotations.unwrap_or_default(), driver)?;
@@ -155,7 +157,9 @@ pub fn update(tx: &mut Tx, request: UpdateVolumeRequest) -> Answer<UpdateVolumeR
     let stored = find(tx, &request.volume_id)?.clone();
     let was = stored.spec.clone().unwrap_or_default();
     if is_replicated(&stored) {
-        return refuse("a replicated volume cannot be changed");
+        return refuse(
+            "to change the options of a replicated volume, repeat `volume create` with the new ones",
+        );
     }
     let fixed = VolumeSpec {
         annotations: was.annotations.clone(),

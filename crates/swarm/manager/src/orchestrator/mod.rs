@@ -35,9 +35,10 @@ mod update;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
+use skep_lease::{ReplicaSet, VolumeRecord as _};
 use skep_objects::swarmkit::{Service, Task, TaskState};
 use skep_store::records::Record as _;
-use skep_store::{Event, Object, TxError, View};
+use skep_store::{Event, Object, StoreObject as _, TxError, View};
 
 use self::drain::Drains;
 pub use self::enforcer::ConstraintEnforcer;
@@ -50,6 +51,7 @@ use self::slot_reconciler::{Mark, TaskSlot, TimerTarget};
 use self::update::UpdatableSlots;
 use crate::clock::{Moment, MonotonicTime};
 use crate::pass::{Pass, Stage};
+use crate::volumes::replicated::service_with;
 
 /// The orchestrator's stage.
 #[derive(Debug, Default)]
@@ -206,6 +208,14 @@ impl Stage for Orchestrator {
             Some(Object::Task(task)) => self.observe_task(event, task, view),
             Some(Object::Node(node)) => self.observe_node(event, node, view),
             Some(Object::Cluster(cluster)) => self.observe_cluster(event, cluster, view),
+            Some(Object::Volume(volume)) => {
+                // Its update may wait for the volume's conversion.
+                let state = ReplicaSet::of(volume).ok().flatten();
+                let user = state.and_then(|it| it.conversion);
+                if let Some(service) = user.and_then(|_| service_with(view, volume.name(), None)) {
+                    self.mark(&service.id, false);
+                }
+            }
             _ => {
                 if let Some(service) = rebalance::RebalanceRequest::name_in(event) {
                     self.mark(service, false);

@@ -27,6 +27,9 @@ impl ReplicatedChoice {
         let (Some(replica_set), Some(options)) = (replica_set, options_of(volume)) else {
             return Err(format!("volume {name} cannot be read"));
         };
+        if let Some(why) = replica_set.conversion_blocker() {
+            return Err(format!("volume {name}: {why}"));
+        }
         let architectures = match replica_set.is_made {
             true => Ok(vec![replica_set.architecture.clone()]),
             false => nodes::architectures_for(view, options.copies),

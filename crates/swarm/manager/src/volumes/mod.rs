@@ -15,6 +15,7 @@ mod publisher;
 pub mod publishing;
 pub mod replicated;
 pub mod reports;
+pub mod restored;
 mod users;
 
 pub use publisher::VolumePublisher;

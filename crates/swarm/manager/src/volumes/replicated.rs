@@ -3,14 +3,60 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use skep_lease::{DRIVER, Member, OBSTACLE_LABEL, replica_set};
-use skep_objects::swarmkit::{Node, Volume, node_status};
-use skep_store::{StoreObject as _, View};
+use skep_lease::{DRIVER, Member, OBSTACLE_LABEL, ReplicaSet, VolumeRecord as _, replica_set};
+use skep_objects::swarmkit::{Mount, Node, Service, Volume, mount, node_status};
+use skep_store::{StoreObject as _, Tx, TxError, View};
 
 /// The replicated volume that has this name.
 pub fn named<'a>(view: &'a View, name: &str) -> Option<&'a Arc<Volume>> {
     let mut found = view.by_name::<Volume>(name);
     found.find(|volume| volume.name() == name && replica_set::is_replicated(volume))
+}
+
+/// The mounts of a service that are volumes.
+pub fn volume_mounts(service: &Service) -> impl Iterator<Item = &Mount> {
+    let task = service.spec.as_ref().and_then(|spec| spec.task.as_deref());
+    let mounts = replica_set::mounts(task).iter();
+    mounts.filter(|it| it.r#type() == mount::Type::Volume)
+}
+
+/// A service other than `but` that mounts volumes of this name.
+pub fn service_with<'a>(view: &'a View, name: &str, but: Option<&str>) -> Option<&'a Service> {
+    let has = |service: &&Service| {
+        but != Some(&service.id) && volume_mounts(service).any(|it| it.source == name)
+    };
+    view.services().map(|service| &**service).find(has)
+}
+
+/// Replaces the task of the service that mounts a volume, as `service update --force` does.
+pub fn restart_user(tx: &mut Tx, name: &str) -> Result<(), TxError> {
+    let Some(id) = service_with(tx, name, None).map(|it| it.id.clone()) else {
+        return Ok(());
+    };
+    let restart = |service: &mut Service| {
+        if let Some(task) = service.spec.as_mut().and_then(|it| it.task.as_mut()) {
+            task.force_update += 1;
+        }
+        service.spec_version = service.meta.as_ref().and_then(|meta| meta.version);
+        service.update_status = None;
+    };
+    tx.edit_service(&id, restart).map(drop)
+}
+
+/// Why an update has to leave the service's task running, and whether that is a failure.
+pub fn update_blocker(view: &View, service: &Service) -> Option<(String, bool)> {
+    let blockers = volume_mounts(service).filter_map(|mount| {
+        let replica_set = ReplicaSet::of(named(view, &mount.source)?).ok()??;
+        let conversion = replica_set.conversion.as_ref();
+        let conversion = conversion.filter(|it| it.changes_driver() && !it.is_swapping())?;
+        let why = format!(
+            "volume {}: {}",
+            mount.source,
+            replica_set.conversion_blocker()?
+        );
+        Some((why, conversion.failure.is_some()))
+    });
+    blockers.max_by_key(|(_, has_failed)| *has_failed)
 }
 
 /// Why a node cannot have replicated volumes, if it cannot.

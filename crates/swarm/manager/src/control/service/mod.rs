@@ -35,14 +35,14 @@ type Answer<T> = Result<T, ControlError>;
 
 /// Creates a service. The orchestrator creates its tasks.
 pub fn create(tx: &mut Tx, request: CreateServiceRequest) -> Answer<CreateServiceResponse> {
-    let spec = request.spec.ok_or_else(ControlError::missing_argument)?;
+    let mut spec = request.spec.ok_or_else(ControlError::missing_argument)?;
     validate_service_spec(&spec)?;
     check::all(tx, &spec, None)?;
     let id = new_id();
     // The conflict of names is the reason to give, not that the other service has the volumes.
     let name = spec.annotations.as_ref().map_or("", |it| &it.name);
     if tx.by_name::<Service>(name).next().is_none() {
-        replicated_volume::declare(tx, &spec, &id)?;
+        replicated_volume::declare(tx, &mut spec, &id)?;
     }
     let service = Service {
         id,

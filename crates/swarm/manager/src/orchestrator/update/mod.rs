@@ -26,6 +26,7 @@ use super::service::{self, Mode};
 use super::slot::{self, SlotKey, Tasks};
 use crate::clock::MonotonicTime;
 use crate::pass::Pass;
+use crate::volumes::replicated::update_blocker;
 
 const DEFAULT_MONITOR_PERIOD: Duration = Duration::from_secs(5);
 /// The shortest time that a new task gets to find a node. The scheduler retries as soon as there is
@@ -133,6 +134,9 @@ pub fn advance(
     if service.update_status.is_none() {
         service = begin(pass, &service)?;
     }
+    if !outdated.is_empty() && wait_for_conversion(pass, &service)? {
+        return Ok((None, Vec::new(), None));
+    }
     let config = Config::of(&service);
     let mut progress = match progress.filter(|progress| progress.is_of(&service)) {
         Some(progress) => progress,
@@ -151,6 +155,24 @@ pub fn advance(
         return Ok((None, started, None));
     }
     Ok((Some(progress), started, wake))
+}
+
+/// Keeps the old task running while its volumes are copied. A failed copy pauses the update.
+fn wait_for_conversion(pass: &mut Pass<'_>, service: &Service) -> Result<bool, TxError> {
+    let Some((why, has_failed)) = update_blocker(pass.tx, service) else {
+        return Ok(false);
+    };
+    pass.tx.edit_service(&service.id, |service| {
+        let status = service.update_status.get_or_insert_default();
+        status.message = why;
+        if has_failed {
+            status.set_state(match status.state() {
+                UpdateState::RollbackStarted => UpdateState::RollbackPaused,
+                _ => UpdateState::Paused,
+            });
+        }
+    })?;
+    Ok(true)
 }
 
 /// Whether an update or a rollback has begun and not ended.

@@ -1,21 +1,24 @@
 //! What the control API checks and does for replicated volumes. Such a volume has one writer, so that whatever would
 //! run two tasks with it is refused.
 
+mod change;
+
 use skep_lease::VolumeRecord as _;
+use skep_lease::conversion::{FROM_OPTION, SOURCES_OPTION};
 use skep_lease::replica_set::{self, asks_for_replication, driver_of, mounts};
-use skep_lease::{DRIVER, ReplicaSet, VolumeOptions};
+use skep_lease::{Conversion, ConversionKind, DRIVER, ReplicaSet, VolumeOptions};
 use skep_objects::autoscale::Autoscale;
 use skep_objects::ids::new_id;
 use skep_objects::swarmkit::service_spec::Mode;
 use skep_objects::swarmkit::update_config::UpdateOrder;
 use skep_objects::swarmkit::{
-    Annotations, Driver, Mount, Node, Service, ServiceSpec, TaskState, Volume, VolumeSpec, mount,
+    Annotations, Driver, Mount, Node, ServiceSpec, TaskState, Volume, VolumeSpec, mount,
     node_status::State,
 };
 use skep_store::{StoreObject as _, Tx, View};
 
 use super::{error::ControlError, validate::validate_object_name};
-use crate::volumes::replicated::{self as nodes, named};
+use crate::volumes::replicated::{self as nodes, named, service_with};
 
 type Answer<T> = Result<T, ControlError>;
 
@@ -23,23 +26,67 @@ fn invalid(name: &str, why: impl std::fmt::Display) -> ControlError {
     ControlError::Invalid(format!("volume {name}: {why}"))
 }
 
-/// Stores a replicated volume, or returns the one that has this name and these options. It is made where its first task
-/// runs.
+/// Stores a replicated volume, or gives the one of this name these options.
 pub fn create(tx: &mut Tx, annotations: Annotations, driver: Driver) -> Answer<Volume> {
+    let name = annotations.name.clone();
+    match named(tx, &name).cloned() {
+        Some(known) => {
+            if change::options(tx, &known, &driver, &new_id())? {
+                // The image grows between two tasks.
+                nodes::restart_user(tx, &name)?;
+            }
+        }
+        None => {
+            if let Some(other) = service_with(tx, &name, None) {
+                let why = format!(
+                    "the service {} has volumes of this name on its nodes: to convert one, give the driver and its \
+                     options in that service's mount",
+                    other.name()
+                );
+                return Err(invalid(&name, why));
+            }
+            store_new(tx, annotations, driver, &new_id())?;
+        }
+    }
+    let stored = named(tx, &name).ok_or_else(|| ControlError::not_found("volume", &name))?;
+    Ok(Volume::clone(stored))
+}
+
+/// The volume is made where its first task runs, or converted from the first of the sources in its options.
+fn store_new(
+    tx: &mut Tx,
+    annotations: Annotations,
+    mut driver: Driver,
+    conversion: &str,
+) -> Answer<()> {
     let name = annotations.name.clone();
     if name.len() < 2 || validate_object_name(Some(&annotations)).is_err() {
         let why = "a replicated volume needs a name of 2 to 64 letters, digits and -_. between them, without placeholders";
         return Err(invalid(&format!("{name:?}"), why));
     }
+    let sources = driver.options.remove(SOURCES_OPTION).unwrap_or_default();
+    driver.options.remove(FROM_OPTION);
     let options = VolumeOptions::parse(&driver.options).map_err(|why| invalid(&name, why))?;
-    if let Some(known) = named(tx, &name) {
-        return check_same(known, Some(&driver)).map(|()| Volume::clone(known));
-    }
     nodes::architectures_for(tx, options.copies).map_err(|why| invalid(&name, why))?;
-    if let Some(other) = service_with(tx, &name, None) {
+    let mut sources = sources.split_whitespace().map(str::to_owned);
+    let source = sources.next();
+    let mut replica_set = ReplicaSet {
+        superseded: sources.collect(),
+        ..ReplicaSet::default()
+    };
+    if let Some(source) = source {
+        let node = tx.node(&source);
+        let node = node.ok_or_else(|| ControlError::not_found("node", &source))?;
+        if let Some(why) = nodes::blocker(node) {
+            let why = format!("it cannot be converted on {}: {why}", nodes::host(node));
+            return Err(invalid(&name, why));
+        }
+        let kind = ConversionKind::ToReplicated;
+        replica_set.conversion = Some(Conversion::new(conversion, kind, &source));
+    } else if let Some(other) = service_with(tx, &name, None) {
         let why = format!(
-            "the service {} has volumes of this name on its nodes, and an existing volume cannot be replicated: \
-             use a new name, and restore a backup into it",
+            "the service {} mounts a volume of this name, and no skep node was found that has it: deploy the \
+             service again with the driver and its options, or use a new name",
             other.name()
         );
         return Err(invalid(&name, why));
@@ -55,60 +102,35 @@ pub fn create(tx: &mut Tx, annotations: Annotations, driver: Driver) -> Answer<V
         spec: Some(spec),
         ..Volume::default()
     };
-    ReplicaSet::default().write(&mut volume);
-    Ok(Volume::clone(&*tx.create_volume(volume)?))
+    replica_set.write(&mut volume);
+    Ok(tx.create_volume(volume).map(drop)?)
 }
 
-/// Refuses a driver or options that differ from the volume's, and a volume that is being removed.
-fn check_same(volume: &Volume, driver: Option<&Driver>) -> Answer<()> {
-    let name = volume.name();
-    if volume.pending_delete {
-        return Err(ControlError::Precondition(format!(
-            "volume {name} is being removed"
-        )));
-    }
-    let Some(driver) = driver.filter(|it| it.name != DRIVER || !it.options.is_empty()) else {
-        return Ok(());
-    };
-    let options = (driver.name == DRIVER).then(|| VolumeOptions::parse(&driver.options));
-    match options.transpose().map_err(|why| invalid(name, why))? == replica_set::options_of(volume)
-    {
-        true => Ok(()),
-        false => Err(ControlError::Exists(format!(
-            "volume {name} already exists as a replicated volume with other options, which cannot be changed"
-        ))),
-    }
-}
-
-/// A service other than `but` that mounts volumes of this name.
-fn service_with<'a>(view: &'a View, name: &str, but: Option<&str>) -> Option<&'a Service> {
-    let has = |service: &&Service| {
-        let task = service.spec.as_ref().and_then(|spec| spec.task.as_deref());
-        let is_meant = |it: &Mount| it.r#type() == mount::Type::Volume && it.source == name;
-        but != Some(&service.id) && mounts(task).iter().any(is_meant)
-    };
-    view.services().map(|service| &**service).find(has)
-}
-
-/// Checks a service's replicated volumes, and stores those that are new. `id` is the service's. The store must still
-/// have its old spec: a volume that this mounts has data on the nodes.
-pub fn declare(tx: &mut Tx, spec: &ServiceSpec, id: &str) -> Answer<()> {
-    for mount in mounts(spec.task.as_deref()) {
-        let (name, driver) = (&mount.source, driver_of(mount));
-        match (named(tx, name), mount.r#type()) {
+/// Checks a service's replicated volumes, and stores those that are new or changed. `id` is the service's. The store
+/// must still have its old spec: a volume that this mounts has data on the nodes.
+pub fn declare(tx: &mut Tx, spec: &mut ServiceSpec, id: &str) -> Answer<()> {
+    let conversion = new_id();
+    for mount in take_mounts(spec) {
+        let (name, driver) = (&mount.source, driver_of(&mount));
+        match (named(tx, name).cloned(), mount.r#type()) {
             (Some(_), mount::Type::Cluster) => {
                 return Err(invalid(
                     name,
                     "a replicated volume is mounted with type=volume",
                 ));
             }
-            (Some(known), mount::Type::Volume) => check_same(known, driver)?,
+            (Some(known), mount::Type::Volume) => {
+                change::follow_mount(tx, &known, (spec, id), &mount, &conversion)?;
+                if named(tx, name).is_none() {
+                    continue;
+                }
+            }
             _ => {
-                // A node would refuse it later, for each task again.
-                let own = driver.filter(|driver| driver.name == DRIVER);
-                let options = own.map(|driver| VolumeOptions::parse(&driver.options));
-                options.transpose().map_err(|why| invalid(name, why))?;
                 let Some(driver) = driver.filter(|driver| asks_for_replication(driver)) else {
+                    // A node would refuse it later, for each task again.
+                    let own = driver.filter(|driver| driver.name == DRIVER);
+                    let options = own.map(|driver| VolumeOptions::parse(&driver.options));
+                    options.transpose().map_err(|why| invalid(name, why))?;
                     continue;
                 };
                 let annotations = Annotations {
@@ -116,7 +138,7 @@ pub fn declare(tx: &mut Tx, spec: &ServiceSpec, id: &str) -> Answer<()> {
                     labels: mount.volume_options.clone().unwrap_or_default().labels,
                     ..Annotations::default()
                 };
-                create(tx, annotations, driver.clone())?;
+                store_new(tx, annotations, driver.clone(), &conversion)?;
             }
         }
         let other = || {
@@ -128,6 +150,18 @@ pub fn declare(tx: &mut Tx, spec: &ServiceSpec, id: &str) -> Answer<()> {
         }
     }
     Ok(())
+}
+
+/// The mounts of a spec. The spec itself loses the option that is not to be stored.
+fn take_mounts(spec: &mut ServiceSpec) -> Vec<Mount> {
+    let all = mounts(spec.task.as_deref()).to_vec();
+    let mut drivers = all.iter().filter_map(driver_of);
+    if drivers.any(|it| asks_for_replication(it) && it.options.contains_key(SOURCES_OPTION)) {
+        for driver in replica_set::replicating_drivers(spec) {
+            driver.1.options.remove(SOURCES_OPTION);
+        }
+    }
+    all
 }
 
 /// Why a service may have two tasks at once, if so.
@@ -171,6 +205,7 @@ pub fn remove(tx: &mut Tx, volume: &Volume, force: bool) -> Answer<()> {
         )));
     }
     let mut replica_set = state_of(volume)?;
+    change::refuse_while_swapping(volume, &replica_set)?;
     replica_set
         .members
         .retain(|member| !(force && member.is_down));

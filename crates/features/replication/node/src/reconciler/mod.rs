@@ -1,18 +1,22 @@
 //! The thread that reconciles a volume's image with the replica set, and reports its state.
 
+mod report;
+
 use std::sync::Arc;
 use std::time::Duration;
 
 use skep_blocks::ReplicaImage;
 use skep_engine::volume::Gate;
-use skep_lease::messages::{Report, Reports, VolumeAssignment};
+use skep_lease::messages::VolumeAssignment;
 use skep_lease::replica_set::has_changes_of_its_own;
-use skep_lease::{ReplicaSet, STANDBY_TIMEOUT, status};
+use skep_lease::{Conversion, ConversionKind, ConversionProgress, STANDBY_TIMEOUT};
 use skep_runtime::image_disk::watchdog;
 use skep_supervisor::Degradation;
-use tracing::{error, info, warn};
+use tracing::warn;
 
-use super::context::wall_clock;
+use self::report::whereabouts;
+use super::converter::Converter;
+use super::growth::{GROWING, Growth};
 use super::primary::{self, Primary};
 use super::receiver;
 use super::sender::Senders;
@@ -20,6 +24,9 @@ use super::volume::{AllVolumes, Volume};
 
 /// Replicas grow old without an event, and what has failed is tried again.
 const RECONCILE_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The end of a local volume's last user is no event here, and the next task waits meanwhile.
+const CONVERSION_INTERVAL: Duration = Duration::from_millis(100);
 
 /// This node's role for a volume.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -38,6 +45,8 @@ struct Reconciler<'a> {
     volume: &'a Arc<Volume>,
     senders: &'a Senders,
     primary: Option<Primary>,
+    converter: Option<Converter>,
+    growth: Growth,
     /// The role whose work is done, as long as nothing changes.
     settled: Option<Role>,
     /// Replicas that have been logged as lagging.
@@ -52,6 +61,8 @@ pub(super) fn run(volume: &Arc<Volume>, all: &AllVolumes, senders: &Senders) {
         volume,
         senders,
         primary: None,
+        converter: None,
+        growth: Growth::default(),
         settled: None,
         behind: Vec::new(),
         failure: None,
@@ -78,7 +89,11 @@ pub(super) fn run(volume: &Arc<Volume>, all: &AllVolumes, senders: &Senders) {
         if reconciler.settled == Some(Role::Stranger) && retire(volume, all) {
             return;
         }
-        volume.notify.wait(&mut heard, RECONCILE_INTERVAL);
+        let interval = match reconciler.converter {
+            Some(_) => CONVERSION_INTERVAL,
+            None => RECONCILE_INTERVAL,
+        };
+        volume.notify.wait(&mut heard, interval);
     }
     drop(reconciler);
     volume.state.lock().watchdog = None;
@@ -131,19 +146,32 @@ impl Reconciler<'_> {
             let round = volume.state.lock().round.take();
             round.inspect(|round| round.cancel());
         }
-        if matches!(role, Role::Primary | Role::Replica) {
-            volume
-                .place
-                .place(assignment)
-                .map_err(|it| it.to_string())?;
+        let is_member = matches!(role, Role::Primary | Role::Replica);
+        let conversion = assignment.replica_set.conversion.as_ref();
+        let conversion = conversion.filter(|it| is_member && it.node == volume.context.node);
+        if is_member && let Err(why) = place(volume, assignment, conversion) {
+            if let Some(conversion) = conversion.filter(|it| !it.is_committed) {
+                self.converter = Some(Converter::refused(conversion, why.clone()));
+            }
+            return Err(why);
+        }
+        if let Some(gate) = self.convert(role, assignment, conversion)? {
+            return Ok(gate);
         }
         if role == Role::Primary {
             // Starting again would discard what is known of the replicas, and the standby would be cleared.
             if volume.facts.lock().disk.has_error() {
                 return Ok(Err("its disk has failed".to_owned()));
             }
-            return self.hold(assignment);
+            let must_grow = self.growth.step(volume, &mut self.primary)?;
+            let gate = self.hold(assignment)?;
+            return Ok(if must_grow {
+                Err(GROWING.to_owned())
+            } else {
+                gate
+            });
         }
+        self.growth = Growth::default();
         let facts = volume.facts.lock();
         let refusal = facts
             .refusal
@@ -172,6 +200,41 @@ impl Reconciler<'_> {
         Ok(gate)
     }
 
+    /// Returns the gate if the conversion leaves nothing else to do.
+    fn convert(
+        &mut self,
+        role: Role,
+        assignment: &VolumeAssignment,
+        conversion: Option<&Conversion>,
+    ) -> Result<Option<Gate>, String> {
+        let volume = self.volume;
+        let closed = Err("it is being converted".to_owned());
+        let active = conversion.filter(|it| it.failure.is_none());
+        self.converter
+            .take_if(|it| active.is_none_or(|active| active.id != it.id()));
+        if let Some(conversion) = active {
+            let start = || Converter::start(volume, conversion);
+            let converter = self.converter.get_or_insert_with(start);
+            if conversion.is_committed && role == Role::Primary {
+                volume.place.set_gate(closed.clone());
+                if !volume.place.users().is_empty() {
+                    // The task that is stopping still needs its lease.
+                    if self.primary.is_some() {
+                        drop(self.hold(assignment)?);
+                    }
+                } else if converter.progress() == ConversionProgress::Copied {
+                    (self.primary, self.growth) = Default::default();
+                    primary::take_offline(volume)?;
+                    converter.finish(volume, assignment)?;
+                }
+                return Ok(Some(closed));
+            }
+        }
+        let is_idle = conversion.is_some() && !volume.place.is_placed()
+            || active.is_some() && !assignment.replica_set.is_made;
+        Ok(is_idle.then_some(closed))
+    }
+
     fn hold(&mut self, assignment: &VolumeAssignment) -> Result<Gate, String> {
         let volume = self.volume;
         let mut primary = match self.primary.take() {
@@ -184,7 +247,7 @@ impl Reconciler<'_> {
                     if assignment.replica_set.is_made {
                         return Err("its image is missing".to_owned());
                     }
-                    let made = volume.place.make_image(volume.options.size);
+                    let made = volume.place.make_image(volume.options().size);
                     made.map_err(|error| error.to_string())?;
                 }
                 volume.facts.lock().has_image = true;
@@ -220,7 +283,7 @@ impl Reconciler<'_> {
             _ => is_original && has_changes_of_its_own(own, taken_at),
         };
         if is_set_aside && replica.image().exists() {
-            let name = volume.place.set_aside(volume.options.size);
+            let name = volume.place.set_aside(volume.options().size);
             let name = name.map_err(|error| error.to_string())?;
             warn!(volume.name = %name, "data of a replicated volume kept as a local volume: it may have unreplicated changes");
         }
@@ -252,112 +315,24 @@ impl Reconciler<'_> {
         state.record.assignment.replica_set.standby() != Some(&self.volume.context.node)
             || !is_relied_on
     }
-
-    /// Reports the state to the managers, the log, and `volume inspect` on this node.
-    fn report(&mut self, assignment: &VolumeAssignment, problem: Option<String>) {
-        let volume = self.volume;
-        let (replicas, set_aside) = (volume.replicas(), volume.place.all_set_aside());
-        let lease = volume.state.lock().lease_state.lease().cloned();
-        let grows = self.primary.is_some() && volume.options.size.is_none();
-        let full = || (grows && !volume.has_space(0)).then(|| "its disk is full".to_owned());
-        let disk_failure = volume.disk_failure();
-        let problem = disk_failure.clone().or(problem).or_else(full);
-        let facts = volume.facts.lock();
-        let report = Report {
-            lease,
-            has_image: facts.has_image && disk_failure.is_none(),
-            snapshot_time: facts.snapshot_time,
-            problem: problem.or_else(|| facts.refusal.clone()),
-            is_gone: matches!(self.settled, Some(Role::Leaving | Role::Removed)),
-            set_aside,
-            replicas,
-        };
-        drop(facts);
-        let reports = Reports::from([(volume.context.node.clone(), report.clone())]);
-        let (replica_set, name) = (&assignment.replica_set, &volume.name);
-        let mut shown = status::of(replica_set, volume.options.copies, &reports, wall_clock());
-        if let Some(shown) = shown.as_object_mut().filter(|_| self.primary.is_none()) {
-            // Only the primary and the managers know of all replicas.
-            shown.remove("Problem");
-        }
-        // Backups read this.
-        let siblings: Vec<String> = volume.siblings().iter().map(|it| it.name.clone()).collect();
-        if !siblings.is_empty() {
-            shown["Siblings"] = siblings.into();
-        }
-        volume.place.set_status(shown);
-        for (node, replica) in report
-            .replicas
-            .iter()
-            .filter(|(_, it)| it.snapshot_time.is_some())
-        {
-            let error = replica
-                .failure
-                .as_deref()
-                .unwrap_or("replication is too slow");
-            match (
-                replica.is_fresh,
-                self.behind.iter().position(|it| it == node),
-            ) {
-                (false, None) => {
-                    warn!(volume.name = %name, node.id = %node, %error, "replica exceeds the maximum lag, the volume cannot fail over to it");
-                    self.behind.push(node.clone());
-                }
-                (true, Some(at)) => {
-                    info!(volume.name = %name, node.id = %node, "replica is up to date again");
-                    self.behind.remove(at);
-                }
-                _ => {}
-            }
-        }
-        let before = volume.report.lock().replace(report.clone());
-        if before.as_ref() != Some(&report) {
-            volume.context.news.notify_one();
-        }
-        let told = before.and_then(|before| before.problem);
-        if report.problem != told || report.problem.is_some() != self.failure.is_some() {
-            self.failure = report.problem.map(|error| {
-                error!(volume.name = %name, %error, "volume replication failed on this node");
-                volume
-                    .context
-                    .status
-                    .degrade(format!("volume {name}: {error}"))
-            });
-        }
-    }
 }
 
-/// Why a task cannot mount the volume on a node that is not its primary.
-fn whereabouts(replica_set: &ReplicaSet, snapshot_time: Option<u64>) -> String {
-    let primary = replica_set
-        .primary()
-        .and_then(|primary| replica_set.member(primary));
-    let Some(primary) = primary.filter(|primary| !primary.is_leaving) else {
-        return "its primary has left the swarm, and no replica has replaced it".to_owned();
+/// Gives the volume a record on this node, except where that of a local volume is needed for a conversion.
+fn place(
+    volume: &Volume,
+    assignment: &VolumeAssignment,
+    conversion: Option<&Conversion>,
+) -> Result<(), String> {
+    let (place, superseded) = (&volume.place, &assignment.replica_set.superseded);
+    let placed = match place.has_local_namesake() {
+        _ if conversion.is_some_and(Conversion::changes_driver) => Ok(()),
+        true if conversion
+            .is_some_and(|it| it.kind == ConversionKind::Promote(volume.name.clone())) =>
+        {
+            Ok(())
+        }
+        true if superseded.contains(&volume.context.node) => place.displace_local(assignment),
+        _ => place.place(assignment),
     };
-    let host = &primary.host;
-    if !primary.is_down
-        && replica_set
-            .wanted
-            .as_ref()
-            .is_none_or(|it| *it == primary.node)
-    {
-        return format!("this node has a replica, and the primary is {host}");
-    }
-    if !primary.is_down {
-        return format!("it is being handed over from {host}");
-    }
-    if let Some(standby) = replica_set.standby() {
-        return format!(
-            "primary {host} is down; waiting for the failover to {}",
-            replica_set.host(standby)
-        );
-    }
-    let own = snapshot_time
-        .map(|snapshot_time| format!(" (this one is as of {})", status::time(snapshot_time)));
-    format!(
-        "primary {host} is down, and no replica is known to be within the maximum lag{}. \
-         Bring {host} back, or continue with the newest replica: docker node rm {host}",
-        own.unwrap_or_default()
-    )
+    placed.map_err(|error| error.to_string())
 }

@@ -1,0 +1,87 @@
+//! After a restore of the swarm, learns from the nodes what has happened to replicated volumes since the backup.
+//!
+//! Nothing is planned and nothing fails over until every node that is up has sent its inventory.
+
+use skep_lease::messages::VolumeAssignment;
+use skep_lease::{DRIVER, ReplicaSet, VolumeOptions, VolumeRecord as _};
+use skep_manager::volumes::replicated as nodes;
+use skep_manager::volumes::restored::RestoredNodes;
+use skep_objects::swarmkit::{Annotations, Driver, Volume, VolumeSpec, node_status::State};
+use skep_store::{Tx, TxError, View};
+use tracing::info;
+
+use super::read;
+
+pub(super) fn is_awaited(view: &View) -> bool {
+    let restored = RestoredNodes::of(view);
+    let mut nodes = restored.nodes.iter().filter_map(|id| view.node(id));
+    nodes.any(|node| nodes::state(node) != State::Down)
+}
+
+/// Takes one entry of a node's inventory. None is its end.
+pub(super) fn take(
+    tx: &mut Tx,
+    node: &str,
+    held: Option<&VolumeAssignment>,
+) -> Result<(), TxError> {
+    let mut restored = RestoredNodes::of(tx);
+    match (restored.nodes.remove(node), held) {
+        (false, _) => Ok(()),
+        (true, None) => restored.store(tx),
+        (true, Some(held)) => adopt(tx, held),
+    }
+}
+
+/// The order of two states of one volume.
+fn age(replica_set: &ReplicaSet) -> (bool, u64) {
+    let epoch = replica_set.lease.as_ref().map_or(0, |lease| lease.epoch);
+    (replica_set.is_made, epoch)
+}
+
+fn adopt(tx: &mut Tx, held: &VolumeAssignment) -> Result<(), TxError> {
+    let is_valid = VolumeOptions::parse(&held.options).is_ok();
+    if held.is_removed || !held.replica_set.is_made || !is_valid {
+        return Ok(());
+    }
+    let driver = Some(Driver {
+        name: DRIVER.to_owned(),
+        options: held.options.clone(),
+    });
+    if let Some(stored) = tx.volume(&held.id) {
+        if read(stored).is_none_or(|(stored, _)| age(&stored) >= age(&held.replica_set)) {
+            return Ok(());
+        }
+        tx.edit_volume(&held.id, |volume| {
+            volume.spec.get_or_insert_default().driver = driver;
+            held.replica_set.write(volume);
+        })?;
+    } else {
+        // It was created after the backup. One of that name in the backup had been removed by then.
+        if let Some(earlier) = nodes::named(tx, &held.name).map(|it| it.id.clone()) {
+            tx.remove_volume(&earlier)?;
+        }
+        let mut volume = Volume {
+            id: held.id.clone(),
+            spec: Some(VolumeSpec {
+                annotations: Some(Annotations {
+                    name: held.name.clone(),
+                    labels: held.labels.clone(),
+                    ..Annotations::default()
+                }),
+                driver,
+                ..VolumeSpec::default()
+            }),
+            ..Volume::default()
+        };
+        held.replica_set.write(&mut volume);
+        match tx.create_volume(volume) {
+            // A cluster volume has the name. The node sets its data aside.
+            Err(TxError::NameConflict { .. }) => return Ok(()),
+            created => created.map(drop)?,
+        }
+        // A task from the backup lacks this volume.
+        nodes::restart_user(tx, &held.name)?;
+    }
+    info!(volume.name = %held.name, "state of a replicated volume taken from a node, because it is newer than the swarm backup");
+    Ok(())
+}

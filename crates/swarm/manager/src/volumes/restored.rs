@@ -1,0 +1,36 @@
+//! After a restore of the swarm, nodes know more of replicated volumes than the managers do.
+
+use std::collections::BTreeSet;
+
+use serde::{Deserialize, Serialize};
+use skep_store::records::{Json, Record};
+use skep_store::{Tx, TxError, View};
+
+const NAME: &str = "skep-restored-nodes";
+
+/// The nodes that have not listed their replicated volumes since the restore. Each is believed once.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub struct RestoredNodes {
+    pub nodes: BTreeSet<String>,
+}
+
+impl Record for RestoredNodes {
+    const KIND: &str = "skep.restored-nodes";
+    type Encoding = Json;
+}
+
+impl RestoredNodes {
+    /// Empty if the record cannot be decoded, which the doctor reports.
+    pub fn of(view: &View) -> Self {
+        Self::get(view, NAME).ok().flatten().unwrap_or_default()
+    }
+
+    /// Stores it, or removes it if none of the nodes is left.
+    pub fn store(mut self, tx: &mut Tx) -> Result<(), TxError> {
+        self.nodes.retain(|node| tx.node(node).is_some());
+        match self.nodes.is_empty() {
+            true => Self::remove_named(tx, NAME),
+            false => self.put_as(tx, NAME),
+        }
+    }
+}
