@@ -4,6 +4,7 @@
 
 mod damage;
 mod manual;
+mod rebuild;
 mod replicated;
 mod retention;
 mod swarm;

@@ -1,4 +1,4 @@
-//! A volume that has data cannot become a replicated one.
+//! A new replicated volume never hides a volume that has data.
 
 use skep_testkit::{Cluster, Host, Output, eventually, images};
 
@@ -25,7 +25,7 @@ volumes:
 }
 
 #[test]
-fn a_name_that_any_node_has_is_refused_before_a_task_stops() {
+fn a_conversion_that_cannot_work_is_refused_before_a_task_stops() {
     let mut cluster = Cluster::standard().start(SKEP).unwrap();
     let (manager, worker) = (&cluster.hosts[0], &cluster.hosts[4]);
     let image = images::busybox().unwrap();
@@ -35,14 +35,23 @@ fn a_name_that_any_node_has_is_refused_before_a_task_stops() {
     deploy(manager, "{}").ok();
     await_text(manager, "service ls", "1/1");
     let tasks = docker(manager, "service ps -q s_db").ok();
-    let exists = "volume s_data already exists on host5";
-    let refused = deploy(manager, REPLICATED).refused();
-    assert!(refused.contains(exists), "{refused}");
-    let refused = deploy(manager, "{driver: skep, driver_opts: {size: 32m}}").refused();
-    assert!(
-        refused.contains("already exists with the driver"),
-        "{refused}"
-    );
+    docker(&cluster.hosts[3], "volume create s_data").ok();
+    let several = "host4, host5 have a volume of this name: choose the one to convert with the driver option from=NODE";
+    for (volume, why) in [
+        (REPLICATED, several),
+        (
+            "{driver: skep, driver_opts: {copies: '2', from: host1}}",
+            "host1 has no volume of this name to convert",
+        ),
+        (
+            "{driver: skep, driver_opts: {size: 32m}}",
+            "already exists with the driver",
+        ),
+    ] {
+        let refused = deploy(manager, volume).refused();
+        assert!(refused.contains(why), "{refused}");
+    }
+    a_copy_that_fails_leaves_the_task_running(manager, worker);
     assert_eq!(docker(manager, "service ps -q s_db").ok(), tasks);
 
     // The data is still there when no service has it.
@@ -50,11 +59,12 @@ fn a_name_that_any_node_has_is_refused_before_a_task_stops() {
     let create = "volume create -d skep -o copies=2 -o size=32m";
     let by_name = docker(manager, &format!("{create} s_data"));
     for refused in [deploy(manager, REPLICATED).refused(), by_name.refused()] {
-        assert!(refused.contains(exists), "{refused}");
+        assert!(refused.contains(several), "{refused}");
     }
     assert_eq!(docker(manager, "volume ls -q").ok(), "");
     let rows = docker(worker, "run --rm -v s_data:/data box cat /data/rows");
     assert_eq!(rows.ok(), "row");
+    docker(&cluster.hosts[3], "volume rm s_data").ok();
 
     a_failed_fence_is_logged(manager);
     cluster.hosts[4].lose_power();
@@ -68,6 +78,20 @@ fn a_name_that_any_node_has_is_refused_before_a_task_stops() {
     docker(manager, "node rm host5").ok();
     docker(manager, &format!("{create} s_data")).ok();
     a_name_of_two_volumes_removes_neither(&mut cluster);
+}
+
+fn a_copy_that_fails_leaves_the_task_running(manager: &Host, worker: &Host) {
+    let file = worker.data_root().join("volumes/s_data/_data/large");
+    std::fs::write(&file, vec![1; 20 << 20]).unwrap();
+    let small = "{driver: skep, driver_opts: {copies: '2', size: 16m, from: host5}}";
+    deploy(manager, small).ok();
+    let update = "service inspect -f {{json~.UpdateStatus}} s_db";
+    let status = await_text(manager, update, "paused");
+    assert!(status.contains("No space left on device"), "{status}");
+    deploy(manager, "{}").ok();
+    std::fs::remove_file(file).unwrap();
+    let staged = worker.data_root().join("volumes/s_data/_converting");
+    assert!(!staged.exists());
 }
 
 /// A host that joins can bring a volume with the name of a replicated one.

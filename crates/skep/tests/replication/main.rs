@@ -3,6 +3,7 @@
 
 #![allow(clippy::unwrap_used)] // helpers of tests panic as tests do
 
+mod conversion;
 mod disk_failure;
 mod existing;
 mod failed_replica;
@@ -10,6 +11,7 @@ mod fencing;
 mod group;
 mod nodes;
 mod postgres;
+mod swarm_restore;
 
 use skep_testkit::{Host, Output, eventually};
 
