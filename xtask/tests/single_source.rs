@@ -24,6 +24,7 @@ const NOT_LABELS: &[&str] = &[
     "skep.node.{node}",
     "skep.problem",
     // Tags of restic snapshots.
+    "skep.image=",
     "skep.incomplete",
     "skep.local=",
     "skep.replicated=",

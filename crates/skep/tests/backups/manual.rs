@@ -120,3 +120,14 @@ fn folders_get_their_attributes_back_also_above_a_restored_path() {
         (b"root", time)
     );
 }
+
+#[test]
+fn a_removed_volume_is_restored_with_its_driver_and_size() {
+    let site = Site::new(1);
+    let host = site.host(0);
+    for line in ["create -d skep -o size=32m", "backup", "rm", "restore"] {
+        skep(host, &format!("volume {line} data")).ok();
+    }
+    let shown = skep(host, "volume inspect -f {{.Driver}}:{{.Options.size}} data");
+    assert_eq!(shown.ok(), "skep:32m");
+}

@@ -51,7 +51,7 @@ use crate::events::Events;
 pub(crate) use measure::bytes_below;
 pub(crate) use record::VolumeRecord;
 pub use replicated::{Gate, ReplicatedVolume, SET_ASIDE_LABEL};
-pub(crate) use skep_lease::DRIVER;
+pub use skep_lease::DRIVER;
 pub use staging::Staging;
 
 /// Marks an anonymous volume; Docker's own label.

@@ -1,6 +1,8 @@
 //! Makes a backup of a volume and of those that belong with it, and records the results.
 
+use skep_engine::volume::DRIVER;
 use skep_image::Progress;
+use skep_objects::api::volume::Volume;
 use skep_restic::{Destination, Outcome, Replicas, Retention, Task, Timestamp};
 use tokio_util::sync::CancellationToken;
 
@@ -249,6 +251,9 @@ impl Backups {
         for (number, attempt) in attempts.iter().enumerate() {
             let (volume, record) = (&attempt.volume, &attempt.record);
             let known = Some(record.repository.clone());
+            let shown = self.0.engine.volumes().inspect(volume).await.ok();
+            let image = shown.filter(|it| it.driver == DRIVER && it.scope == "local");
+            let size = |it: Volume| it.options.and_then(|mut it| it.remove("size"));
             let task = Task::Backup {
                 volume: volume.clone(),
                 local_id: record.local_id.clone(),
@@ -257,6 +262,7 @@ impl Backups {
                 ids: self.ids(),
                 repository: known.filter(|it| by == By::Schedule && !it.is_empty()),
                 snapshot: source.snapshot(),
+                image_size: image.map(|it| size(it).unwrap_or_default()),
             };
             let was_used = self.container_of(volume).await?.is_some();
             let tell = |files, bytes| report_progress(progress, "Backing up", volume, files, bytes);

@@ -1,5 +1,5 @@
 //! Selects the volumes of this host to back up, by their own labels and by the container labels that name them.
-//! Container labels take precedence, since a volume's labels never change.
+//! Container labels take precedence, since a local volume's labels never change.
 
 use std::collections::BTreeMap;
 
@@ -61,7 +61,7 @@ impl PolicyLabels {
     pub(super) async fn on_event(&mut self, engine: &Engine, event: &Event) -> bool {
         let id = &event.actor.id;
         match (event.kind.as_str(), event.action.as_str()) {
-            ("volume", "create") => {
+            ("volume", "create" | "update") => {
                 let volume = engine.volumes().inspect(id).await;
                 let labels = volume.map(|volume| of_backups(volume.labels));
                 self.volumes.insert(id.clone(), labels.unwrap_or_default());

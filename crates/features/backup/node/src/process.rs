@@ -33,7 +33,7 @@ pub(super) async fn run(
                 Event::Waiting(owner) => status.status(format!(
                     "Waiting for the repository, which is locked by {owner}"
                 )),
-                Event::Done(outcome) => return Ok(outcome),
+                Event::Done(outcome) => return Ok(*outcome),
                 Event::Failed { kind, message } => {
                     return Err(BackupFailure::Job { kind, message });
                 }

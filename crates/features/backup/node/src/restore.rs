@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
+use skep_engine::volume::DRIVER;
 use skep_engine::{Filters, ListOptions};
 use skep_image::Progress;
 use skep_objects::ErrorKind;
@@ -46,11 +47,9 @@ impl Backups {
             found => found.map(|_| false)?,
         };
         if is_new {
-            let create = VolumeCreate {
-                name: volume.clone(),
-                ..VolumeCreate::default()
-            };
-            volumes.create(create).await?;
+            volumes
+                .create(self.like_backup(request, &target).await?)
+                .await?;
         }
         let restored = self
             .restore_into(request, target, progress, cancelled)
@@ -60,6 +59,30 @@ impl Backups {
             let _ = volumes.remove(volume, false).await;
         }
         restored
+    }
+
+    /// A new volume gets the driver `skep` and the size limit that the backed-up one had, or its service would reject it.
+    async fn like_backup(&self, request: &RestoreRequest, target: &Target) -> Result<VolumeCreate> {
+        let find = Task::Find(self.choice(request).await?);
+        let Outcome::List(mut found) = self.run_quietly(target.clone(), find).await? else {
+            return Err(BackupFailure::Broken);
+        };
+        let size = found.pop().and_then(|it| it.image_size);
+        let driver = if size.is_some() { DRIVER } else { "" };
+        let size = size.filter(|it| !it.is_empty());
+        Ok(VolumeCreate {
+            name: request.volume.clone(),
+            driver: driver.to_owned(),
+            driver_opts: size.map(|size| [("size".to_owned(), size)].into()),
+            ..VolumeCreate::default()
+        })
+    }
+
+    async fn choice(&self, request: &RestoreRequest) -> Result<Choice> {
+        Ok(Choice {
+            replicas: self.replicas(&request.choice.volume).await?,
+            ..request.choice.clone()
+        })
     }
 
     async fn restore_into(
@@ -117,12 +140,8 @@ impl Backups {
     ) -> Result<Backup> {
         // What a killed daemon left.
         remove(staged.to_owned()).await?;
-        let choice = Choice {
-            replicas: self.replicas(&request.choice.volume).await?,
-            ..request.choice.clone()
-        };
         let task = Task::Restore {
-            choice,
+            choice: self.choice(request).await?,
             part: request.part.clone(),
             into: staged.to_owned(),
             ids: self.ids(),

@@ -56,6 +56,7 @@ impl Backups {
             ids: IdMap::default(),
             repository: None,
             snapshot: None,
+            image_size: None,
         };
         match self.run_quietly(target, task).await? {
             Outcome::Made {

@@ -116,6 +116,7 @@ fn back_up(repository: &Arc<Repository>, dir: &Path, name: &str, texts: &[&str])
         replicas: None,
         ids: &IdMap::default(),
         snapshot: None,
+        image_size: None,
     };
     let made = write::backup(repository, &source, &Progress::default());
     made.unwrap().snapshot

@@ -38,7 +38,11 @@ pub enum Task {
         repository: Option<String>,
         /// Set if the folder is a snapshot.
         snapshot: Option<VolumeSnapshot>,
+        /// What [`Backup::image_size`] is to say.
+        image_size: Option<String>,
     },
+    /// Lists the one backup that a restore would take.
+    Find(Choice),
     /// Restores a backup to a path that does not exist yet.
     Restore {
         choice: Choice,
@@ -72,7 +76,7 @@ pub enum Event {
     /// The job waits for the exclusive lock of this process.
     Waiting(String),
     /// The last event of a successful job.
-    Done(Outcome),
+    Done(Box<Outcome>),
     /// The last event of a failed job.
     Failed {
         kind: FailureKind,
@@ -129,6 +133,9 @@ pub struct Backup {
     /// Its snapshot cannot be read, so only its id is known.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub damaged: bool,
+    /// Of a volume of the driver `skep` that is not replicated: its option `size`, which may be empty.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub image_size: Option<String>,
 }
 
 impl Backup {
@@ -146,6 +153,7 @@ impl Backup {
             added: summary.data_added_packed,
             incomplete: snapshot.is_incomplete(),
             damaged: false,
+            image_size: snapshot.image_size().map(str::to_owned),
         }
     }
 }
@@ -163,6 +171,7 @@ impl Job {
                 ids,
                 repository,
                 snapshot,
+                image_size,
             } => {
                 let source = Source {
                     folder,
@@ -172,6 +181,7 @@ impl Job {
                     replicas: replicas.as_ref(),
                     ids,
                     snapshot: snapshot.as_ref(),
+                    image_size: image_size.as_deref(),
                 };
                 self.back_up(&destination, &source, repository.as_deref(), progress)
             }
@@ -181,6 +191,11 @@ impl Job {
                 into,
                 ids,
             } => self.restore(&destination, choice, (part, into), ids, progress),
+            Task::Find(choice) => {
+                let all = Snapshot::readable(&Repository::open(&destination, &self.credentials)?)?;
+                let found = choice.find(&all.files, &host_name())?;
+                Ok(Outcome::List(vec![Backup::of(found)]))
+            }
             Task::List => {
                 let repository = Repository::open(&destination, &self.credentials)?;
                 let all = Snapshot::readable(&repository)?;

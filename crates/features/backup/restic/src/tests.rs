@@ -44,6 +44,7 @@ impl Fixture {
     pub fn back_up_as(&self, volume: &str, snapshot: Option<VolumeSnapshot>) -> Backup {
         let task = Task::Backup {
             snapshot,
+            image_size: None,
             volume: volume.to_owned(),
             local_id: "1".to_owned(),
             replicas: None,
@@ -279,6 +280,7 @@ fn a_missing_password_or_repository_is_reported() {
         ids: IdMap::default(),
         repository: Some("some".to_owned()),
         snapshot: None,
+        image_size: None,
     });
     assert!(
         again

@@ -40,7 +40,7 @@ pub fn main() -> ExitCode {
     });
     std::thread::spawn(move || {
         let event = match job.run(&work) {
-            Ok(outcome) => Event::Done(outcome),
+            Ok(outcome) => Event::Done(Box::new(outcome)),
             Err(error) => Event::Failed {
                 kind: error.kind(),
                 message: error.to_string(),

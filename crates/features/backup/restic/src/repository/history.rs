@@ -12,6 +12,8 @@ use crate::format::timestamp::Timestamp;
 const LOCAL_TAG: &str = "skep.local=";
 /// Followed by the volume's id.
 const REPLICATED_TAG: &str = "skep.replicated=";
+/// Followed by the size limit, if any, of a volume of the driver `skep`.
+const IMAGE_TAG: &str = "skep.image=";
 const INCOMPLETE_TAG: &str = "skep.incomplete";
 /// Followed by the name of another volume whose backup has the same time.
 const COMPANION_TAG: &str = "skep.with=";
@@ -68,6 +70,14 @@ impl Snapshot {
         let mut tags = vec![origin.unwrap_or_else(|| format!("{LOCAL_TAG}{local_id}"))];
         tags.extend(is_incomplete.then(|| INCOMPLETE_TAG.to_owned()));
         tags
+    }
+
+    pub(crate) fn image_tag(size: &str) -> String {
+        format!("{IMAGE_TAG}{size}")
+    }
+
+    pub(crate) fn image_size(&self) -> Option<&str> {
+        self.tags.iter().find_map(|tag| tag.strip_prefix(IMAGE_TAG))
     }
 
     pub(crate) fn origin(&self) -> Origin<'_> {

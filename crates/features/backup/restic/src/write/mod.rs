@@ -45,6 +45,7 @@ pub(crate) struct Source<'a> {
     pub ids: &'a IdMap,
     /// Set if the folder is a snapshot.
     pub snapshot: Option<&'a VolumeSnapshot>,
+    pub image_size: Option<&'a str>,
 }
 
 /// A backup that was made, and what it lacks.
@@ -91,6 +92,7 @@ pub(crate) fn backup(
     let missing = progress.missing();
     let mut tags = Snapshot::tags_of(source.replicas, source.local_id, missing.is_some());
     tags.extend(source.snapshot.iter().flat_map(|it| it.tags(source.name)));
+    tags.extend(source.image_size.map(Snapshot::image_tag));
     let mut snapshot = Snapshot {
         time,
         parent: before.map(|it| it.id),
