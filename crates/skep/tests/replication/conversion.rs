@@ -83,6 +83,8 @@ fn a_running_database_is_converted_both_ways_and_loses_no_row() {
     deploy(&cluster, &writers, volume, &there);
     let newest = database::checked_rows(other).unwrap();
     drop(writers);
+    let alone = manager.skep(&["volume", "promote", old.lines().next().unwrap()]);
+    assert!(alone.refused().contains("also has shop_wal"));
     let mut promote = vec!["volume", "promote"];
     promote.extend(old.lines());
     assert_eq!(manager.skep(&promote).ok(), format!("{VOLUME}\nshop_wal"));

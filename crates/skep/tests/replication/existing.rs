@@ -1,5 +1,7 @@
 //! A new replicated volume never hides a volume that has data.
 
+use std::path::Path;
+
 use skep_testkit::{Cluster, Host, Output, eventually, images};
 
 use crate::{SKEP, await_text, docker};
@@ -12,8 +14,7 @@ fn deploy(manager: &Host, volume: &str) -> Output {
 services:
   db:
     image: box
-    command: [sh, -c, 'echo row >> /data/rows; exec sleep 1000']
-    stop_signal: KILL
+    command: [sh, -c, 'echo row >> /data/rows; trap \"sh /data/on-stop; exit\" TERM; sleep 1000 & wait']
     volumes: ['data:/data']
     deploy: {{placement: {{constraints: [node.hostname == host5]}}}}
 volumes:
@@ -92,6 +93,61 @@ fn a_copy_that_fails_leaves_the_task_running(manager: &Host, worker: &Host) {
     std::fs::remove_file(file).unwrap();
     let staged = worker.data_root().join("volumes/s_data/_converting");
     assert!(!staged.exists());
+}
+
+/// The task fills its volume when it stops, so that the last pass fails.
+fn the_next_task_runs_on_the_old_data_after_a_late_failure(manager: &Host, data: &Path) {
+    let fill = "head -c 20000000 /dev/urandom > /data/large";
+    std::fs::write(data.join("on-stop"), fill).unwrap();
+    deploy(
+        manager,
+        "{driver: skep, driver_opts: {copies: '2', size: 16m}}",
+    )
+    .ok();
+    await_text(
+        manager,
+        "service inspect -f {{.UpdateStatus.State}} s_db",
+        "paused",
+    );
+    eventually("the next task writes its row", || {
+        let rows = std::fs::read_to_string(data.join("rows")).unwrap();
+        (rows == "row\nrow\n").then_some(()).ok_or(rows)
+    });
+    std::fs::remove_file(data.join("on-stop")).unwrap();
+}
+
+#[test]
+fn a_conversion_outlasts_a_late_failure_and_a_killed_daemon() {
+    let mut cluster = Cluster::standard().start(SKEP).unwrap();
+    let (manager, worker) = (&cluster.hosts[0], &cluster.hosts[4]);
+    let image = images::busybox().unwrap();
+    worker
+        .docker_with_input(&["import", "-", "box"], &image)
+        .ok();
+    deploy(manager, "{}").ok();
+    await_text(manager, "service ls", "1/1");
+    let data = worker.data_root().join("volumes/s_data/_data");
+    the_next_task_runs_on_the_old_data_after_a_late_failure(manager, &data);
+    // With many files the copy is still running when the daemon is killed.
+    (0..3000).for_each(|it| std::fs::write(data.join(it.to_string()), "").unwrap());
+    deploy(
+        manager,
+        "{driver: skep, driver_opts: {copies: '2', size: 64m}}",
+    )
+    .ok();
+    cluster.hosts[4].kill();
+    await_text(&cluster.hosts[0], "node ls", "Down");
+    deploy(&cluster.hosts[0], "{}").refused();
+    cluster.hosts[4].start().unwrap();
+    let manager = &cluster.hosts[0];
+    await_text(manager, "volume inspect s_data", "can take over");
+    assert_eq!(std::fs::read_dir(&data).unwrap().count(), 3002);
+
+    let labelled = "{driver: skep, driver_opts: {copies: '2', size: 64m}, labels: {team: shop}}";
+    deploy(manager, labelled).ok();
+    for host in [manager, &cluster.hosts[4]] {
+        await_text(host, "volume inspect -f {{.Labels}} s_data", "team:shop");
+    }
 }
 
 /// A host that joins can bring a volume with the name of a replicated one.

@@ -229,7 +229,7 @@ impl ReplicatedVolume {
         let (volumes, name) = (&self.volumes, &self.name);
         volumes.in_turn(name, || {
             if self.is_placed() {
-                return self.update_options(assignment);
+                return self.update_record(assignment);
             }
             let users = volumes.known().get(name).map(|it| it.users.clone());
             let is_left = volumes.replicated_id(name).is_some() && !volumes.is_kept_by_swarm(name);
@@ -256,16 +256,18 @@ impl ReplicatedVolume {
         }
     }
 
-    fn update_options(&self, assignment: &VolumeAssignment) -> Result<()> {
+    fn update_record(&self, assignment: &VolumeAssignment) -> Result<()> {
         let mut known = self.volumes.known();
         let record = known.get_mut(&self.name).map(|it| &mut it.record);
-        let Some(record) = record.filter(|it| it.options.as_ref() != Some(&assignment.options))
+        let new = (Some(&assignment.options), Some(&assignment.labels));
+        let Some(record) = record.filter(|it| (it.options.as_ref(), it.labels.as_ref()) != new)
         else {
             return Ok(());
         };
-        record.options = Some(assignment.options.clone());
+        (record.options, record.labels) = (new.0.cloned(), new.1.cloned());
         let record = record.clone();
         drop(known);
+        self.volumes.event("update", &self.name, BTreeMap::new());
         record.save(&self.dir())
     }
 

@@ -23,7 +23,7 @@ pub struct Staging {
     volume: ReplicatedVolume,
     dir: PathBuf,
     mirror: Mirror,
-    /// Set once the journal may be on disk.
+    /// Set once the journal is on disk.
     swap: Option<Swap>,
 }
 

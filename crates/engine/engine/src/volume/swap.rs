@@ -35,7 +35,9 @@ impl Swap {
     pub fn begin(&self, dir: &Path) -> Result<()> {
         let path = staging_dir(dir).join(MOVE_OUT);
         let text = serde_json::to_vec(self).map_err(io::Error::other);
-        write_atomically(&path, &text.map_err(EngineError::io("write", &path))?, true)
+        let text = text.map_err(EngineError::io("write", &path))?;
+        // It may exist although its sync has failed, and the caller takes an error for no change.
+        write_atomically(&path, &text, true).inspect_err(|_| drop(fs::remove_file(&path)))
     }
 }
 

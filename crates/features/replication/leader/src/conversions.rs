@@ -77,7 +77,10 @@ impl ReplicatedVolumes {
             Some(ConversionProgress::Failed(why)) => fail(why),
             Some(ConversionProgress::Done) if conversion.is_committed => Some(Step::Complete),
             _ if conversion.is_committed => None,
-            _ if nodes::state(node) == State::Down => fail("the node went down"),
+            // A promotion that resumed days later would replace newer data.
+            _ if nodes::state(node) == State::Down && !conversion.changes_driver() => {
+                fail("the node went down")
+            }
             _ if is_elsewhere && conversion.changes_driver() => fail("the volume has moved"),
             // The primary can hand the volume over only to a node that has a replica.
             _ if is_elsewhere && problem.is_some() => fail(problem?),
@@ -85,7 +88,9 @@ impl ReplicatedVolumes {
                 let is_down = primary.is_some_and(|it| nodes::state(it) == State::Down);
                 fail("the primary is down: bring it back, or remove it").filter(|_| is_down)
             }
-            Some(ConversionProgress::Copied) => Some(Step::Commit),
+            Some(ConversionProgress::Copied) if nodes::state(node) != State::Down => {
+                Some(Step::Commit)
+            }
             _ => None,
         }
     }
@@ -139,6 +144,16 @@ pub(super) fn promote(tx: &mut Tx, promotion: &Promotion) -> Result<Result<(), S
             return Err(format!(
                 "volume {name}: {}",
                 busy.describe(state.host(&busy.node))
+            ));
+        }
+        let is_left_out = |id: &&String| promotion.volumes.iter().all(|it| it.0 != **id);
+        let mut left_out = state.siblings.iter().filter(is_left_out);
+        let left_out = left_out.find_map(|id| tx.volume(id));
+        if let Some(other) = left_out.filter(|_| !promotion.is_forced) {
+            return Err(format!(
+                "the task of volume {name} also has {}, which would be from another time: name a volume for that \
+                 too, or use --force",
+                other.name()
             ));
         }
         let node = tx.node(&promotion.node).ok_or("the node was removed")?;

@@ -34,7 +34,6 @@ pub struct Conversion {
     pub failure: Option<String>,
 }
 
-/// How far a node is.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ConversionProgress {
     Copying,
@@ -51,6 +50,8 @@ pub struct Promotion {
     pub node: String,
     /// The id of each replicated volume, and the name of its source.
     pub volumes: Vec<(String, String)>,
+    /// Other volumes of the same task may keep their content.
+    pub is_forced: bool,
 }
 
 impl Conversion {
@@ -86,6 +87,9 @@ impl Conversion {
             ConversionKind::Promote(source) => format!("the promotion of {source}"),
         };
         match &self.failure {
+            Some(why) if self.changes_driver() => format!(
+                "{what} on {host} has failed: {why}. Deploy again to retry, or with the previous driver to cancel"
+            ),
             Some(why) => format!("{what} on {host} has failed: {why}"),
             None if self.is_committed => {
                 format!("{what} waits for {host} to copy the last changes, with the volume unused")

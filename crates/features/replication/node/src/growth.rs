@@ -42,5 +42,4 @@ impl Growth {
     }
 }
 
-/// Why a task waits.
 pub(super) const GROWING: &str = "it grows as soon as it is unused";

@@ -158,7 +158,7 @@ fn probe_disk(volume: &Volume) {
 }
 
 /// Tells the managers of a lost disk. The reconciler, which writes the reports, may be waiting for that disk.
-fn report_disk_failure(volume: &Volume) {
+pub(super) fn report_disk_failure(volume: &Volume) {
     let Some(failure) = volume.disk_failure() else {
         return;
     };

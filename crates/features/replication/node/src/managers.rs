@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use skep_agent::ManagerSession;
 use skep_lease::messages::{Assignments, Hello, NodeMessage};
@@ -11,6 +12,10 @@ use tonic::{Status, Streaming};
 
 use super::ReplicationNode;
 use super::context::{Context, tell};
+use super::lease;
+
+/// A disk that hangs causes no event.
+const DISK_CHECK_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Forgets the channel when the session ends.
 struct Leave<'a>(&'a Context);
@@ -87,6 +92,8 @@ impl ReplicationNode {
         loop {
             let mut before = std::mem::take(&mut told);
             for volume in self.volumes() {
+                // All threads of the volume may be waiting for a write of its state file.
+                lease::report_disk_failure(&volume);
                 let Some(report) = volume.report.lock().clone() else {
                     continue;
                 };
@@ -101,7 +108,10 @@ impl ReplicationNode {
                 }
                 told.insert(volume.id.clone(), report);
             }
-            self.context.news.notified().await;
+            tokio::select! {
+                () = self.context.news.notified() => {}
+                () = tokio::time::sleep(DISK_CHECK_INTERVAL), if !told.is_empty() => {}
+            }
         }
     }
 }

@@ -25,6 +25,7 @@ const LEADER_TIMEOUT: Duration = Duration::from_secs(60);
 struct Request {
     volumes: Vec<String>,
     node: String,
+    force: bool,
 }
 
 /// Answers with the names of the replicated volumes when they have the new content. It goes on without the client.
@@ -53,7 +54,12 @@ pub async fn promote(mut call: Call) -> Result<Response> {
         volumes.push((target.id.clone(), source));
     }
     let id = new_id();
-    let promotion = Promotion { id, node, volumes };
+    let promotion = Promotion {
+        id,
+        node,
+        volumes,
+        is_forced: request.force,
+    };
     let channel = skep_rpc::connect_local(&call.api.swarm.local_dialer()?);
     let channel = channel.map_err(|error| ApiError::unavailable(error.to_string()))?;
     let text = serde_json::to_vec(&promotion).unwrap_or_default();

@@ -130,6 +130,7 @@ impl Scheduler {
                     task.node_id = node_id;
                     task.assigned_generic_resources.clone_from(generic);
                     task.volumes = attachments.unwrap_or_default();
+                    volumes.iter().for_each(|volumes| volumes.adapt(task));
                 }
             })?;
             self.note_volumes(&task, true);

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use skep_lease::ReplicaSet;
 use skep_lease::VolumeRecord as _;
 use skep_lease::replica_set::options_of;
-use skep_objects::swarmkit::{Mount, Node, Volume, VolumeAttachment};
+use skep_lease::{Conversion, ConversionKind, ReplicaSet};
+use skep_objects::swarmkit::{Mount, Node, Task, Volume, VolumeAttachment, task_spec::Runtime};
 use skep_store::{StoreObject as _, View};
 
 use crate::volumes::replicated as nodes;
@@ -13,7 +13,7 @@ use crate::volumes::replicated as nodes;
 /// A mount of such a volume.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ReplicatedChoice {
-    pub attachment: VolumeAttachment,
+    attachment: VolumeAttachment,
     name: String,
     replica_set: ReplicaSet,
     architectures: Vec<String>,
@@ -27,7 +27,8 @@ impl ReplicatedChoice {
         let (Some(replica_set), Some(options)) = (replica_set, options_of(volume)) else {
             return Err(format!("volume {name} cannot be read"));
         };
-        if let Some(why) = replica_set.conversion_blocker() {
+        let blocker = replica_set.conversion_blocker();
+        if let Some(why) = blocker.filter(|_| replica_set.converting().is_some()) {
             return Err(format!("volume {name}: {why}"));
         }
         let architectures = match replica_set.is_made {
@@ -46,7 +47,44 @@ impl ReplicatedChoice {
         })
     }
 
+    /// The conversion that the mount asks for, if it has failed. The task then runs with the volume as it was.
+    fn failed_conversion(&self) -> Option<&Conversion> {
+        self.replica_set
+            .conversion
+            .as_ref()
+            .filter(|it| it.changes_driver())
+    }
+
+    /// The node whose local volume the task gets instead.
+    fn local_node(&self) -> Option<&str> {
+        let failed = self.failed_conversion()?;
+        (failed.kind == ConversionKind::ToReplicated).then_some(&failed.node)
+    }
+
+    pub fn attachment(&self) -> Option<VolumeAttachment> {
+        self.local_node().is_none().then(|| self.attachment.clone())
+    }
+
+    /// Takes the driver of a failed conversion out of a task's own spec, since its node would reject that.
+    pub fn adapt(&self, task: &mut Task) {
+        if self.failed_conversion().is_some()
+            && let Some(Runtime::Container(container)) =
+                task.spec.as_mut().and_then(|it| it.runtime.as_mut())
+        {
+            let mounts = container
+                .mounts
+                .iter_mut()
+                .filter(|it| it.source == self.name);
+            for options in mounts.filter_map(|it| it.volume_options.as_mut()) {
+                options.driver_config = None;
+            }
+        }
+    }
+
     pub fn fits(&self, node: &Node) -> bool {
+        if let Some(only) = self.local_node() {
+            return node.id == only;
+        }
         let mut architectures = self.architectures.iter();
         architectures.any(|architecture| nodes::can_have(node, architecture))
             && self.replica_set.unusable().all(|it| it.node != node.id)

@@ -165,8 +165,16 @@ impl VolumeChoices {
                 target: mount.target.clone(),
             })
         });
-        let replicated = self.replicated.iter().map(|it| Some(it.attachment.clone()));
-        chosen.chain(replicated).collect()
+        let replicated = self
+            .replicated
+            .iter()
+            .filter_map(ReplicatedChoice::attachment);
+        chosen.chain(replicated.map(Some)).collect()
+    }
+
+    /// Changes the spec of a task that gets these volumes, where that is needed.
+    pub fn adapt(&self, task: &mut Task) {
+        self.replicated.iter().for_each(|it| it.adapt(task));
     }
 }
 

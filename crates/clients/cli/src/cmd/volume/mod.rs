@@ -86,7 +86,7 @@ pub(super) const COMMANDS: &[Command] = &[
         "[OPTIONS] VOLUME [VOLUME...]",
         "Make set-aside volumes the content of their replicated volumes",
         Arity::AtLeast(1),
-        "--node string",
+        "-f, --force\n--node string",
         |c, m| Box::pin(promote(c, m)),
     ),
     command(
@@ -220,7 +220,7 @@ async fn rm(context: &Context, matches: &Matches) -> Result<(), CliError> {
 }
 
 async fn promote(context: &Context, matches: &Matches) -> Result<(), CliError> {
-    let body = json!({"Volumes": matches.args(), "Node": matches.text("node")});
+    let body = json!({"Volumes": matches.args(), "Node": matches.text("node"), "Force": matches.flag("force")});
     let answer = context.client.post("/volumes/promote", &body).await?;
     for name in answer["Volumes"].as_array().into_iter().flatten() {
         println!("{}", name.as_str().unwrap_or_default());

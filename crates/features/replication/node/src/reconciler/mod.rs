@@ -9,7 +9,7 @@ use skep_blocks::ReplicaImage;
 use skep_engine::volume::Gate;
 use skep_lease::messages::VolumeAssignment;
 use skep_lease::replica_set::has_changes_of_its_own;
-use skep_lease::{Conversion, ConversionKind, ConversionProgress, STANDBY_TIMEOUT};
+use skep_lease::{Conversion, ConversionKind, ConversionProgress, ReplicaSet, STANDBY_TIMEOUT};
 use skep_runtime::image_disk::watchdog;
 use skep_supervisor::Degradation;
 use tracing::warn;
@@ -317,6 +317,10 @@ impl Reconciler<'_> {
     }
 }
 
+fn has_lost_primary(replica_set: &ReplicaSet) -> bool {
+    replica_set.primary().is_some_and(|it| !replica_set.has(it))
+}
+
 /// Gives the volume a record on this node, except where that of a local volume is needed for a conversion.
 fn place(
     volume: &Volume,
@@ -332,6 +336,12 @@ fn place(
             Ok(())
         }
         true if superseded.contains(&volume.context.node) => place.displace_local(assignment),
+        true if has_lost_primary(&assignment.replica_set) => {
+            return Err(
+                "it has a local volume with this name: `skep volume promote` continues with that"
+                    .to_owned(),
+            );
+        }
         _ => place.place(assignment),
     };
     placed.map_err(|error| error.to_string())

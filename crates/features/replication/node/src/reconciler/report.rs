@@ -92,7 +92,7 @@ pub(super) fn whereabouts(replica_set: &ReplicaSet, snapshot_time: Option<u64>) 
         .primary()
         .and_then(|primary| replica_set.member(primary));
     let Some(primary) = primary.filter(|primary| !primary.is_leaving) else {
-        return "its primary has left the swarm, and no replica has replaced it".to_owned();
+        return "its primary has left the swarm, and no replica has replaced it: see `skep volume promote`".to_owned();
     };
     let host = &primary.host;
     if !primary.is_down

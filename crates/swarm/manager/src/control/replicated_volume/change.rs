@@ -5,7 +5,7 @@ use skep_lease::replica_set::{driver_of, options_of};
 use skep_lease::{
     Conversion, ConversionKind, DRIVER, ReplicaSet, VolumeOptions, VolumeRecord as _,
 };
-use skep_objects::swarmkit::{Driver, Mount, ServiceSpec, Volume};
+use skep_objects::swarmkit::{Driver, Mount, ServiceSpec, Volume, node_status::State};
 use skep_store::{StoreObject as _, Tx, View};
 
 use super::{Answer, invalid, state_of};
@@ -25,10 +25,11 @@ pub(super) fn follow_mount(
     let name = volume.name();
     let old = tx.service(service).and_then(|service| {
         let mut mounts = nodes::volume_mounts(service);
-        driver_of(mounts.find(|it| it.source == name)?).cloned()
+        mounts.find(|it| it.source == name).cloned()
     });
+    follow_labels(tx, &volume.id, old.as_ref(), mount)?;
     let new = driver_of(mount);
-    let is_changed = new != old.as_ref();
+    let is_changed = new != old.as_ref().and_then(driver_of);
     let present = ReplicaSet::of(volume).ok().flatten();
     let present = present.and_then(|it| it.conversion);
     let present = present.filter(Conversion::changes_driver);
@@ -47,9 +48,19 @@ pub(super) fn follow_mount(
     if let Some(driver) = own.filter(|it| !it.options.is_empty()) {
         options(tx, volume, driver, conversion)?;
     }
+    let source = present.as_ref().and_then(|it| tx.node(&it.node));
+    let down = source.filter(|it| nodes::state(it) == State::Down);
+    let down = down.map(|it| nodes::host(it).to_owned());
     let mut state = match present.map(|it| it.kind) {
         Some(ConversionKind::ToReplicated) if own.is_none() => {
             refuse_while_swapping(volume, &state_of(volume)?)?;
+            if let Some(host) = down {
+                let why = format!(
+                    "its data is on {host}, which is down, and the task would find an empty volume elsewhere: bring \
+                     the node back, or remove it"
+                );
+                return Err(invalid(name, why));
+            }
             // The data is still in the local volume.
             return Ok(tx.remove_volume(&volume.id).map(drop)?);
         }
@@ -64,6 +75,21 @@ pub(super) fn follow_mount(
     let begun = is_local.then(|| to_local(tx, name, &state, spec, conversion));
     state.conversion = begun.transpose()?;
     Ok(tx.edit_volume(&volume.id, |it| state.write(it)).map(drop)?)
+}
+
+/// Nodes without the task's container know only the volume's own labels, and backups depend on them.
+fn follow_labels(tx: &mut Tx, id: &str, old: Option<&Mount>, new: &Mount) -> Answer<()> {
+    let labels = |mount: &Mount| mount.volume_options.clone().unwrap_or_default().labels;
+    let (old, new) = (old.map(labels).unwrap_or_default(), labels(new));
+    if old != new {
+        tx.edit_volume(id, |volume| {
+            let spec = volume.spec.get_or_insert_default();
+            let stored = &mut spec.annotations.get_or_insert_default().labels;
+            stored.retain(|key, _| !old.contains_key(key));
+            stored.extend(new);
+        })?;
+    }
+    Ok(())
 }
 
 /// A local volume does not follow its task, so the service has to stay on the node that gets it.

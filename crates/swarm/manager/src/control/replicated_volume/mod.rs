@@ -85,8 +85,8 @@ fn store_new(
         replica_set.conversion = Some(Conversion::new(conversion, kind, &source));
     } else if let Some(other) = service_with(tx, &name, None) {
         let why = format!(
-            "the service {} mounts a volume of this name, and no skep node was found that has it: deploy the \
-             service again with the driver and its options, or use a new name",
+            "the service {} mounts a local volume of this name. A rollback does not convert it: deploy with the \
+             driver. If no skep node has the volume, remove the service first",
             other.name()
         );
         return Err(invalid(&name, why));

@@ -134,7 +134,7 @@ pub fn advance(
     if service.update_status.is_none() {
         service = begin(pass, &service)?;
     }
-    if !outdated.is_empty() && wait_for_conversion(pass, &service)? {
+    if wait_for_conversion(pass, &service)? {
         return Ok((None, Vec::new(), None));
     }
     let config = Config::of(&service);
