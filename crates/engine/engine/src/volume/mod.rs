@@ -106,6 +106,7 @@ impl Volumes {
         std::fs::create_dir_all(&root).map_err(EngineError::io("create", &root))?;
         // First, because a swap adds a directory.
         for entry in std::fs::read_dir(&root).into_iter().flatten().flatten() {
+            skep_runtime::image_disk::unmount_leftovers(&entry.path().join("image"));
             if let Err(error) = swap::settle(&entry.path()) {
                 tracing::error!(volume.dir = %entry.path().display(), %error, "completing the conversion of a volume failed");
             }

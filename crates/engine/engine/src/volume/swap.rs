@@ -61,6 +61,7 @@ pub(super) fn settle(dir: &Path) -> Result<()> {
         move_content(&staged, dir)?;
         swap.record.save(dir)?;
     }
+    image_disk::unmount_leftovers(&staged.join("image"));
     unmount(&staged).or_else(
         |error| match device_mount::is_mounted(&staged.join("_data")) {
             true => Err(error),
@@ -111,6 +112,20 @@ mod tests {
         VolumeRecord {
             name: name.to_owned(),
             ..VolumeRecord::default()
+        }
+    }
+
+    #[test]
+    fn staged_content_is_discarded_with_whatever_a_killed_daemon_had_mounted() {
+        let dir = tempfile::tempdir().unwrap();
+        let staged = staging_dir(dir.path());
+        for place in ["_data", "image.emptying"].map(|it| staged.join(it)) {
+            fs::create_dir(&staged).unwrap();
+            image_disk::make(&staged.join("image"), 16 << 20).unwrap();
+            fs::create_dir_all(&place).unwrap();
+            image_disk::mount(&staged.join("image"), &place, |_| {}).unwrap();
+            settle(dir.path()).unwrap();
+            assert!(!staged.exists());
         }
     }
 

@@ -18,6 +18,7 @@ pub use ext4::{Frozen, end_writing, grow, is_in_service, stands_on, sync, thaw};
 pub use loop_device::LoopDevice;
 pub use mounting::{
     BLOCK, ImageError, can_grow_to, can_make, end_others, grow_at_rest, make, mount, unmount,
+    unmount_leftovers,
 };
 
 use std::io;

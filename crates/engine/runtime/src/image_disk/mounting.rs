@@ -23,6 +23,9 @@ const RELEASE: Duration = Duration::from_millis(500);
 /// The kernel would write zeros where there are some already.
 const OPTIONS: &str = "noinit_itable,nodiscard";
 
+/// The extensions of the directories at which an image is mounted for a moment.
+const EMPTYING: &str = "emptying";
+const ENDING: &str = "ending";
 /// Images go to other nodes, so the host's `mke2fs.conf` must not add features that their kernels may lack.
 const FEATURES: &str = "none,has_journal,ext_attr,resize_inode,dir_index,filetype,extent,64bit,flex_bg,sparse_super,\
                         large_file,huge_file,dir_nlink,extra_isize,metadata_csum";
@@ -86,7 +89,7 @@ pub fn make(image: &Path, bytes: u64) -> Result<(), ImageError> {
 /// Removes an empty `lost+found` directory: databases reject a non-empty directory, and a
 /// non-empty volume is not populated from its image.
 fn empty(image: &Path) -> Result<(), ImageError> {
-    let place = image.with_extension("emptying");
+    let place = image.with_extension(EMPTYING);
     std::fs::create_dir_all(&place).map_err(failed("create", &place))?;
     let emptied = mount(image, &place, |_| {}).and_then(|()| {
         let removed = match std::fs::remove_dir(place.join("lost+found")) {
@@ -224,6 +227,14 @@ pub fn unmount(image: &Path, target: &Path) -> Result<(), ImageError> {
     synced
 }
 
+/// Removes the brief mounts beside an image that a killed process has left. They keep its directory from being removed.
+pub fn unmount_leftovers(image: &Path) {
+    for place in [EMPTYING, ENDING].map(|it| image.with_extension(it)) {
+        while place.exists() && device_mount::is_mounted(&place) && device_mount::unmount(&place).is_ok() {}
+        let _ = std::fs::remove_dir(&place);
+    }
+}
+
 /// Shuts down the image's file systems that are still mounted in another mount namespace. Their data was synced.
 ///
 /// # Errors
@@ -231,7 +242,7 @@ pub fn unmount(image: &Path, target: &Path) -> Result<(), ImageError> {
 pub fn end_others(image: &Path) -> Result<(), ImageError> {
     let devices = LoopDevice::all_of(image).map_err(failed("look for devices of", image))?;
     for device in devices {
-        let place = image.with_extension("ending");
+        let place = image.with_extension(ENDING);
         let attempt = || {
             std::fs::create_dir_all(&place)?;
             // This is one more mount of the same file system.
