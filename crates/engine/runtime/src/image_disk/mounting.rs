@@ -230,7 +230,10 @@ pub fn unmount(image: &Path, target: &Path) -> Result<(), ImageError> {
 /// Removes the brief mounts beside an image that a killed process has left. They keep its directory from being removed.
 pub fn unmount_leftovers(image: &Path) {
     for place in [EMPTYING, ENDING].map(|it| image.with_extension(it)) {
-        while place.exists() && device_mount::is_mounted(&place) && device_mount::unmount(&place).is_ok() {}
+        while place.exists()
+            && device_mount::is_mounted(&place)
+            && device_mount::unmount(&place).is_ok()
+        {}
         let _ = std::fs::remove_dir(&place);
     }
 }
