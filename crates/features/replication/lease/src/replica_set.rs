@@ -102,8 +102,21 @@ impl ReplicaSet {
     #[must_use]
     pub fn conversion_blocker(&self) -> Option<String> {
         let conversion = self.conversion.as_ref()?;
-        (conversion.changes_driver() || conversion.is_swapping())
-            .then(|| conversion.describe(self.host(&conversion.node)))
+        let what = conversion.describe(self.host(&conversion.node));
+        if self.is_promoted_in_part() {
+            return Some(format!(
+                "{what}. The task's other volumes may be from another time now: promote all of them again"
+            ));
+        }
+        (conversion.changes_driver() || conversion.is_swapping()).then_some(what)
+    }
+
+    /// Whether its promotion has failed after the commit, when those of its siblings may have succeeded.
+    #[must_use]
+    pub fn is_promoted_in_part(&self) -> bool {
+        let failed = self.conversion.as_ref().filter(|it| it.failure.is_some());
+        !self.siblings.is_empty()
+            && failed.is_some_and(|it| it.is_committed && !it.changes_driver())
     }
 
     /// Whether a node has the volume or is to get it, and is to keep it.

@@ -90,3 +90,24 @@ fn the_volumes_of_a_task_fail_over_together_or_not_at_all() {
     assert_eq!(primaries(&handed_over, None).unwrap(), "bb");
     assert_eq!(primaries(&ReplicaSet::default(), None).unwrap(), "b");
 }
+
+#[test]
+fn no_task_starts_with_a_group_whose_promotion_has_failed_after_the_commit() {
+    use skep_lease::{Conversion, ConversionKind};
+
+    for (is_committed, siblings, is_blocked) in
+        [(true, 1, true), (true, 0, false), (false, 1, false)]
+    {
+        let replica_set = ReplicaSet {
+            siblings: vec!["wal".to_owned(); siblings],
+            conversion: Some(Conversion {
+                is_committed,
+                failure: Some("the disk is full".to_owned()),
+                ..Conversion::new("c1", ConversionKind::Promote("old".to_owned()), "a")
+            }),
+            ..ReplicaSet::default()
+        };
+        assert_eq!(replica_set.is_promoted_in_part(), is_blocked);
+        assert_eq!(replica_set.conversion_blocker().is_some(), is_blocked);
+    }
+}

@@ -28,7 +28,9 @@ impl ReplicatedChoice {
             return Err(format!("volume {name} cannot be read"));
         };
         let blocker = replica_set.conversion_blocker();
-        if let Some(why) = blocker.filter(|_| replica_set.converting().is_some()) {
+        if let Some(why) = blocker
+            .filter(|_| replica_set.converting().is_some() || replica_set.is_promoted_in_part())
+        {
             return Err(format!("volume {name}: {why}"));
         }
         let architectures = match replica_set.is_made {
