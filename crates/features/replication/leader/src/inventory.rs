@@ -56,10 +56,7 @@ fn adopt(tx: &mut Tx, held: &VolumeAssignment) -> Result<(), TxError> {
             held.replica_set.write(volume);
         })?;
     } else {
-        // It was created after the backup. One of that name in the backup had been removed by then.
-        if let Some(earlier) = nodes::named(tx, &held.name).map(|it| it.id.clone()) {
-            tx.remove_volume(&earlier)?;
-        }
+        // It was created after the backup. If its name is taken, nothing proves which of the two is newer.
         let mut volume = Volume {
             id: held.id.clone(),
             spec: Some(VolumeSpec {
@@ -75,7 +72,7 @@ fn adopt(tx: &mut Tx, held: &VolumeAssignment) -> Result<(), TxError> {
         };
         held.replica_set.write(&mut volume);
         match tx.create_volume(volume) {
-            // A cluster volume has the name. The node sets its data aside.
+            // The node sets its data aside.
             Err(TxError::NameConflict { .. }) => return Ok(()),
             created => created.map(drop)?,
         }
