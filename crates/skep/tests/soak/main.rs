@@ -83,7 +83,7 @@ fn the_guarantees_hold_under_faults() {
     invariants::await_quiet_doctor(&site);
     hygiene::check_idle(&site);
     site.remove_stack();
-    backups::check_all(&site);
+    backups::check_all(&mut site);
     hygiene::check_nothing_is_left(&site);
     eprintln!("seed {seed} passed in {:.0?}", begun.elapsed());
 }
