@@ -37,6 +37,11 @@ export class LogReader {
    * @type {string | undefined}
    */
   since;
+  /**
+   * The lines of each task that the stream began with, until as many have come as were requested.
+   * @type {{ tail: number, tasks: Map<string, { count: number, oldest: string }> } | undefined}
+   */
+  backlog;
   /** Until when they are all, unless more are followed. */
   until = "";
   /** Lines up to this time may come twice. */
@@ -104,6 +109,7 @@ export class LogReader {
     const generation = this.generation;
     this.isLive = true;
     this.problem = "";
+    this.backlog = wanted.tail ? { tail: wanted.tail, tasks: new Map() } : undefined;
     const add = (/** @type {LogLine} */ line) => {
       this.fresh.push(line);
       // Browsers throttle the timers of a hidden page.
@@ -138,12 +144,26 @@ export class LogReader {
   takeFresh() {
     const { fresh } = this;
     this.fresh = [];
+    for (const line of fresh) this.countBacklog(line);
     const mayBeKnown = fresh.filter((line) => line.at <= this.repeatedUntil);
     const others = mayBeKnown.length ? fresh.filter((line) => line.at > this.repeatedUntil) : fresh;
     insertLines(this.lines, withoutKnown(this.lines, mayBeKnown));
     insertLines(this.lines, others);
     if (this.view.isFollowing()) this.dropOldest();
     else this.dropNewest();
+  }
+
+  /**
+   * A slow node's lines can arrive after older ones were requested. What its task wrote between the two is then missing.
+   * @param {LogLine} line
+   */
+  countBacklog({ task, at }) {
+    if (!this.backlog) return;
+    const known = this.backlog.tasks.get(task) ?? { count: 0, oldest: at };
+    this.backlog.tasks.set(task, known);
+    if (++known.count !== this.backlog.tail || known.oldest <= this.repeatedUntil) return;
+    this.pending = undefined;
+    if (this.since !== undefined && known.oldest > this.since) this.since = known.oldest;
   }
 
   dropOldest() {
@@ -164,6 +184,11 @@ export class LogReader {
     return this.lines.length > 0 && (this.since ?? wholeSince(this.lines, this.tail)) !== "";
   }
 
+  /** Whether more lines can be loaded without dropping others. */
+  hasRoom() {
+    return this.lines.length < MAX_LINES;
+  }
+
   /** How long it took to write so many lines as are meant to come at once, in milliseconds. */
   span() {
     const count = this.lines.length;
@@ -175,6 +200,7 @@ export class LogReader {
   async loadOlder() {
     const since = this.since ?? wholeSince(this.lines, this.tail);
     if (!since) return;
+    if (since > this.repeatedUntil) this.repeatedUntil = since;
     await this.load(async (isOver) => {
       const place = { at: since, span: this.span(), isOver };
       const found = await linesBefore(this.source, place, this.tail);

@@ -96,6 +96,8 @@ function mountLogs(element, source) {
     tell();
     // What was written from a time on may not fill the screen yet.
     if (!reader.isLive && !reader.problem && list.isNearEnd()) reader.loadNewer();
+    // A search goes back until its results fill the screen.
+    else if (isFiltered && !from.value && !reader.problem && !older.hidden && reader.hasRoom()) reader.loadOlder();
   };
   const tasks = swarm.tasksByService.get(source.path.split("/")[2])?.size ?? 1;
   const reader = new LogReader(source, tasks, { onChange: show, isFollowing: () => list.isFollowing() });

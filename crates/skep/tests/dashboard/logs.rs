@@ -35,14 +35,22 @@ pub fn search_and_scroll(browser: &Browser, site: &Site) {
             .ok_or(all.join("\n"))
     });
     browser.run(CHOOSE, &["select", "0", "change"]);
+    search(browser);
+    save_all_from_a_time_on(browser);
+    // This leaves only the newest lines loaded.
+    browser.run(CHOOSE, &["input[type=datetime-local]", "", "change"]);
+    search(browser);
+    manager.docker(&["service", "rm", "chatty"]).ok();
+}
+
+/// Finds one old line of each task.
+fn search(browser: &Browser) {
     browser.run(CHOOSE, &["input", "line 1234.", "input"]);
     eventually("only what was searched for is shown", || {
         let all = lines(browser);
         (all.len() == 2).then_some(()).ok_or(all.join("\n"))
     });
     browser.run(CHOOSE, &["input", "", "input"]);
-    save_all_from_a_time_on(browser);
-    manager.docker(&["service", "rm", "chatty"]).ok();
 }
 
 /// Docker's managers lose lines of tasks that write much, but what they have can be scrolled to.
