@@ -3,30 +3,22 @@
 use std::io::Read as _;
 
 use ruzstd::decoding::StreamingDecoder;
-use ruzstd::encoding::{CompressionLevel, compress_to_vec};
 
 /// Shorter content gains nothing.
 const LEAST: usize = 64;
+const LEVEL: i32 = 1;
 
 /// The compressed content, if that is shorter.
+///
+/// zrip compresses seven times as fast as ruzstd. Its result is used only if the decoder of restores, which shares no
+/// code with it, gives the content back.
 pub(crate) fn compress(content: &[u8]) -> Option<Vec<u8>> {
-    if content.len() < LEAST || !is_worth_it(content) {
+    if content.len() < LEAST {
         return None;
     }
-    let compressed = compress_to_vec(content, CompressionLevel::Fastest);
-    (compressed.len() < content.len()).then_some(compressed)
-}
-
-/// Whether a part from the middle of long content gets smaller: pictures, films and archives do not, and would cost
-/// most of a backup's time.
-fn is_worth_it(content: &[u8]) -> bool {
-    const SAMPLE: usize = 16 << 10;
-    if content.len() < 4 * SAMPLE {
-        return true;
-    }
-    let middle = content.len() / 2;
-    let sample = &content[middle..middle + SAMPLE];
-    compress_to_vec(sample, CompressionLevel::Fastest).len() < SAMPLE / 16 * 15
+    let compressed = zrip::compress(content, LEVEL).ok()?;
+    let is_intact = || decompress(&compressed, content.len()).is_ok_and(|it| it == content);
+    (compressed.len() < content.len() && is_intact()).then_some(compressed)
 }
 
 /// The content that was compressed, of no more than `most` bytes.
@@ -60,5 +52,23 @@ mod tests {
             .collect();
         assert_eq!(compress(&noise), None);
         assert_eq!(compress(b"short"), None);
+    }
+
+    #[test]
+    fn content_of_any_length_with_few_symbols_is_compressed() {
+        let mut state = 1_u64;
+        let mut below = |limit: u64| {
+            state = state
+                .wrapping_mul(6_364_136_223_846_793_005)
+                .wrapping_add(1);
+            (state >> 33) % limit
+        };
+        for bits in 10..=22 {
+            let (length, symbols) = ((1 << bits) + below(1 << bits), 1 + below(4));
+            let byte = |_| u8::try_from(below(symbols)).unwrap();
+            let content: Vec<u8> = (0..length).map(byte).collect();
+            let compressed = compress(&content).unwrap();
+            assert!(decompress(&compressed, content.len()).unwrap() == content);
+        }
     }
 }
