@@ -4,7 +4,7 @@
 
 use std::fs::File;
 use std::io::{Seek as _, SeekFrom, Write as _};
-use std::os::unix::fs::FileExt as _;
+use std::os::unix::fs::{FileExt as _, MetadataExt as _};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
@@ -160,4 +160,27 @@ fn a_file_system_grows_while_it_is_in_use() {
     image_disk::grow(&volume.image(), &volume.data(), 256 * MIB).unwrap();
     assert!(blocks() > before * 3);
     image_disk::thaw(&volume.data()).expect("it does not stand still");
+}
+
+#[test]
+fn fstrim_frees_space_unless_it_is_reserved() {
+    let volume = Volume::new("trim", 64 * MIB);
+    let used = || volume.image().metadata().unwrap().blocks() * 512;
+    let trim = || Command::new("fstrim").arg(volume.data()).output().unwrap();
+    let file = volume.data().join("file");
+    write_somewhere(&file, 1, 1000);
+    std::fs::remove_file(file).unwrap();
+    volume.unmount();
+    volume.mount();
+    let before = used();
+    trim();
+    assert!(used() + MIB < before);
+
+    volume.unmount();
+    let mut reserve = Command::new("fallocate");
+    reserve.args(["-l", "64M"]).arg(volume.image());
+    assert!(reserve.status().unwrap().success());
+    volume.mount();
+    trim();
+    assert!(used() >= 64 * MIB);
 }

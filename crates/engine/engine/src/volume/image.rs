@@ -8,7 +8,8 @@ use std::collections::BTreeMap;
 use std::fs::File;
 use std::path::{Path, PathBuf};
 
-use rustix::fs::{FallocateFlags, fallocate};
+use rustix::fs::{FallocateFlags, fallocate, fstat, fstatvfs};
+use rustix::io::Errno;
 use skep_lease::{DRIVER, VolumeOptions};
 use skep_objects::ErrorKind;
 use skep_objects::api::volume::{Volume, VolumeCreate};
@@ -167,6 +168,15 @@ impl Volumes {
             let text = format!("error while mounting volume '{name}': {why}");
             EngineError::refused(ErrorKind::Internal, text)
         };
+        let options = self
+            .known()
+            .get(name)
+            .and_then(|it| it.record.options.clone());
+        let is_sized = options.is_some_and(|it| it.contains_key("size"));
+        if is_sized && let Ok(file) = image.metadata() {
+            // The image may have holes where zeros were written. Without the space it is still of use.
+            let _ = reserve(&image, file.len());
+        }
         let mounted = image_disk::mount(&image, &data, |_| {});
         mounted.map_err(|error| failed(error.to_string()))
     }
@@ -209,8 +219,16 @@ pub(super) fn reserve(image: &Path, size: u64) -> Result<()> {
     let size = size / image_disk::BLOCK * image_disk::BLOCK;
     let file = File::options().write(true).open(image);
     let file = file.map_err(EngineError::io("open", image))?;
-    let reserved = fallocate(&file, FallocateFlags::empty(), 0, size);
-    reserved.map_err(|error| EngineError::io("reserve room for", image)(error.into()))
+    let allocate = || {
+        let used = u64::try_from(fstat(&file)?.st_blocks).unwrap_or(0) * 512;
+        let disk = fstatvfs(&file)?;
+        // An allocation that fails keeps what it has got, and leaves the host's disk full.
+        if size.saturating_sub(used) > disk.f_bfree.saturating_mul(disk.f_frsize) {
+            return Err(Errno::NOSPC);
+        }
+        fallocate(&file, FallocateFlags::empty(), 0, size)
+    };
+    allocate().map_err(|error| EngineError::io("reserve room for", image)(error.into()))
 }
 
 fn size_of_disk(dir: &Path) -> Result<u64> {
@@ -222,4 +240,24 @@ fn size_of_disk(dir: &Path) -> Result<u64> {
 
 fn failed(name: &str, error: &ImageError) -> EngineError {
     EngineError::refused(ErrorKind::Internal, format!("create {name}: {error}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_reservation_that_does_not_fit_takes_no_space() {
+        let dir = tempfile::tempdir().unwrap();
+        let (disk, host) = (dir.path().join("disk"), dir.path().join("host"));
+        std::fs::create_dir(&host).unwrap();
+        image_disk::make(&disk, 32 << 20).unwrap();
+        image_disk::mount(&disk, &host, |_| {}).unwrap();
+        let image = host.join("image");
+        std::fs::write(&image, "").unwrap();
+        let results = [8, 64].map(|megabytes| reserve(&image, megabytes << 20).is_ok());
+        let length = image.metadata().unwrap().len();
+        image_disk::unmount(&disk, &host).unwrap();
+        assert_eq!((results, length), ([true, false], 8 << 20));
+    }
 }

@@ -184,6 +184,21 @@ impl LoopDevice {
         control(&self.file, LOOP_SET_STATUS64, &mut status).map(drop)
     }
 
+    /// Sets whether discards, as by `fstrim`, free the file's space. Newer kernels keep this for the device's next file.
+    pub(super) fn allow_discards(&self, is_allowed: bool) -> io::Result<()> {
+        let queue = PathBuf::from(format!("/sys/block/loop{}/queue", self.minor()?));
+        let wanted = match is_allowed {
+            true => std::fs::read(queue.join("discard_max_hw_bytes"))?,
+            false => b"0\n".to_vec(),
+        };
+        let limit = queue.join("discard_max_bytes");
+        // A change waits for the device's queue to drain.
+        if std::fs::read(&limit)? != wanted {
+            std::fs::write(&limit, wanted)?;
+        }
+        Ok(())
+    }
+
     /// Makes the device as long as its file.
     pub(super) fn follow_size(&self) -> io::Result<()> {
         control_by_number(&self.file, LOOP_SET_CAPACITY, 0).map(drop)

@@ -5,7 +5,7 @@
 
 use std::fs::File;
 use std::io;
-use std::os::unix::fs::{FileExt as _, OpenOptionsExt as _};
+use std::os::unix::fs::{FileExt as _, MetadataExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
@@ -202,6 +202,11 @@ pub fn mount(
 ) -> Result<(), ImageError> {
     end_others(image)?;
     let device = LoopDevice::attach(image).map_err(failed("attach a loop device to", image))?;
+    let is_reserved = image
+        .metadata()
+        .is_ok_and(|it| it.blocks() * 512 >= it.len());
+    // In a container, /sys may be read-only.
+    let _ = device.allow_discards(!is_reserved);
     before(&device);
     let mounted = mount::mount(device.path(), target, "ext4", 0, OPTIONS);
     mounted.map_err(failed("mount", image))
@@ -214,6 +219,10 @@ pub fn mount(
 pub fn unmount(image: &Path, target: &Path) -> Result<(), ImageError> {
     let _ = ext4::thaw(target);
     let synced = ext4::sync(target).map_err(failed(LAST_WRITES, target));
+    for device in LoopDevice::all_of(image).unwrap_or_default() {
+        // Another program may get the device next.
+        let _ = device.allow_discards(true);
+    }
     device_mount::unmount(target).map_err(failed("unmount", target))?;
     let deadline = Instant::now() + RELEASE;
     let mut pauses = Backoff::polling(Duration::from_millis(1), Duration::from_millis(50));
