@@ -3,11 +3,11 @@
 use std::collections::BTreeSet;
 use std::time::SystemTime;
 
-use skep_testkit::database::{self, SERVICE, Writers};
+use skep_testkit::database::{self, SERVICE, VOLUME, Writers};
 use skep_testkit::own_disk::{self, FrozenDisk};
 use skep_testkit::{Cluster, Host};
 
-use crate::{SKEP, await_text};
+use crate::{SKEP, await_text, docker};
 
 fn boot(host: &mut Host, flags: &[&str]) -> anyhow::Result<()> {
     own_disk::mount(host)?;
@@ -29,6 +29,9 @@ fn the_standby_takes_over_from_a_disk_that_hangs_and_from_one_that_fails() {
     let first = database::await_standby(&cluster, &writers);
     let frozen = FrozenDisk::of(&cluster.hosts[first]).unwrap();
     let failure = (first, SystemTime::now());
+    // A new assignment, so that the write of the state file hangs before the next probe of the disk.
+    let change = format!("volume create -d skep -o copies=2 -o every=9s {VOLUME}");
+    docker(client, &change).ok();
     let loss = database::await_failover(&cluster, &writers, failure, &BTreeSet::new()).unwrap();
     await_text(client, &tasks, "its disk does not respond");
     assert!(database::query(&cluster.hosts[first], "select 1").is_err());

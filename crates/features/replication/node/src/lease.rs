@@ -145,7 +145,9 @@ fn probe_disk(volume: &Volume) {
             continue;
         }
         let is_doubted = volume.facts.lock().disk.doubted_since.is_some();
-        if is_doubted || volume.is_primary() {
+        // The lock is held during a write of the state file, which may be the first to hang.
+        let state = volume.state.try_lock_for(TICK);
+        if state.is_none_or(|it| it.lease_state.is_primary()) || is_doubted {
             volume.facts.lock().disk.begin_probe(now);
             let result = disk_probe::probe(&volume.context.records);
             volume.facts.lock().disk.end_probe(&result);

@@ -222,10 +222,6 @@ impl Volume {
         replica.become_original().map_err(|error| error.to_string())
     }
 
-    pub fn is_primary(&self) -> bool {
-        self.state.lock().lease_state.is_primary()
-    }
-
     /// Why this node's disk counts as lost, if it does.
     pub fn disk_failure(&self) -> Option<String> {
         self.facts.lock().disk.failure(watchdog::now())
