@@ -16,6 +16,8 @@ use skep_testkit::database::{self, VOLUME, Writers};
 use skep_testkit::{Cluster, Host, eventually};
 
 const PLAIN: &str = "{}";
+/// The kernel's share of the cost: a loop device, without replication.
+const UNREPLICATED: &str = "{driver: skep}";
 const COPIED: &str = "{driver: skep, driver_opts: {copies: '2'}}";
 /// The limits for a failover: the time until the database is back, and the age of its data.
 const PROMISED: Duration = Duration::from_secs(10);
@@ -135,19 +137,27 @@ impl Swarm {
     }
 }
 
-/// pgbench with four clients on both kinds of volume, in turns.
+/// pgbench with four clients on each kind of volume, in turns.
 fn transactions(program: &Path, size: &Size) -> Result<()> {
-    let (plain, copied) = (
+    let (plain, unreplicated, copied) = (
         Swarm::start(program, PLAIN)?,
+        Swarm::start(program, UNREPLICATED)?,
         Swarm::start(program, COPIED)?,
     );
-    for swarm in [&plain, &copied] {
+    for swarm in [&plain, &unreplicated, &copied] {
         ensure!(
             swarm.pgbench(&["-i", "-s", "5"])?.status()?.success(),
             "pgbench -i"
         );
     }
-    let [mut alone, mut with, mut cpu, mut sent, mut pauses] = [(); 5].map(|()| Times::default());
+    let [
+        mut alone,
+        mut floor,
+        mut with,
+        mut cpu,
+        mut sent,
+        mut pauses,
+    ] = [(); 6].map(|()| Times::default());
     let (seconds, mut longest) = (f64::from(size.seconds), 0.0_f64);
     let sent_mb = || {
         eventually("a copy", || copied.copy())["SentBytes"]
@@ -159,6 +169,7 @@ fn transactions(program: &Path, size: &Size) -> Result<()> {
         let before = plain.cpu_ms();
         alone.add(plain.run(size.seconds, || {})?);
         let idle = plain.cpu_ms() - before;
+        floor.add(unreplicated.run(size.seconds, || {})?);
         let before = (sent_mb(), copied.cpu_ms());
         with.add(copied.run(size.seconds, || {
             let pause = copied
@@ -174,6 +185,8 @@ fn transactions(program: &Path, size: &Size) -> Result<()> {
         sent.add((sent_mb() - before.0) / seconds);
     }
     row("transactions on a plain volume", alone.median(), "/s");
+    row("transactions on a loop device", floor.median(), "/s");
+    row("  ratio", floor.median() / alone.median(), "");
     row("transactions with two copies", with.median(), "/s");
     row("  ratio (goal 0.9)", with.median() / alone.median(), "");
     row("  sent", sent.median(), "MB/s");
