@@ -19,6 +19,8 @@ use crate::table;
 const FAIL_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long a request waits for a service that has no task.
 const TASK_WAIT_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long a refused connection stays reported while no task answers, as between a task and its successor.
+const REFUSAL_LIFETIME: Duration = Duration::from_secs(30);
 
 #[derive(Debug)]
 pub(crate) struct Service {
@@ -32,6 +34,8 @@ pub(crate) struct Service {
     is_retired: AtomicBool,
     /// A request has failed because no task accepted its connection.
     is_unreachable: AtomicBool,
+    /// The task that last refused a connection, unless one has accepted since.
+    refusal: Mutex<Option<(SocketAddr, Instant)>>,
 }
 
 /// How the wait for a task ended.
@@ -61,6 +65,7 @@ impl Service {
             changed: Notify::new(),
             is_retired: AtomicBool::new(false),
             is_unreachable: AtomicBool::new(false),
+            refusal: Mutex::default(),
         };
         service.set_tasks(spec.tasks.iter().copied());
         service
@@ -121,10 +126,19 @@ impl Service {
             return None;
         }
         let task = self.pick(&Failing::default(), None, &[]);
-        let failed = task.map(|task| task.upstream.address).and_then(|address| {
+        let address = task.map(|task| task.upstream.address);
+        let failed = address.and_then(|address| {
             let error = TcpStream::connect_timeout(&address, timeout).err()?;
             Some((address, error.kind()))
         });
+        let mut refusal = self.refusal.lock();
+        *refusal = match failed {
+            Some((address, ErrorKind::ConnectionRefused)) => Some((address, Instant::now())),
+            None if address.is_some() => None,
+            _ => refusal.filter(|(_, at)| at.elapsed() < REFUSAL_LIFETIME),
+        };
+        let refused = refusal.map(|(address, _)| (address, ErrorKind::ConnectionRefused));
+        let failed = refused.or(failed);
         self.is_unreachable
             .store(failed.is_some(), Ordering::Relaxed);
         failed
@@ -261,6 +275,9 @@ mod tests {
             [port(), port()],
             [Some((address, ErrorKind::ConnectionRefused)); 2]
         );
+        service.set_tasks([]);
+        assert_eq!(port(), Some((address, ErrorKind::ConnectionRefused)));
+        service.set_tasks([address]);
         socket.listen(1).unwrap();
         assert_eq!(port(), None);
     }
