@@ -5,8 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use skep_lease::VolumeRecord as _;
+use skep_lease::messages::Report;
 use skep_lease::plan::{NodeFacts, Situation, Surroundings};
-use skep_lease::{ReplicaSet, replica_set};
+use skep_lease::{ReplicaSet, group, replica_set};
 use skep_manager::support::{affects_tasks, availability, meets_constraints};
 use skep_manager::volumes::restored::RestoredNodes;
 use skep_manager::volumes::{VolumeUsers, replicated as nodes};
@@ -148,9 +149,9 @@ impl Planner {
         let task = task.map(|task| &**task);
         let mut next = replica_set.clone();
         next.siblings = siblings(view, id, task, &replica_set);
-        let shared = shared_node(view, id, &next);
+        let shared = shared_nodes(view, id, &next).unwrap_or_default();
         let situation = Situation {
-            shared: shared.as_deref(),
+            shared: &shared,
             copies: usize::from(copies),
             is_removed: volume.pending_delete,
             task: task.map(|task| (task.id.as_str(), task.node_id.as_str())),
@@ -197,15 +198,17 @@ fn siblings(view: &View, id: &str, task: Option<&Task>, replica_set: &ReplicaSet
     all
 }
 
-/// The node on which all volumes of a consistency group need a replica. The volume with the lowest id chooses it.
-fn shared_node(view: &View, id: &str, replica_set: &ReplicaSet) -> Option<String> {
+/// The nodes for the replicas of a consistency group, first those that have this volume. The volume with the lowest id
+/// chooses them.
+fn shared_nodes(view: &View, id: &str, replica_set: &ReplicaSet) -> Option<Vec<String>> {
     let first = replica_set.siblings.first().filter(|it| it.as_str() < id)?;
     let (first, _) = read(view.volume(first)?)?;
-    let mut replicas = first.members.iter().filter(|it| {
+    let replicas = first.members.iter().filter(|it| {
         !it.is_leaving && !it.is_down && it.failure.is_none() && first.primary() != Some(&it.node)
     });
-    let common = replicas.clone().find(|it| replica_set.has(&it.node));
-    Some(common.or_else(|| replicas.next())?.node.clone())
+    let mut nodes: Vec<String> = replicas.map(|it| it.node.clone()).collect();
+    nodes.sort_by_key(|node| !replica_set.has(node));
+    Some(nodes)
 }
 
 /// Stores a volume's replica set.
@@ -239,14 +242,21 @@ impl Surroundings for Around<'_> {
         })
     }
 
+    fn has_siblings(&self, replica_set: &ReplicaSet, node: &str, own: &Report) -> Option<bool> {
+        let siblings = replica_set
+            .siblings
+            .iter()
+            .filter_map(|id| self.view.volume(id));
+        let mut has_all = true;
+        for volume in siblings.filter(|it| !it.pending_delete) {
+            let sibling = (&read(volume)?.0, &self.planner.copies.reports(&volume.id));
+            has_all &= group::continues_on(sibling, replica_set.primary()?, (node, own))?;
+        }
+        Some(has_all)
+    }
+
     /// One on which the task can run, that has the task's other volumes, or the fewest.
     fn spare(&self, wanting: &ReplicaSet) -> Option<String> {
-        let own: BTreeSet<&str> = self
-            .task
-            .iter()
-            .flat_map(|it| &it.volumes)
-            .map(|it| &*it.id)
-            .collect();
         let (mut counts, mut siblings) = (BTreeMap::<String, usize>::new(), BTreeSet::new());
         for volume in self
             .view
@@ -254,7 +264,7 @@ impl Surroundings for Around<'_> {
             .filter(|it| replica_set::is_replicated(it))
         {
             for member in read(volume).into_iter().flat_map(|(it, _)| it.members) {
-                if own.contains(&*volume.id) {
+                if wanting.siblings.contains(&volume.id) {
                     siblings.insert(member.node.clone());
                 }
                 *counts.entry(member.node).or_default() += 1;

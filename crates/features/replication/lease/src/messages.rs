@@ -79,6 +79,9 @@ pub struct Report {
     /// The snapshot time of the node's replica, if it is complete.
     #[serde(rename = "moment")]
     pub snapshot_time: Option<u64>,
+    /// Equal for the replicas of a consistency group that are from one point in time. Earlier releases send none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub snapshot_id: Option<u64>,
     /// Why it cannot have the volume.
     pub problem: Option<String>,
     /// The node has deleted its data, as assigned.

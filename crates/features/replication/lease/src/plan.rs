@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 
-use crate::messages::Reports;
+use crate::messages::{Report, Reports};
 use crate::{ConversionKind, Lease, Member, ReplicaSet, Request, status};
 
 /// Members beyond the number of replicas. Where that many cannot have the volume, more would not help.
@@ -27,6 +27,9 @@ pub trait Surroundings {
     fn node(&self, id: &str) -> Option<NodeFacts>;
     /// The best node for one more replica.
     fn spare(&self, replica_set: &ReplicaSet) -> Option<String>;
+    /// Whether a node has the other volumes of the consistency group, from the same time as its replica of this one.
+    /// None while it has not reported all of them.
+    fn has_siblings(&self, replica_set: &ReplicaSet, node: &str, own: &Report) -> Option<bool>;
 }
 
 pub struct Situation<'a> {
@@ -35,8 +38,8 @@ pub struct Situation<'a> {
     /// The task that is to run with the volume, and its node.
     pub task: Option<(&'a str, &'a str)>,
     pub reports: &'a Reports,
-    /// A node with a replica of another volume of the consistency group. This volume needs one there too.
-    pub shared: Option<&'a str>,
+    /// Nodes with a replica of another volume of the consistency group. This volume's replicas go to the first of them.
+    pub shared: &'a [String],
     pub swarm: &'a dyn Surroundings,
 }
 
@@ -207,10 +210,14 @@ impl Situation<'_> {
         // A node that has not reported yet may have the newest.
         let reports: Option<Vec<_>> = up
             .filter(|member| !member.is_leaving)
-            .map(|member| Some((&member.node, self.reports.get(&member.node)?)))
+            .map(|Member { node, .. }| {
+                let report = self.reports.get(node)?;
+                let is_usable = self.swarm.has_siblings(replica_set, node, report)?;
+                Some((node, report.snapshot_time.filter(|_| is_usable)))
+            })
             .collect();
         let copies = reports.into_iter().flatten();
-        let copies = copies.filter_map(|(node, report)| Some((node, report.snapshot_time?)));
+        let copies = copies.filter_map(|(node, at)| Some((node, at?)));
         // Only the standby knows how long the primary may still write.
         let best = copies.max_by_key(|(node, at)| (lease.standby.as_ref() == Some(node), *at));
         if let Some((next, at)) = best.map(|(node, at)| (lease.given_up(node), at)) {
@@ -242,9 +249,12 @@ impl Situation<'_> {
     /// Adds missing replicas. A replica is removed only when enough others are up to date.
     fn keep_count(&self, replica_set: &mut ReplicaSet) {
         let primary = replica_set.primary().unwrap_or_default().to_owned();
-        let shared = self.shared.filter(|node| *node != primary);
-        if let Some(node) = shared.filter(|node| replica_set.member(node).is_none()) {
-            self.add(replica_set, node);
+        let shared = self.shared.iter().filter(|node| **node != primary);
+        let shared: Vec<&String> = shared.take(self.copies - 1).collect();
+        for node in &shared {
+            if replica_set.member(node).is_none() {
+                self.add(replica_set, node);
+            }
         }
         loop {
             let staying = replica_set.members.iter().filter(|it| !it.is_leaving);
@@ -269,7 +279,7 @@ impl Situation<'_> {
             .wanted
             .as_ref()
             .is_some_and(|node| *node != primary);
-        let awaits_shared = shared.is_some_and(|node| !good.iter().any(|it| it == node));
+        let awaits_shared = shared.iter().any(|node| !good.contains(node));
         let is_converting = replica_set.converting().is_some();
         if is_moving || is_converting || awaits_shared || good.len() + 1 < self.copies {
             return;
@@ -277,7 +287,7 @@ impl Situation<'_> {
         good.sort_by_key(|node| {
             let is_drained = self.swarm.node(node).is_none_or(|it| it.is_drained);
             (
-                shared != Some(node),
+                !shared.contains(&node),
                 is_drained,
                 replica_set.standby() != Some(node),
             )

@@ -132,7 +132,7 @@ pub fn problem(replica_set: &ReplicaSet, copies: u8, reports: &Reports) -> Optio
     }
     let primary = replica_set.primary()?;
     let Some(first) = replica_set.member(primary).filter(|it| !it.is_leaving) else {
-        let text = "the primary has left the swarm, and no other node has a replica: continue from a set-aside \
+        let text = "the primary has left the swarm, and no other node has a usable replica: continue from a set-aside \
                     volume or a restored backup with `skep volume promote`";
         return Some(text.to_owned());
     };

@@ -6,20 +6,27 @@ use std::collections::BTreeMap;
 
 use skep_lease::messages::{ReplicaReport, Report, Reports};
 use skep_lease::plan::{NodeFacts, Situation, Surroundings};
-use skep_lease::{Lease, Member, ReplicaSet};
+use skep_lease::{Lease, Member, ReplicaSet, group};
 
 /// Nodes a, b and c, and a volume with two replicas.
 struct Swarm {
     nodes: BTreeMap<&'static str, NodeFacts>,
     reports: Reports,
     task: Option<&'static str>,
-    shared: Option<&'static str>,
+    copies: usize,
+    shared: Vec<String>,
+    sibling: (ReplicaSet, Reports),
     replica_set: ReplicaSet,
 }
 
 impl Surroundings for Swarm {
     fn node(&self, id: &str) -> Option<NodeFacts> {
         self.nodes.get(id).cloned()
+    }
+
+    fn has_siblings(&self, replica_set: &ReplicaSet, node: &str, own: &Report) -> Option<bool> {
+        let sibling = (&self.sibling.0, &self.sibling.1);
+        group::continues_on(sibling, replica_set.primary()?, (node, own))
     }
 
     fn spare(&self, replica_set: &ReplicaSet) -> Option<String> {
@@ -36,7 +43,9 @@ impl Swarm {
             nodes: ["a", "b", "c"].map(|id| (id, NodeFacts::default())).into(),
             reports: Reports::new(),
             task: Some("a"),
-            shared: None,
+            copies: 2,
+            shared: Vec::new(),
+            sibling: Default::default(),
             replica_set: ReplicaSet::default(),
         };
         assert_eq!(swarm.plan(), "a*", "no replica before there is an image");
@@ -61,11 +70,11 @@ impl Swarm {
 
     fn next(&self, is_removed: bool) -> Option<ReplicaSet> {
         let situation = Situation {
-            copies: 2,
+            copies: self.copies,
             is_removed,
             task: self.task.map(|node| ("task", node)),
             reports: &self.reports,
-            shared: self.shared,
+            shared: &self.shared,
             swarm: self,
         };
         situation.next(self.replica_set.clone())
@@ -167,10 +176,51 @@ fn the_node_of_the_task_gets_a_replica_and_none_is_given_up_during_the_move() {
 #[test]
 fn a_replica_moves_to_the_node_that_has_the_other_volume_of_the_task() {
     let mut swarm = Swarm::settled();
-    swarm.shared = Some("c");
+    swarm.shared = vec!["c".into()];
     assert_eq!(swarm.plan(), "a* b c");
     swarm.replica("c", 6);
     assert_eq!(swarm.plan(), "a* b- c");
+}
+
+#[test]
+fn a_third_replica_moves_to_the_other_volume_too() {
+    let mut swarm = Swarm::settled();
+    swarm.nodes.insert("d", NodeFacts::default());
+    swarm.copies = 3;
+    assert_eq!(swarm.plan(), "a* b c");
+    swarm.replica("c", 6);
+    swarm.shared = vec!["b".into(), "d".into()];
+    assert_eq!(swarm.plan(), "a* b c d");
+    swarm.replica("d", 7);
+    assert_eq!(swarm.plan(), "a* b c- d");
+}
+
+#[test]
+fn without_its_primary_a_volume_continues_only_beside_a_sibling_of_the_same_time() {
+    let primary_after = |change: fn(&mut ReplicaSet, &mut Reports)| {
+        let mut swarm = Swarm::settled();
+        swarm.copies = 3;
+        swarm.plan();
+        swarm.replica("c", 6);
+        swarm.sibling = (swarm.replica_set.clone(), swarm.reports.clone());
+        change(&mut swarm.sibling.0, &mut swarm.sibling.1);
+        swarm.nodes.remove("a");
+        swarm.task = Some("b");
+        swarm.plan();
+        swarm.replica_set.lease.unwrap().primary
+    };
+    assert_eq!(primary_after(|_, _| {}), "c");
+    assert_eq!(primary_after(|it, _| it.members.truncate(2)), "b");
+    assert_eq!(primary_after(|it, _| it.members.truncate(1)), "a");
+    assert_eq!(primary_after(|_, it| drop(it.remove("c"))), "a");
+    assert_eq!(
+        primary_after(|_, it| it.get_mut("c").unwrap().snapshot_id = Some(1)),
+        "b"
+    );
+    assert_eq!(
+        primary_after(|it, _| it.lease = Some(Lease::first("a").given_up("b"))),
+        "b"
+    );
 }
 
 #[test]

@@ -25,6 +25,7 @@ impl Reconciler<'_> {
             lease,
             has_image: facts.has_image && disk_failure.is_none(),
             snapshot_time: facts.snapshot_time,
+            snapshot_id: facts.group_snapshot.or(facts.snapshot_time),
             problem: problem.or_else(|| facts.refusal.clone()),
             is_gone: matches!(self.settled, Some(Role::Leaving | Role::Removed)),
             set_aside,
