@@ -141,3 +141,34 @@ fn moves_and_restarts_of_daemons_lose_no_row() {
         });
     }
 }
+
+#[test]
+fn a_database_that_can_run_nowhere_else_waits_for_its_node_and_loses_no_row() {
+    let (cluster, writers) = start(Cluster::standard(), "node.hostname == host4");
+    let client = &cluster.hosts[0];
+    // Its failover shows that the database's standby has asked for one too.
+    let other = format!(
+        "service create -q --name other --constraint node.hostname==host4 --stop-signal KILL --no-resolve-image \
+         --mount source=other,target=/n,volume-driver=skep,volume-opt=copies=2,volume-opt=size=32m {IMAGE} sleep 1000"
+    );
+    docker(client, &other).ok();
+    let primary = database::await_standby(&cluster, &writers);
+    await_text(client, "volume inspect other", "can take over");
+    await_text(
+        client,
+        &format!("volume inspect {VOLUME}"),
+        "allow no other node than host4",
+    );
+
+    cluster.disconnect(primary).unwrap();
+    docker(
+        client,
+        "service update -q --constraint-rm node.hostname==host4 other",
+    )
+    .ok();
+    await_text(client, "volume inspect other", "Takeover");
+    cluster.reconnect(primary).unwrap();
+    database::row_after(&writers, SystemTime::now(), None);
+    database::check_nothing_lost(&cluster.hosts[primary], &writers, &BTreeSet::new()).unwrap();
+    assert_eq!(database::status(client, VOLUME).get("Takeover"), None);
+}

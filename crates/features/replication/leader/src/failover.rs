@@ -2,9 +2,11 @@
 
 use skep_lease::ReplicaSet;
 use skep_lease::group::{self, FailoverRequest};
+use skep_manager::support::{availability, meets_constraints};
 use skep_manager::volumes::replicated as nodes;
-use skep_objects::swarmkit::{NodeRole, node_status::State};
-use skep_store::{Tx, TxError, View};
+use skep_objects::swarmkit::node_spec::Availability;
+use skep_objects::swarmkit::{Node, NodeRole, node_status::State};
+use skep_store::{StoreObject as _, Tx, TxError, View};
 
 use super::{ReplicatedVolumes, inventory, read, run};
 
@@ -45,6 +47,13 @@ impl ReplicatedVolumes {
         if !is_down && !all.iter().any(has_lost_image) {
             return Ok(());
         }
+        // The task would wait for the primary, and then start there on the replica's older data.
+        let is_available =
+            |it: &Node| nodes::state(it) != State::Down && availability(it) == Availability::Active;
+        let name = tx.volume(id).map_or("", |it| it.name());
+        if is_down && !can_run_elsewhere(tx, name, &primary, is_available) {
+            return Ok(());
+        }
         let mut heard = self.heard.lock();
         heard.failovers.insert(id.to_owned(), request);
         let asked = all
@@ -57,9 +66,30 @@ impl ReplicatedVolumes {
     }
 }
 
+/// Whether the constraints of a volume's service allow one of these nodes besides the primary. True without a service.
+fn can_run_elsewhere(
+    view: &View,
+    name: &str,
+    primary: &str,
+    is_candidate: impl Fn(&Node) -> bool,
+) -> bool {
+    let service = nodes::service_with(view, name, None);
+    let task = service.and_then(|it| it.spec.as_ref()?.task.as_deref());
+    let mut others = view
+        .nodes()
+        .filter(|it| it.id != primary && nodes::blocker(it).is_none());
+    task.is_none_or(|task| others.any(|it| is_candidate(it) && meets_constraints(it, task)))
+}
+
 /// Why a volume would not fail over although it has a replica, if so.
-pub(super) fn obstacle(view: &View, replica_set: &ReplicaSet) -> Option<String> {
+pub(super) fn obstacle(view: &View, name: &str, replica_set: &ReplicaSet) -> Option<String> {
     let primary = view.node(replica_set.primary()?)?;
+    if !can_run_elsewhere(view, name, &primary.id, |_| true) {
+        let host = nodes::host(primary);
+        return Some(format!(
+            "the constraints of its service allow no other node than {host}"
+        ));
+    }
     let managers = view.nodes().filter(|it| it.role() == NodeRole::Manager);
     (primary.role() == NodeRole::Manager && managers.count() < 3).then(|| {
         format!(

@@ -125,7 +125,7 @@ impl ReplicatedVolumes {
             notes::set(volume, STATUS_NOTE, Some(&status.to_string()));
         } else if let Some((replica_set, copies)) = read(volume) {
             let mut status = status::of(&replica_set, copies, &self.reports(&volume.id), now());
-            if let Some(why) = failover::obstacle(&self.store.view(), &replica_set) {
+            if let Some(why) = failover::obstacle(&self.store.view(), volume.name(), &replica_set) {
                 status["NoFailover"] = why.into();
             }
             if copies == 1 {

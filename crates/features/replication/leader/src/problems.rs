@@ -24,7 +24,7 @@ impl ReplicatedVolumes {
                 false => ("is not fully replicated", why, Level::Bad),
             },
             None => {
-                let why = failover::obstacle(&view, &replica_set).filter(|_| copies > 1)?;
+                let why = failover::obstacle(&view, name, &replica_set).filter(|_| copies > 1)?;
                 ("cannot fail over", why, Level::Odd)
             }
         };
