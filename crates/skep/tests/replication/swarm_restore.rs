@@ -3,11 +3,11 @@
 use skep_testkit::database::{copy_in, status};
 use skep_testkit::{Cluster, Host, eventually, images};
 
-use crate::{SKEP, docker, set_aside};
+use crate::{SKEP, await_text, docker, set_aside};
 
 fn create(manager: &Host, name: &str, host: &str) {
     let line = format!(
-        "service create -q --name {name} --stop-signal KILL --constraint node.labels.{name}==yes \
+        "service create -q --name {name} --no-resolve-image --stop-signal KILL --constraint node.labels.{name}==yes \
          --mount source={name},target=/n,volume-driver=skep,volume-opt=copies=2,volume-opt=size=32m box sleep 1000"
     );
     docker(
@@ -27,23 +27,48 @@ fn exec(host: &Host, service: &str, line: &str) -> String {
     })
 }
 
-#[test]
-fn a_restore_of_the_swarm_keeps_what_was_written_after_its_backup() {
-    // Not the standard cluster: a restore ends all managers, and the volume has to leave two of the workers.
-    let mut cluster = Cluster::managers(1).workers(4).start(SKEP).unwrap();
+fn start(workers: usize) -> Cluster {
+    // Not the standard cluster: a restore ends all managers.
+    let cluster = Cluster::managers(1).workers(workers).start(SKEP).unwrap();
     let manager = &cluster.hosts[0];
     for host in &cluster.hosts[1..] {
         let image = images::busybox().unwrap();
         host.docker_with_input(&["import", "-", "box"], &image).ok();
     }
     docker(manager, "node update --availability drain host1").ok();
-    docker(manager, "node update --availability pause host5").ok();
-    create(manager, "moved", "host2");
+    cluster
+}
+
+/// Returns the file and its key.
+fn back_up(cluster: &Cluster) -> (String, String) {
+    let manager = &cluster.hosts[0];
     eventually("there is a standby", || {
-        copy_in(&cluster, &status(manager, "moved"), "can take over")
+        copy_in(cluster, &status(manager, "moved"), "can take over")
     });
     let file = cluster.dir().join("swarm.bak").display().to_string();
     let key = manager.skep(&["swarm", "backup", "-q", &file]).ok();
+    (file, key)
+}
+
+fn restore(cluster: &mut Cluster, (file, key): &(String, String)) {
+    let manager = &mut cluster.hosts[0];
+    manager.lose_power();
+    std::fs::remove_dir_all(manager.data_root()).unwrap();
+    manager.start().unwrap();
+    let (manager, address) = (&cluster.hosts[0], cluster.hosts[0].address.to_string());
+    let flags = ["--key", key, "--advertise-addr", &address, file];
+    manager
+        .skep(&[&["swarm", "restore"], &flags[..]].concat())
+        .ok();
+}
+
+#[test]
+fn a_restore_of_the_swarm_keeps_what_was_written_after_its_backup() {
+    let mut cluster = start(4);
+    let manager = &cluster.hosts[0];
+    docker(manager, "node update --availability pause host5").ok();
+    create(manager, "moved", "host2");
+    let backup = back_up(&cluster);
 
     docker(
         manager,
@@ -55,19 +80,34 @@ fn a_restore_of_the_swarm_keeps_what_was_written_after_its_backup() {
     exec(&cluster.hosts[4], "moved", "echo~new~>/n/file");
     exec(&cluster.hosts[2], "later", "echo~new~>/n/file");
 
-    let manager = &mut cluster.hosts[0];
-    manager.lose_power();
-    std::fs::remove_dir_all(manager.data_root()).unwrap();
-    manager.start().unwrap();
-    let (manager, address) = (&cluster.hosts[0], cluster.hosts[0].address.to_string());
-    let flags = ["--key", &key, "--advertise-addr", &address, &file];
-    manager
-        .skep(&[&["swarm", "restore"], &flags[..]].concat())
-        .ok();
+    restore(&mut cluster, &backup);
+    let manager = &cluster.hosts[0];
     assert_eq!(exec(&cluster.hosts[1], "moved", "cat~/n/file"), "new\n");
     create(manager, "later", "host3");
     assert_eq!(exec(&cluster.hosts[2], "later", "cat~/n/file"), "new\n");
     for host in &cluster.hosts {
         assert_eq!(set_aside(host), "", "{}", host.name);
     }
+}
+
+#[test]
+fn a_former_primary_waits_after_a_restore_for_the_node_that_took_over() {
+    let mut cluster = start(2);
+    let manager = &cluster.hosts[0];
+    create(manager, "moved", "host2");
+    docker(manager, "node update --label-add moved=yes host3").ok();
+    let backup = back_up(&cluster);
+    cluster.disconnect(1).unwrap();
+    exec(&cluster.hosts[2], "moved", "echo~new~>/n/file");
+    cluster.disconnect(2).unwrap();
+
+    restore(&mut cluster, &backup);
+    let manager = &cluster.hosts[0];
+    cluster.reconnect(1).unwrap();
+    await_text(manager, "node inspect -f {{.Status.State}} host3", "down");
+    await_text(manager, "volume inspect moved", "host3 has not connected");
+    assert_eq!(docker(&cluster.hosts[1], "ps -q").ok(), "");
+    docker(manager, "node update --label-rm moved host3").ok();
+    cluster.reconnect(2).unwrap();
+    assert_eq!(exec(&cluster.hosts[1], "moved", "cat~/n/file"), "new\n");
 }

@@ -8,7 +8,7 @@ use skep_objects::swarmkit::node_spec::Availability;
 use skep_objects::swarmkit::{Node, NodeRole, node_status::State};
 use skep_store::{StoreObject as _, Tx, TxError, View};
 
-use super::{ReplicatedVolumes, inventory, read, run};
+use super::{ReplicatedVolumes, read, run};
 
 impl ReplicatedVolumes {
     /// Records the request. Fails the volume and its siblings over once the same node has asked for all of them.
@@ -20,9 +20,6 @@ impl ReplicatedVolumes {
     ) -> Result<(), TxError> {
         let state = |id: &str| Some((id.to_owned(), read(tx.volume(id)?)?.0));
         let node = request.node.clone();
-        if inventory::is_awaited(tx) {
-            return Ok(());
-        }
         let Some(own) = state(id).filter(|(_, it)| it.standby() == Some(&node)) else {
             return Ok(());
         };

@@ -1,6 +1,6 @@
 //! After a restore of the swarm, learns from the nodes what has happened to replicated volumes since the backup.
 //!
-//! Nothing is planned and nothing fails over until every node that is up has sent its inventory.
+//! No lease changes until every node that is up has sent its inventory, and so have the volume's primary and standby.
 
 use skep_lease::messages::VolumeAssignment;
 use skep_lease::{DRIVER, ReplicaSet, VolumeOptions, VolumeRecord as _};
@@ -12,10 +12,21 @@ use tracing::info;
 
 use super::read;
 
-pub(super) fn is_awaited(view: &View) -> bool {
+/// Why a volume has to stay as it is, if so: a node that has not been heard may be writing to it under a newer lease.
+pub(super) fn blocker(view: &View, id: &str) -> Option<String> {
     let restored = RestoredNodes::of(view);
-    let mut nodes = restored.nodes.iter().filter_map(|id| view.node(id));
-    nodes.any(|node| nodes::state(node) != State::Down)
+    let has_lease = |node: &str| {
+        let volume = view.volume(id).filter(|it| !it.pending_delete);
+        let state = volume.and_then(|it| read(it));
+        state.is_some_and(|(it, _)| [it.primary(), it.standby()].contains(&Some(node)))
+    };
+    let mut unheard = restored.nodes.iter().filter_map(|id| view.node(id));
+    let node = unheard.find(|it| nodes::state(it) != State::Down || has_lease(&it.id))?;
+    let host = nodes::host(node);
+    Some(format!(
+        "{host} has not connected since the swarm was restored, and may have newer data: bring it back, or make sure \
+         that it is off and remove it with `docker node rm {host}`"
+    ))
 }
 
 /// Takes one entry of a node's inventory. None is its end.

@@ -131,6 +131,9 @@ impl ReplicatedVolumes {
             if copies == 1 {
                 status["NoFailover"] = "it has no replica: copies=1".into();
             }
+            if let Some(why) = inventory::blocker(&self.store.view(), &volume.id) {
+                status["Problem"] = why.into();
+            }
             if volume.pending_delete {
                 status["Problem"] = "it is being removed, and waits for these nodes".into();
             }
@@ -160,6 +163,7 @@ impl ReplicatedVolumes {
                 remarks.push(format!("volume {name} is as of {time}: {from} was lost"));
             }
             let problem = status::problem(&replica_set, copies, &self.reports(&volume.id));
+            let problem = inventory::blocker(&view, &volume.id).or(problem);
             remarks.extend(problem.map(|problem| format!("volume {name}: {problem}")));
         }
         (!remarks.is_empty()).then(|| remarks.join("; "))

@@ -7,7 +7,7 @@ use skep_objects::problems::{Level, Problem, Subject};
 use skep_store::StoreObject as _;
 use tokio::time::Instant;
 
-use crate::{ReplicatedVolumes, failover, read};
+use crate::{ReplicatedVolumes, failover, inventory, read};
 
 /// Replicas are behind for a moment after every handover, and unknown after an election.
 const GRACE: Duration = Duration::from_secs(5);
@@ -18,12 +18,14 @@ impl ReplicatedVolumes {
         let volume = view.volume(id).filter(|volume| !volume.pending_delete)?;
         let ((replica_set, copies), reports) = (read(volume)?, self.reports(id));
         let name = volume.name();
-        let (what, why, level) = match status::problem(&replica_set, copies, &reports) {
-            Some(why) => match status::is_first_copy(&replica_set, &reports) {
+        let problem = status::problem(&replica_set, copies, &reports);
+        let (what, why, level) = match (inventory::blocker(&view, id), problem) {
+            (Some(why), _) => ("waits for a node", why, Level::Bad),
+            (None, Some(why)) => match status::is_first_copy(&replica_set, &reports) {
                 true => ("is not fully replicated", why, Level::Odd),
                 false => ("is not fully replicated", why, Level::Bad),
             },
-            None => {
+            (None, None) => {
                 let why = failover::obstacle(&view, name, &replica_set).filter(|_| copies > 1)?;
                 ("cannot fail over", why, Level::Odd)
             }

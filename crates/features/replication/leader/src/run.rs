@@ -169,7 +169,7 @@ impl Planner {
 
     fn is_due(&self, view: &View, id: &str) -> bool {
         let converts = || !self.copies.conversion_steps(view, id).is_empty();
-        !inventory::is_awaited(view) && (self.change(view, id).is_some() || converts())
+        inventory::blocker(view, id).is_none() && (self.change(view, id).is_some() || converts())
     }
 
     fn write(&self, tx: &mut Tx, id: &str) -> Result<(), TxError> {

@@ -160,6 +160,10 @@ impl ReplicatedVolumes {
         change: &Change,
         snapshot_time: Option<u64>,
     ) -> Result<(), TxError> {
+        // Nodes repeat their requests.
+        if inventory::blocker(tx, id).is_some() {
+            return Ok(());
+        }
         if let Change::FailOver { epoch } = *change {
             let request = FailoverRequest {
                 node: node.to_owned(),

@@ -93,13 +93,18 @@ impl Situation<'_> {
 
     /// Adopts a lease that is newer than the backup from which the managers were restored.
     fn catch_up(&self, replica_set: &mut ReplicaSet) {
-        let known = self.reports.values().filter_map(|it| it.lease.as_ref());
+        let mut known = self.reports.values().filter_map(|it| it.lease.as_ref());
         let epoch = replica_set.lease.as_ref().map_or(0, |lease| lease.epoch);
-        let newest = known.max_by_key(|lease| lease.epoch);
+        let newest = known.clone().max_by_key(|lease| lease.epoch);
         if let Some(lease) = newest.filter(|lease| lease.epoch > epoch) {
             self.add(replica_set, &lease.primary);
             replica_set.lease = Some(lease.clone());
             replica_set.is_made = true;
+        }
+        // The old managers and the restored ones may have used the same epoch, and nodes accept only a higher one.
+        let stored = replica_set.lease.as_ref();
+        if stored.is_some_and(|stored| known.any(|it| it.epoch == stored.epoch && it != stored)) {
+            bump_epoch(replica_set);
         }
     }
 

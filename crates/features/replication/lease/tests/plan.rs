@@ -243,6 +243,14 @@ fn managers_from_a_backup_adopt_the_lease_that_nodes_know() {
 }
 
 #[test]
+fn two_leases_of_one_epoch_are_replaced_by_a_higher_one() {
+    let mut swarm = Swarm::settled();
+    swarm.report("b").lease = Some(Lease::first("b"));
+    assert_eq!(swarm.plan(), "a* b");
+    assert_eq!(swarm.replica_set.lease.unwrap().epoch, 2);
+}
+
+#[test]
 fn a_removed_volume_is_forgotten_when_all_nodes_have_deleted_it() {
     let mut swarm = Swarm::settled();
     swarm.report("a").is_gone = true;

@@ -342,6 +342,12 @@ fn place(
                     .to_owned(),
             );
         }
+        true if assignment.replica_set.is_made
+            && assignment.replica_set.primary() == Some(&volume.context.node) =>
+        {
+            return Err("it has a local volume with this name: if that was converted after the swarm's backup, deploy \
+                        with the driver local again".to_owned());
+        }
         _ => place.place(assignment),
     };
     placed.map_err(|error| error.to_string())
