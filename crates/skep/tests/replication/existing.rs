@@ -148,6 +148,20 @@ fn a_conversion_outlasts_a_late_failure_and_a_killed_daemon() {
     for host in [manager, &cluster.hosts[4]] {
         await_text(host, "volume inspect -f {{.Labels}} s_data", "team:shop");
     }
+
+    deploy(manager, &labelled.replace("64m", "16t")).ok();
+    await_text(
+        manager,
+        "volume inspect s_data",
+        "no space for the new size",
+    );
+    let resize = "volume create -d skep -o copies=2 s_data -o size";
+    assert!(
+        docker(manager, &format!("{resize}=63m"))
+            .refused()
+            .contains("can only grow")
+    );
+    docker(manager, &format!("{resize}=64m")).ok();
 }
 
 /// A host that joins can bring a volume with the name of a replicated one.

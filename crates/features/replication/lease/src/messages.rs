@@ -76,6 +76,9 @@ pub struct Report {
     #[serde(rename = "terms")]
     pub lease: Option<Lease>,
     pub has_image: bool,
+    /// The length of the image, on the primary.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub image_bytes: Option<u64>,
     /// The snapshot time of the node's replica, if it is complete.
     #[serde(rename = "moment")]
     pub snapshot_time: Option<u64>,

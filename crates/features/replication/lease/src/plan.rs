@@ -120,6 +120,9 @@ impl Situation<'_> {
             member.addr = node.addr.or(member.addr);
             // A new leader has no reports yet.
             if let Some(report) = self.reports.get(&member.node) {
+                if is_primary && report.image_bytes.is_some() {
+                    replica_set.image_bytes = report.image_bytes;
+                }
                 let problem = report.problem.clone();
                 member.failure = problem.map(|why| member.failure.take().unwrap_or(why));
             }

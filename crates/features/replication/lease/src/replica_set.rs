@@ -30,6 +30,9 @@ pub struct ReplicaSet {
     pub wanted: Option<String>,
     /// That of the first primary: what a database writes is for one kind of processor.
     pub architecture: String,
+    /// The length of the primary's image. It is less than the option `size` until the image has grown.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub image_bytes: Option<u64>,
     #[serde(rename = "takeover")]
     pub failover: Option<Failover>,
     /// The ids of the other replicated volumes of its last task. Together they are a consistency group: they are

@@ -64,6 +64,10 @@ impl Primary {
         })
     }
 
+    pub fn image_bytes(&self) -> u64 {
+        self.original.size
+    }
+
     /// Does what is due. After an error this is of no use any more.
     pub fn step(&mut self, assignment: &VolumeAssignment) -> Result<Gate, String> {
         let volume = Arc::clone(&self.volume);

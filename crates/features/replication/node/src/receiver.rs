@@ -139,7 +139,7 @@ fn receive(
 ) -> io::Result<Snapshot> {
     let is_whole = parcel.base == Base::Nothing;
     let needed = match (is_whole, volume.options().size) {
-        (true, size) => size.unwrap_or(bytes),
+        (true, size) => size.map_or(bytes, |_| parcel.size),
         // Changes are stored beside the image before they are written into it.
         (false, Some(_)) => bytes,
         (false, None) => bytes.saturating_mul(2),

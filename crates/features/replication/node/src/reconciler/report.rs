@@ -6,6 +6,7 @@ use tracing::{error, info, warn};
 
 use super::{Reconciler, Role};
 use crate::context::wall_clock;
+use crate::primary::Primary;
 
 impl Reconciler<'_> {
     /// Reports the state to the managers, the log, and `volume inspect` on this node.
@@ -24,6 +25,7 @@ impl Reconciler<'_> {
         let report = Report {
             lease,
             has_image: facts.has_image && disk_failure.is_none(),
+            image_bytes: self.primary.as_ref().map(Primary::image_bytes),
             snapshot_time: facts.snapshot_time,
             snapshot_id: facts.group_snapshot.or(facts.snapshot_time),
             problem: problem.or_else(|| facts.refusal.clone()),

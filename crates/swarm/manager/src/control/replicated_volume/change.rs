@@ -146,9 +146,13 @@ pub(super) fn options(
     if !driver.options.contains_key("copies") {
         return Err(other("give copies too, or the driver local to convert it"));
     }
-    let grows = old.as_ref().and_then(|it| it.size).zip(new.size);
-    let grows = grows.is_some_and(|(old, new)| new > old);
-    if is_resized && !grows && restarts.is_none() {
+    // A size that the image has not reached can be taken back.
+    let present = old.as_ref().and_then(|it| it.size);
+    let sizes = present
+        .map(|it| it.min(state.image_bytes.unwrap_or(it)))
+        .zip(new.size);
+    let grows = is_resized && sizes.is_some_and(|(present, new)| new > present);
+    if is_resized && sizes.is_none_or(|(present, new)| new < present) && restarts.is_none() {
         return Err(other(
             "its size can only grow, and cannot be added or left out",
         ));
