@@ -124,6 +124,7 @@ fn a_conversion_outlasts_a_late_failure_and_a_killed_daemon() {
     worker
         .docker_with_input(&["import", "-", "box"], &image)
         .ok();
+    docker(worker, "volume create --label owner=me s_data").ok();
     deploy(manager, "{}").ok();
     await_text(manager, "service ls", "1/1");
     let data = worker.data_root().join("volumes/s_data/_data");
@@ -146,7 +147,11 @@ fn a_conversion_outlasts_a_late_failure_and_a_killed_daemon() {
     let labelled = "{driver: skep, driver_opts: {copies: '2', size: 64m}, labels: {team: shop}}";
     deploy(manager, labelled).ok();
     for host in [manager, &cluster.hosts[4]] {
-        await_text(host, "volume inspect -f {{.Labels}} s_data", "team:shop");
+        await_text(
+            host,
+            "volume inspect -f {{.Labels}} s_data",
+            "owner:me team:shop",
+        );
     }
 
     deploy(manager, &labelled.replace("64m", "16t")).ok();

@@ -8,6 +8,8 @@ use serde::{Deserialize, Serialize};
 /// The driver option by which a manager's API names the nodes that have a local volume of a new volume's name, the
 /// chosen one first. It is never stored.
 pub const SOURCES_OPTION: &str = "sources";
+/// The same for the labels of the chosen volume, as JSON.
+pub const LABELS_OPTION: &str = "source-labels";
 /// The driver option by which a user chooses among these nodes.
 pub const FROM_OPTION: &str = "from";
 

@@ -7,7 +7,7 @@ use futures::{StreamExt as _, TryStreamExt as _};
 use http::{Request, StatusCode, header};
 use http_body_util::{BodyExt as _, Limited};
 use hyper_util::rt::TokioIo;
-use skep_lease::conversion::{FROM_OPTION, SOURCES_OPTION};
+use skep_lease::conversion::{FROM_OPTION, LABELS_OPTION, SOURCES_OPTION};
 use skep_lease::replica_set::{
     asks_for_replication, driver_of, is_replicated, mounts, replicating_drivers,
 };
@@ -128,9 +128,13 @@ pub(super) async fn find_sources(
     let sources: Vec<Option<Source>> = answers.try_collect().await?;
     let from = driver.options.get(FROM_OPTION).map(String::as_str);
     let sources = choose(sources.into_iter().flatten().collect(), from).map_err(invalid)?;
-    if !sources.is_empty() {
-        let sources = sources.join(" ");
-        driver.options.insert(SOURCES_OPTION.to_owned(), sources);
+    if let Some(chosen) = sources.first() {
+        let nodes: Vec<&str> = sources.iter().map(|it| it.node.as_str()).collect();
+        let (options, labels) = (&mut driver.options, &chosen.volume["Labels"]);
+        options.insert(SOURCES_OPTION.to_owned(), nodes.join(" "));
+        if labels.is_object() {
+            options.insert(LABELS_OPTION.to_owned(), labels.to_string());
+        }
     }
     Ok(())
 }
@@ -142,8 +146,8 @@ struct Source {
     volume: serde_json::Value,
 }
 
-/// The ids of the nodes, first that whose volume is converted.
-fn choose(mut sources: Vec<Source>, from: Option<&str>) -> Result<Vec<String>, String> {
+/// Puts the volume to convert first.
+fn choose(mut sources: Vec<Source>, from: Option<&str>) -> Result<Vec<Source>, String> {
     let is_chosen = |it: &Source| from.is_none_or(|from| from == it.host || from == it.node);
     sources.sort_by_key(|it| (!is_chosen(it), it.host.clone()));
     match (sources.iter().filter(|it| is_chosen(it)).count(), from) {
@@ -168,7 +172,7 @@ fn choose(mut sources: Vec<Source>, from: Option<&str>) -> Result<Vec<String>, S
              backup into it"
         ));
     }
-    Ok(sources.into_iter().map(|it| it.node).collect())
+    Ok(sources)
 }
 
 async fn source_on(call: &Call, node: proto::Node, name: &str) -> Result<Option<Source>> {

@@ -1,6 +1,6 @@
 //! Changes of a replicated volume that exists: its options, and the start or cancellation of a conversion.
 
-use skep_lease::conversion::{FROM_OPTION, SOURCES_OPTION};
+use skep_lease::conversion::{FROM_OPTION, LABELS_OPTION, SOURCES_OPTION};
 use skep_lease::replica_set::{driver_of, options_of};
 use skep_lease::{
     Conversion, ConversionKind, DRIVER, ReplicaSet, VolumeOptions, VolumeRecord as _,
@@ -126,7 +126,8 @@ pub(super) fn options(
 ) -> Answer<bool> {
     refuse_removed(volume)?;
     let (name, mut driver) = (volume.name(), driver.clone());
-    let is_stored = |key: &String| key != FROM_OPTION && key != SOURCES_OPTION;
+    let is_stored =
+        |key: &String| ![FROM_OPTION, SOURCES_OPTION, LABELS_OPTION].contains(&key.as_str());
     driver.options.retain(|key, _| is_stored(key));
     let new = VolumeOptions::parse(&driver.options).map_err(|why| invalid(name, why))?;
     let (old, mut state) = (options_of(volume), state_of(volume)?);

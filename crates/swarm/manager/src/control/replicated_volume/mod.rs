@@ -4,7 +4,7 @@
 mod change;
 
 use skep_lease::VolumeRecord as _;
-use skep_lease::conversion::{FROM_OPTION, SOURCES_OPTION};
+use skep_lease::conversion::{FROM_OPTION, LABELS_OPTION, SOURCES_OPTION};
 use skep_lease::replica_set::{self, asks_for_replication, driver_of, mounts};
 use skep_lease::{Conversion, ConversionKind, DRIVER, ReplicaSet, VolumeOptions};
 use skep_objects::autoscale::Autoscale;
@@ -55,7 +55,7 @@ pub fn create(tx: &mut Tx, annotations: Annotations, driver: Driver) -> Answer<V
 /// The volume is made where its first task runs, or converted from the first of the sources in its options.
 fn store_new(
     tx: &mut Tx,
-    annotations: Annotations,
+    mut annotations: Annotations,
     mut driver: Driver,
     conversion: &str,
 ) -> Answer<()> {
@@ -66,6 +66,12 @@ fn store_new(
     }
     let sources = driver.options.remove(SOURCES_OPTION).unwrap_or_default();
     driver.options.remove(FROM_OPTION);
+    if let Some(labels) = driver.options.remove(LABELS_OPTION) {
+        let kept = serde_json::from_str(&labels).map_err(|why| invalid(&name, why))?;
+        let given = std::mem::replace(&mut annotations.labels, kept);
+        annotations.labels.remove(skep_objects::SET_ASIDE_LABEL);
+        annotations.labels.extend(given);
+    }
     let options = VolumeOptions::parse(&driver.options).map_err(|why| invalid(&name, why))?;
     nodes::architectures_for(tx, options.copies).map_err(|why| invalid(&name, why))?;
     let mut sources = sources.split_whitespace().map(str::to_owned);
@@ -152,13 +158,14 @@ pub fn declare(tx: &mut Tx, spec: &mut ServiceSpec, id: &str) -> Answer<()> {
     Ok(())
 }
 
-/// The mounts of a spec. The spec itself loses the option that is not to be stored.
+/// The mounts of a spec. The spec itself loses the options that are not to be stored.
 fn take_mounts(spec: &mut ServiceSpec) -> Vec<Mount> {
     let all = mounts(spec.task.as_deref()).to_vec();
     let mut drivers = all.iter().filter_map(driver_of);
     if drivers.any(|it| asks_for_replication(it) && it.options.contains_key(SOURCES_OPTION)) {
         for driver in replica_set::replicating_drivers(spec) {
             driver.1.options.remove(SOURCES_OPTION);
+            driver.1.options.remove(LABELS_OPTION);
         }
     }
     all
