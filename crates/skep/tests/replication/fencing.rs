@@ -101,8 +101,10 @@ fn a_watchdog_that_is_terminated_fences_also_without_its_daemon() {
     let host = &mut cluster.hosts[primary];
     let data = host.data_root().join("volumes/notes/_data");
     let is_writable = || skep_runtime::image_disk::is_in_service(&data);
-    let cgroups = format!("/proc/{}/cgroup", watchdog(host).unwrap().as_raw_nonzero());
-    let cgroups = std::fs::read_to_string(cgroups).unwrap();
+    let pid = watchdog(host).unwrap().as_raw_nonzero();
+    let read = |file| std::fs::read_to_string(format!("/proc/{pid}/{file}")).unwrap();
+    assert!(!read("comm").contains("skep"));
+    let cgroups = read("cgroup");
     assert!(cgroups.lines().all(|it| it.ends_with(":/")), "{cgroups}");
     host.kill();
     assert!(is_writable());

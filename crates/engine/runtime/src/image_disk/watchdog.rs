@@ -171,7 +171,8 @@ impl Watchdog {
 /// The watchdog's process.
 #[must_use]
 pub fn main(target: &Path) -> ExitCode {
-    let _ = rustix::thread::set_name(c"skep-guard");
+    // `pkill -9 skep` must not match it.
+    let _ = rustix::thread::set_name(c"volume-guard");
     // The OOM killer spares it, where the daemon has the capability for that.
     let _ = std::fs::write("/proc/self/oom_score_adj", "-1000");
     let ended = match watch(target) {
