@@ -102,6 +102,14 @@ fn the_volumes_of_a_task_fail_over_at_one_point_in_time() {
     let next = &cluster.hosts[database::row_after(&writers, time, Some(primary)).host];
     database::check_nothing_lost(next, &writers, &lost).unwrap();
     check_balances(next);
+    let client = &cluster.hosts[0];
+    docker(
+        client,
+        &format!("volume create -d skep -o copies=1 -o size=512m {WAL}"),
+    )
+    .ok();
+    let why = format!("its task also has {WAL}, which has no replica: copies=1");
+    assert_eq!(status(client, VOLUME)["NoFailover"], why);
 }
 
 #[test]

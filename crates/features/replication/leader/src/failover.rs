@@ -87,6 +87,13 @@ pub(super) fn obstacle(view: &View, name: &str, replica_set: &ReplicaSet) -> Opt
             "the constraints of its service allow no other node than {host}"
         ));
     }
+    let mut siblings = replica_set.siblings.iter().filter_map(|id| view.volume(id));
+    if let Some(other) = siblings.find(|it| read(it).is_some_and(|(_, copies)| copies == 1)) {
+        let other = other.name();
+        return Some(format!(
+            "its task also has {other}, which has no replica: copies=1"
+        ));
+    }
     let managers = view.nodes().filter(|it| it.role() == NodeRole::Manager);
     (primary.role() == NodeRole::Manager && managers.count() < 3).then(|| {
         format!(

@@ -196,6 +196,15 @@ fn a_third_replica_moves_to_the_other_volume_too() {
 }
 
 #[test]
+fn a_volume_with_one_copy_gets_no_replica_beside_the_other_volume() {
+    let mut swarm = Swarm::settled();
+    (swarm.copies, swarm.shared) = (1, vec!["b".into()]);
+    assert_eq!(swarm.plan(), "a* b-");
+    swarm.report("b").is_gone = true;
+    assert_eq!(swarm.plan(), "a*");
+}
+
+#[test]
 fn without_its_primary_a_volume_continues_only_beside_a_sibling_of_the_same_time() {
     let primary_after = |change: fn(&mut ReplicaSet, &mut Reports)| {
         let mut swarm = Swarm::settled();
