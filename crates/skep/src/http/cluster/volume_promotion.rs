@@ -1,11 +1,13 @@
 //! `POST /volumes/promote`, which only skep has: the content of local volumes replaces that of replicated ones.
 
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use serde::Deserialize;
+use serde_json::Value;
 use skep_lease::conversion::Promotion;
 use skep_lease::replica_set::is_replicated;
 use skep_lease::{ReplicaSet, VolumeRecord as _};
+use skep_objects::api::encode::parse_time;
 use skep_objects::ids::new_id;
 use skep_objects::swarmkit as proto;
 use skep_objects::{ErrorKind, SET_ASIDE_LABEL};
@@ -19,6 +21,8 @@ use crate::http::error::{ApiError, Result};
 /// How often the request looks whether the promotion has ended, and for how long the leader may not answer.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 const LEADER_TIMEOUT: Duration = Duration::from_secs(60);
+/// The volumes of a task are usually set aside within this time of each other.
+const MAX_TIME_APART: Duration = Duration::from_secs(15);
 
 #[derive(Debug, Default, Deserialize)]
 #[serde(rename_all = "PascalCase", default, deny_unknown_fields)]
@@ -41,9 +45,11 @@ pub async fn promote(mut call: Call) -> Result<Response> {
         node => lookup::node(&manager, node).await?.id,
     };
     let known = ask!(manager, list_volumes, proto::ListVolumesRequest::default())?.volumes;
-    let (mut volumes, mut names) = (Vec::new(), Vec::new());
+    let (mut volumes, mut names, mut times) = (Vec::new(), Vec::new(), Vec::new());
     for source in request.volumes {
-        let target = target_of(&call, &node, &source, &known).await?;
+        let found = local_volume(&call, &node, &source).await?;
+        let target = target_of(&source, &found, &known)?;
+        times.extend(set_aside_at(&found).map(|at| (at, source.clone())));
         let name = name_of(target).to_owned();
         if names.contains(&name) {
             return Err(ApiError::invalid(format!(
@@ -52,6 +58,9 @@ pub async fn promote(mut call: Call) -> Result<Response> {
         }
         names.push(name);
         volumes.push((target.id.clone(), source));
+    }
+    if !request.force {
+        check_times(&times).map_err(ApiError::invalid)?;
     }
     let id = new_id();
     let promotion = Promotion {
@@ -90,18 +99,40 @@ fn not_found(name: &str, why: &str) -> ApiError {
     ApiError::new(ErrorKind::NotFound, format!("promote {name}: {why}"))
 }
 
-/// The replicated volume that `source` was set aside from, or else that which its name refers to.
-async fn target_of<'a>(
-    call: &Call,
-    node: &str,
-    source: &str,
-    known: &'a [proto::Volume],
-) -> Result<&'a proto::Volume> {
+fn set_aside_at(volume: &Value) -> Option<SystemTime> {
+    volume["Labels"].get(SET_ASIDE_LABEL)?;
+    parse_time(volume["CreatedAt"].as_str()?).map(Into::into)
+}
+
+/// A database whose volumes are from different times is corrupt.
+fn check_times(times: &[(SystemTime, String)]) -> Result<(), String> {
+    let Some((first, last)) = times.iter().min().zip(times.iter().max()) else {
+        return Ok(());
+    };
+    let apart = last.0.duration_since(first.0).unwrap_or_default();
+    if apart <= MAX_TIME_APART {
+        return Ok(());
+    }
+    let (first, last, seconds) = (&first.1, &last.1, apart.as_secs());
+    Err(format!(
+        "{first} was set aside {seconds} s before {last}: choose volumes with the same CreatedAt, or use --force"
+    ))
+}
+
+async fn local_volume(call: &Call, node: &str, source: &str) -> Result<Value> {
     let found = tokio::time::timeout(NODE_TIMEOUT, inspect(call, node, source)).await;
     let found = found.unwrap_or_else(|_| Err("its node does not answer".to_owned()));
     let found = found.map_err(|why| ApiError::unavailable(format!("promote {source}: {why}")))?;
-    let found = found.filter(is_own);
-    let found = found.ok_or_else(|| not_found(source, "the node has no such local volume"))?;
+    let why = "the node has no such local volume. All volumes of one command must be on one node";
+    found.filter(is_own).ok_or_else(|| not_found(source, why))
+}
+
+/// The replicated volume that `source` was set aside from, or else that which its name refers to.
+fn target_of<'a>(
+    source: &str,
+    found: &Value,
+    known: &'a [proto::Volume],
+) -> Result<&'a proto::Volume> {
     let replicated = || known.iter().filter(|it| is_replicated(it));
     let origin = found["Labels"][SET_ASIDE_LABEL].as_str();
     let is_named = |it: &&proto::Volume| {
@@ -150,5 +181,22 @@ async fn await_end(manager: &Manager, volume: &str, promotion: &str) -> Result<(
             let why = format!("{what}. It continues when {} is back or removed", down.host);
             return Err(ApiError::unavailable(why));
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn volumes_that_were_set_aside_at_different_times_are_refused() {
+        let at = |name: &str, second: u8| {
+            let time = format!("2026-05-01T03:00:{second}Z");
+            let volume = serde_json::json!({"Labels": {SET_ASIDE_LABEL: "id"}, "CreatedAt": time});
+            (set_aside_at(&volume).unwrap(), name.to_owned())
+        };
+        assert_eq!(check_times(&[at("data", 12), at("wal", 10)]), Ok(()));
+        let refused = check_times(&[at("data", 40), at("wal", 10)]).unwrap_err();
+        assert!(refused.starts_with("wal was set aside 30 s before data"));
     }
 }
