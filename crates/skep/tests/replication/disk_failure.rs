@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::SystemTime;
 
+use rustix::process::{Pid, Signal, kill_process};
 use skep_testkit::database::{self, SERVICE, VOLUME, Writers};
 use skep_testkit::own_disk::{self, FrozenDisk};
 use skep_testkit::{Cluster, Host};
@@ -39,7 +40,15 @@ fn the_standby_takes_over_from_a_disk_that_hangs_and_from_one_that_fails() {
 
     let second = database::await_standby(&cluster, &writers);
     let disk = own_disk::disk_of(&cluster.hosts[second]);
+    let container = docker(&cluster.hosts[second], "ps -q").ok();
+    let pid = docker(
+        &cluster.hosts[second],
+        &format!("inspect -f {{{{.State.Pid}}}} {container}"),
+    )
+    .ok();
     skep_runtime::image_disk::end_writing(&disk).unwrap();
+    // The task ends before the next probe, so that the remount fails first. It may have crashed already.
+    let _ = kill_process(Pid::from_raw(pid.parse().unwrap()).unwrap(), Signal::KILL);
     database::await_failover(&cluster, &writers, (second, SystemTime::now()), &loss.lost).unwrap();
     await_text(client, &tasks, "its disk has failed");
 }

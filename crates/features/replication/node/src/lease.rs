@@ -148,9 +148,7 @@ fn probe_disk(volume: &Volume) {
         // The lock is held during a write of the state file, which may be the first to hang.
         let state = volume.state.try_lock_for(TICK);
         if state.is_none_or(|it| it.lease_state.is_primary()) || is_doubted {
-            volume.facts.lock().disk.begin_probe(now);
-            let result = disk_probe::probe(&volume.context.records);
-            volume.facts.lock().disk.end_probe(&result);
+            volume.probe_disk();
         }
         // The first probe after a failure must begin while the replicas are within the maximum lag.
         due = watchdog::now() + PROBE_PERIOD.min(volume.options().every / 8);

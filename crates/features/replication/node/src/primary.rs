@@ -41,6 +41,7 @@ pub(super) struct Primary {
 impl Primary {
     /// Takes the image as it is: a replica, what an earlier daemon has mounted, or what a crash has left.
     pub fn begin(volume: &Arc<Volume>, all_senders: &Senders) -> Result<Self, String> {
+        volume.facts.lock().replicas.clear();
         let data = volume.place.data();
         let watchdog =
             Watchdog::find(&volume.watchdog_socket(), &data).filter(|_| is_mounted(&data));
@@ -278,7 +279,12 @@ impl Primary {
 impl Drop for Primary {
     fn drop(&mut self) {
         self.senders.values().for_each(CancellationToken::cancel);
-        self.volume.facts.lock().replicas.clear();
+        let mut facts = self.volume.facts.lock();
+        // Without them the standby would be cleared, just when it has to take over.
+        if !facts.disk.has_error() {
+            facts.replicas.clear();
+        }
+        drop(facts);
         self.volume.notify.notify_all();
         self.original.close();
     }

@@ -18,7 +18,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::error;
 
 use super::context::Context;
-use super::disk_probe::DiskHealth;
+use super::disk_probe::{self, DiskHealth};
 use super::notify::Notify;
 
 /// The space on the host's disk that a volume leaves free.
@@ -220,6 +220,13 @@ impl Volume {
         self.facts.lock().snapshot_time = None;
         let replica = ReplicaImage::at(&self.place.dir());
         replica.become_original().map_err(|error| error.to_string())
+    }
+
+    /// Records whether this node's disk takes a write. Blocks.
+    pub fn probe_disk(&self) {
+        self.facts.lock().disk.begin_probe(watchdog::now());
+        let result = disk_probe::probe(&self.context.records);
+        self.facts.lock().disk.end_probe(&result);
     }
 
     /// Why this node's disk counts as lost, if it does.

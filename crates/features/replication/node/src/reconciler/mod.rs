@@ -190,6 +190,7 @@ impl Reconciler<'_> {
                 return Ok(gate);
             }
             self.primary = None;
+            volume.facts.lock().replicas.clear();
             primary::unmount(volume)?;
             self.give_up(role, assignment)?;
         }
@@ -258,6 +259,8 @@ impl Reconciler<'_> {
             }
         };
         let gate = primary.step(assignment).inspect_err(|_| {
+            // The disk may have failed since the last probe.
+            volume.probe_disk();
             // Dropping `Primary` notifies this thread, and the next attempt would begin at once.
             std::thread::sleep(RECONCILE_INTERVAL);
         })?;
