@@ -92,6 +92,11 @@ fn the_backup_after_a_loss_of_packs_can_be_restored() {
     let printed = format!("{}{}", printed.stderr.clone(), printed.ok());
     assert_eq!(restored(host, "--from data"), "text");
     assert!(printed.contains("lacks 2 pack files"), "{printed}");
+    let checked = skep(host, "volume backup check");
+    assert!(
+        checked.stderr.contains("names 2 missing pack files"),
+        "{checked:?}"
+    );
 }
 
 #[test]

@@ -37,6 +37,9 @@ pub struct Checked {
     pub backups: usize,
     pub packs: usize,
     pub packs_read: usize,
+    /// The index names them. restic fails on such an index, also if no backup needs them.
+    #[serde(default)]
+    pub packs_missing: usize,
     /// One sentence for each damaged file, and for each backup that cannot be restored.
     pub problems: Vec<String>,
 }
@@ -103,6 +106,7 @@ pub(crate) fn check(
         backups: snapshots.files.len() + snapshots.damaged.len(),
         packs: packs.len(),
         packs_read,
+        packs_missing: missing.len(),
         problems,
     })
 }

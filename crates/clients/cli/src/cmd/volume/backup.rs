@@ -203,6 +203,12 @@ async fn check(context: &Context, matches: &Matches) -> Result<(), CliError> {
         ("data", if matches.flag("read-data") { "1" } else { "" }),
     ];
     let checked = follow(context, &url("/backups/check", &query), &credentials, false).await?;
+    if let Some(missing @ 1..) = checked["PacksMissing"].as_u64() {
+        eprintln!(
+            "WARNING: the index names {missing} missing pack files, which no backup needs. Before you use restic, run \
+             `restic repair index`"
+        );
+    }
     println!(
         "No problems found. Backups: {}. Pack files read: {} of {}",
         checked["Backups"], checked["PacksRead"], checked["Packs"]
