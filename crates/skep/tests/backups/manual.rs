@@ -91,6 +91,29 @@ fn volumes_that_were_backed_up_together_stay_together_without_their_container() 
 }
 
 #[test]
+fn a_volume_without_labels_is_restored_from_the_destination_of_its_companion() {
+    let site = Site::new(1);
+    let host = site.host(0);
+    busybox(host);
+    let (create, place) = (
+        "volume create -d skep -o size=32m",
+        site.lab.dir().join("own"),
+    );
+    let labels = format!(
+        "--label skep.backup=@yearly --label skep.backup.to={}",
+        place.display()
+    );
+    skep(host, &format!("{create} {labels} data")).ok();
+    skep(host, &format!("{create} wal")).ok();
+    let id = skep(host, "run -d -v data:/data -v wal:/wal busybox sleep 1000").ok();
+    skep(host, "volume backup data").ok();
+    skep(host, &format!("exec {id} touch /wal/later")).ok();
+    skep(host, &format!("rm -f {id}")).ok();
+    skep(host, "volume restore wal").ok();
+    assert_eq!(skep(host, "run --rm -v wal:/wal busybox ls /wal").ok(), "");
+}
+
+#[test]
 fn folders_get_their_attributes_back_also_above_a_restored_path() {
     use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
 

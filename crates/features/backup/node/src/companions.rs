@@ -2,9 +2,10 @@
 
 use std::collections::BTreeSet;
 
+use skep_objects::{BACKUP_SECRET_LABEL, BACKUP_TO_LABEL};
 use skep_restic::Destination;
 
-use super::policy::{BackupPolicy, LABEL};
+use super::policy::{BackupPolicy, LABEL, Labels};
 use super::{BackupFailure, Backups, Result};
 
 impl Backups {
@@ -39,6 +40,25 @@ impl Backups {
             group.push((other, own));
         }
         Ok(group)
+    }
+
+    /// The labels that say where a volume's backups are: its own, or those of the volume whose schedule includes it.
+    pub(super) async fn destination_labels(&self, volume: &str) -> Labels {
+        let own = self.labels_of(volume).await;
+        if [LABEL, BACKUP_TO_LABEL, BACKUP_SECRET_LABEL]
+            .iter()
+            .any(|it| own.contains_key(*it))
+        {
+            return own;
+        }
+        // A volume that is about to be restored may not exist.
+        for other in self.companions(volume).await.unwrap_or_default() {
+            let labels = self.labels_of(&other).await;
+            if BackupPolicy::read(&labels, None).is_some() {
+                return labels;
+            }
+        }
+        own
     }
 
     async fn companions(&self, volume: &str) -> Result<BTreeSet<String>> {

@@ -244,7 +244,7 @@ impl Backups {
         credentials: Credentials,
     ) -> Result<Target> {
         let labels = match volume {
-            Some(volume) => self.labels_of(volume).await,
+            Some(volume) => self.destination_labels(volume).await,
             None => Labels::new(),
         };
         let config = self.0.host.config();
