@@ -7,8 +7,10 @@ use async_trait::async_trait;
 use skep_lease::replica_set::mounts;
 use skep_lease::{ReplicaSet, VolumeRecord as _};
 use skep_manager::support::LeaderPart;
+use skep_manager::volumes::replicated::volume_mounts;
 use skep_manager::{LeaderService, Sessions, Term};
 use skep_objects::BACKUP_SECRET_LABEL;
+use skep_objects::problems::{Level, Problem, Subject};
 use skep_objects::swarmkit::{NodeRole, Secret};
 use skep_rpc::skep_v1::backup_secrets_server::{self, BackupSecretsServer};
 use skep_store::{Store, StoreObject as _, View};
@@ -47,6 +49,43 @@ impl LeaderService for BackupSecrets {
     async fn run(&self, _: &Term, _: &StatusHandle) -> Result<(), ServiceError> {
         Ok(())
     }
+
+    /// A node finds that a secret is missing only when a backup is due.
+    fn problems(&self, view: &View) -> Vec<Problem> {
+        let mut wanted = wanted_secrets(view);
+        wanted.retain(|_, name| secret_named(view, name).is_none());
+        let problem = |(volume, secret): (&str, &str)| Problem {
+            level: Level::Bad,
+            check: "volumes".to_owned(),
+            text: format!("The volume {volume} cannot be backed up"),
+            why: format!(
+                "the swarm has no secret {secret}, which its label {BACKUP_SECRET_LABEL} names"
+            ),
+            advice: format!("create it: `docker secret create {secret} FILE`"),
+            about: vec![Subject::new("volumes", volume, volume)],
+            ..Problem::default()
+        };
+        wanted.into_iter().map(problem).collect()
+    }
+}
+
+/// The names of secrets, by volume. A mount's label overrides the volume's.
+fn wanted_secrets(view: &View) -> BTreeMap<&str, &str> {
+    let volumes = view
+        .volumes()
+        .filter_map(|it| it.spec.as_ref()?.annotations.as_ref());
+    let mounted = view.services().flat_map(|it| volume_mounts(it));
+    let mounted = mounted.filter_map(|it| Some((&it.source, &it.volume_options.as_ref()?.labels)));
+    let all = volumes.map(|it| (&it.name, &it.labels)).chain(mounted);
+    all.filter_map(|(volume, labels)| {
+        Some((volume.as_str(), labels.get(BACKUP_SECRET_LABEL)?.trim()))
+    })
+    .filter(|(_, secret)| !secret.is_empty())
+    .collect()
+}
+
+fn secret_named<'a>(view: &'a View, name: &str) -> Option<&'a Arc<Secret>> {
+    view.by_name::<Secret>(name).find(|it| it.name() == name)
 }
 
 #[async_trait]
@@ -58,8 +97,7 @@ impl backup_secrets_server::BackupSecrets for BackupSecrets {
                 "this node gets it only for a replicated volume, or one that a task here mounts with that label",
             ));
         }
-        let secret = view.by_name::<Secret>(name).find(|it| it.name() == name);
-        match secret.and_then(|it| it.spec.as_ref()) {
+        match secret_named(&view, name).and_then(|it| it.spec.as_ref()) {
             None => Err(Status::not_found("the swarm has no such secret")),
             Some(spec) if spec.driver.is_some() => Err(Status::invalid_argument(
                 "it comes from a plugin, which provides it to tasks only",

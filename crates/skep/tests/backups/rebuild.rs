@@ -85,6 +85,17 @@ fn a_swarm_is_rebuilt_from_the_bucket_and_the_password() {
     let refused = skep(&cluster.hosts[4], &format!("volume backup own {place}")).refused();
     assert!(refused.contains("this node gets it only for"), "{refused}");
 
+    skep(manager, "secret rm backup-keys").ok();
+    eventually("the doctor misses the secret", || {
+        let doctor = skep(manager, "swarm doctor").stdout;
+        let has = |it: &&str| doctor.contains(&format!("The volume {it} cannot be backed up"));
+        ["s_db", "s_files"]
+            .iter()
+            .all(has)
+            .then_some(())
+            .ok_or(doctor)
+    });
+
     for host in &mut cluster.hosts {
         host.lose_power();
         fs::remove_dir_all(host.data_root()).unwrap();
