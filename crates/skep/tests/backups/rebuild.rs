@@ -127,4 +127,11 @@ fn a_swarm_is_rebuilt_from_the_bucket_and_the_password() {
     assert_eq!(skep(manager, "volume promote s_db").ok(), "s_db");
     await_starts(worker, 2);
     skep(manager, "volume backup s_db").ok();
+    skep(manager, "volume backup s_files").ok();
+    with_credentials(
+        worker,
+        &format!("volume restore --from s_files copy {place}"),
+    );
+    let log = fs::read_to_string(content(worker, "copy").join("log"));
+    assert_eq!(log.unwrap(), "start\nstart\n");
 }

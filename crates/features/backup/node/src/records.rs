@@ -30,7 +30,7 @@ pub struct LastCheck {
 pub struct Record {
     /// When the volume was made: another one of its name has other backups.
     pub volume_created: String,
-    /// Tags the snapshots of a local volume: the time of its first attempt.
+    /// Tags the snapshots of a local volume: the time of its first attempt, or the id that it was restored with.
     pub local_id: String,
     /// The start time of the last attempt.
     pub begun: Option<Timestamp>,

@@ -109,7 +109,7 @@ impl Backups {
             .stage(request, target, &staged, progress, cancelled)
             .await;
         let placed = match done {
-            Ok(backup) => {
+            Ok((backup, local_id)) => {
                 let placed = match request.force {
                     true => Ok(()),
                     // Hours may have passed.
@@ -119,6 +119,7 @@ impl Backups {
                 match placed {
                     Ok(()) => move_into_volume(staged.clone(), path, part)
                         .await
+                        .inspect(|()| self.continue_history(request, &shown.created_at, local_id))
                         .map(|()| backup),
                     Err(error) => Err(error),
                 }
@@ -130,6 +131,20 @@ impl Backups {
         placed.and_then(|backup| removed.map(|()| backup))
     }
 
+    /// A new volume that has all of the last backup of its name is the same volume, for later restores and retention.
+    fn continue_history(&self, request: &RestoreRequest, created: &str, local_id: Option<String>) {
+        let (volume, choice) = (&request.volume, &request.choice);
+        let mut record = self.0.records.get(volume, created);
+        let is_last = choice.volume == *volume && choice.moment.is_empty();
+        let continues =
+            is_last && request.part.as_os_str().is_empty() && record.local_id.is_empty();
+        if let Some(local_id) = local_id.filter(|_| continues) {
+            record.local_id = local_id;
+            self.0.records.set(volume, record);
+        }
+    }
+
+    /// Returns the backup, and the id of the local volume that it was made of.
     async fn stage(
         &self,
         request: &RestoreRequest,
@@ -137,7 +152,7 @@ impl Backups {
         staged: &Path,
         progress: &Progress,
         cancelled: CancellationToken,
-    ) -> Result<Backup> {
+    ) -> Result<(Backup, Option<String>)> {
         // What a killed daemon left.
         remove(staged.to_owned()).await?;
         let task = Task::Restore {
@@ -149,13 +164,17 @@ impl Backups {
         let tell =
             |files, bytes| report_progress(progress, "Restoring", &request.volume, files, bytes);
         match process::run(self.job(target, task), tell, progress, cancelled).await? {
-            Outcome::Restored { backup, damaged } => {
+            Outcome::Restored {
+                backup,
+                damaged,
+                local_id,
+            } => {
                 if damaged > 0 {
                     progress.status(format!(
                         "WARNING: damaged backups were skipped ({damaged}), which may be newer: see `skep volume backup check`"
                     ));
                 }
-                Ok(backup)
+                Ok((backup, local_id))
             }
             _ => Err(BackupFailure::Broken),
         }

@@ -111,11 +111,14 @@ impl Backups {
         let policies = self.0.policies.lock().clone();
         let is_here = |volume: &str| !self.0.engine.volumes().is_closed(volume);
         (self.0.waiting.lock()).retain(|it, _| policies.contains_key(it) && is_here(it));
-        let mut all = self.0.records.all();
+        let (mut all, busy) = (self.0.records.all(), self.0.busy.lock().clone());
+        // A restore leaves a record too.
+        all.retain(|volume, it| {
+            it.begun.is_some() || it.problem().is_some() || busy.contains_key(volume)
+        });
         for volume in policies.keys() {
             all.entry(volume.clone()).or_default();
         }
-        let busy = self.0.busy.lock().clone();
         let mut failures = Vec::new();
         let last = all.into_iter().map(|(volume, record)| {
             let policy = policies.get(&volume);

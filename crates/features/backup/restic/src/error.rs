@@ -35,7 +35,7 @@ pub enum BackupError {
     NoBackup(String),
     #[error("{hosts} have backups of {volume}: say which with --host")]
     SeveralHosts { volume: String, hosts: String },
-    #[error("{0}: choose a backup with --to ID")]
+    #[error("{0}: choose a backup with --at ID")]
     NoSafeDefault(String),
     #[error("{0} is not in the backup of {1}")]
     NotInBackup(String, String),

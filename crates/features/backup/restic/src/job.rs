@@ -102,6 +102,8 @@ pub enum Outcome {
         backup: Backup,
         /// How many snapshots could not be read. One of them may be a later backup of the volume.
         damaged: usize,
+        /// The id of the local volume that the backup was made of.
+        local_id: Option<String>,
     },
     Checked(Checked),
     /// Of all volumes, the oldest first.
@@ -266,6 +268,10 @@ impl Job {
         let repository = Arc::new(Repository::open(destination, &self.credentials)?);
         let (snapshot, damaged) = read::restore(&repository, choice, part, into, ids, progress)?;
         let backup = Backup::of(&snapshot);
-        Ok(Outcome::Restored { backup, damaged })
+        Ok(Outcome::Restored {
+            backup,
+            damaged,
+            local_id: snapshot.local_id().map(str::to_owned),
+        })
     }
 }

@@ -331,7 +331,7 @@ mod tests {
         };
         let all = [of(1, "old"), of(2, "new")];
         let refusal = "db was created again: its last backup is 02000000, and that of the earlier volume is \
-                       01000000: choose a backup with --to ID";
+                       01000000: choose a backup with --at ID";
         assert_eq!(find(&all, ""), Err(refusal.to_owned()));
         assert_eq!(find(&all, "0100"), Ok(1));
         assert_eq!(find(&all, "1970-01-02T00:00:00Z"), Ok(2));
