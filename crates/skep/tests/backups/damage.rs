@@ -209,6 +209,8 @@ fn the_schedule_finds_a_lost_pack_file_and_a_check_names_the_backup() {
         "{}",
         refused.stderr
     );
+    let error = status(host, "old")["Error"].to_string();
+    assert!(error.contains("the repository is damaged"), "{error}");
     host.skep(&["volume", "create", "--label=skep.backup=@every 2s", "data"])
         .ok();
     eventually("`docker info` warns", || {

@@ -14,7 +14,8 @@ const RECHECK_SECONDS: i64 = 20 * 60 * 60;
 const PARTS: u8 = 12;
 
 impl Backups {
-    /// Verifies a repository, and reads `data`. A check of everything that passes ends the errors of earlier ones.
+    /// Verifies a repository, and reads `data`. Damage is recorded for the volumes that are backed up to it, until a
+    /// check of everything passes.
     ///
     /// # Errors
     /// The repository cannot be opened or read.
@@ -26,26 +27,38 @@ impl Backups {
         cancelled: CancellationToken,
     ) -> Result<Checked> {
         let destination = target.destination.clone();
+        let checked = self.run_check(target, data, progress, cancelled).await?;
+        let error = damage(&checked);
+        for (volume, mut record) in self.0.records.all() {
+            let is_repaired = data == Some(Subset::ALL) && record.check_error().is_some();
+            if Destination::is_same(&record.destination, &destination)
+                && (error.is_some() || is_repaired)
+            {
+                record.check = Some(LastCheck {
+                    time: Timestamp::now(),
+                    part: record.check.map_or(0, |it| it.part),
+                    error: error.clone(),
+                    is_manual: true,
+                });
+                self.0.records.set(&volume, record);
+            }
+        }
+        self.update_metrics();
+        Ok(checked)
+    }
+
+    async fn run_check(
+        &self,
+        target: Target,
+        data: Option<Subset>,
+        progress: &Progress,
+        cancelled: CancellationToken,
+    ) -> Result<Checked> {
         let tell = |files, bytes| report_progress(progress, "Reading", "packs", files, bytes);
         let job = self.job(target, Task::Check(data));
         let Outcome::Checked(checked) = process::run(job, tell, progress, cancelled).await? else {
             return Err(BackupFailure::Broken);
         };
-        if checked.problems.is_empty() && data == Some(Subset::ALL) {
-            for (volume, mut record) in self.0.records.all() {
-                let is_here = Destination::is_same(&record.destination, &destination);
-                if is_here
-                    && record
-                        .check
-                        .as_mut()
-                        .and_then(|it| it.error.take())
-                        .is_some()
-                {
-                    self.0.records.set(&volume, record);
-                }
-            }
-            self.update_metrics();
-        }
         Ok(checked)
     }
 
@@ -58,34 +71,46 @@ impl Backups {
     ) {
         let others = self.0.records.all().into_values();
         let others = others.filter(|it| it.repository == record.repository);
-        let latest = others.filter_map(|it| it.check).max_by_key(|it| it.time);
+        let latest = others
+            .filter_map(|it| it.check)
+            .filter(|it| !it.is_manual || it.error.is_none())
+            .max_by_key(|it| it.time);
         let time = Timestamp::now();
         let own_failure = record.check.clone().filter(|it| it.error.is_some());
         let Some(part) = due_part(own_failure.as_ref(), latest.as_ref(), time) else {
             return;
         };
         let (data, progress) = (Some(Subset { part, of: PARTS }), Progress::none());
-        let checked = self.check(target.clone(), data, &progress, cancelled.clone());
+        let checked = self.run_check(target.clone(), data, &progress, cancelled.clone());
         let error = match checked.await {
-            Ok(checked) => checked.problems.first().map(|first| {
-                format!(
-                    "the repository is damaged: {first}; see `skep volume backup check --read-data`"
-                )
-            }),
+            Ok(checked) => damage(&checked),
             Err(_) if cancelled.is_cancelled() => return,
             Err(error) => Some(format!("checking the repository failed: {error}")),
         };
         if let Some(error) = &error {
             tracing::error!(%error, "check of a backup repository failed");
         }
-        record.check = Some(LastCheck { time, part, error });
+        record.check = Some(LastCheck {
+            time,
+            part,
+            error,
+            is_manual: false,
+        });
     }
+}
+
+fn damage(checked: &Checked) -> Option<String> {
+    checked.problems.first().map(|first| {
+        format!("the repository is damaged: {first}; see `skep volume backup check --read-data`")
+    })
 }
 
 /// The part of the data to read now, if a check is due. One that has failed is read again.
 fn due_part(failed: Option<&LastCheck>, latest: Option<&LastCheck>, now: Timestamp) -> Option<u8> {
     let age = |check: &LastCheck| (now.seconds() - check.time.seconds()).abs();
     match (failed, latest) {
+        // The damage may be in any part.
+        (Some(failed), _) if failed.is_manual => None,
         (Some(failed), _) => (age(failed) > RECHECK_SECONDS).then_some(failed.part),
         (None, Some(last)) => {
             (age(last) > CHECK_SECONDS).then_some(last.part.wrapping_add(1) % PARTS)
@@ -105,6 +130,7 @@ mod tests {
             time: (now.time() - time::Duration::days(days)).into(),
             part,
             error: None,
+            is_manual: false,
         };
         assert_eq!(due_part(None, None, now), Some(0));
         assert_eq!(due_part(None, Some(&check(6, 3)), now), None);

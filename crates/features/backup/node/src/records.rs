@@ -15,13 +15,15 @@ pub struct PendingHook {
     pub command: String,
 }
 
-/// The last scheduled check of a repository.
+/// The last scheduled check of a repository, or a manual one that found damage or its repair.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LastCheck {
     pub time: Timestamp,
     /// The part of the data that was read.
     pub part: u8,
     pub error: Option<String>,
+    #[serde(default)]
+    pub is_manual: bool,
 }
 
 /// The backup record of one volume.
