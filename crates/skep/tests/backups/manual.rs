@@ -109,7 +109,10 @@ fn a_volume_without_labels_is_restored_from_the_destination_of_its_companion() {
     skep(host, "volume backup data").ok();
     skep(host, &format!("exec {id} touch /wal/later")).ok();
     skep(host, &format!("rm -f {id}")).ok();
-    skep(host, "volume restore wal").ok();
+    let printed = skep(host, "volume restore data").stderr;
+    let mut lines = printed.lines();
+    let at = lines.find_map(|it| it.strip_prefix("Restore wal from the same backup too: "));
+    skep(host, &format!("volume restore {} wal", at.expect(&printed))).ok();
     assert_eq!(skep(host, "run --rm -v wal:/wal busybox ls /wal").ok(), "");
 }
 

@@ -168,7 +168,14 @@ impl Backups {
                 backup,
                 damaged,
                 local_id,
+                companions,
             } => {
+                if !companions.is_empty() {
+                    let (others, time) = (companions.join(", "), &backup.time);
+                    progress.status(format!(
+                        "Restore {others} from the same backup too: --at {time}"
+                    ));
+                }
                 if damaged > 0 {
                     progress.status(format!(
                         "WARNING: damaged backups were skipped ({damaged}), which may be newer: see `skep volume backup check`"

@@ -104,6 +104,8 @@ pub enum Outcome {
         damaged: usize,
         /// The id of the local volume that the backup was made of.
         local_id: Option<String>,
+        /// The other volumes of the same snapshot.
+        companions: Vec<String>,
     },
     Checked(Checked),
     /// Of all volumes, the oldest first.
@@ -272,6 +274,7 @@ impl Job {
             backup,
             damaged,
             local_id: snapshot.local_id().map(str::to_owned),
+            companions: snapshot.companions().map(str::to_owned).collect(),
         })
     }
 }

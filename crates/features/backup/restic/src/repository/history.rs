@@ -98,13 +98,16 @@ impl Snapshot {
         self.tags.iter().any(|tag| tag == INCOMPLETE_TAG)
     }
 
+    /// The volumes that were to be backed up with this one.
+    pub(crate) fn companions(&self) -> impl Iterator<Item = &str> {
+        self.tags
+            .iter()
+            .filter_map(|tag| tag.strip_prefix(COMPANION_TAG))
+    }
+
     /// A volume that was to be backed up with this one, and has no complete backup of the same time in `all`.
     pub(crate) fn missing_companion(&self, all: &[Self]) -> Option<&str> {
-        let mut companions = self
-            .tags
-            .iter()
-            .filter_map(|tag| tag.strip_prefix(COMPANION_TAG));
-        companions.find(|volume| {
+        self.companions().find(|volume| {
             let mut same_time = all.iter().filter(|it| it.time == self.time);
             !same_time.any(|it| it.volume() == Some(volume) && !it.is_incomplete())
         })
