@@ -161,6 +161,7 @@ fn a_database_that_can_run_nowhere_else_waits_for_its_node_and_loses_no_row() {
     );
 
     cluster.disconnect(primary).unwrap();
+    await_text(client, "node ls", "Down");
     docker(
         client,
         "service update -q --constraint-rm node.hostname==host4 other",
