@@ -9,6 +9,8 @@ use std::path::{Path, PathBuf};
 use super::{BLOCK, control, control_by_number};
 
 pub(super) const LOOP_MAJOR: u32 = 7;
+const LOOP_CTL_ADD: u32 = 0x4C80;
+const LOOP_CTL_REMOVE: u32 = 0x4C81;
 const LOOP_CTL_GET_FREE: u32 = 0x4C82;
 const LOOP_SET_STATUS64: u32 = 0x4C04;
 const LOOP_GET_STATUS64: u32 = 0x4C05;
@@ -76,14 +78,13 @@ impl LoopDevice {
     /// The kernel has no loop devices, or no free one.
     pub(super) fn attach(image: &Path) -> io::Result<Self> {
         let image = OpenOptions::new().read(true).write(true).open(image)?;
-        let manager = OpenOptions::new()
-            .read(true)
-            .write(true)
-            .open("/dev/loop-control")?;
+        let manager = loop_control()?;
         let block_size = u32::try_from(BLOCK).expect("a block is small");
         let mut last = io::Error::from(io::ErrorKind::ResourceBusy);
         for _ in 0..TRIES {
             let number = control_by_number(&manager, LOOP_CTL_GET_FREE, 0)?;
+            // Its last user may have been killed.
+            restore_discards(number.cast_unsigned());
             let device = match Self::open(number.cast_unsigned()) {
                 Ok(device) => device,
                 Err(error) => {
@@ -184,24 +185,38 @@ impl LoopDevice {
         control(&self.file, LOOP_SET_STATUS64, &mut status).map(drop)
     }
 
-    /// Sets whether discards, as by `fstrim`, free the file's space. Newer kernels keep this for the device's next file.
-    pub(super) fn allow_discards(&self, is_allowed: bool) -> io::Result<()> {
-        let queue = PathBuf::from(format!("/sys/block/loop{}/queue", self.minor()?));
-        let wanted = match is_allowed {
-            true => std::fs::read(queue.join("discard_max_hw_bytes"))?,
-            false => b"0\n".to_vec(),
-        };
-        let limit = queue.join("discard_max_bytes");
-        // A change waits for the device's queue to drain.
-        if std::fs::read(&limit)? != wanted {
-            std::fs::write(&limit, wanted)?;
-        }
-        Ok(())
+    /// Keeps discards, as by `fstrim`, from freeing the file's space, until [`restore_discards`].
+    pub(super) fn refuse_discards(&self) -> io::Result<()> {
+        std::fs::write(queue_file(self.minor()?, "discard_max_bytes"), "0")
     }
 
     /// Makes the device as long as its file.
     pub(super) fn follow_size(&self) -> io::Result<()> {
         control_by_number(&self.file, LOOP_SET_CAPACITY, 0).map(drop)
+    }
+}
+
+fn loop_control() -> io::Result<File> {
+    OpenOptions::new()
+        .read(true)
+        .write(true)
+        .open("/dev/loop-control")
+}
+
+fn queue_file(number: u32, name: &str) -> String {
+    format!("/sys/block/loop{number}/queue/{name}")
+}
+
+/// Replaces an unused device that refuses discards. Newer kernels keep that setting for the next file, and accept no other
+/// limit after 0. The kernel does not remove a device that is open or has a file.
+pub(super) fn restore_discards(number: u32) {
+    let is_zero = |name| std::fs::read(queue_file(number, name)).is_ok_and(|it| it == b"0\n");
+    if is_zero("discard_max_bytes")
+        && !is_zero("discard_max_hw_bytes")
+        && let Ok(manager) = loop_control()
+        && control_by_number(&manager, LOOP_CTL_REMOVE, number.cast_signed()).is_ok()
+    {
+        let _ = control_by_number(&manager, LOOP_CTL_ADD, number.cast_signed());
     }
 }
 

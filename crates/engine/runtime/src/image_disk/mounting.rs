@@ -205,8 +205,10 @@ pub fn mount(
     let is_reserved = image
         .metadata()
         .is_ok_and(|it| it.blocks() * 512 >= it.len());
-    // In a container, /sys may be read-only.
-    let _ = device.allow_discards(!is_reserved);
+    if is_reserved {
+        // In a container, /sys may be read-only.
+        let _ = device.refuse_discards();
+    }
     before(&device);
     let mounted = mount::mount(device.path(), target, "ext4", 0, OPTIONS);
     mounted.map_err(failed("mount", image))
@@ -219,15 +221,17 @@ pub fn mount(
 pub fn unmount(image: &Path, target: &Path) -> Result<(), ImageError> {
     let _ = ext4::thaw(target);
     let synced = ext4::sync(target).map_err(failed(LAST_WRITES, target));
-    for device in LoopDevice::all_of(image).unwrap_or_default() {
-        // Another program may get the device next.
-        let _ = device.allow_discards(true);
-    }
+    let devices = LoopDevice::all_of(image).unwrap_or_default().into_iter();
+    let numbers: Vec<u32> = devices.filter_map(|it| it.minor().ok()).collect();
     device_mount::unmount(target).map_err(failed("unmount", target))?;
     let deadline = Instant::now() + RELEASE;
     let mut pauses = Backoff::polling(Duration::from_millis(1), Duration::from_millis(50));
     while Instant::now() < deadline {
         if LoopDevice::all_of(image).is_ok_and(|devices| devices.is_empty()) {
+            // Another program may get the device next.
+            numbers
+                .into_iter()
+                .for_each(super::loop_device::restore_discards);
             return synced;
         }
         std::thread::sleep(pauses.next_delay());
