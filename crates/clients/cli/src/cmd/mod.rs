@@ -23,6 +23,7 @@ mod service;
 pub(crate) mod stack;
 mod swarm;
 mod system;
+mod versioned;
 pub(crate) mod versions;
 mod volume;
 

@@ -9,6 +9,7 @@ use skep_client::url;
 use super::objects::text;
 use super::service::wait;
 use super::versions::{self, Version};
+use crate::cmd::versioned::Update;
 use crate::context::Context;
 use crate::error::{CliError, join};
 
@@ -126,11 +127,10 @@ impl Rollout<'_> {
         spec: &Value,
         more: &[(&str, &str)],
     ) -> Result<(), CliError> {
-        let index = service["Version"]["Index"].to_string();
-        let mut query = vec![("version", index.as_str()), ("registryAuthFrom", "spec")];
-        query.extend(more);
-        let path = format!("/services/{}/update", text(service, "/ID"));
-        self.context.client.post(&url(&path, &query), spec).await?;
+        let query = [&[("registryAuthFrom", "spec")], more].concat();
+        let path = format!("/services/{}", text(service, "/ID"));
+        let update = Update::of(&path, service).query(&query);
+        update.send(self.context, spec).await?;
         Ok(())
     }
 

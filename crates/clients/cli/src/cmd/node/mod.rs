@@ -9,6 +9,7 @@ use skep_client::{escape, url};
 use self::list::ls;
 use super::objects::{TemplateRules, each, inspect, text};
 use super::service::{given_filters, print_tasks};
+use crate::cmd::versioned::Update;
 use crate::context::Context;
 use crate::error::{CliError, join};
 use crate::grammar::{Arity, Command, Matches};
@@ -200,10 +201,8 @@ async fn change_spec(
     if !change(&mut spec)? {
         return Ok(Some(text(&node, "/ID").to_owned()));
     }
-    let version = node["Version"]["Index"].to_string();
-    let path = format!("/nodes/{}/update", text(&node, "/ID"));
-    let path = url(&path, &[("version", &version)]);
-    let answer = context.client.post(&path, &spec).await?;
+    let path = format!("/nodes/{}", text(&node, "/ID"));
+    let answer = Update::of(&path, &node).send(context, &spec).await?;
     super::label_warnings::print(context, &answer);
     Ok(None)
 }

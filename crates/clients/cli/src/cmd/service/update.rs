@@ -7,6 +7,7 @@ use super::create::{stored_auth, unpinned};
 use super::progress::Rollback;
 use super::{progress, update_spec};
 use crate::cmd::objects::text;
+use crate::cmd::versioned::Update;
 use crate::context::Context;
 use crate::error::{CliError, join};
 use crate::grammar::Matches;
@@ -191,18 +192,9 @@ async fn send(
     query: &[(&str, &str)],
     auth: Option<&str>,
 ) -> Result<(), CliError> {
-    let version = service["Version"]["Index"].to_string();
-    let mut all = query.to_vec();
-    all.push(("version", &version));
-    let path = url(&format!("/services/{}/update", text(service, "/ID")), &all);
-    let headers: Vec<_> = auth
-        .map(|auth| ("x-registry-auth", auth))
-        .into_iter()
-        .collect();
-    let answer = context
-        .client
-        .json_with(http::Method::POST, &path, Some(spec), &headers)
-        .await?;
+    let path = format!("/services/{}", text(service, "/ID"));
+    let update = Update::of(&path, service).query(query).registry_auth(auth);
+    let answer = update.send(context, spec).await?;
     for warning in answer["Warnings"]
         .as_array()
         .into_iter()

@@ -3,20 +3,17 @@
 use std::time::Duration;
 
 use serde_json::{Value, json};
-use skep_client::url;
 
 use super::digests::Digests;
 use super::remove::list;
 use super::{dependencies, files, of_stack};
 use crate::cmd::objects::text;
 use crate::cmd::service::{stored_auth, tagged, unpinned};
+use crate::cmd::versioned::Update;
 use crate::compose::{IMAGE_LABEL, Stack};
 use crate::context::Context;
 use crate::error::CliError;
 use crate::opts::{pinned_image, service_auth_header};
-
-/// The managers' error if another client has changed the service meanwhile.
-const OUT_OF_SEQUENCE: &str = "update out of sequence";
 
 /// `--resolve-image`: when to ask the registry for the digest of an image.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -153,26 +150,12 @@ impl Deployment<'_> {
         spec["TaskTemplate"]["ForceUpdate"] =
             service["Spec"]["TaskTemplate"]["ForceUpdate"].clone();
         let id = text(service, "/ID");
-        let mut version = service["Version"]["Index"].to_string();
-        loop {
-            // If no credentials are sent, the daemon keeps the stored ones.
-            let query = [("version", version.as_str())];
-            let path = url(&format!("/services/{id}/update"), &query);
-            let error = match self.send(&path, &spec, auth).await {
-                Ok(_) => return Ok(id.to_owned()),
-                Err(error) if error.message.contains(OUT_OF_SEQUENCE) => error,
-                Err(error) => return Err(error),
-            };
-            // The end of an earlier update changes the version, but not the spec. Then this update can be tried
-            // again. If another client has changed the spec, that change must not be overwritten.
-            let path = format!("/services/{id}");
-            let current = self.context.client.get(&path).await?;
-            let now = current["Version"]["Index"].to_string();
-            if current["Spec"] != service["Spec"] || now == version {
-                return Err(error);
-            }
-            version = now;
-        }
+        let path = format!("/services/{id}");
+        // If no credentials are sent, the daemon keeps the stored ones.
+        let auth = self.with_auth.then_some(stored_auth(auth));
+        let update = Update::of(&path, service).registry_auth(auth);
+        self.print_warnings(&update.send(self.context, &spec).await?);
+        Ok(id.to_owned())
     }
 
     /// Sets the image with its digest. Returns false if the registry did not answer.
@@ -203,11 +186,15 @@ impl Deployment<'_> {
             .client
             .json_with(http::Method::POST, path, Some(spec), &headers)
             .await?;
+        self.print_warnings(&answer);
+        Ok(answer)
+    }
+
+    fn print_warnings(&self, answer: &Value) {
         let warnings = answer["Warnings"].as_array().into_iter().flatten();
         for warning in warnings.filter_map(Value::as_str) {
             self.context.warn(warning);
         }
-        Ok(answer)
     }
 }
 

@@ -1,9 +1,10 @@
 //! Cluster volumes of a stack. Others are made by the nodes that mount them. None is removed with the stack.
 
 use serde_json::{Value, json};
-use skep_client::{escape, url};
+use skep_client::escape;
 
 use crate::cmd::objects::text;
+use crate::cmd::versioned::Update;
 use crate::compose::Stack;
 use crate::context::Context;
 use crate::error::CliError;
@@ -64,9 +65,6 @@ async fn update(
         return Ok(());
     };
     context.report(&format!("Updating volume {}", text(known, "/Name")));
-    let version = known["ClusterVolume"]["Version"]["Index"].as_u64();
-    let path = url(path, &[("version", &version.unwrap_or(0).to_string())]);
     let body = json!({"Spec": spec});
-    let updated = context.client.json(http::Method::PUT, &path, Some(&body));
-    updated.await.map(drop)
+    Update::of(path, known).send(context, &body).await.map(drop)
 }

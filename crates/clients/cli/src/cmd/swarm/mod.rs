@@ -13,6 +13,7 @@ use self::ca::ca;
 use self::init::init;
 use self::unlock::{print_unlock_key, unlock, unlock_key};
 use super::objects::text;
+use crate::cmd::versioned::Update;
 use crate::context::Context;
 use crate::error::CliError;
 use crate::grammar::{Arity, Command, Matches};
@@ -250,8 +251,7 @@ async fn update_swarm(
     let swarm = context.client.get("/swarm").await?;
     let mut spec = swarm["Spec"].clone();
     change(&mut spec)?;
-    let version = swarm["Version"]["Index"].to_string();
-    let mut all = vec![("version", version.as_str())];
+    let mut all = Vec::new();
     for rotation in [
         "rotateManagerToken",
         "rotateManagerUnlockKey",
@@ -260,9 +260,9 @@ async fn update_swarm(
         let is_asked = query.contains(&(rotation, "true"));
         all.push((rotation, if is_asked { "true" } else { "false" }));
     }
-    let answer = context
-        .client
-        .post(&url("/swarm/update", &all), &spec)
+    let answer = Update::of("/swarm", &swarm)
+        .query(&all)
+        .send(context, &spec)
         .await?;
     super::label_warnings::print(context, &answer);
     Ok(())

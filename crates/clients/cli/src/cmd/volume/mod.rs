@@ -4,7 +4,7 @@ mod backup;
 mod cluster;
 
 use serde_json::{Value, json};
-use skep_client::{escape, url};
+use skep_client::escape;
 use skep_objects::SNAPSHOT_LABEL;
 
 pub(super) use self::backup::{COMMANDS as BACKUP_COMMANDS, post_with_credentials};
@@ -12,6 +12,7 @@ use self::cluster::{cluster_spec, cluster_status};
 use super::listing::{self, Listing};
 use super::objects::{TemplateRules, label_text, text};
 use crate::cmd::label_warnings;
+use crate::cmd::versioned::Update;
 use crate::context::Context;
 use crate::error::CliError;
 use crate::grammar::{Arity, Command, Matches, command};
@@ -230,7 +231,8 @@ async fn promote(context: &Context, matches: &Matches) -> Result<(), CliError> {
 
 async fn update(context: &Context, matches: &Matches) -> Result<(), CliError> {
     let path = format!("/volumes/{}", escape(matches.arg(0)));
-    let mut volume = context.client.get(&path).await?;
+    let read = context.client.get(&path).await?;
+    let mut volume = read.clone();
     if !volume["ClusterVolume"].is_object() {
         return Err(CliError::new("can only update cluster volumes"));
     }
@@ -245,10 +247,6 @@ async fn update(context: &Context, matches: &Matches) -> Result<(), CliError> {
             volume["ClusterVolume"]["Spec"]["CapacityRange"][field] = bytes.into();
         }
     }
-    let version = volume["ClusterVolume"]["Version"]["Index"]
-        .as_u64()
-        .unwrap_or(0)
-        .to_string();
     let mut body = json!({"Spec": volume["ClusterVolume"]["Spec"]});
     if matches.given("snapshot") || matches.given("snapshot-rm") {
         // A snapshot is a label that the managers' driver follows.
@@ -261,10 +259,8 @@ async fn update(context: &Context, matches: &Matches) -> Result<(), CliError> {
         }
         body["Labels"] = Value::Object(labels);
     }
-    let path = url(&path, &[("version", &version)]);
-    context
-        .client
-        .json(http::Method::PUT, &path, Some(&body))
+    Update::of(&path, &read)
+        .send(context, &body)
         .await
         .map(drop)
 }
