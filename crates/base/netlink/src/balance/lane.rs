@@ -16,9 +16,11 @@ const COUNTER_BITS: u32 = 10;
 const RANDOM: u16 = (1 << COUNTER_BITS) - 1;
 /// Lanes up to this size are created in advance and kept, because every change of chains makes the
 /// kernel check all of them.
-const PREPARED_SIZE: u32 = 8;
+const PREPARED_SIZE: u32 = 16;
 /// How many of these may be idle, in addition to one for each that is in use.
 const MAX_SPARE: usize = 16;
+/// Larger lanes are kept while at most this many sizes have a spare one. A rolling update alternates between two sizes.
+const MAX_SPARE_SIZES: usize = 16;
 
 /// A chain that chooses one of `size` backends.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -105,10 +107,10 @@ impl LanesOfSize {
     }
 
     /// The last counter, if it is one too many.
-    fn surplus(&mut self, size: u32) -> Option<u16> {
+    fn surplus(&mut self, size: u32, keeps_large: bool) -> Option<u16> {
         let last = self.counters.checked_sub(1)?;
         let used = usize::from(self.counters) - self.idle.len();
-        let spare = if size <= PREPARED_SIZE {
+        let spare = if size <= PREPARED_SIZE || keeps_large {
             used + MAX_SPARE
         } else {
             0
@@ -184,8 +186,11 @@ impl Lanes {
     /// Removes unused lanes that are not to be kept, and returns them.
     pub fn clean_up(&mut self) -> Vec<Lane> {
         let mut gone = Vec::new();
+        let large = self.0.range(PREPARED_SIZE + 1..).map(|(_, lanes)| lanes);
+        let with_spare = large.filter(|it| it.idle.contains(&it.counters.saturating_sub(1)));
+        let keeps_large = with_spare.count() <= MAX_SPARE_SIZES;
         for (&size, lanes) in &mut self.0 {
-            while let Some(counter) = lanes.surplus(size) {
+            while let Some(counter) = lanes.surplus(size, keeps_large) {
                 gone.push(Lane { size, counter });
             }
             if size > PREPARED_SIZE && lanes.sharing == Some(0) {
@@ -253,14 +258,30 @@ mod tests {
     }
 
     #[test]
-    fn small_lanes_are_kept_and_large_ones_go() {
+    fn a_rolling_update_changes_no_chain_after_its_first_step() {
+        for size in [3, 10, 17, 900] {
+            let mut lanes = Lanes::default();
+            let mut lane = lanes.reserve(size, None);
+            for step in 1..20 {
+                let before = lanes.clone();
+                lanes.release(lane);
+                lane = lanes.reserve(size - step % 2, Some(lane));
+                assert_eq!(lanes.clean_up(), []);
+                assert_eq!(lanes.made_since(&before).count(), usize::from(step == 1));
+            }
+        }
+    }
+
+    #[test]
+    fn spare_lanes_are_limited() {
         let mut lanes = Lanes::default();
-        let (small, large) = (lanes.reserve(2, None), lanes.reserve(900, None));
-        assert_eq!(lanes.clean_up(), []);
-        lanes.release(small);
-        lanes.release(large);
-        assert_eq!(lanes.clean_up(), [large]);
-        assert!(lanes.has(small) && !lanes.has(large));
+        for size in 100..900 {
+            let lane = lanes.reserve(size, None);
+            lanes.release(lane);
+            lanes.clean_up();
+            assert!(lanes.iter().count() <= MAX_SPARE_SIZES);
+        }
+        let mut lanes = Lanes::default();
         let many: Vec<Lane> = (0..200).map(|_| lanes.reserve(2, None)).collect();
         many.into_iter().for_each(|lane| lanes.release(lane));
         lanes.clean_up();

@@ -105,6 +105,10 @@ fn what_goes_leaves_nothing_and_keys_may_change_hands() {
         bench.change("api", share(&["10.0.1.2"], &many[..1]));
         bench.change("web", None);
         assert_eq!(bench.sizes(), [1, 1]);
+        // The seventeenth spare chain removes them all.
+        for size in (24..39).chain([1]) {
+            bench.change("api", share(&["10.0.1.2"], &many[..size]));
+        }
         let chains = bench.nft.chains(&bench.table).unwrap();
         assert_eq!(chains, ["nobody", "output", "turn-1-0"]);
     });
