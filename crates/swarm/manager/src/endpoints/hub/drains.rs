@@ -40,6 +40,10 @@ impl Drains {
         self.waiting.contains_key(task) || self.drained.contains_key(task)
     }
 
+    pub fn is_drained(&self, task: &str) -> bool {
+        self.drained.contains_key(task)
+    }
+
     /// Returns the drained tasks of a node.
     pub fn drained_on(&self, node: &str) -> BTreeSet<String> {
         let on_node = self.drained.iter().filter(|(_, on)| *on == node);

@@ -5,6 +5,7 @@
 //! built from the tables when it is sent. So a slow node costs no more than its tables, and it
 //! never hears of endpoints that came and went meanwhile.
 
+mod batching;
 mod drains;
 mod nodes;
 mod services;
@@ -40,6 +41,9 @@ pub struct Hub {
     followers: BTreeMap<String, BTreeSet<StreamId>>,
     /// Streams that have something to send.
     news: BTreeSet<StreamId>,
+    /// Streams that have something to send by `batch_due`.
+    batched: BTreeSet<StreamId>,
+    batch_due: Option<Instant>,
     by_node: BTreeMap<String, StreamId>,
     last_stream: StreamId,
     /// Nodes that should have a stream and have none.
@@ -62,7 +66,7 @@ impl Hub {
         view.networks().for_each(|network| hub.set_subnets(network));
         view.nodes().for_each(|node| hub.set_node(node));
         view.services().for_each(|service| hub.set_service(service));
-        view.tasks().for_each(|task| hub.list_task(task));
+        view.tasks().for_each(|task| hub.list_task(task, now));
         view.tasks().for_each(|task| hub.watch_drain(task, now));
         hub
     }
@@ -191,11 +195,16 @@ impl Hub {
 
     /// When to call [`Hub::expire`].
     pub fn next_limit(&self) -> Option<Instant> {
-        self.drains.next_limit()
+        self.drains
+            .next_limit()
+            .into_iter()
+            .chain(self.batch_due)
+            .min()
     }
 
-    /// Stops waiting for the nodes of tasks that have reached their limit.
+    /// Stops waiting for the nodes of tasks that have reached their limit, and releases a batch that is due.
     pub fn expire(&mut self, now: Instant) {
+        self.release_batch(now);
         let expired = self.drains.expired(now);
         expired.iter().for_each(|task| self.finish_drain(task));
     }
@@ -211,8 +220,10 @@ impl Hub {
                 return true;
             }
             messages.push((*id, stream.message(&self.tables, &self.dockerds)));
+            self.batched.remove(id);
             false
         });
+        self.batch_due.take_if(|_| self.batched.is_empty());
         messages
     }
 

@@ -16,22 +16,22 @@ const MAX_ID_BYTES: usize = 64;
 
 impl Hub {
     pub(super) fn set_task(&mut self, task: &Task, now: Instant) {
-        self.list_task(task);
+        self.list_task(task, now);
         self.watch_drain(task, now);
     }
 
     /// Adds the task to the tables of its networks.
-    pub(super) fn list_task(&mut self, task: &Task) {
+    pub(super) fn list_task(&mut self, task: &Task, now: Instant) {
         for network in task_networks(task) {
             let endpoint = self.endpoint_of(&self.view, task, network);
             let tasks = &mut self.tables.entry(network.to_owned()).or_default().tasks;
             let changed = tasks.get(&task.id) != endpoint.as_ref();
-            match endpoint {
-                Some(endpoint) => drop(tasks.insert(task.id.clone(), endpoint)),
-                None => drop(tasks.remove(&task.id)),
-            }
+            let old = match endpoint {
+                Some(endpoint) => tasks.insert(task.id.clone(), endpoint),
+                None => tasks.remove(&task.id),
+            };
             if changed {
-                self.tell(network, Change::Task(&task.id));
+                self.tell_task(network, task, old.as_ref(), now);
             }
             self.set_need(&task.node_id, network, &task.id, is_present(task));
         }
@@ -133,7 +133,7 @@ impl Hub {
             let Some(stream) = self.streams.get(id) else {
                 continue;
             };
-            let last = stream.sent + u64::from(self.news.contains(id));
+            let last = stream.sent + u64::from(self.news.contains(id) || self.batched.contains(id));
             if stream.node != task.node_id && last > stream.acknowledged {
                 waits.insert(stream.node.clone(), last);
             }

@@ -1,3 +1,4 @@
+mod batching;
 mod drains;
 mod fixture;
 mod services;
