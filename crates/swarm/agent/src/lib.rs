@@ -22,6 +22,7 @@ pub mod executor;
 mod gossip;
 mod health;
 mod heard_networks;
+mod heartbeats;
 mod host_engine;
 mod log_reader;
 mod logs;

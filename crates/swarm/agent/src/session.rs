@@ -9,10 +9,9 @@ use skep_objects::swarmkit::assignments_message::Type;
 use skep_objects::swarmkit::update_task_status_request::TaskStatusUpdate;
 use skep_objects::swarmkit::update_volume_status_request::VolumeStatusUpdate;
 use skep_objects::swarmkit::{
-    AssignmentsRequest, HeartbeatRequest, NodeDescription, SessionMessage, SessionRequest,
-    UpdateTaskStatusRequest, UpdateVolumeStatusRequest,
+    AssignmentsRequest, NodeDescription, SessionMessage, SessionRequest, UpdateTaskStatusRequest,
+    UpdateVolumeStatusRequest,
 };
-use skep_objects::timestamp;
 use skep_rpc::{CALL_TIMEOUT, swarmkit::dispatcher_client::DispatcherClient};
 use tokio_util::task::AbortOnDropHandle;
 use tonic::transport::Channel;
@@ -22,7 +21,7 @@ use tracing::{debug, warn};
 use crate::drain::DrainAuthority;
 use crate::service::RunningServices;
 use crate::worker::Worker;
-use crate::{endpoints, logs};
+use crate::{endpoints, heartbeats, logs};
 
 const OPEN_TIMEOUT: Duration = Duration::from_secs(5);
 const DESCRIPTION_CHECK_PERIOD: Duration = Duration::from_secs(20);
@@ -106,8 +105,10 @@ impl Session {
         let client =
             DispatcherClient::new(self.channel.clone()).max_decoding_message_size(usize::MAX);
         // In a task of its own, so that no other work of the session delays them.
-        let heartbeats =
-            AbortOnDropHandle::new(tokio::spawn(heartbeats(client.clone(), self.id.clone())));
+        let heartbeats = AbortOnDropHandle::new(tokio::spawn(heartbeats::send(
+            self.channel(),
+            self.id.clone(),
+        )));
         let assignments = assignments(client.clone(), &self.id, worker);
         let statuses = statuses(client.clone(), &self.id, worker);
         let volumes = volume_reports(client, &self.id, worker);
@@ -149,7 +150,7 @@ impl Session {
         };
         let error = tokio::select! {
             error = messages => error,
-            error = heartbeats => error.unwrap_or(SessionError::Closed),
+            error = heartbeats => error.ok().and_then(Result::err).map_or(SessionError::Closed, SessionError::Rpc),
             error = assignments => error,
             error = statuses => error,
             error = volumes => error,
@@ -162,23 +163,6 @@ impl Session {
             .drain
             .set_authority(DrainAuthority::Disconnected);
         error
-    }
-}
-
-/// Sends the first heartbeat at once, and each further one after the period that the manager asks
-/// for.
-async fn heartbeats(mut client: DispatcherClient<Channel>, session_id: String) -> SessionError {
-    loop {
-        let mut request = Request::new(HeartbeatRequest {
-            session_id: session_id.clone(),
-        });
-        request.set_timeout(CALL_TIMEOUT);
-        let period = match bounded(client.heartbeat(request)).await {
-            Ok(answer) => answer.period,
-            Err(status) => return status.into(),
-        };
-        let period = period.as_ref().map(timestamp::duration).unwrap_or_default();
-        tokio::time::sleep(period.max(Duration::from_millis(100))).await;
     }
 }
 

@@ -30,6 +30,9 @@ const PROBED_PORT: u16 = 7946;
 /// Connections tried in the given time, since packets get lost.
 const CONNECTION_TRIES: u32 = 4;
 
+/// The checks of all healthy nodes fall on multiples of this, so that they wake the leader together.
+const CHECK_GRID_MS: u64 = 300;
+
 /// Reaches the hosts of nodes.
 #[async_trait]
 pub trait Hosts: Debug + Send + Sync {
@@ -67,6 +70,13 @@ async fn ask(address: SocketAddr, after: Duration) {
     }
 }
 
+/// The last shared check before `due`, or `due` if that one has passed.
+fn next_check(origin: Instant, due: Instant) -> Instant {
+    let millis = u64::try_from((due - origin).as_millis()).unwrap_or_default();
+    let shared = origin + Duration::from_millis(millis - millis % CHECK_GRID_MS);
+    if shared > Instant::now() { shared } else { due }
+}
+
 /// Watches the host of a node for as long as the session lasts.
 pub async fn watch(dispatcher: Arc<Dispatcher>, node: String, address: String, session: Session) {
     let id = &*session.id;
@@ -84,7 +94,7 @@ pub async fn watch(dispatcher: Arc<Dispatcher>, node: String, address: String, s
         if let Some(due) = due
             && due > Instant::now()
         {
-            sleep_until(due).await;
+            sleep_until(next_check(dispatcher.started, due)).await;
             continue;
         }
         let asked = Instant::now();

@@ -8,11 +8,12 @@
 //! - [`assignment_set`], [`assignments`]: a node's tasks and what they need.
 //! - [`session_stream`]: what a node hears about itself and the managers.
 //! - [`statuses`]: the nodes' reports, written in batches. [`limits`]: how large a report may be.
-//! - [`server`]: SwarmKit's Dispatcher service.
+//! - [`server`]: SwarmKit's Dispatcher service. [`heartbeats`]: skep's stream of heartbeats.
 
 pub mod assignment_set;
 pub mod assignments;
 mod clones;
+mod heartbeats;
 pub mod hosts;
 pub mod limits;
 pub mod liveness;
@@ -83,6 +84,7 @@ pub struct Dispatcher {
     managers: watch::Receiver<Vec<WeightedPeer>>,
     statuses: StatusWriter,
     clones: clones::Clones,
+    started: Instant,
     stop: CancellationToken,
     tasks: TaskTracker,
 }
@@ -113,6 +115,7 @@ impl Dispatcher {
             managers,
             statuses: StatusWriter::default(),
             clones: clones::Clones::default(),
+            started: Instant::now(),
             stop: CancellationToken::new(),
             tasks: TaskTracker::new(),
             store,

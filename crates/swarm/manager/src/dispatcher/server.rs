@@ -32,7 +32,7 @@ use crate::{leader_part::LeaderPart, volumes::reports};
 /// The service. It forwards to the dispatcher while this manager leads.
 #[derive(Debug, Clone)]
 pub struct DispatcherServer {
-    dispatcher: LeaderPart<Dispatcher>,
+    pub(super) dispatcher: LeaderPart<Dispatcher>,
 }
 
 impl DispatcherServer {

@@ -7,6 +7,7 @@ use skep_rpc::{
     skep_v1::{
         endpoints_server::EndpointsServer as EndpointsGrpc,
         engines_server::EnginesServer as EnginesGrpc,
+        liveness_server::LivenessServer as LivenessGrpc,
         networks_server::NetworksServer as NetworksGrpc, probes_server::ProbesServer as ProbesGrpc,
     },
     swarmkit::{
@@ -39,6 +40,9 @@ use crate::{
 
 /// How long open streams may take to end by themselves.
 const OPEN_STREAMS_TIMEOUT: Duration = Duration::from_millis(500);
+/// How many calls on one connection may be cancelled before they were read. Beyond that it is closed. A follower forwards
+/// the calls of many nodes, and cancels them all when the leader changes.
+const MAX_CANCELLED_CALLS: usize = 2048;
 
 /// The parts that the services use.
 pub struct Services {
@@ -73,6 +77,7 @@ pub async fn serve(listener: Listener, services: Services, stop: CancellationTok
     }
     let incoming = listener.incoming(identity, stop.clone());
     let server = tonic::transport::Server::builder()
+        .http2_max_pending_accept_reset_streams(Some(MAX_CANCELLED_CALLS))
         .layer(ForwardLayer::new(Arc::new(quorum.clone())))
         .layer(AuthorizeLayer::new(Arc::new(trust)))
         .add_routes(features.routes())
@@ -83,6 +88,9 @@ pub async fn serve(listener: Listener, services: Services, stop: CancellationTok
         .add_service(CaGrpc::new(ca.clone()))
         .add_service(NodeCaGrpc::new(ca))
         .add_service(DispatcherGrpc::new(DispatcherServer::new(
+            parts.dispatcher.clone(),
+        )))
+        .add_service(LivenessGrpc::new(DispatcherServer::new(
             parts.dispatcher.clone(),
         )))
         .add_service(EndpointsGrpc::new(EndpointsServer::new(

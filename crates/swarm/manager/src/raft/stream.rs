@@ -14,7 +14,7 @@ use super::service::RaftService;
 
 /// How long after a message its confirmation is sent. One confirmation covers several messages: one
 /// for each would cost as much as the messages themselves.
-const CONFIRMATION_DELAY: Duration = Duration::from_millis(100);
+const CONFIRMATION_DELAY: Duration = Duration::from_millis(500);
 
 type StreamReply = Result<StreamRaftMessageResponse, Status>;
 
@@ -44,6 +44,8 @@ async fn take(
     stop: CancellationToken,
 ) {
     let mut due: Option<Instant> = None;
+    // The first confirmation makes this member count as reachable.
+    let mut delay = Duration::ZERO;
     loop {
         tokio::select! {
             message = messages.message() => {
@@ -53,7 +55,8 @@ async fn take(
                     let _ = words.send(Err(status)).await;
                     return;
                 }
-                due.get_or_insert_with(|| Instant::now() + CONFIRMATION_DELAY);
+                due.get_or_insert_with(|| Instant::now() + delay);
+                delay = CONFIRMATION_DELAY;
             }
             () = until(due) => {
                 due = None;

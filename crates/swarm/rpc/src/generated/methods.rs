@@ -77,6 +77,7 @@ const METHODS: &[Method] = &[
     Method { service: "skep.v1.Images", name: "LastCopies", allowed: AllowedCallers::Members, forwarding: Forwarding::Always, streams_in: false },
     Method { service: "skep.v1.Images", name: "Locate", allowed: AllowedCallers::Members, forwarding: Forwarding::Always, streams_in: false },
     Method { service: "skep.v1.Images", name: "Report", allowed: AllowedCallers::Members, forwarding: Forwarding::Always, streams_in: false },
+    Method { service: "skep.v1.Liveness", name: "Heartbeats", allowed: AllowedCallers::Members, forwarding: Forwarding::Always, streams_in: true },
     Method { service: "skep.v1.Networks", name: "Find", allowed: AllowedCallers::Members, forwarding: Forwarding::Always, streams_in: false },
     Method { service: "skep.v1.Probes", name: "Attend", allowed: AllowedCallers::Members, forwarding: Forwarding::Always, streams_in: true },
     Method { service: "skep.v1.Probes", name: "Examine", allowed: AllowedCallers::Managers, forwarding: Forwarding::Always, streams_in: false },

@@ -18,9 +18,6 @@ use super::status::{Health, RaftStatus};
 use crate::store::Store;
 use crate::update::CommitError;
 
-/// Time between two checks.
-const CHECK_PERIOD: Duration = Duration::from_millis(100);
-
 /// State shared with the member's thread.
 #[derive(Debug)]
 pub(super) struct Watchdog {
@@ -76,10 +73,10 @@ impl Watchdog {
     /// Sets how long the thread may wait for the disk before the member must stop leading.
     pub(super) fn set_disk_timeout(&self, disk_timeout: Option<Duration>) {
         let mut state = self.state();
-        let begins = state.disk_timeout.is_none() && disk_timeout.is_some();
+        let has_changed = state.disk_timeout != disk_timeout;
         state.disk_timeout = disk_timeout;
         drop(state);
-        if begins {
+        if has_changed {
             self.watcher.unpark();
         }
     }
@@ -103,7 +100,7 @@ impl Watchdog {
 
     fn watch(&self, store: &Store, status: &watch::Sender<RaftStatus>, now: fn() -> Instant) {
         loop {
-            let is_needed = {
+            let pause = {
                 let mut state = self.state();
                 if state.is_over {
                     return;
@@ -118,11 +115,13 @@ impl Watchdog {
                     refuse(store);
                     status.send_modify(show_as_follower);
                 }
-                state.disk_timeout.is_some()
+                // The thread cannot be late any sooner.
+                let waited = waited.filter(|_| !is_late).unwrap_or_default();
+                state.disk_timeout.map(|it| it.saturating_sub(waited))
             };
-            match is_needed {
-                true => std::thread::park_timeout(CHECK_PERIOD),
-                false => std::thread::park(),
+            match pause {
+                Some(pause) => std::thread::park_timeout(pause),
+                None => std::thread::park(),
             }
         }
     }

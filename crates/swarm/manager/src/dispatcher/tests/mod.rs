@@ -224,3 +224,25 @@ async fn a_session_tells_what_changed_and_only_that() {
     assert_eq!(ended.message(), "session invalid");
     assert!(stream.next().await.is_none());
 }
+
+#[tokio::test(start_paused = true)]
+async fn heartbeats_on_a_stream_all_count_and_every_fourth_is_answered() {
+    let fixture = Fixture::new().await;
+    let session = fixture.register_and_cut_off("n1").await;
+    let answers = |count| {
+        let session_id = session.id.to_string();
+        let heartbeat = skep_objects::swarmkit::HeartbeatRequest { session_id };
+        let sent = futures::stream::repeat(heartbeat)
+            .take(count)
+            .then(|it| async {
+                tokio::time::sleep(Timing::DEFAULT.period).await;
+                Ok(it)
+            });
+        heartbeats::answers(fixture.dispatcher.clone(), "n1".to_owned(), sent).collect::<Vec<_>>()
+    };
+    assert_eq!(answers(40).await.into_iter().flatten().count(), 10);
+    assert_eq!(fixture.state("n1"), node_status::State::Ready);
+    fixture.register("n1").await;
+    let refused = answers(1).await.remove(0).unwrap_err();
+    assert_eq!(refused.message(), "session invalid");
+}

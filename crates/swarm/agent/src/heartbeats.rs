@@ -1,0 +1,75 @@
+//! A session's heartbeats: the first at once, and each further one after the period that the manager asks for.
+
+use std::time::Duration;
+
+use futures::{StreamExt as _, stream};
+use skep_objects::swarmkit::{HeartbeatRequest, HeartbeatResponse};
+use skep_objects::timestamp;
+use skep_rpc::skep_v1::liveness_client::LivenessClient;
+use skep_rpc::{CALL_TIMEOUT, swarmkit::dispatcher_client::DispatcherClient};
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep, timeout, timeout_at};
+use tonic::transport::Channel;
+use tonic::{Code, Request, Status};
+
+const MIN_PERIOD: Duration = Duration::from_millis(100);
+
+/// Runs until the manager ends the session or does not answer.
+pub(crate) async fn send(channel: Channel, session_id: String) -> Result<(), Status> {
+    let heartbeat = HeartbeatRequest { session_id };
+    match on_stream(channel.clone(), heartbeat.clone()).await {
+        // The manager is a dockerd, or an earlier release.
+        Err(status) if status.code() == Code::Unimplemented => by_calls(channel, heartbeat).await,
+        ended => ended,
+    }
+}
+
+async fn on_stream(channel: Channel, heartbeat: HeartbeatRequest) -> Result<(), Status> {
+    let (period, periods) = watch::channel(MIN_PERIOD);
+    let pauses = stream::unfold(periods, |mut periods| async {
+        let last = Instant::now();
+        loop {
+            let due = last + *periods.borrow_and_update();
+            match timeout_at(due, periods.changed()).await {
+                Ok(changed) => changed.ok()?,
+                Err(_) => return Some(((), periods)),
+            }
+        }
+    });
+    let heartbeats = stream::iter([()])
+        .chain(pauses)
+        .map(move |()| heartbeat.clone());
+    let mut client = LivenessClient::new(channel);
+    let mut answers = within(CALL_TIMEOUT, client.heartbeats(heartbeats))
+        .await?
+        .into_inner();
+    let mut limit = CALL_TIMEOUT;
+    while let Some(answer) = within(limit, answers.message()).await? {
+        period.send_replace(period_of(answer));
+        limit = period_of(answer) + CALL_TIMEOUT;
+    }
+    Ok(())
+}
+
+async fn by_calls(channel: Channel, heartbeat: HeartbeatRequest) -> Result<(), Status> {
+    let mut client = DispatcherClient::new(channel);
+    loop {
+        let mut request = Request::new(heartbeat.clone());
+        request.set_timeout(CALL_TIMEOUT);
+        let answer = within(CALL_TIMEOUT, client.heartbeat(request)).await?;
+        sleep(period_of(answer.into_inner())).await;
+    }
+}
+
+fn period_of(answer: HeartbeatResponse) -> Duration {
+    let period = answer.period.as_ref().map(timestamp::duration);
+    period.unwrap_or_default().max(MIN_PERIOD)
+}
+
+async fn within<T>(
+    limit: Duration,
+    call: impl Future<Output = Result<T, Status>>,
+) -> Result<T, Status> {
+    let late = |_| Status::deadline_exceeded("dispatcher does not answer");
+    timeout(limit, call).await.map_err(late)?
+}
