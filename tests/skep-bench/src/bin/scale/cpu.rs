@@ -17,6 +17,19 @@ pub fn load(period: Duration) -> f64 {
     (cpu_ms() - before) / 1000.0 / begin.elapsed().as_secs_f64()
 }
 
+/// How many cores these processes keep busy, and how many the whole machine meanwhile.
+pub fn load_of(pids: &[u32], period: Duration) -> (f64, f64) {
+    let ticks_of = |pid: &u32| -> Option<f64> {
+        let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
+        let user_and_system = stat.rsplit_once(") ")?.1.split(' ').skip(11).take(2);
+        user_and_system.map(|it| it.parse::<f64>().ok()).sum()
+    };
+    let seconds = || pids.iter().filter_map(ticks_of).sum::<f64>() / 100.0;
+    let before = seconds();
+    let machine = load(period);
+    ((seconds() - before) / period.as_secs_f64(), machine)
+}
+
 /// Milliseconds of CPU time until the machine has settled again, less what it would have used idle.
 pub fn cost(operation: impl FnOnce() -> Result<()>) -> Result<f64> {
     let idle_before = load(4 * SAMPLE);

@@ -3,6 +3,7 @@
 //! it runs.
 
 mod cpu;
+mod floor;
 mod swarm;
 mod traffic;
 
@@ -35,6 +36,11 @@ fn main() -> Result<()> {
             continue;
         }
         println!("{nodes} nodes, {} tasks", nodes * REPLICAS);
+        skep_bench::await_rest();
+        load_rows(
+            "CPU of bare TCP heartbeats, without skep",
+            floor::heartbeats(nodes, period)?,
+        );
         measure(&Swarm::start(nodes)?, period)?;
     }
     Ok(())
@@ -46,6 +52,11 @@ fn row(what: &str, value: f64, unit: &str) {
 
 fn ratio_row(what: &str, value: f64, unit: &str, base: f64) {
     row(what, value, &format!("{unit:<7} {:.2}x", value / base));
+}
+
+fn load_rows(what: &str, (processes, machine): (f64, f64)) {
+    row(what, processes * 100.0, "% of a core");
+    row("  the whole machine", machine * 100.0, "% of a core");
 }
 
 fn three_nodes(period: Duration) -> Result<()> {
@@ -101,12 +112,15 @@ fn measure(swarm: &Swarm, period: Duration) -> Result<()> {
         "ms",
         plain_start,
     );
-    row(
-        "idle CPU of all nodes",
-        cpu::load(period) * 100.0,
-        "% of a core",
-    );
-    one_service(swarm, services)?;
+    let pids: Vec<u32> = swarm
+        .cluster
+        .hosts
+        .iter()
+        .filter_map(skep_testkit::Host::pid)
+        .collect();
+    load_rows("idle CPU of all daemons", cpu::load_of(&pids, period));
+    one_service(swarm, services, false)?;
+    one_service(swarm, services, true)?;
     ratio_row(
         "CPU per task removed",
         remove(swarm, last.clone())?,
@@ -130,20 +144,25 @@ fn measure(swarm: &Swarm, period: Duration) -> Result<()> {
 }
 
 /// Starts and updates one more service, beside all others.
-fn one_service(swarm: &Swarm, number: usize) -> Result<()> {
+fn one_service(swarm: &Swarm, number: usize, has_networks: bool) -> Result<()> {
     let (mut starts, mut updates) = (Times::default(), Times::default());
     for _ in 0..ROUNDS {
         starts.add(cpu::cost(|| {
-            swarm.create(number, true)?;
+            swarm.create(number, has_networks)?;
             swarm.await_service(number)
         })?);
         updates.add(cpu::cost(|| swarm.update(number))?);
         cpu::cost(|| swarm.remove(number..number + 1))?;
     }
     let start = starts.median();
-    row("CPU for starting 10 tasks", start, "ms");
+    let kind = if has_networks {
+        ""
+    } else {
+        ", without networks"
+    };
+    row(&format!("CPU for starting 10 tasks{kind}"), start, "ms");
     ratio_row(
-        "CPU for a rolling update of 10 tasks",
+        &format!("CPU for a rolling update of 10 tasks{kind}"),
         updates.median(),
         "ms",
         start,

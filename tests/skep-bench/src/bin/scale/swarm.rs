@@ -5,7 +5,8 @@ use std::net::SocketAddr;
 use std::ops::Range;
 use std::time::{Duration, Instant};
 
-use anyhow::{Result, bail};
+use anyhow::{Context as _, Result, bail};
+use rustix::process::{Pid, setpriority_process};
 use serde_json::{Value, json};
 use skep_bench::ask;
 use skep_testkit::{Cluster, Host, get_in, images};
@@ -40,6 +41,19 @@ fn wait_for(what: &str, mut is_done: impl FnMut() -> Result<bool>) -> Result<()>
     }
 }
 
+/// A real manager has cores of its own. With an equal share of two among 150 hosts, raft's heartbeats are seconds late.
+fn prioritize(manager: &Host) -> Result<()> {
+    let pid = manager.pid().context("the daemon does not run")?;
+    for thread in std::fs::read_dir(format!("/proc/{pid}/task"))? {
+        let thread = Pid::from_raw(thread?.file_name().to_string_lossy().parse()?);
+        match setpriority_process(thread, -20) {
+            Err(rustix::io::Errno::SRCH) => {}
+            set => set?,
+        }
+    }
+    Ok(())
+}
+
 impl Swarm {
     /// Every host has the image.
     pub fn start(nodes: usize) -> Result<Self> {
@@ -49,6 +63,7 @@ impl Swarm {
         for host in &cluster.hosts {
             host.docker_with_input(&["import", "-", IMAGE], &image).ok();
         }
+        cluster.hosts[..MANAGERS].iter().try_for_each(prioritize)?;
         let swarm = Self { cluster };
         let network = json!({"Name": NETWORK, "Driver": "overlay", "Attachable": true});
         ask(swarm.follower(), "POST", "/networks/create", Some(&network))?;
