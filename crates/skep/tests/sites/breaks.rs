@@ -80,19 +80,8 @@ fn await_finding(manager: &Host, text: &str) {
     });
 }
 
-/// The fourth host gets the second one's state.
 fn refuse_clone(cluster: &mut Cluster) {
-    cluster.hosts[3].stop();
-    let mut copy = Command::new("cp");
-    copy.arg("-a")
-        .arg(cluster.hosts[1].data_root().join("swarm"));
-    assert!(
-        copy.arg(cluster.hosts[3].data_root())
-            .status()
-            .unwrap()
-            .success()
-    );
-    cluster.hosts[3].start().unwrap();
+    start_clone(cluster, 1);
     await_finding(&cluster.hosts[0], "Two hosts have the identity of host2");
     let error = docker(&cluster.hosts[3], "info --format {{.Swarm.Error}}");
     assert!(error.contains("is already connected from"), "{error}");
@@ -102,4 +91,40 @@ fn refuse_clone(cluster: &mut Cluster) {
     cluster.hosts[1].start().unwrap();
     await_output(&cluster.hosts[1], AGENT_STATE, "active");
     docker(&cluster.hosts[3], "swarm leave --force");
+}
+
+/// The fourth host starts with another one's state.
+fn start_clone(cluster: &mut Cluster, original: usize) {
+    cluster.hosts[3].stop();
+    let mut copy = Command::new("cp");
+    copy.arg("-a")
+        .arg(cluster.hosts[original].data_root().join("swarm"));
+    assert!(
+        copy.arg(cluster.hosts[3].data_root())
+            .status()
+            .unwrap()
+            .success()
+    );
+    cluster.hosts[3].start().unwrap();
+}
+
+#[test]
+fn a_cloned_manager_stays_out_of_the_quorum() {
+    let mut cluster = Cluster::standard().start(PROGRAM).unwrap();
+    docker(&cluster.hosts[3], "swarm leave");
+    docker(&cluster.hosts[0], "node rm --force host4");
+    let addresses = "node inspect host1 host2 host3 --format {{.ManagerStatus.Addr}}";
+    let before = docker(&cluster.hosts[0], addresses);
+    // A follower, and the leader.
+    for original in [1, 2] {
+        start_clone(&mut cluster, original);
+        eventually("the clone says what it is", || {
+            let said = docker(&cluster.hosts[3], AGENT_STATE);
+            said.contains("clone of another manager")
+                .then_some(())
+                .ok_or(said)
+        });
+        docker(&cluster.hosts[3], "swarm leave --force");
+        assert_eq!(docker(&cluster.hosts[0], addresses), before);
+    }
 }

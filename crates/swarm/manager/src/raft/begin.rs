@@ -62,6 +62,10 @@ pub enum QuorumError {
     /// The manager cannot join the quorum.
     #[error(transparent)]
     Join(#[from] JoinError),
+    #[error(
+        "this host is a clone of another manager: run `docker swarm leave --force` here and join again"
+    )]
+    Cloned,
     /// The member has started already.
     #[error("this manager's raft has already started")]
     Begun,
@@ -73,6 +77,7 @@ pub enum QuorumError {
 impl Quorum {
     /// Starts the member: with the log on disk, by joining a quorum, or by creating one.
     pub async fn begin(&self, config: QuorumConfig) -> Result<(Store, RaftNode), QuorumError> {
+        self.refuse_known_clone(&config)?;
         let raft_id = new_raft_id();
         let begun = match &config.without_log {
             QuorumStart::Bootstrap => Some(self.open(&config, Start::Bootstrap { raft_id }).await?),
@@ -93,6 +98,10 @@ impl Quorum {
                 (store, node, true)
             }
         };
+        if self.is_clone(&config, &node).await {
+            end(&node).await;
+            return Err(QuorumError::Cloned);
+        }
         self.set_begun(&store, &node)?;
         self.end_with_member(tokio::spawn(announce::announce(
             self.clone(),

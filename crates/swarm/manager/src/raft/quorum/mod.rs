@@ -1,6 +1,7 @@
 //! The handle to this manager's member in the quorum.
 
 mod admission;
+mod clones;
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
