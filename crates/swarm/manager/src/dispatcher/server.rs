@@ -76,6 +76,10 @@ impl Dispatcher {
             }
         }
         let session = self.sessions().register(node, offered, Instant::now())?;
+        self.sessions().set_forwarded(
+            node,
+            caller.forwarded_by.as_ref().is_some_and(|by| by != node),
+        );
         self.rearm.notify_one();
         let result = self
             .store

@@ -27,6 +27,8 @@ pub(super) struct Entry {
     pub(super) host_answers: bool,
     /// Whether the stream of its session is open.
     pub(super) is_connected: bool,
+    /// Whether a follower forwards its calls.
+    pub(super) is_forwarded: bool,
     /// It is not down before this time, because it was silent together with most others.
     pub(super) excused_until: Instant,
     /// The node's valid entry in the queue. It is never later than the deadline.
@@ -49,6 +51,7 @@ impl Entry {
             called: now,
             host_answers: false,
             is_connected: false,
+            is_forwarded: false,
             excused_until: now,
             queued: None,
             registrations: Rate::default(),
@@ -59,6 +62,10 @@ impl Entry {
     /// How long the node may be silent.
     pub(super) fn max_silence(&self, timing: &Timing) -> Duration {
         match self.host_answers {
+            // If that follower hangs, the node needs this time to notice it, and then to reach another manager.
+            true if self.is_forwarded && self.is_connected => {
+                timing.reconnect + skep_rpc::CALL_TIMEOUT
+            }
             true => timing.reconnect,
             false => timing.grace,
         }

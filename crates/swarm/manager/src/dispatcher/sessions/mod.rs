@@ -218,6 +218,8 @@ impl Sessions {
             return Err(SessionError::Invalid);
         }
         entry.called = now;
+        // The stream that ended may have been an earlier one of this session, at a follower that hung.
+        entry.is_connected = true;
         let deadline = now + entry.max_silence(&timing);
         if deadline > entry.deadline {
             entry.deadline = deadline;
@@ -273,7 +275,12 @@ impl Sessions {
             .is_some_and(|current| *current.id == *session);
         if current && entry.state == State::Up {
             entry.is_connected = false;
-            entry.deadline = entry.deadline.max(now + self.timing.reconnect);
+            entry.deadline = match entry.is_forwarded && entry.host_answers {
+                // Its follower does not hang.
+                true => now + self.timing.reconnect,
+                false => entry.deadline.max(now + self.timing.reconnect),
+            };
+            self.queue_deadline(node);
         }
     }
 

@@ -13,16 +13,23 @@ impl Sessions {
             .map(|entry| (entry.called, self.timing))
     }
 
+    pub fn set_forwarded(&mut self, node: &str, is_forwarded: bool) {
+        if let Some(entry) = self.nodes.get_mut(node) {
+            entry.is_forwarded = is_forwarded;
+        }
+    }
+
     /// Records that the node's host answers when it is asked. From now on its daemon may be silent
     /// for as long as one that restarts, since the host's own silence will tell when it is gone.
     pub fn host_answers(&mut self, node: &str, session: &str) {
         if self.find(node, session).is_err() {
             return;
         }
-        let reconnect = self.timing.reconnect;
         if let Some(entry) = self.nodes.get_mut(node) {
             entry.host_answers = true;
-            entry.deadline = entry.deadline.max(entry.called + reconnect);
+            entry.deadline = entry
+                .deadline
+                .max(entry.called + entry.max_silence(&self.timing));
         }
     }
 

@@ -246,3 +246,35 @@ async fn heartbeats_on_a_stream_all_count_and_every_fourth_is_answered() {
     let refused = answers(1).await.remove(0).unwrap_err();
     assert_eq!(refused.message(), "session invalid");
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_node_behind_a_hung_follower_has_time_to_reach_another_manager() {
+    let fixture = Fixture::new().await;
+    fixture.hosts.are_there.store(true, Ordering::Relaxed);
+    let forwarded = Caller {
+        forwarded_by: Some("m2".to_owned()),
+        ..caller("n1")
+    };
+    for (is_closed, calls_again, seconds) in
+        [(false, false, 10), (true, false, 6), (true, true, 11)]
+    {
+        let begun = Instant::now();
+        let session = fixture
+            .dispatcher
+            .register(&forwarded, None, "")
+            .await
+            .unwrap();
+        tokio::time::sleep(Duration::from_secs(1)).await;
+        if is_closed {
+            fixture
+                .dispatcher
+                .sessions()
+                .disconnected("n1", &session.id, Instant::now());
+        }
+        if calls_again {
+            fixture.dispatcher.beat("n1", &session.id).unwrap();
+        }
+        fixture.reaches("n1", node_status::State::Down).await;
+        assert_eq!(begun.elapsed().as_secs(), seconds);
+    }
+}
