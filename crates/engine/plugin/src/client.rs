@@ -176,9 +176,19 @@ impl Client {
 /// What is left for the end of an answer whose beginning took all the time.
 const MIN_LEFT: Duration = Duration::from_millis(100);
 
+/// An answer up to the end of its first JSON value. Go's decoder reads no further, and plugins rely on that.
+pub(crate) fn first_value(answer: &[u8]) -> &[u8] {
+    let mut values =
+        serde_json::Deserializer::from_slice(answer).into_iter::<serde::de::IgnoredAny>();
+    match values.next() {
+        Some(Ok(_)) => &answer[..values.byte_offset()],
+        _ => answer,
+    }
+}
+
 /// What went wrong, if the answer says so.
 fn refusal(answer: &[u8]) -> Option<String> {
-    let Refusal { err, error } = from_json(answer).unwrap_or_default();
+    let Refusal { err, error } = from_json(first_value(answer)).unwrap_or_default();
     [err, error].into_iter().find(|reason| !reason.is_empty())
 }
 

@@ -126,7 +126,8 @@ impl LogDriver {
         config: &ReadConfig,
         info: &Value,
     ) -> Result<impl Stream<Item = Result<LogEntry, String>> + Send + use<>, PluginError> {
-        let request = json!({ "ReadConfig": config, "Info": info });
+        // dockerd sends the first key, and its documentation names the second.
+        let request = json!({ "Config": config, "ReadConfig": config, "Info": info });
         let answer = self.0.stream("LogDriver.ReadLogs", &request, TIMEOUT);
         let state = (answer.await?, BytesMut::new());
         Ok(futures::stream::try_unfold(

@@ -140,7 +140,7 @@ impl Plugin {
                 .client
                 .silent(method, format!("invalid response: {error}"))
         };
-        from_json(&answer).map_err(bad)
+        from_json(crate::client::first_value(&answer)).map_err(bad)
     }
 
     /// The timeout when several plugins are queried, as for a list of all volumes. It is very short if the last call got no

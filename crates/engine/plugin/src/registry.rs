@@ -1,6 +1,7 @@
 //! [`Plugins`]: all plugins of a host, by name.
 
 use std::collections::BTreeMap;
+use std::os::fd::OwnedFd;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -59,6 +60,8 @@ struct Known {
     /// The unmanaged plugins, as last discovered.
     found: BTreeMap<String, Plugin>,
     users: BTreeMap<String, usize>,
+    /// The FIFOs to log plugins, by container id.
+    logs: BTreeMap<String, OwnedFd>,
 }
 
 /// Counts as one user of a plugin until it is dropped.
@@ -228,6 +231,15 @@ impl Plugins {
             plugins: self.clone(),
             name,
         }
+    }
+
+    /// Holds a container's FIFO until [`Plugins::close_log`], so that its log plugin sees no end of file.
+    pub fn keep_log_open(&self, container: &str, fifo: OwnedFd) {
+        self.0.known.lock().logs.insert(container.to_owned(), fifo);
+    }
+
+    pub fn close_log(&self, container: &str) {
+        self.0.known.lock().logs.remove(container);
     }
 
     /// How many volumes, networks and others use a plugin.

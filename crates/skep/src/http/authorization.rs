@@ -42,7 +42,9 @@ pub(super) async fn allow(
     path: &str,
     request: Request<Upload>,
 ) -> Result<(Request<Upload>, Option<Allowed>)> {
-    let plugins = api.facts.config().authorization_plugins.clone();
+    let mut plugins = api.facts.config().authorization_plugins.clone();
+    let mut seen = std::collections::BTreeSet::new();
+    plugins.retain(|name| seen.insert(name.clone()));
     if plugins.is_empty() {
         return Ok((request, None));
     }
@@ -58,7 +60,7 @@ pub(super) async fn allow(
         request_headers: flattened(&head.headers),
         ..Exchange::default()
     };
-    if !has_credentials && is_text(&head.headers) {
+    if !has_credentials && !takes_archive(&head.method, path) && is_text(&head.headers) {
         let read = Limited::new(&mut body, MAX_BODY_BYTES).collect().await;
         let read = read.map_err(|error| {
             ApiError::invalid(format!(
@@ -120,6 +122,16 @@ fn refused(denial: Denial) -> ApiError {
 fn has_credentials(path: &str) -> bool {
     let path = plain_path(path);
     path == "/auth" || (path.starts_with("/nodes/") && path.ends_with("/engine/auth"))
+}
+
+/// Whether the route reads its body as an archive. Docker's client declares some of those as text.
+fn takes_archive(method: &http::Method, path: &str) -> bool {
+    let path = plain_path(path);
+    match method.as_str() {
+        "PUT" => path.starts_with("/containers/") && path.ends_with("/archive"),
+        "POST" => ["/images/create", "/images/load"].contains(&path.as_str()),
+        _ => false,
+    }
 }
 
 /// Whether plugins can read a body. What routes read as JSON has to say that it is.

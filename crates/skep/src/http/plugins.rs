@@ -69,8 +69,8 @@ async fn privileges(call: &Call) -> Result<Response> {
 
 /// The plugin that the client requests, with the privileges that its user has granted.
 async fn request(call: &mut Call) -> Result<PluginRequest> {
-    let remote = Reference::parse(call.query.get("remote"))?.or_latest();
     let privileges: Option<Vec<PluginPrivilege>> = call.json_or_default().await?;
+    let remote = Reference::parse(call.query.get("remote"))?.or_latest();
     Ok(PluginRequest {
         auth: pull_auth(call, &remote.to_string()),
         remote,

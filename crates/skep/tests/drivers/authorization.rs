@@ -10,7 +10,7 @@ fn plugins_allow_and_deny_requests_in_order_and_one_that_is_gone_denies_all() {
     let host = &mut lab.hosts[0];
     host.prepare_exec_root().unwrap();
     let plugins = ["first", "second"].map(|name| TestPlugin::start(host, "rights", name));
-    let names = ["first", "second"].map(|name| format!("--authorization-plugin={name}"));
+    let names = ["first", "second", "first"].map(|name| format!("--authorization-plugin={name}"));
     host.start_with(&names.each_ref().map(String::as_str))
         .unwrap();
     let create = |name: &str, label: &str| {
@@ -18,6 +18,16 @@ fn plugins_allow_and_deny_requests_in_order_and_one_that_is_gone_denies_all() {
         host.docker(&["volume", "create", "--label", &label, name])
     };
     create("v1", "plain").ok();
+    assert_eq!(plugins[0].calls(), plugins[1].calls());
+    let image = skep_testkit::images::busybox().unwrap();
+    host.docker_with_input(&["import", "-", "small"], &image)
+        .ok();
+    host.docker(&["create", "--name", "target", "small", "true"])
+        .ok();
+    let large = host.dir.join("large");
+    std::fs::write(&large, vec![0; 5 << 20]).unwrap();
+    host.docker(&["cp", large.to_str().unwrap(), "target:/"])
+        .ok();
     std::fs::write(plugins[1].directory.join("denied"), "forbidden").unwrap();
     let denied = create("v2", "forbidden").refused();
     let expected = "authorization denied by plugin second: nobody may forbidden";

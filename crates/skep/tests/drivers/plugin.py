@@ -77,12 +77,14 @@ class Logs:
         name = asked["Info"]["ContainerName"].lstrip("/")
         with open(path("info"), "w") as info:
             json.dump(asked["Info"], info)
-        reader = threading.Thread(target=self.read, args=(asked["File"], name), daemon=True)
+        # Within the call, as Loki's plugin does. It blocks until there is a writer.
+        fifo = open(asked["File"], "rb")
+        reader = threading.Thread(target=self.read, args=(fifo, name), daemon=True)
         self.readers[asked["File"]] = reader
         reader.start()
 
     def read(self, fifo, name):
-        with open(fifo, "rb") as entries, open(path("logs-" + name), "ab", buffering=0) as log:
+        with fifo as entries, open(path("logs-" + name), "ab", buffering=0) as log:
             while head := entries.read(4):
                 log.write(head + entries.read(int.from_bytes(head, "big")))
 
@@ -93,6 +95,8 @@ class Logs:
         return {"ReadLogs": os.path.exists(path("reads"))}
 
     def readlogs(self, asked):
+        if asked["Config"]["Tail"] == 0:
+            return b""
         with open(path("logs-" + asked["Info"]["ContainerName"].lstrip("/")), "rb") as log:
             return log.read()
 
@@ -288,7 +292,8 @@ class Handler(http.server.BaseHTTPRequestHandler):
                 answer = getattr(PLUGIN, method.lower())(asked) or {}
         except (ValueError, OSError) as error:
             answer = {"Err": str(error)}
-        text = answer if isinstance(answer, bytes) else json.dumps(answer).encode()
+        # Docker ignores what follows the first value.
+        text = answer if isinstance(answer, bytes) else json.dumps(answer).encode() + b"\nmore"
         try:
             self.send_response(200)
             self.send_header("Content-Length", str(len(text)))

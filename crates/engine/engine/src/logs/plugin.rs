@@ -59,10 +59,14 @@ pub(super) fn begin(
         0,
     )
     .map_err(|error| EngineError::io("create", &fifo)(error.into()))?;
+    // A plugin may open it within the call, which blocks without a writer. It then reads until there is none, so this one
+    // stays open beside the shim's.
+    let writer = open(&fifo).map_err(|error| EngineError::io("open", &fifo)(error.into()))?;
     if let Err(error) = runtime.block_on(driver.start(&file, &info(record))) {
         let _ = std::fs::remove_file(&fifo);
         return Err(failed(error));
     }
+    plugins.keep_log_open(&record.id, writer);
     let sink = PluginSink {
         fifo,
         file,
@@ -100,10 +104,14 @@ pub(crate) async fn end(plugins: Plugins, sink: PluginSink) {
     let _ = std::fs::remove_file(&sink.fifo);
 }
 
+fn open(fifo: &Path) -> rustix::io::Result<std::os::fd::OwnedFd> {
+    let flags = OFlags::RDWR | OFlags::NONBLOCK | OFlags::CLOEXEC;
+    rustix::fs::open(fifo, flags, Mode::empty())
+}
+
 /// Waits until the shim's process has let go of the FIFO.
 async fn released(fifo: &Path) {
-    let flags = OFlags::RDWR | OFlags::NONBLOCK | OFlags::CLOEXEC;
-    let Ok(fifo) = rustix::fs::open(fifo, flags, Mode::empty()) else {
+    let Ok(fifo) = open(fifo) else {
         return;
     };
     let mut pause = Duration::from_millis(2);
@@ -167,7 +175,7 @@ pub(crate) async fn read(
 fn log_record(entry: LogEntry) -> LogRecord {
     let mut line = entry.line;
     let goes_on = entry.partial && entry.partial_log_metadata.is_none_or(|part| !part.last);
-    if !goes_on {
+    if !goes_on && !line.ends_with(b"\n") {
         line.push(b'\n');
     }
     let nanos = u64::try_from(entry.time_nano).unwrap_or_default();
@@ -196,4 +204,20 @@ fn info(record: &Record) -> Value {
         );
     }
     info
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_line_that_is_read_back_has_one_line_feed() {
+        for line in ["text", "text\n"] {
+            let entry = LogEntry {
+                line: line.into(),
+                ..LogEntry::default()
+            };
+            assert_eq!(log_record(entry).bytes, "text\n");
+        }
+    }
 }

@@ -20,8 +20,8 @@ pub(super) fn initial(config: &PluginConfig) -> PluginSettings {
 /// The settings of a service's plugin, with its variables over those of the config.
 pub(super) fn with_env(config: &PluginConfig, env: &[String]) -> PluginSettings {
     let mut settings = initial(config);
-    for variable in env {
-        let (name, value) = variable.split_once('=').unwrap_or((variable, ""));
+    // As in dockerd, an entry without a value is left out.
+    for (name, value) in env.iter().filter_map(|it| it.split_once('=')) {
         set_variable(&mut settings, name, value);
     }
     settings
@@ -236,5 +236,14 @@ mod tests {
         let settings = upgraded(&old, &new);
         assert_eq!(settings.env.unwrap(), ["DEBUG=1", "NEW=2"]);
         assert_eq!(settings.args.unwrap(), ["c"]);
+    }
+
+    #[test]
+    fn a_services_variable_without_a_value_is_left_out() {
+        let env = ["BARE", "EMPTY="].map(str::to_owned);
+        assert_eq!(
+            with_env(&PluginConfig::default(), &env).env.unwrap(),
+            ["EMPTY="]
+        );
     }
 }

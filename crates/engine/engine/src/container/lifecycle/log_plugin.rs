@@ -20,6 +20,7 @@ impl Lifecycle {
         if logs::DRIVERS.contains(&&*driver) {
             return;
         }
+        self.bundles.plugins.close_log(&container.id);
         if let Some(sink) = logs::plugin::sink(&container.bundle) {
             let ended = logs::plugin::end(self.bundles.plugins.clone(), sink);
             self.background.tasks.spawn(async move {

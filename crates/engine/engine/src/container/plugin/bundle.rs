@@ -29,7 +29,11 @@ impl PluginProgram {
             name: format!("plugin-{}", short_id(&self.id)),
             id: self.id.clone(),
             config: Config {
-                hostname: short_id(&self.id).to_owned(),
+                // Log plugins label entries with it, and CSI plugins take it for the node's id.
+                hostname: rustix::system::uname()
+                    .nodename()
+                    .to_string_lossy()
+                    .into_owned(),
                 env: Some(self.env.clone()),
                 working_dir: self.working_dir.clone(),
                 ..Config::default()
