@@ -1,6 +1,6 @@
 //! Programs from PyPI, in an environment of their own, `target/clients`: docker-py, and Ansible with its
 //! modules for Docker, which tests run against skep; a certificate authority, and what is routed by domain; the
-//! formatter of the dashboard's JavaScript, and the check of its accessibility; cargo-deny.
+//! formatter of the dashboard's JavaScript, and the check of its accessibility; cargo-deny. From npm: dockerode.
 //!
 //! The package `ansible` brings some hundred collections; only Docker's are taken out of it.
 
@@ -32,6 +32,8 @@ const PACKAGES: [&str; 9] = [
 const AXE: &str = "axe-playwright-python==0.1.8";
 /// The package of all collections that goes with this core.
 const COLLECTIONS: &str = "ansible==12.3.0";
+/// The client of CapRover, Dokploy and Testcontainers for Node.
+const DOCKERODE: &str = "dockerode@4.0.8";
 
 const UNPACK: &str = r#"
 import glob, sys, zipfile
@@ -57,7 +59,10 @@ pub fn program(name: &str) -> PathBuf {
 pub fn install() -> Result<()> {
     let directory = directory();
     let stamp = directory.join("installed");
-    let wanted = format!("{}\n{AXE}\n{COLLECTIONS}\n", PACKAGES.join("\n"));
+    let wanted = format!(
+        "{}\n{AXE}\n{COLLECTIONS}\n{DOCKERODE}\n",
+        PACKAGES.join("\n")
+    );
     if std::fs::read_to_string(&stamp).is_ok_and(|installed| installed == wanted) {
         return Ok(());
     }
@@ -87,6 +92,16 @@ pub fn install() -> Result<()> {
         .arg(&folder)
         .arg(directory.join("collections")))?;
     std::fs::remove_dir_all(&folder)?;
+    let npm = [
+        "install",
+        "--silent",
+        "--ignore-scripts",
+        "--no-audit",
+        DOCKERODE,
+        "--prefix",
+    ];
+    run(Command::new("npm").args(npm).arg(&directory))
+        .context("install dockerode (Debian: npm)")?;
     std::fs::write(&stamp, wanted)?;
     Ok(())
 }

@@ -8,7 +8,7 @@ use anyhow::{Result, bail};
 use crate::run;
 
 /// A program that tests start, and the package that brings it.
-const NEEDED: [(&str, &str); 29] = [
+const NEEDED: [(&str, &str); 30] = [
     ("ip", "iproute2"),
     ("nft", "nftables"),
     ("curl", "curl"),
@@ -28,6 +28,7 @@ const NEEDED: [(&str, &str); 29] = [
     ("dockerd", "docker.io"),
     ("prometheus", "prometheus"),
     ("python3", "python3-venv"),
+    ("npm", "npm"),
     ("docker-compose", "docker-compose"),
     ("restic", "restic"),
     // It is in no folder of programs.

@@ -65,7 +65,10 @@ pub async fn route(mut call: Call, path: &[&str]) -> Result<Response> {
         }
         ("POST", ["networks", id, "disconnect"]) => {
             let request: NetworkDisconnect = call.json().await?;
-            networks.disconnect(id, request).await?;
+            let name = absent_network(&call.api, id).await.map(|it| it.name);
+            networks
+                .disconnect(name.as_deref().unwrap_or(id), request)
+                .await?;
             Ok(call::empty(StatusCode::OK))
         }
         _ => Err(ApiError::no_route()),
@@ -139,6 +142,19 @@ async fn attachable(api: &Api, reference: &str) -> Result<String> {
         None => Err(ApiError::not_found(format!(
             "network {reference} not found"
         ))),
+    }
+}
+
+/// A network of the swarm that is not on this host. Stopped containers know it by its name.
+async fn absent_network(api: &Api, reference: &str) -> Option<Network> {
+    api.engine
+        .networks()
+        .inspect(reference, false)
+        .await
+        .err()?;
+    match api.manager() {
+        Ok(manager) => swarm::find(&manager, reference).await.ok()?,
+        Err(_) => elsewhere(api, reference).await,
     }
 }
 

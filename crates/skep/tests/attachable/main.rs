@@ -293,6 +293,29 @@ fn refusals(site: &Site) {
     assert!(networks(site, 0).contains("ingress"));
 }
 
+/// Portainer stops a container, and then disconnects it by the id of a network that has left the host.
+fn recreates(site: &Site) {
+    let id = ok(site, 0, "network create -d overlay --attachable alone");
+    ok(site, 1, "run -d --name old --network alone IMAGE");
+    ok(site, 1, "kill old");
+    eventually("the network has left", || {
+        (!networks(site, 1).contains("alone"))
+            .then_some(())
+            .ok_or(String::new())
+    });
+    ok(site, 1, &format!("network disconnect -f {id} old"));
+    assert_eq!(
+        ok(
+            site,
+            1,
+            "inspect --format {{json~.NetworkSettings.Networks}} old"
+        ),
+        "{}"
+    );
+    ok(site, 1, "rm old");
+    soon(site, 0, "network rm alone");
+}
+
 /// A node that leaves takes its containers off the swarm's networks; they run on.
 fn leaves(site: &Site) {
     ok(site, 1, "swarm leave");
@@ -321,6 +344,7 @@ fn containers_are_on_the_swarms_networks_as_the_tutorials_say() {
     names(&site);
     restarts(&mut site);
     connects(&site);
+    recreates(&site);
     refusals(&site);
     leaves(&site);
 }

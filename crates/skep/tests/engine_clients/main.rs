@@ -3,6 +3,7 @@
 mod compose;
 mod flags;
 mod image_commands;
+mod platforms;
 mod requests;
 
 use std::path::PathBuf;
@@ -19,6 +20,8 @@ const TCP: &str = "tcp://127.0.0.1:2375";
 struct Site {
     lab: Lab,
     registry: Registry,
+    /// The registry's network namespace.
+    client: PathBuf,
 }
 
 fn site() -> Site {
@@ -38,7 +41,11 @@ fn site() -> Site {
     let image = images::busybox().expect("busybox");
     let import = ["import", "-c", "CMD [\"sh\"]", "-", IMAGE];
     lab.hosts[0].docker_with_input(&import, &image).ok();
-    Site { lab, registry }
+    Site {
+        lab,
+        registry,
+        client,
+    }
 }
 
 impl Site {

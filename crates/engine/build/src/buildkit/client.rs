@@ -188,9 +188,11 @@ impl BuildClient for SessionClient {
     }
 
     async fn credentials(&self, registry: &str) -> Result<RegistryAuth, ClientError> {
-        let Ok(caller) = self.caller(names::CREDENTIALS, "credentials") else {
-            return Ok(RegistryAuth::default());
-        };
+        // dockerode answers this call without listing it.
+        let (caller, is_listed) = (
+            self.session.caller.clone(),
+            self.session.answers(names::CREDENTIALS),
+        );
         let host = match DOCKER_HUB.contains(&registry) {
             true => DOCKER_HUB_AT_CLIENTS,
             false => registry,
@@ -198,6 +200,9 @@ impl BuildClient for SessionClient {
         let mut client = AuthClient::with_origin(caller, Caller::origin());
         let host = host.to_owned();
         let answer = client.credentials(CredentialsRequest { host }).await;
+        if answer.is_err() && !is_listed {
+            return Ok(RegistryAuth::default());
+        }
         let answer = answer.map_err(client_error)?.into_inner();
         let mut auth = RegistryAuth::default();
         // A secret without a name is a token.

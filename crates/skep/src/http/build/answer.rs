@@ -54,10 +54,10 @@ pub async fn build(call: Call) -> Result<Response> {
     }
 }
 
-/// The same by BuildKit. Clients with a session have their files in it; others send them.
+/// The same by BuildKit. The context is the body, unless `remote` names another or a session comes without a body.
 async fn buildkit(
     call: Call,
-    request: BuildRequest,
+    mut request: BuildRequest,
     credentials: Credentials,
     is_quiet: bool,
 ) -> Result<Response> {
@@ -72,7 +72,17 @@ async fn buildkit(
         build.upload(id, call.into_reader()).await?;
         return Ok(answer(stream::empty(), stream::empty()));
     }
+    let has_body = !matches!(call.header("content-length"), "" | "0")
+        || !call.header("transfer-encoding").is_empty();
     let traced = match call.query.given("session") {
+        Some(session) if has_body && call.query.get("remote").is_empty() => {
+            request
+                .attributes
+                .insert("context".to_owned(), UPLOAD_REQUEST.to_owned());
+            let traced = build.trace(&id, session, request).await;
+            build.upload(&id, call.into_reader()).await?;
+            traced
+        }
         Some(session) => build.trace(&id, session, request).await,
         None => {
             let archive = call.into_reader();

@@ -183,7 +183,7 @@ impl Networking {
                 container.id, network.name
             )));
         }
-        if network.name == "host" {
+        if network.name == "host" && state.running {
             return Err(EngineError::invalid(
                 "cannot disconnect container from host network - container was created in host network mode",
             ));

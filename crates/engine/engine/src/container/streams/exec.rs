@@ -79,7 +79,6 @@ impl Streams {
     ) -> Result<Option<AttachedStreams>> {
         let exec = self.execs.get(id)?;
         let container = self.containers.find(&exec.container)?;
-        exec.refuse_second_start(id)?;
         container.refuse_unless_running()?;
         let request = exec.request;
         let attach = Attach {
@@ -91,7 +90,9 @@ impl Streams {
         };
         let size = start.console_size.filter(|_| start.tty);
         let size = size.or(request.console_size);
-        self.execs.begin(id)?;
+        if let Err(error) = self.execs.begin(id) {
+            return second_start(start, error);
+        }
         let message = self.exec_message(&container, id, &request, attach.clone(), size);
         let message = match message.await {
             Ok(message) => message,
@@ -262,6 +263,14 @@ fn exit_code(error: &ShimConnectionError) -> i64 {
     match error {
         ShimConnectionError::Refused(refusal) => i64::from(refusal.kind.exit_code()),
         ShimConnectionError::Disconnected(_) | ShimConnectionError::Silent => 128,
+    }
+}
+
+/// `docker compose watch` starts an exec twice. dockerd tells an attached client so in the output.
+fn second_start(start: &ExecStart, error: EngineError) -> Result<Option<AttachedStreams>> {
+    match start.detach {
+        true => Err(error),
+        false => Ok(Some(failed(start.tty, &error))),
     }
 }
 

@@ -105,7 +105,7 @@ impl Execs {
 }
 
 impl ExecRecord {
-    pub(super) fn refuse_second_start(&self, id: &str) -> Result<()> {
+    fn refuse_second_start(&self, id: &str) -> Result<()> {
         if self.running {
             return Err(EngineError::conflict(format!(
                 "exec {id} is already running"
