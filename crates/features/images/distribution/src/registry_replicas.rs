@@ -256,7 +256,8 @@ fn own_entries(repository: &Repository) -> Vec<Entry> {
         digest: digest.clone(),
     };
     let mut entries: Vec<Entry> = order.iter().map(|digest| entry(digest, digest)).collect();
-    let tags = repository.tags.iter();
+    // A referrer is listed among the tags as `SUBJECT/DIGEST`. Its manifest names its subject.
+    let tags = repository.tags.iter().filter(|(tag, _)| !tag.contains('/'));
     entries.extend(
         tags.filter(|(_, digest)| known.contains(digest))
             .map(|(tag, digest)| entry(tag, digest)),
@@ -312,6 +313,9 @@ mod tests {
         repository.put_manifest("z", None, manifest(&[], false));
         repository.put_manifest("a", Some("1"), manifest(&["z"], false));
         repository.put_manifest("c", Some("2"), manifest(&[], true));
+        repository
+            .tags
+            .insert("sha256:a/sha256:z".to_owned(), "z".to_owned());
         let entries = own_entries(&repository);
         let names: Vec<&str> = entries.iter().map(|it| it.tag_or_digest.as_str()).collect();
         assert_eq!(names, ["z", "a", "1"]);
