@@ -16,3 +16,4 @@ mod shared_root;
 mod swarm;
 mod swarm_hosts;
 mod under_load;
+mod unusual_hosts;

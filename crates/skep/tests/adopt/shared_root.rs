@@ -35,7 +35,8 @@ fn finish_removes_only_what_dockerd_made_and_old_volume_paths_lead_to_the_data()
         "volumes/archive/_data/table",
         "volumes/vol/_data/table",
     ];
-    kept.iter().for_each(|file| write(&host, file));
+    let (later, before): (Vec<_>, Vec<_>) = kept.into_iter().partition(|it| it.contains("archive"));
+    before.iter().for_each(|file| write(&host, file));
     mount(&host, "db", "appdata/db");
     mount(&host, "backup", "volumes/vol/_data");
     mount(&host, "agent", "volumes");
@@ -47,6 +48,7 @@ fn finish_removes_only_what_dockerd_made_and_old_volume_paths_lead_to_the_data()
     host.docker("rm -f agent");
     host.adopt(&[]);
     host.skep("exec backup ls /d/table").ok();
+    later.iter().for_each(|file| write(&host, file));
 
     // Its name is like one of dockerd's: only the volume protects it.
     let device = host.at("docker/tmp/docker-export-mine");

@@ -124,6 +124,8 @@ fn adopt(
     let host = migration.host(dockerd);
     let mut findings = Parts::new(report).survey(&host)?;
     findings.extend(discovery::settings(&migration.dockerd.command));
+    findings.extend(crate::lost_settings::of_flags(&migration.dockerd));
+    findings.extend(crate::lost_settings::compare(&host.dockerd, skep)?);
     findings.extend(discovery::start_by_others(&migration.dockerd));
     show(&findings);
     let is_blocked = migrate::is_blocked(&findings);

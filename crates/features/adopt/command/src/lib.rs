@@ -46,6 +46,7 @@ pub mod journal;
 mod layout;
 mod leftovers;
 mod lock;
+mod lost_settings;
 mod meter;
 mod migrate;
 mod migration;

@@ -1,11 +1,28 @@
 //! Builds the requests that re-create a skep container in dockerd.
 
 use std::collections::BTreeSet;
+use std::path::Path;
 
 use serde_json::{Map, Value, json};
 
 /// The endpoint settings that come from the user. The engine assigns the rest.
 const REQUESTED: [&str; 4] = ["IPAMConfig", "Links", "Aliases", "DriverOpts"];
+
+/// The containers, oldest first. Those that share another's namespace name it instead of its id, which dockerd replaces.
+pub(super) fn in_creation_order(containers: &[Value]) -> Vec<Value> {
+    let mut ordered = containers.to_vec();
+    ordered.sort_by(|one, other| text(one, "Created").cmp(text(other, "Created")));
+    for container in &mut ordered {
+        for mode in ["NetworkMode", "PidMode", "IpcMode"] {
+            let id = text(&container["HostConfig"], mode).strip_prefix("container:");
+            if let Some(owner) = id.and_then(|id| containers.iter().find(|it| it["Id"] == id)) {
+                let name = text(owner, "Name").trim_start_matches('/');
+                container["HostConfig"][mode] = json!(format!("container:{name}"));
+            }
+        }
+    }
+    ordered
+}
 
 /// The create request, and the networks to connect afterwards: older daemons accept only one in the request.
 pub(super) fn creation(container: &Value) -> (Value, Vec<(String, Value)>) {
@@ -13,6 +30,11 @@ pub(super) fn creation(container: &Value) -> (Value, Vec<(String, Value)>) {
     let mut host = container["HostConfig"].clone();
     host["Binds"] = json!(binds(container));
     let mode = text(&host, "NetworkMode").to_owned();
+    name_anonymous_mounts(&mut host, container);
+    if mode.starts_with("container:") {
+        // They are the other container's and the image's, and dockerd refuses them in a request.
+        (request["Hostname"], request["ExposedPorts"]) = (json!(""), Value::Null);
+    }
     let networks = container["NetworkSettings"]["Networks"].as_object();
     let networks = networks.into_iter().flatten();
     let (main, others): (Vec<_>, Vec<_>) = networks
@@ -32,6 +54,21 @@ pub(super) fn text<'v>(value: &'v Value, key: &str) -> &'v str {
 pub(super) fn requested_settings(endpoint: &Value) -> Value {
     let fields = REQUESTED.map(|key| (key.to_owned(), endpoint[key].clone()));
     Value::Object(fields.into_iter().collect())
+}
+
+/// Gives volume mounts without a source their generated names: otherwise the container would get empty volumes.
+fn name_anonymous_mounts(host: &mut Value, container: &Value) {
+    let requested = host.get_mut("Mounts").and_then(Value::as_array_mut);
+    for mount in requested.into_iter().flatten() {
+        let mut made = container["Mounts"].as_array().into_iter().flatten();
+        let made =
+            made.find(|it| Path::new(text(it, "Destination")) == Path::new(text(mount, "Target")));
+        if let Some(made) =
+            made.filter(|it| it["Type"] == "volume" && text(mount, "Source").is_empty())
+        {
+            mount["Source"] = made["Name"].clone();
+        }
+    }
 }
 
 /// The binds, including anonymous volumes by their generated names: otherwise the container would get empty ones.

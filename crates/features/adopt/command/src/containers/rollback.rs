@@ -14,7 +14,7 @@ use skep_files::FileError;
 use super::contents::{self, Contents};
 use super::docker::{DockerContainer, TASK};
 use super::layers::WritableLayers;
-use super::new_containers::{creation, text};
+use super::new_containers::{creation, in_creation_order, text};
 use super::{connections, logs, networks, survey, volumes};
 use crate::copies::{self, Form, Source};
 use crate::error::{AdoptError, Result};
@@ -157,7 +157,7 @@ impl Rollback {
         }
         let there = DockerContainer::all(&host.docker)?;
         let there: BTreeSet<&str> = there.iter().map(|it| it.record.id.as_str()).collect();
-        for container in &now.containers {
+        for container in &in_creation_order(&now.containers) {
             let id = text(container, "Id");
             let name = text(container, "Name").trim_start_matches('/');
             if there.contains(id) {

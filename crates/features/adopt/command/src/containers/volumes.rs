@@ -2,8 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
+use std::io::ErrorKind;
 use std::os::unix::fs::MetadataExt;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use serde::Deserialize;
 use serde_json::Value;
@@ -29,6 +30,50 @@ pub(super) struct DockerVolume {
 
 /// All volumes that dockerd knows, those of plugins too.
 pub(super) fn all(host: &Host) -> Result<Vec<DockerVolume>> {
+    let mut all = recorded(host)?;
+    let known: BTreeSet<String> = all.iter().map(|it| it.name.clone()).collect();
+    // dockerd takes every folder for a volume, such as one that was restored from a backup.
+    let root = host.docker.join("volumes");
+    let folders = match fs::read_dir(&root) {
+        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(all),
+        folders => folders.map_err(FileError::on("read", &root))?,
+    };
+    for folder in folders {
+        let folder = folder.map_err(FileError::on("read", &root))?;
+        let name = folder.file_name().to_string_lossy().into_owned();
+        if !known.contains(&name) && folder.path().join("_data").is_dir() {
+            let options = mount_options(&folder.path().join("opts.json"))?;
+            all.push(DockerVolume {
+                name,
+                options,
+                ..DockerVolume::default()
+            });
+        }
+    }
+    Ok(all)
+}
+
+/// The options that dockerd's local driver keeps in a volume's folder.
+fn mount_options(path: &Path) -> Result<Option<StringMap>> {
+    let text = match fs::read(path) {
+        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
+        text => text.map_err(FileError::on("read", path))?,
+    };
+    let stored: Value =
+        serde_json::from_slice(&text).map_err(|error| AdoptError::content(path, error))?;
+    let names = [
+        ("type", "MountType"),
+        ("o", "MountOpts"),
+        ("device", "MountDevice"),
+    ];
+    let options = names.into_iter().filter_map(|(option, key)| {
+        let value = stored[key].as_str().filter(|it| !it.is_empty())?;
+        Some((option.to_owned(), value.to_owned()))
+    });
+    Ok(Some(options.collect()))
+}
+
+fn recorded(host: &Host) -> Result<Vec<DockerVolume>> {
     let path = host.docker.join("volumes/metadata.db");
     let list = match Bolt::open(&path) {
         Err(error) if error.is_missing() => return Ok(Vec::new()),

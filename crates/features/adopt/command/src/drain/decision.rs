@@ -10,7 +10,7 @@ const NOWHERE: &str = "no suitable node";
 /// The tasks of a node that can move to other nodes during its migration.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct Leaving {
-    /// Tasks whose services run elsewhere too.
+    /// Tasks whose services run elsewhere too, and that have no data on this host.
     pub tasks: Vec<String>,
     /// Whether other tasks stay. A service's only task may need something on its host, such as a volume, so it is
     /// stopped during the migration instead.
@@ -30,13 +30,19 @@ impl Leaving {
         let mut leaving = Self::default();
         for task in each(tasks).filter(running).filter(is_here) {
             let service = task["ServiceID"].as_str().unwrap_or_default();
-            match elsewhere.contains(service) {
+            match elsewhere.contains(service) && !has_local_data(task) {
                 true => leaving.tasks.extend(task["ID"].as_str().map(str::to_owned)),
                 false => leaving.some_stay = true,
             }
         }
         leaving
     }
+}
+
+/// Whether a task may have written to a volume or a folder that another node would not have.
+fn has_local_data(task: &Value) -> bool {
+    let mut mounts = each(&task["Spec"]["ContainerSpec"]["Mounts"]);
+    mounts.any(|it| it["Type"] == "volume" || it["Type"] == "bind")
 }
 
 /// Services with fewer running tasks than desired, with both numbers: `2/3`.
@@ -93,6 +99,19 @@ mod tests {
             true,
         );
         check(&[("web", "here"), ("web", "here")], &[], true);
+    }
+
+    #[test]
+    fn a_replica_with_local_data_stays() {
+        for (kind, stays) in [("volume", true), ("bind", true), ("tmpfs", false)] {
+            let spec = json!({"ContainerSpec": {"Mounts": [{"Type": kind}]}});
+            let task = |node| json!({"ID": node, "ServiceID": "store", "NodeID": node, "Spec": spec, "DesiredState": "running", "Status": {"State": "running"}});
+            let leaving = Leaving::new("here", &json!([task("here"), task("there")]));
+            assert_eq!(
+                (leaving.tasks.is_empty(), leaving.some_stay),
+                (stays, stays)
+            );
+        }
     }
 
     #[test]
