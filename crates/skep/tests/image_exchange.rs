@@ -90,7 +90,7 @@ impl Site {
         self.await_page("one", 6);
         let format = "{{.Spec.TaskTemplate.ContainerSpec.Image}}";
         let image = first.docker(&["service", "inspect", "shop", "-f", format]);
-        assert!(image.ok().starts_with("shop:latest@sha256:"));
+        assert_eq!(image.ok(), "shop:latest");
         let shown = first.docker(&["service", "ls", "--format", "{{.Image}}"]);
         assert_eq!(shown.ok().trim(), "shop:latest");
         self.build("two");
@@ -202,6 +202,20 @@ impl Site {
         ];
         let command = [image.as_str(), "sleep", "100000"];
         first.docker(&[&create[..], &command[..]].concat()).ok();
+        let update = ["service", "update", "-d", "--with-registry-auth", "secret"];
+        first.skep(&update).ok();
+        // A lookup without credentials, as of a dry run, uses those of the service.
+        first.docker(&["tag", "busybox:1", &image]).ok();
+        let pushed = first.docker(&["push", &image]).ok();
+        first.docker(&["rmi", "-f", &image]).ok();
+        let found = first
+            .api("GET", &format!("/distribution/{image}/json"), None)
+            .unwrap()
+            .json();
+        assert!(
+            pushed.contains(found["Descriptor"]["digest"].as_str().unwrap()),
+            "{found}"
+        );
         first.docker(&["service", "rm", "secret"]).ok();
     }
 

@@ -124,11 +124,7 @@ fn a_stack_is_redeployed_at_another_follower_and_outlives_the_leader() {
     await_page(&cluster.hosts, "one");
     assert_eq!(tasks(&cluster.hosts[second]), before);
 
-    // The other follower cannot tell a new build from an old tag on some node. It changes nothing, and says so.
     build(&cluster.hosts[first], &folder, "two");
-    let warnings = deploy(&cluster.hosts[second], Host::docker, &file);
-    assert!(warnings.contains("the service keeps sha256:"), "{warnings}");
-    assert_eq!(tasks(&cluster.hosts[second]), before);
 
     eventually("the schedule has made a backup", || {
         let listed = cluster.hosts[second].skep(&words("volume backups"));
@@ -142,7 +138,8 @@ fn a_stack_is_redeployed_at_another_follower_and_outlives_the_leader() {
     await_page(&cluster.hosts, "one");
     database::row_after(&writers, SystemTime::now(), None);
     cluster.hosts[leader].start().unwrap();
-    deploy(&cluster.hosts[first], Host::docker, &file);
+    // This follower has not built it, and the new leader has only just heard of it.
+    deploy(&cluster.hosts[second], Host::docker, &file);
     await_page(&cluster.hosts, "two");
     database::check_nothing_lost(&cluster.hosts[primary], &writers, &BTreeSet::new()).unwrap();
 }

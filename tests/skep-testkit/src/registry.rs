@@ -73,4 +73,28 @@ impl Registry {
         });
         Ok(registry)
     }
+
+    /// Runs `work` while the registry answers nothing for its first `pause`.
+    ///
+    /// # Panics
+    /// The registry has ended.
+    pub fn slowly<T>(&self, pause: std::time::Duration, work: impl FnOnce() -> T) -> T {
+        let pid = self.process.0.id().to_string();
+        let signal = |name: &str| {
+            assert!(
+                std::process::Command::new("kill")
+                    .args([name, &pid])
+                    .status()
+                    .is_ok_and(|it| it.success())
+            )
+        };
+        signal("-STOP");
+        std::thread::scope(|scope| {
+            scope.spawn(|| {
+                std::thread::sleep(pause);
+                signal("-CONT");
+            });
+            work()
+        })
+    }
 }

@@ -39,6 +39,7 @@ pub mod platform;
 pub mod problems;
 pub mod records;
 mod secrecy;
+pub mod service_image;
 mod shared;
 pub mod similar_word;
 mod strategy;

@@ -19,7 +19,7 @@ let lastRequest = Promise.resolve();
 
 /** @param {any} service */
 export function hasNewerImage(service) {
-  const [name, digest] = (service.Spec.TaskTemplate.ContainerSpec?.Image ?? "").split("@");
+  const [name, digest = service.ImageDigest] = (service.Spec.TaskTemplate.ContainerSpec?.Image ?? "").split("@");
   if (!digest || !name) return false;
   if (!digests.has(name)) {
     digests.set(name, null);
@@ -42,4 +42,13 @@ export function newerImage(service) {
     "A newer image is available.",
     operatorButton("Update", () => updateImage(service), { kind: "small" }),
   );
+}
+
+/**
+ * The digest that a service's tasks run.
+ * @param {any} service
+ */
+export function digestNote(service) {
+  const digest = service.ImageDigest ?? service.Spec.TaskTemplate.ContainerSpec?.Image?.split("@")[1];
+  return digest ? h("span", { title: digest }, ` · ${digest.slice(0, 19)}`) : null;
 }

@@ -25,10 +25,14 @@ export async function readService(id) {
 /**
  * Creates or updates a service. Credentials for the registry of its image go along.
  * @param {string} path @param {any} spec @param {boolean} [isNewImage]
+ * @param {string} [typed] The image as the user wrote it, if `pinImage` has looked it up.
  */
-export async function sendService(path, spec, isNewImage = true) {
+export async function sendService(path, spec, isNewImage = true, typed = "") {
   const body = new Blob([exactText(spec)], { type: "application/json" });
-  const headers = isNewImage ? registryHeaders(spec.TaskTemplate.ContainerSpec?.Image ?? "") : {};
+  const headers = {
+    ...(isNewImage || typed ? registryHeaders(spec.TaskTemplate.ContainerSpec?.Image ?? "") : {}),
+    ...(typed ? { "X-Skep-Resolve-Image": String(!typed.includes("@")) } : {}),
+  };
   const answer = await (await request("POST", `/api${path}`, body, headers)).json();
   for (const warning of answer?.Warnings ?? []) notify(warning, "odd");
   return answer;
@@ -36,15 +40,15 @@ export async function sendService(path, spec, isNewImage = true) {
 
 /**
  * Changes the newest spec of a service. All that `change` does not touch stays as it is.
- * @param {any} service @param {(spec: any) => void} change @param {string} [more]
+ * @param {any} service @param {(spec: any) => void} change @param {string} [more] @param {string} [typed]
  */
-export async function updateService(service, change, more = "") {
+export async function updateService(service, change, more = "", typed = "") {
   const now = await readService(service.ID);
   const image = now.Spec.TaskTemplate.ContainerSpec?.Image;
   change(now.Spec);
   // Without credentials, the managers keep those that they have.
   const isNewImage = now.Spec.TaskTemplate.ContainerSpec?.Image !== image;
-  await sendService(`/services/${service.ID}/update?version=${now.Version.Index}${more}`, now.Spec, isNewImage);
+  await sendService(`/services/${service.ID}/update?version=${now.Version.Index}${more}`, now.Spec, isNewImage, typed);
 }
 
 /**
@@ -197,7 +201,7 @@ export function updateImage(service) {
     isReady: () => Boolean(ui.image?.trim()),
     act: async () => {
       const wanted = await pinImage(ui.image.trim());
-      await updateService(service, (spec) => (spec.TaskTemplate.ContainerSpec.Image = wanted));
+      await updateService(service, (spec) => (spec.TaskTemplate.ContainerSpec.Image = wanted), "", ui.image);
       return `${name} is being updated to ${imageName(wanted)}.`;
     },
   });

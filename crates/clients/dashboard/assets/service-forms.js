@@ -91,7 +91,7 @@ export function createService() {
     act: async () => {
       const spec = newSpec();
       spec.TaskTemplate.ContainerSpec.Image = await pinImage(ui.image.trim());
-      const made = await sendService("/services/create", spec);
+      const made = await sendService("/services/create", spec, true, ui.image);
       location.hash = `#/services/${made.ID}`;
       return `${ui.name || "The service"} created.`;
     },

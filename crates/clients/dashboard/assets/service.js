@@ -11,7 +11,7 @@ import { imageName, plural } from "./format.js";
 import { isActive, swarm, tasksOf } from "./live.js";
 import { logView } from "./logs.js";
 import { serviceCharts } from "./metrics.js";
-import { newerImage } from "./newer-image.js";
+import { digestNote, newerImage } from "./newer-image.js";
 import { removeService, restartService, rollBackService, scaleService, updateImage } from "./service-actions.js";
 import { serviceDomains } from "./service-domains.js";
 import { settingsTab } from "./service-settings.js";
@@ -74,6 +74,7 @@ export function serviceView(id, part) {
           "p",
           { class: "quiet" },
           h("code", null, imageName(service.Spec.TaskTemplate.ContainerSpec?.Image)),
+          digestNote(service),
           publishedPorts(service) && ` · port ${publishedPorts(service)}`,
         ),
       ),

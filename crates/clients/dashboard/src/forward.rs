@@ -10,7 +10,8 @@ use skep_objects::explain;
 use crate::responses;
 
 /// The headers that the engine needs. Cookies and origins stay with the dashboard.
-const FORWARDED_HEADERS: [&str; 4] = [
+const FORWARDED_HEADERS: [&str; 5] = [
+    skep_objects::service_image::RESOLVE_IMAGE_HEADER,
     "content-type",
     "accept",
     "x-registry-auth",

@@ -91,9 +91,32 @@ pub(super) struct Names {
     pub tags: BTreeMap<String, String>,
     #[serde(default)]
     pub digests: BTreeMap<String, String>,
+    /// Those of tags from earlier releases and from dockerd are missing.
+    #[serde(default)]
+    pub tag_infos: BTreeMap<String, TagInfo>,
+}
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TagInfo {
+    /// When the tag was set; 0 if that is unknown.
+    pub unix_nanos: i64,
+    /// Its image was built or loaded, and not pushed or pulled under this tag.
+    pub is_built: bool,
 }
 
 impl Names {
+    pub fn set_tag(&mut self, tag: String, id: &str, is_built: bool) {
+        let is_same = self.tags.get(&tag).is_some_and(|old| old == id);
+        let known = self.tag_infos.get(&tag).filter(|_| is_same);
+        let now = time::OffsetDateTime::now_utc().unix_timestamp_nanos();
+        let info = TagInfo {
+            unix_nanos: now.try_into().unwrap_or_default(),
+            is_built: is_built && known.is_none_or(|it| it.is_built),
+        };
+        self.tag_infos.insert(tag.clone(), info);
+        self.tags.insert(tag, id.to_owned());
+    }
+
     /// Where a tag leads, `latest` without one; or a digest, whatever tag precedes it.
     pub fn get(&self, reference: &Reference) -> Option<&str> {
         let id = match reference.digest() {
@@ -268,6 +291,9 @@ impl Index {
     pub fn rename(&mut self, change: impl FnOnce(&mut Names)) -> Result<(), ImageError> {
         let mut names = self.names.clone();
         change(&mut names);
+        names
+            .tag_infos
+            .retain(|tag, _| names.tags.contains_key(tag));
         write(&self.root.join("names.json"), &names)?;
         self.names = names;
         self.note_change();

@@ -237,7 +237,7 @@ impl Images {
         index.rename(|names| {
             names.digests.insert(by_digest, id.to_owned());
             if let Some(tag) = by_tag {
-                names.tags.insert(tag, id.to_owned());
+                names.set_tag(tag, id, false);
             }
         })?;
         Ok(Some(is_new))

@@ -238,6 +238,9 @@ impl Images {
         }
         index.rename(|names| {
             names.digests.insert(name, image.id().to_owned());
+            if let Some(info) = names.tag_infos.get_mut(&reference.to_string()) {
+                info.is_built = false;
+            }
         })
     }
 

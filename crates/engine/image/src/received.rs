@@ -35,6 +35,12 @@ impl Images {
         if self.name_pulled(reference, &digest, &id)?.is_none() {
             return Err(ImageError::NotFound(id));
         }
+        // It is from another engine, not from a registry.
+        self.index().rename(|names| {
+            if let Some(info) = names.tag_infos.get_mut(&reference.to_string()) {
+                info.is_built = true;
+            }
+        })?;
         let record = self.record_of(&id)?;
         let is_named = |blob: &String| {
             blob == record.config() || record.layers.iter().any(|layer| layer.blob == *blob)

@@ -49,6 +49,6 @@ pub(super) fn set_tag(index: &mut Index, target: &Reference, id: &str) -> Result
         index.put(record)?;
     }
     index.rename(|names| {
-        names.tags.insert(target.to_string(), id.to_owned());
+        names.set_tag(target.to_string(), id, true);
     })
 }

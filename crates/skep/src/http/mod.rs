@@ -13,6 +13,7 @@ pub mod cluster;
 pub mod error;
 mod frames;
 mod images;
+mod last_lookup;
 mod legacy;
 pub mod query;
 pub mod server;

@@ -38,8 +38,10 @@ pub async fn connection<I>(
         Ok(None) | Err(_) => return,
     };
     let half_close = io.hijacks();
+    let last_lookup = super::last_lookup::LastLookup::default();
     let service = service_fn(move |mut request: Request<Incoming>| {
         let api = api.clone();
+        request.extensions_mut().insert(last_lookup.clone());
         if let Some(socket) = &socket {
             request.extensions_mut().insert(socket.clone());
         }

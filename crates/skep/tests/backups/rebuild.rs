@@ -104,7 +104,6 @@ fn a_swarm_is_rebuilt_from_the_bucket_and_the_password() {
         cluster.hosts[index].start().unwrap();
     }
     let (manager, worker) = (&cluster.hosts[0], &cluster.hosts[3]);
-    import(worker);
     let address = manager.address;
     let restore = format!("swarm restore --repository {place} --advertise-addr {address}");
     with_credentials(manager, &restore);
@@ -124,6 +123,8 @@ fn a_swarm_is_rebuilt_from_the_bucket_and_the_password() {
         &format!("swarm join --token {token} {address}:2377"),
     )
     .ok();
+    import(manager);
+    skep(manager, "service update -d --image box s_db").ok();
     assert_eq!(skep(manager, "volume promote s_db").ok(), "s_db");
     await_starts(worker, 2);
     skep(manager, "volume backup s_db").ok();

@@ -5,6 +5,7 @@
 
 mod exit_codes;
 mod extras;
+mod image_names;
 mod redeploy;
 
 use std::path::PathBuf;

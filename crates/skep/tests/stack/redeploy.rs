@@ -24,12 +24,14 @@ fn an_unchanged_stack_keeps_its_image_and_its_tasks_at_another_follower() {
     let deploy = |host: &Host| {
         let args = ["stack", "deploy", "--detach=false", "-c", "-", "shop"];
         host.docker_with_input(&args, FILE.as_bytes()).ok();
-        let format = "{{.Spec.TaskTemplate.ContainerSpec.Image}}";
-        let image = host.docker(&["service", "inspect", "-f", format, "shop_app"]);
-        (image.ok(), host.docker(&["stack", "ps", "-q", "shop"]).ok())
+        let service = host.api("GET", "/services/shop_app", None).unwrap().json();
+        (
+            service["ImageDigest"].to_string(),
+            host.docker(&["stack", "ps", "-q", "shop"]).ok(),
+        )
     };
     let before = deploy(first);
-    assert!(before.0.contains("@sha256:"), "{before:?}");
+    assert!(before.0.contains("sha256:"), "{before:?}");
     assert_eq!(deploy(second), before);
     // Now no node has the tag.
     first.docker(&["rmi", "-f", "shop"]).ok();

@@ -125,7 +125,8 @@ fn seen() -> ComparedSwarm {
     std::os::unix::fs::symlink(env!("CARGO_BIN_EXE_skep"), &docker).unwrap();
     std::fs::create_dir_all(cluster.dir().join("config")).unwrap();
     let archive = images::busybox().unwrap();
-    for host in &cluster.hosts {
+    // Services run the last one, which is the manager's.
+    for host in cluster.hosts.iter().rev() {
         let change = "CMD [\"sleep\", \"100000\"]";
         let args = ["import", "-c", change, "-c", "EXPOSE 80", "-", "web:1"];
         host.docker_with_input(&args, &archive).ok();

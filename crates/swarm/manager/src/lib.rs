@@ -45,6 +45,7 @@ pub mod volumes;
 pub use allocator::{hidden_subnet, is_overlay};
 pub use ca::server_certificate::certify_server;
 pub use ca::signer::SignError;
+pub use control::service::insert_defaults;
 pub use endpoints::is_dockerd;
 pub use founding::certify_founder;
 pub use logbroker::DeliveryProgress;

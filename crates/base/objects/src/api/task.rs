@@ -40,6 +40,9 @@ pub struct Task {
     pub job_iteration: Option<Version>,
     #[serde(rename = "Volumes")]
     pub volumes: Option<Vec<VolumeAttachment>>,
+    /// skep's own: the digest that the spec's image name was resolved to.
+    #[serde(rename = "ImageDigest", skip_serializing_if = "Option::is_none")]
+    pub image_digest: Option<String>,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]

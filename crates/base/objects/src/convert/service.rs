@@ -28,6 +28,10 @@ pub fn from_service(service: &proto::Service) -> api::Service {
             .unwrap_or_default(),
         update_status: service.update_status.as_ref().map(from_update_status),
         service_status: None,
+        image_digest: service
+            .spec
+            .as_ref()
+            .and_then(|it| it.task.as_ref()?.hidden_digest()),
         job_status: service.job_status.as_ref().map(|job| api::JobStatus {
             job_iteration: api::Version {
                 index: job.job_iteration.as_ref().map_or(0, |v| v.index),

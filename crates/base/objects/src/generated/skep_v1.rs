@@ -510,7 +510,7 @@ pub struct FrontState {
         ::prost::alloc::string::String,
     >,
 }
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ImageReport {
     #[prost(string, tag = "1")]
     pub session_id: ::prost::alloc::string::String,
@@ -524,6 +524,20 @@ pub struct ImageReport {
     /// host:port where this node hands them on. Empty if it does not: another program has the port.
     #[prost(string, tag = "5")]
     pub addr: ::prost::alloc::string::String,
+    /// Tags that are new, or were set again.
+    #[prost(message, repeated, tag = "6")]
+    pub tags: ::prost::alloc::vec::Vec<ImageTag>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ImageTag {
+    #[prost(bytes = "vec", tag = "1")]
+    pub part: ::prost::alloc::vec::Vec<u8>,
+    /// When it was set, by its node's clock.
+    #[prost(int64, tag = "2")]
+    pub unix_nanos: i64,
+    /// Its image was built or loaded, and not pushed or pulled under this name.
+    #[prost(bool, tag = "3")]
+    pub is_built: bool,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ImageReportAnswer {}
@@ -537,12 +551,18 @@ pub struct LocateRequest {
     /// Nodes that were named before and did not give it.
     #[prost(string, repeated, tag = "3")]
     pub failed: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The part is a tag: name the other node that set it last.
+    #[prost(bool, tag = "4")]
+    pub newest: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct LocateResponse {
     /// Not set: nobody has it. The asker gets it from a registry, and others who ask are sent to the asker.
     #[prost(message, optional, tag = "1")]
     pub holder: ::core::option::Option<PartHolder>,
+    /// For `newest`, unless the holder runs an earlier release.
+    #[prost(message, optional, tag = "2")]
+    pub tag: ::core::option::Option<ImageTag>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct PartHolder {

@@ -2099,6 +2099,9 @@ pub struct ContainerSpec {
     pub ulimits: ::prost::alloc::vec::Vec<container_spec::Ulimit>,
     #[prost(int64, tag = "30")]
     pub oom_score_adj: i64,
+    /// skep's own: where the digest in `image` is from. dockerd and earlier releases drop it, and run the same image.
+    #[prost(message, optional, tag = "1000")]
+    pub image_resolution: ::core::option::Option<ImageResolution>,
 }
 /// Nested message and enum types in `ContainerSpec`.
 pub mod container_spec {
@@ -2164,6 +2167,20 @@ pub mod container_spec {
             }
         }
     }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ImageResolution {
+    /// The name that was resolved, as the client wrote it. Empty if the user wrote the digest.
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// The client added the digest to the name, and reads it back.
+    #[prost(bool, tag = "2")]
+    pub shows_digest: bool,
+    #[prost(bool, tag = "3")]
+    pub is_from_registry: bool,
+    /// Tags that nodes got up to this time do not replace the digest.
+    #[prost(int64, tag = "4")]
+    pub unix_nanos: i64,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct EndpointSpec {

@@ -20,7 +20,7 @@ pub(crate) struct Update<'a> {
     /// The object from which the new spec was derived.
     read: &'a Value,
     query: &'a [(&'a str, &'a str)],
-    registry_auth: Option<&'a str>,
+    headers: &'a [(&'a str, &'a str)],
 }
 
 impl<'a> Update<'a> {
@@ -29,7 +29,7 @@ impl<'a> Update<'a> {
             path,
             read,
             query: &[],
-            registry_auth: None,
+            headers: &[],
         }
     }
 
@@ -37,11 +37,8 @@ impl<'a> Update<'a> {
         Self { query, ..self }
     }
 
-    pub(crate) fn registry_auth(self, registry_auth: Option<&'a str>) -> Self {
-        Self {
-            registry_auth,
-            ..self
-        }
+    pub(crate) fn headers(self, headers: &'a [(&'a str, &'a str)]) -> Self {
+        Self { headers, ..self }
     }
 
     pub(crate) async fn send(self, context: &Context, body: &Value) -> Result<Value, CliError> {
@@ -69,10 +66,9 @@ impl<'a> Update<'a> {
         };
         let version = version.to_string();
         let path = url(&path, &[self.query, &[("version", &version)]].concat());
-        let auth = self.registry_auth.map(|it| ("x-registry-auth", it));
         let client = &context.client;
         client
-            .json_with(method, &path, Some(body), auth.as_slice())
+            .json_with(method, &path, Some(body), self.headers)
             .await
     }
 }

@@ -52,6 +52,23 @@ fn key_of(image: &str) -> Option<String> {
     })
 }
 
+/// The headers that create or update a service. `image` is as the user wrote it, if this command sets it.
+pub fn service_headers<'a>(
+    auth: Option<&'a str>,
+    image: Option<&str>,
+    looked_up: bool,
+) -> Vec<(&'static str, &'a str)> {
+    let resolve = image.and_then(|image| match image.contains('@') {
+        true => Some("false"),
+        false => looked_up.then_some("true"),
+    });
+    let resolve = resolve.map(|it| (skep_objects::service_image::RESOLVE_IMAGE_HEADER, it));
+    auth.map(|it| ("x-registry-auth", it))
+        .into_iter()
+        .chain(resolve)
+        .collect()
+}
+
 /// Asks the registry for the digest and the platforms of an image. `None` if it does not answer: then every
 /// node asks for itself.
 pub async fn pinned_image(

@@ -12,6 +12,7 @@ mod error_texts;
 mod file_upload;
 mod insecure;
 mod login;
+mod lookups;
 mod node_session;
 mod proxies;
 mod refusal;
@@ -119,6 +120,7 @@ pub(super) struct Registry {
     config: Mutex<Arc<RegistryConfig>>,
     downloads: Mutex<Arc<Semaphore>>,
     uploads: Mutex<Arc<Semaphore>>,
+    lookups: lookups::Lookups,
 }
 
 impl Registry {
@@ -128,6 +130,7 @@ impl Registry {
             downloads: turns(config.concurrent_downloads),
             uploads: turns(config.concurrent_uploads),
             config: Mutex::new(Arc::new(config)),
+            lookups: lookups::Lookups::default(),
         }
     }
 

@@ -7,7 +7,8 @@
 //! - `proof`: a node with an image's credentials may fetch its layers.
 //! - `elsewhere`: what was pushed to the registry on another node.
 //! - `last_copies`: images that must not be removed yet.
-//! - `meaning`: resolves a service's image name.
+//! - `meaning`: describes a service's image by its digest.
+//! - `tags`: which node has set a tag last.
 
 mod documents;
 mod elsewhere;
@@ -17,8 +18,10 @@ mod neighbours;
 mod parts;
 mod proof;
 mod source;
+mod tags;
 
 pub(super) use documents::ArrivingDocument;
 pub(super) use elsewhere::BlobElsewhere;
 pub use neighbours::{LastCopy, NamedImage, Neighbours};
 pub(super) use source::{LayerSource, Source};
+pub use tags::SwarmTag;

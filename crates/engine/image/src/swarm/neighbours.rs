@@ -47,6 +47,11 @@ pub trait Neighbours: Send + Sync {
         self.locate(digest, true, failed)
     }
 
+    /// The other node that has set a tag last. The tag is given by the digest of its full name.
+    fn newest_tag<'a>(&'a self, _tag: &'a str) -> BoxFuture<'a, Option<super::SwarmTag>> {
+        Box::pin(std::future::ready(None))
+    }
+
     /// Those of these images that a service needs and no other node has. `None` if there is no answer. If all nodes
     /// that have an image remove it at the same time, one is asked to keep it.
     fn last_copies(&self, images: Vec<NamedImage>) -> BoxFuture<'_, Option<Vec<LastCopy>>>;

@@ -163,7 +163,7 @@ impl Source {
         }
     }
 
-    pub(super) async fn digest_of_node(&self) -> Option<(String, Arc<Neighbour>)> {
+    async fn digest_of_node(&self) -> Option<(String, Arc<Neighbour>)> {
         let neighbours = self.neighbours.as_ref()?;
         let tag = digest_of(self.reference.to_string().as_bytes());
         let mut failed = Vec::new();

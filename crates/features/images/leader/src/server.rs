@@ -43,6 +43,7 @@ impl images_server::Images for ImagesServer {
             is_complete: report.complete,
             added: parts(report.added),
             removed: parts(report.removed),
+            tags: report.tags,
             address: report.addr.parse().ok(),
         };
         images.report(&node, report, ended);
@@ -60,12 +61,20 @@ impl images_server::Images for ImagesServer {
         let part = part.map_err(|_| Status::invalid_argument("a digest has 32 bytes"))?;
         request.failed.truncate(MAX_FAILED);
         images.heard_all().await;
+        if request.newest {
+            let (holder, tag) = images.holders().newest(&node, &part).unzip();
+            let holder = holder.and_then(|holder| images.describe(&holder));
+            return Ok(Response::new(LocateResponse {
+                holder,
+                tag: tag.flatten(),
+            }));
+        }
         let found =
             images
                 .holders()
                 .locate(&node, part, request.small, &request.failed, Instant::now());
         let holder = found.and_then(|holder| images.describe(&holder));
-        Ok(Response::new(LocateResponse { holder }))
+        Ok(Response::new(LocateResponse { holder, tag: None }))
     }
 
     async fn admit(

@@ -33,6 +33,8 @@ struct ImageExchange {
     pushed: Registry,
     /// The client for the managers, while there is a session and they support image distribution.
     managers: watch::Sender<Option<Channel>>,
+    /// When the last session ended, or this service started.
+    session_ended: Mutex<Instant>,
     /// Whether the managers run dockerd, which leaves each node's images to the node.
     is_dockerd: AtomicBool,
     /// The last image change that was reported to the managers.
@@ -54,6 +56,7 @@ pub fn start(context: &ServiceContext<'_>, status: StatusHandle) -> Arc<dyn Node
         identity: context.identity.clone(),
         port: Arc::clone(context.port),
         managers: watch::Sender::new(None),
+        session_ended: Mutex::new(Instant::now()),
         is_dockerd: AtomicBool::new(false),
         told: watch::Sender::new(0),
         hurry: Notify::new(),

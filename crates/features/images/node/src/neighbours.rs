@@ -6,29 +6,53 @@ use std::time::Duration;
 
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
-use skep_image::{LastCopy, NamedImage, Neighbour, Neighbours};
-use skep_objects::skep_v1::{LastCopiesRequest, LocateRequest, UnusedImage};
+use skep_image::{LastCopy, NamedImage, Neighbour, Neighbours, SwarmTag, TagInfo};
+use skep_objects::skep_v1::{
+    LastCopiesRequest, LocateRequest, LocateResponse, PartHolder, UnusedImage,
+};
 use skep_rpc::{CALL_TIMEOUT, node_client_config, skep_v1::images_client::ImagesClient};
 use tokio::time::timeout;
 
 use super::{ImageExchange, part_of};
 
-/// How long the managers may take. Without them the registry is asked.
-const LOCATE_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long the managers may take, with an election and the nodes' reports to its winner. Then the registry is asked.
+const LOCATE_TIMEOUT: Duration = Duration::from_secs(6);
 /// How long it may take until the managers know of an image that was made here.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl ImageExchange {
     async fn ask(&self, digest: &str, small: bool, failed: &[String]) -> Option<Neighbour> {
-        let managers = self.managers.borrow().clone()?;
         let request = LocateRequest {
             part: part_of(digest)?,
             small,
             failed: failed.to_vec(),
+            newest: false,
         };
-        let mut client = ImagesClient::new(managers);
-        let answer = timeout(LOCATE_TIMEOUT, client.locate(request)).await.ok()?;
-        let holder = answer.ok()?.into_inner().holder?;
+        self.neighbour(self.locate_part(request).await?.holder?)
+    }
+
+    /// Repeats the request during a change of leader: an image that was built in the swarm has no other source.
+    async fn locate_part(&self, request: LocateRequest) -> Option<LocateResponse> {
+        let mut sessions = self.managers.subscribe();
+        let is_electing = || self.session_ended.lock().elapsed() < LOCATE_TIMEOUT;
+        let attempts = async {
+            while !self.is_dockerd.load(Ordering::Relaxed) {
+                let managers = sessions.borrow_and_update().clone();
+                if let Some(managers) = managers {
+                    if let Ok(answer) = ImagesClient::new(managers).locate(request.clone()).await {
+                        return Some(answer.into_inner());
+                    }
+                } else if !is_electing() {
+                    break;
+                }
+                sessions.changed().await.ok()?;
+            }
+            None
+        };
+        timeout(LOCATE_TIMEOUT, attempts).await.ok()?
+    }
+
+    fn neighbour(&self, holder: PartHolder) -> Option<Neighbour> {
         Some(Neighbour {
             addr: holder.addr.parse().ok()?,
             id: holder.node_id,
@@ -58,6 +82,27 @@ impl Neighbours for ImageExchange {
             // Listing this node as a failed source tells the managers that it only forwards the part and does not keep it.
             let own = [self.identity.node_id().to_owned()];
             self.ask(digest, true, &[&own, failed].concat()).await
+        }
+        .boxed()
+    }
+
+    fn newest_tag<'a>(&'a self, tag: &'a str) -> BoxFuture<'a, Option<SwarmTag>> {
+        async move {
+            let request = LocateRequest {
+                part: part_of(tag)?,
+                small: true,
+                failed: vec![self.identity.node_id().to_owned()],
+                newest: true,
+            };
+            let answer = self.locate_part(request).await?;
+            let tag = answer.tag.unwrap_or_default();
+            Some(SwarmTag {
+                info: TagInfo {
+                    unix_nanos: tag.unix_nanos,
+                    is_built: tag.is_built,
+                },
+                node: Some(self.neighbour(answer.holder?)?),
+            })
         }
         .boxed()
     }

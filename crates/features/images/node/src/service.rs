@@ -62,7 +62,12 @@ impl ImageExchange {
             true => &self.pushed,
             false => &self.registry,
         };
+        let is_lookup = request.method() == http::Method::HEAD;
         let mut response = registry.answer(request, &access).await;
+        if is_lookup {
+            // A new build has got its digest only now. The asker, and tasks, will look for that at once.
+            self.images.tell_others().await;
+        }
         if access.is_restricted.into_inner() {
             // The node is to ask who may have it, as this one does.
             let private = HeaderValue::from_static("private");

@@ -1,130 +1,294 @@
-//! Pins a service's image by digest, for clients that do not do so themselves.
+//! Decides which image the tasks of a new service version run.
 //!
-//! Clients since API 1.30 look up the digest with `/distribution`, unless they are configured not to. Without a digest,
-//! each node would pull the image that the tag refers to at that time. An image that was made here is pinned in any
-//! case: no other node knows what its name means.
+//! The stored `image` has the digest, so that all nodes run the same. `image_resolution` has the name that the client sent
+//! and reads back. The name is resolved again whenever an update replaces the tasks, or the client asks for it.
 
 use std::time::Duration;
 
-use skep_image::{Distribution, RegistryAuth};
+use skep_image::{ImageError, Progress, PullOptions, RegistryAuth};
 use skep_objects::reference::{Reference, is_digest, is_hex_id};
-use skep_objects::swarmkit::{ServiceSpec, task_spec::Runtime};
+use skep_objects::service_image::STACK_IMAGE_LABEL;
+use skep_objects::swarmkit::{ContainerSpec, ImageResolution, ServiceSpec};
 
 use crate::http::call::Call;
-use crate::http::images::{pull_auth, resolve};
+use crate::http::images::pull_auth;
+use crate::http::images::resolve::{self, Resolved};
+use crate::http::last_lookup;
 use crate::settings::ApiVersion;
 
-/// A registry that does not answer is no reason to let the client wait for longer.
-const REGISTRY_TIMEOUT: Duration = Duration::from_secs(10);
+/// Earlier clients leave the lookup to the daemon, and read the digest back.
+const LOOKS_UP_ITSELF: ApiVersion = ApiVersion(1, 30);
+/// How long a deployment waits for the second copy of another node's build. The tasks get it in any case.
+const COPY_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Adds the digest to the image's name, if this client leaves that to us. Returns the warnings that
-/// the client is to show.
-pub async fn pin(call: &Call, image: &mut String) -> Vec<String> {
-    if is_hex_id(image) || is_digest(image) {
-        return Vec::new();
-    }
-    if call.version >= ApiVersion(1, 30) {
-        if let Some(name) = made_here(call, image).await {
-            *image = name;
-        }
-        return Vec::new();
-    }
-    match pinned(call, image).await {
-        Ok(name) => {
-            *image = name;
-            Vec::new()
-        }
-        Err(reason) => {
-            tracing::warn!(
-                image = *image,
-                reason,
-                "reading the digest of the service's image failed, nodes may run different versions"
-            );
-            vec![warning(image)]
-        }
-    }
+/// A name to resolve.
+struct Wanted {
+    /// As the client wrote it.
+    written: String,
+    name: Reference,
+    /// What the client's own lookup gave.
+    looked_up: Option<String>,
+    /// The client has looked it up, without a result.
+    has_failed: bool,
+    has_digest: bool,
 }
 
-/// The name with the digest of the image that was made or loaded here.
-async fn made_here(call: &Call, image: &str) -> Option<String> {
-    let reference = Reference::parse(image).ok()?.or_latest();
-    if reference.digest().is_some() || !call.api.swarm.hands_images_on() {
-        return None;
-    }
-    match call.api.images().made_here(&reference).await {
-        Ok(found) => found.map(|found| with_digest(&reference, &found)),
-        Err(error) => {
-            tracing::warn!(%error, image, "resolving the image failed, each node uses its local image of this name");
-            None
-        }
-    }
-}
-
-fn with_digest(reference: &Reference, found: &Distribution) -> String {
-    format!("{}@{}", reference.familiar(), found.digest)
-}
-
-/// The image's name with the digest that its tag leads to now.
-async fn pinned(call: &Call, image: &str) -> Result<String, String> {
-    let reference = Reference::parse(image).map_err(|error| error.to_string())?;
-    let reference = reference.or_latest();
-    if reference.digest().is_some() {
-        return Ok(reference.familiar());
-    }
-    let asked = tokio::time::timeout(REGISTRY_TIMEOUT, resolve::resolve(call, &reference)).await;
-    let found = asked.map_err(|_| "the registry does not answer".to_owned())?;
-    let found = found.map_err(|error| error.to_string())?;
-    Ok(with_digest(&reference, &found))
-}
-
-/// Keeps a service's digest if an update has only its image's name, and that name cannot be resolved. Clients send this
-/// when their own lookup fails. The nodes have the image by its digest only, so new tasks would not start. Returns the
-/// warning.
-pub async fn keep_unresolved(
+/// Sets the image of a spec that is about to be stored. Returns the warnings for the client.
+pub async fn pin(
     call: &Call,
     spec: &mut ServiceSpec,
     current: Option<&ServiceSpec>,
-) -> Option<String> {
-    if !call.api.swarm.hands_images_on() {
-        return None;
-    }
-    let (task, current) = (spec.task.as_mut()?, current?.task.as_ref()?);
-    let (Some(Runtime::Container(new)), Some(Runtime::Container(old))) =
-        (&mut task.runtime, &current.runtime)
-    else {
-        return None;
-    };
-    let name = Reference::parse(&new.image).ok()?.or_latest();
-    let digest = resolve::digest_for(&name, &old.image)?;
-    let given = new.pull_options.as_ref();
-    let given = given.and_then(|it| RegistryAuth::decode(&it.registry_auth).ok());
-    let given = given.filter(|auth| !auth.is_empty());
-    let auth = given.unwrap_or_else(|| pull_auth(call, &new.image));
-    // The registry alone counts: each node would have to resolve the bare name by itself.
-    let asked = call.api.images().distribution(&name, &auth);
-    let cause = match tokio::time::timeout(REGISTRY_TIMEOUT, asked).await {
-        Ok(Ok(_)) => return None,
-        Ok(Err(error)) => error.to_string(),
-        Err(_) => "the registry does not answer".to_owned(),
-    };
-    new.image.clone_from(&old.image);
-    let platforms = current.placement.iter().flat_map(|it| &it.platforms);
-    if task
-        .placement
+) -> Vec<String> {
+    let keeps_tasks =
+        current.is_some_and(|it| what_replaces_tasks(it) == what_replaces_tasks(spec));
+    let old_task = current.and_then(|it| it.task.as_ref());
+    let old = old_task.and_then(|it| it.container_spec());
+    let in_stack_file = spec
+        .annotations
         .as_ref()
-        .is_none_or(|it| it.platforms.is_empty())
-    {
-        for platform in platforms {
-            task.placement
-                .get_or_insert_default()
-                .platforms
-                .push(platform.clone());
+        .and_then(|it| it.labels.get(STACK_IMAGE_LABEL));
+    let Some(task) = &mut spec.task else {
+        return Vec::new();
+    };
+    let Some(new) = task.container_spec_mut() else {
+        return Vec::new();
+    };
+    let Some(wanted) = wanted(call, new, old, keeps_tasks, in_stack_file) else {
+        return Vec::new();
+    };
+    let auth = credentials(call, new);
+    if !call.api.swarm.hands_images_on() {
+        return as_dockerd(call, new, &wanted, &auth).await;
+    }
+    let old = old.filter(|it| has_digest_for(it, &wanted.name));
+    if wanted.has_failed && old.is_none() && !resolve::is_in_swarm(&call.api, &wanted.name).await {
+        // The client has given up on the registry, and no older image can run by mistake.
+        return Vec::new();
+    }
+    let found = match (
+        resolve::resolve(
+            &call.api,
+            &wanted.name,
+            &auth,
+            call.version < LOOKS_UP_ITSELF,
+        )
+        .await,
+        &wanted.looked_up,
+    ) {
+        (Ok(found), None) => found,
+        (Ok(found), Some(digest)) if found.digest == *digest || found.is_confirmed => found,
+        // The client's lookup may have had credentials that the service does not get.
+        (_, Some(digest)) => Resolved {
+            digest: digest.clone(),
+            is_from_registry: true,
+            ..Resolved::default()
+        },
+        (Err(error), None) => match unresolved(call, &wanted.name, old, &error) {
+            Some(kept) => kept,
+            None if call.version < LOOKS_UP_ITSELF => return vec![warning(&new.image)],
+            None => return Vec::new(),
+        },
+    };
+    let mut warnings = Vec::from_iter(found.warning.clone());
+    if new.image_digest().is_some_and(|sent| sent != found.digest) {
+        warnings.push(format!(
+            "image {} now resolves to {}",
+            wanted.written, found.digest
+        ));
+    }
+    let same = old.filter(|it| it.image_digest() == Some(&found.digest));
+    if found.is_built_elsewhere && same.is_none() {
+        copy_here(call, &wanted.name, &found.digest).await;
+    }
+    store(call, new, wanted, &found, same);
+    // Clients take the platforms from their lookup, so they are missing if it has failed.
+    let platforms = same
+        .and(old_task)
+        .and_then(|it| Some(&it.placement.as_ref()?.platforms));
+    if let Some(platforms) = platforms.filter(|it| found.warning.is_some() && !it.is_empty()) {
+        let placement = task.placement.get_or_insert_default();
+        if placement.platforms.is_empty() {
+            placement.platforms.clone_from(platforms);
         }
     }
-    let name = name.familiar();
-    Some(format!(
-        "image {name} cannot be resolved on this manager, the service keeps {digest}: {cause}"
-    ))
+    warnings
+}
+
+/// The name to resolve. If there is none, `new` is ready to be stored.
+fn wanted(
+    call: &Call,
+    new: &mut ContainerSpec,
+    old: Option<&ContainerSpec>,
+    keeps_tasks: bool,
+    in_stack_file: Option<&String>,
+) -> Option<Wanted> {
+    if is_hex_id(&new.image) || is_digest(&new.image) {
+        return None;
+    }
+    let sent = Reference::parse(&new.image).ok()?.or_latest();
+    let has_digest = sent.digest().is_some();
+    let is_from_file = has_digest && in_stack_file == Some(&new.image);
+    let by_name = last_lookup::was_by_name(call, &sent).or(is_from_file.then_some(false));
+    // Docker's client adds `:latest` to what it has read.
+    let is_read_back = |old: &&ContainerSpec| {
+        Reference::parse(old.shown_image()).is_ok_and(|it| it.or_latest() == sent)
+    };
+    match old.filter(is_read_back).filter(|_| by_name.is_none()) {
+        Some(old) if keeps_tasks || has_digest && old.resolved().is_none() => {
+            let written = std::mem::replace(&mut new.image, old.image.clone());
+            new.image_resolution.clone_from(&old.image_resolution);
+            if let Some(resolution) = new.image_resolution.as_mut().filter(|_| !has_digest) {
+                resolution.name = written;
+            }
+            return None;
+        }
+        None if has_digest && by_name != Some(true) => {
+            new.image_resolution = call
+                .api
+                .swarm
+                .hands_images_on()
+                .then(ImageResolution::default);
+            return None;
+        }
+        _ => {}
+    }
+    let written = new.image.split('@').next()?.to_owned();
+    Some(Wanted {
+        name: Reference::parse(&written).ok()?.or_latest(),
+        written,
+        looked_up: sent
+            .digest()
+            .filter(|_| by_name.is_some())
+            .map(str::to_owned),
+        has_failed: by_name.is_some() && !has_digest,
+        has_digest,
+    })
+}
+
+/// The parts of a spec, besides its image, of which any change replaces the tasks.
+fn what_replaces_tasks(spec: &ServiceSpec) -> impl PartialEq + use<> {
+    let mut spec = spec.clone();
+    // docker-py sends them back when it scales. That is no request for a new image.
+    skep_manager::insert_defaults(&mut spec);
+    let mut task = spec.task.unwrap_or_default();
+    let placement = task.placement.get_or_insert_default();
+    placement.constraints.clear();
+    placement.platforms.clear();
+    if let Some(container) = task.container_spec_mut() {
+        container.image.clear();
+        (container.image_resolution, container.pull_options) = (None, None);
+    }
+    (task, spec.endpoint)
+}
+
+fn has_digest_for(container: &ContainerSpec, name: &Reference) -> bool {
+    let written = container
+        .image
+        .split_once('@')
+        .map(|(it, _)| Reference::parse(it));
+    written.is_some_and(|it| it.is_ok_and(|it| it.or_latest() == *name))
+}
+
+fn credentials(call: &Call, container: &ContainerSpec) -> RegistryAuth {
+    let stored = container.pull_options.as_ref();
+    let stored = stored.and_then(|it| RegistryAuth::decode(&it.registry_auth).ok());
+    stored
+        .filter(|auth| !auth.is_empty())
+        .unwrap_or_else(|| pull_auth(call, &container.image))
+}
+
+/// What the service runs under this name, or else what another one does.
+fn unresolved(
+    call: &Call,
+    name: &Reference,
+    old: Option<&ContainerSpec>,
+    error: &ImageError,
+) -> Option<Resolved> {
+    let (verb, kept) = match old {
+        Some(old) => (
+            "keeps",
+            Resolved {
+                digest: old.image_digest()?.to_owned(),
+                is_from_registry: old.resolved().is_some_and(|it| it.is_from_registry),
+                ..Resolved::default()
+            },
+        ),
+        None => (
+            "gets another service's",
+            resolve::newest_deployed(&call.api, name)?,
+        ),
+    };
+    let (name, digest) = (name.familiar(), &kept.digest);
+    let warning = format!("image {name} cannot be resolved, the service {verb} {digest}: {error}");
+    Some(Resolved {
+        warning: Some(warning),
+        ..kept
+    })
+}
+
+/// `same` is the current spec, if it has this digest already.
+fn store(
+    call: &Call,
+    new: &mut ContainerSpec,
+    wanted: Wanted,
+    found: &Resolved,
+    same: Option<&ContainerSpec>,
+) {
+    let since = match same.and_then(ContainerSpec::resolved) {
+        Some(known) => known.unix_nanos,
+        None if found.is_from_registry || found.tag_nanos == 0 => resolve::now_nanos(),
+        None => 0,
+    };
+    let pinned = || format!("{}@{}", wanted.name.familiar(), found.digest);
+    new.image = same.map_or_else(pinned, |it| it.image.clone());
+    new.image_resolution = Some(ImageResolution {
+        name: wanted.written,
+        // dockerd finds no digest for a local build, so its clients read back the name.
+        shows_digest: found.is_from_registry
+            && (wanted.has_digest || call.version < LOOKS_UP_ITSELF),
+        is_from_registry: found.is_from_registry,
+        // A node whose clock is ahead must not block later builds.
+        unix_nanos: since.max(found.tag_nanos.min(resolve::now_nanos())),
+    });
+}
+
+async fn copy_here(call: &Call, name: &Reference, digest: &str) {
+    let pull = async {
+        let (images, pinned) = (
+            call.api.images(),
+            Reference::parse(&format!("{name}@{digest}"))?,
+        );
+        if !images.is_made_here_too(&pinned).await {
+            images
+                .pull(&pinned, &PullOptions::default(), &Progress::none())
+                .await?;
+        }
+        Ok::<_, ImageError>(())
+    };
+    if let Ok(Err(error)) = tokio::time::timeout(COPY_TIMEOUT, pull).await {
+        tracing::warn!(%error, image = name.familiar(), "copying another node's build failed");
+    }
+}
+
+/// With dockerd nodes, a name without a digest is resolved by each node.
+async fn as_dockerd(
+    call: &Call,
+    new: &mut ContainerSpec,
+    wanted: &Wanted,
+    auth: &RegistryAuth,
+) -> Vec<String> {
+    if call.version < LOOKS_UP_ITSELF && !wanted.has_digest {
+        match call
+            .api
+            .images()
+            .digest_in_registry(&wanted.name, auth, true)
+            .await
+        {
+            Ok(digest) => new.image = format!("{}@{digest}", wanted.name.familiar()),
+            Err(_) => return vec![warning(&new.image)],
+        }
+    }
+    Vec::new()
 }
 
 /// Docker's words, which its command line prints as they are.

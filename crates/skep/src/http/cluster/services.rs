@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use http::StatusCode;
 use proto::container_spec::PullOptions;
 use proto::service_spec::Mode;
-use proto::task_spec::Runtime;
 use proto::update_service_request::Rollback;
 use skep_engine::Filters;
 use skep_objects::api::service as api;
@@ -143,10 +142,7 @@ fn without_effect(spec: &proto::ServiceSpec) -> Option<String> {
 }
 
 fn container(spec: Option<&mut proto::ServiceSpec>) -> Option<&mut proto::ContainerSpec> {
-    match spec?.task.as_mut()?.runtime.as_mut()? {
-        Runtime::Container(container) => Some(container),
-        Runtime::Attachment(_) | Runtime::Generic(_) => None,
-    }
+    spec?.task.as_mut()?.container_spec_mut()
 }
 
 async fn create(mut call: Call) -> Result<Response> {
@@ -158,16 +154,12 @@ async fn create(mut call: Call) -> Result<Response> {
     }
     let mut spec = to_spec(&call, &manager, body).await?;
     let auth = call.header("x-registry-auth").to_owned();
-    let mut warnings = Vec::new();
-    // Tasks that are plugins have no image to be pinned.
-    if let Some(task) = container(Some(&mut spec)) {
-        if !auth.is_empty() {
-            task.pull_options = Some(PullOptions {
-                registry_auth: auth,
-            });
-        }
-        warnings = pin::pin(&call, &mut task.image).await;
+    if let Some(task) = container(Some(&mut spec)).filter(|_| !auth.is_empty()) {
+        task.pull_options = Some(PullOptions {
+            registry_auth: auth,
+        });
     }
+    let mut warnings = pin::pin(&call, &mut spec, None).await;
     warnings.extend(without_effect(&spec));
     warnings.extend(label_warnings);
     let request = proto::CreateServiceRequest { spec: Some(spec) };
@@ -208,11 +200,16 @@ async fn update(mut call: Call, id: &str) -> Result<Response> {
                 registry_auth: auth.to_owned(),
             })
         };
-        warnings = pin::pin(&call, &mut task.image).await;
     }
-    if let Some(kept) = pin::keep_unresolved(&call, &mut spec, current.spec.as_ref()).await {
-        warnings = vec![kept];
+    if rollback == Rollback::None {
+        warnings = pin::pin(&call, &mut spec, current.spec.as_ref()).await;
     }
+    // A slow registry must not make the update fail because the service's status has changed meanwhile.
+    let version_of = |it: &proto::Service| it.meta.as_ref().and_then(|it| Some(it.version?.index));
+    let now = lookup::service(&manager, &current.id).await?;
+    let is_current =
+        version_of(&current) == Some(index) && now.spec_version == current.spec_version;
+    let index = version_of(&now).filter(|_| is_current).unwrap_or(index);
     warnings.extend(without_effect(&spec));
     warnings.extend(label_warnings);
     let request = proto::UpdateServiceRequest {

@@ -285,7 +285,8 @@ async fn distribution(call: &Call, name: &str) -> Result<Response> {
         return Err(ApiError::no_route());
     }
     let reference = Reference::parse(name)?;
-    let found = resolve::resolve(call, &reference).await?;
+    super::last_lookup::note(call, &reference);
+    let found = resolve::describe(call, &reference).await?;
     let platform = |(architecture, os, variant)| OciPlatform {
         architecture,
         os,

@@ -1,60 +1,254 @@
-//! Resolves an image's name to a digest for a service: on this node or in its registry, and else in the swarm.
+//! Resolves an image's name to the digest that a service's tasks run: in its registry, and else by the newest tag in
+//! the swarm. Deployments and `/distribution`, and so dry runs, use this one resolver.
 
-use std::collections::BTreeSet;
+use std::time::SystemTime;
 
-use skep_image::{Distribution, ImageError, RegistryAuth};
+use skep_image::{Distribution, ImageError, RegistryAuth, SwarmTag};
 use skep_objects::reference::Reference;
-use skep_objects::swarmkit::{Node, task_spec::Runtime};
+use skep_objects::swarmkit::{Node, NodeRole, Service};
+use skep_objects::timestamp::{timestamp, unix_nanos};
 
 use super::pull_auth;
-use crate::http::call::Call;
+use crate::http::{Api, call::Call};
 
-/// Resolves a name to its current digest. If that fails everywhere, returns the registry's error.
-pub async fn resolve(call: &Call, name: &Reference) -> Result<Distribution, ImageError> {
+#[derive(Debug, Clone, Default)]
+pub struct Resolved {
+    pub digest: String,
+    pub is_from_registry: bool,
+    /// The registry itself has just given it.
+    pub is_confirmed: bool,
+    /// When the newest tag in the swarm was set.
+    pub tag_nanos: i64,
+    /// The image was built on another node, which may have the only copy.
+    pub is_built_elsewhere: bool,
+    pub warning: Option<String>,
+}
+
+/// Resolves a name with a tag. If that fails everywhere, returns the registry's error. With `is_required`, a name
+/// that the swarm does not know waits for Docker Hub even if that has never answered.
+pub async fn resolve(
+    api: &Api,
+    name: &Reference,
+    auth: &RegistryAuth,
+    is_required: bool,
+) -> Result<Resolved, ImageError> {
+    let images = api.images();
+    let (tag, deployed) = (images.newest_tag(name).await, newest_deployed(api, name));
+    if api.facts.config().prefer_local_images
+        && let Some(found) = in_swarm(api, name, tag.clone(), deployed.as_ref()).await
+    {
+        return Ok(found);
+    }
+    let was_from_registry = deployed.as_ref().is_some_and(|it| it.is_from_registry);
+    let expects_hub = was_from_registry || tag.as_ref().is_some_and(|it| !it.info.is_built);
+    let waits = expects_hub || is_required && tag.is_none() && deployed.is_none();
+    let error = match in_registry(api, name, auth, waits).await {
+        Ok((digest, is_confirmed)) => {
+            let hidden = tag.as_ref().filter(|it| it.info.is_built).map(place_of);
+            let warning = |place| {
+                format!(
+                    "image {} is taken from its registry, not from the build on {place}: push that build, or give it another name",
+                    name.familiar()
+                )
+            };
+            return Ok(Resolved {
+                digest,
+                is_from_registry: true,
+                is_confirmed,
+                tag_nanos: tag.map_or(0, |it| it.info.unix_nanos),
+                is_built_elsewhere: false,
+                warning: hidden.map(warning),
+            });
+        }
+        Err(error) => error,
+    };
+    let Some(mut found) = in_swarm(api, name, tag, deployed.as_ref()).await else {
+        return Err(error);
+    };
+    if expects_hub {
+        let name = name.familiar();
+        found.warning = Some(format!(
+            "image {name} cannot be resolved in its registry, so a node's image is used: {error}"
+        ));
+    }
+    Ok(found)
+}
+
+/// The answer of `/distribution`.
+pub async fn describe(call: &Call, name: &Reference) -> Result<Distribution, ImageError> {
     let (images, auth) = (call.api.images(), pull_auth(call, &name.familiar()));
     if !call.api.swarm.hands_images_on() {
         return images.distribution(name, &auth).await;
     }
-    let error = match images.meaning(name, &auth).await {
-        Ok(found) => return Ok(found),
-        Err(error) => error,
-    };
     let name = name.clone().or_latest();
-    match digest_in_swarm(call, &name, &auth, &error).await {
-        Some(digest) => images.describe(&name, &digest, &auth).await.or(Err(error)),
-        None => Err(error),
+    // An update without credentials uses the stored ones, and its dry run must see the same.
+    let stored = auth
+        .is_empty()
+        .then(|| stored_credentials(&call.api, &name));
+    let auth = stored.flatten().unwrap_or(auth);
+    let (digest, is_in_swarm) = match name.digest() {
+        Some(digest) => (digest.to_owned(), images.resolve(&name.to_string()).is_ok()),
+        None => {
+            let found = resolve(&call.api, &name, &auth, true).await?;
+            (found.digest, !found.is_confirmed)
+        }
+    };
+    match is_in_swarm {
+        true => images.describe(&name, &digest, &auth).await,
+        false => {
+            images
+                .distribution(&name.with_digest(&digest)?, &auth)
+                .await
+        }
     }
 }
 
-async fn digest_in_swarm(
-    call: &Call,
+/// The credentials of a service that runs this name.
+fn stored_credentials(api: &Api, name: &Reference) -> Option<RegistryAuth> {
+    let (view, prefix) = (api.swarm.view().ok()?, format!("{}@", name.familiar()));
+    view.services().find_map(|service| {
+        let container = service.spec.as_ref()?.task.as_ref()?.container_spec()?;
+        let options = container
+            .pull_options
+            .as_ref()
+            .filter(|_| container.image.starts_with(&prefix))?;
+        RegistryAuth::decode(&options.registry_auth)
+            .ok()
+            .filter(|it| !it.is_empty())
+    })
+}
+
+/// The digest, and whether it is from the host in the name.
+async fn in_registry(
+    api: &Api,
     name: &Reference,
     auth: &RegistryAuth,
-    error: &ImageError,
-) -> Option<String> {
-    let (images, view) = (call.api.images(), call.api.swarm.view().ok()?);
-    if name.digest().is_some() {
-        return None;
-    }
-    // The registries of all managers have the same tags.
-    if error.is_unreachable()
-        && view.nodes().any(|node| is_registry_of(node, name.domain()))
-        && let Some(digest) = images.digest_in_own_registry(name).await
+    expects_hub: bool,
+) -> Result<(String, bool), ImageError> {
+    let is_of_manager = || {
+        let view = api.swarm.view();
+        view.is_ok_and(|view| view.nodes().any(|node| is_registry_of(node, name.domain())))
+    };
+    match api
+        .images()
+        .digest_in_registry(name, auth, expects_hub)
+        .await
     {
-        return Some(digest);
+        // The registries of all managers have the same tags.
+        Err(error) if error.is_unreachable() && is_of_manager() => api
+            .images()
+            .digest_in_own_registry(name)
+            .await
+            .map(|it| (it, false))
+            .ok_or(error),
+        answer => Ok((answer?, true)),
     }
-    let tasks = view
-        .services()
-        .filter_map(|it| it.spec.as_ref()?.task.as_ref());
-    let deployed = tasks.filter_map(|task| match &task.runtime {
-        Some(Runtime::Container(container)) => digest_for(name, &container.image),
-        _ => None,
-    });
-    let deployed: BTreeSet<String> = deployed.collect();
-    drop(view);
-    // A tag on another node may be older than what runs, and must not roll a service back.
-    let found = images.digest_on_other_nodes(name, auth).await;
-    found.filter(|found| deployed.iter().all(|digest| digest == found))
+}
+
+/// The image of the newest tag, or of this node's if that one cannot be used.
+async fn in_swarm(
+    api: &Api,
+    name: &Reference,
+    newest: Option<SwarmTag>,
+    deployed: Option<&Resolved>,
+) -> Option<Resolved> {
+    let local = newest
+        .as_ref()?
+        .node
+        .as_ref()
+        .and_then(|_| api.images().local_tag(name));
+    let mut warning = None;
+    for tag in newest.into_iter().chain(local) {
+        let is_on_worker = tag
+            .node
+            .as_ref()
+            .is_some_and(|node| is_worker(api, &node.id));
+        // An outage of a registry must not let a worker choose what runs on all nodes.
+        if is_on_worker && deployed.is_some_and(|it| it.is_from_registry) {
+            continue;
+        }
+        let digest = match api.images().digest_of_tag(name, &tag).await {
+            Ok(digest) => digest,
+            Err(error) => {
+                let (name, place) = (name.familiar(), place_of(&tag));
+                warning = Some(format!(
+                    "the newest image {name} is on {place} and cannot be read, so this manager's is used: {error}"
+                ));
+                continue;
+            }
+        };
+        let (same, tag_nanos) = (
+            deployed.filter(|it| it.digest == digest),
+            tag.info.unix_nanos,
+        );
+        // The node with the newest build may be down. An older one must not roll services back.
+        let is_stale = same.is_none() && deployed.is_some_and(|it| it.tag_nanos >= tag_nanos);
+        let is_from_registry = same.map_or(!tag.info.is_built, |it| it.is_from_registry);
+        return (!is_stale).then_some(Resolved {
+            digest,
+            is_from_registry,
+            is_confirmed: false,
+            tag_nanos,
+            is_built_elsewhere: tag.node.is_some() && tag.info.is_built,
+            warning,
+        });
+    }
+    None
+}
+
+/// The latest resolution of a name that a service runs.
+pub fn newest_deployed(api: &Api, name: &Reference) -> Option<Resolved> {
+    let (view, prefix) = (api.swarm.view().ok()?, format!("{}@", name.familiar()));
+    let of_service = |service: &Service| {
+        let container = service.spec.as_ref()?.task.as_ref()?.container_spec()?;
+        let digest = container.image.strip_prefix(&prefix)?.to_owned();
+        let (is_from_registry, tag_nanos) = match &container.image_resolution {
+            Some(_) => container
+                .resolved()
+                .map(|it| (it.is_from_registry, it.unix_nanos))?,
+            // Earlier releases have not stored the time.
+            None => (
+                false,
+                unix_nanos(service.meta.as_ref()?.updated_at.as_ref()?)
+                    .try_into()
+                    .ok()?,
+            ),
+        };
+        Some(Resolved {
+            digest,
+            is_from_registry,
+            tag_nanos,
+            ..Resolved::default()
+        })
+    };
+    view.services()
+        .filter_map(|it| of_service(it))
+        .max_by_key(|it| it.tag_nanos)
+}
+
+/// Whether a node has the tag, or a service runs it.
+pub async fn is_in_swarm(api: &Api, name: &Reference) -> bool {
+    newest_deployed(api, name).is_some() || api.images().newest_tag(name).await.is_some()
+}
+
+pub fn now_nanos() -> i64 {
+    unix_nanos(&timestamp(SystemTime::now()))
+        .try_into()
+        .unwrap_or(i64::MAX)
+}
+
+fn place_of(tag: &SwarmTag) -> String {
+    let other = tag.node.as_ref().map(|it| format!("node {}", it.hostname));
+    other.unwrap_or_else(|| "this node".to_owned())
+}
+
+fn is_worker(api: &Api, id: &str) -> bool {
+    let role = api
+        .swarm
+        .view()
+        .ok()
+        .and_then(|view| Some(view.node(id)?.role()));
+    role != Some(NodeRole::Manager)
 }
 
 /// Whether a registry's `host:port` is on this manager.
@@ -65,14 +259,5 @@ fn is_registry_of(node: &Node, domain: &str) -> bool {
         .as_ref()
         .is_some_and(|it| it.hostname == host);
     let by_address = node.status.as_ref().is_some_and(|it| it.addr == host);
-    node.role() == skep_objects::swarmkit::NodeRole::Manager && (by_name || by_address)
-}
-
-/// The digest of a service's image, if that is `name` with a digest added.
-pub fn digest_for(name: &Reference, image: &str) -> Option<String> {
-    let pinned = Reference::parse(image).ok()?;
-    let is_same = name.digest().is_none()
-        && pinned.canonical_name() == name.canonical_name()
-        && pinned.tag() == name.tag();
-    pinned.digest().filter(|_| is_same).map(str::to_owned)
+    node.role() == NodeRole::Manager && (by_name || by_address)
 }

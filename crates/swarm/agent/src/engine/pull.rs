@@ -76,7 +76,7 @@ impl Puller {
         };
         let mut last = cell.lock().await;
         let has_local = self.images.resolve(&spec.image).is_ok();
-        if has_local && last.is_some_and(|at| at.elapsed() < RESULT_LIFETIME) {
+        if self.has_for_host(&spec.image) && last.is_some_and(|at| at.elapsed() < RESULT_LIFETIME) {
             return Ok(());
         }
         let auth = RegistryAuth::decode(

@@ -167,6 +167,12 @@ pub fn is_dirty(view: &View, service: &Service, task: &Task) -> bool {
     if wanted == has && endpoint_is_same(service, task) {
         return false;
     }
+    // Only the digest counts, not how it was found.
+    for spec in [&mut wanted, &mut has] {
+        if let Some(container) = spec.container_spec_mut() {
+            container.image_resolution = None;
+        }
+    }
     if differs_in_node_filters_only(&wanted, &has)
         && endpoint_is_same(service, task)
         && node.is_some_and(|node| meets_constraints(node, &wanted) && has_platform(node, &wanted))

@@ -51,6 +51,9 @@ pub struct Service {
     pub service_status: Option<ServiceStatus>,
     #[serde(rename = "JobStatus", skip_serializing_if = "Option::is_none")]
     pub job_status: Option<JobStatus>,
+    /// skep's own: the digest that the spec's image name was resolved to.
+    #[serde(rename = "ImageDigest", skip_serializing_if = "Option::is_none")]
+    pub image_digest: Option<String>,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]

@@ -17,7 +17,7 @@ use super::{ConvertError, proto_name, word};
 /// A container's spec as the API shows it.
 pub fn from_spec(spec: &proto::ContainerSpec) -> api::ContainerSpec {
     api::ContainerSpec {
-        image: spec.image.clone(),
+        image: spec.shown_image().to_owned(),
         labels: spec.labels.clone(),
         command: spec.command.clone(),
         args: spec.args.clone(),
@@ -69,6 +69,7 @@ pub fn to_spec(spec: api::ContainerSpec) -> Result<proto::ContainerSpec, Convert
     let isolation = Isolation::from_str_name(&proto_name("ISOLATION_", &spec.isolation));
     Ok(proto::ContainerSpec {
         image: spec.image,
+        image_resolution: None,
         labels: spec.labels,
         command: spec.command,
         args: spec.args,

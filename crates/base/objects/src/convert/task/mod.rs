@@ -35,6 +35,7 @@ pub fn from_task(task: &proto::Task) -> Task {
         node_id: task.node_id.to_string(),
         desired_state: task.desired_state().name().to_owned(),
         status: from_status(status),
+        image_digest: task.spec.as_ref().and_then(|it| it.hidden_digest()),
         networks_attachments: task.networks.iter().map(from_attachment).collect(),
         generic_resources: from_generic_resources(&task.assigned_generic_resources),
         job_iteration: task

@@ -8,7 +8,7 @@ use crate::cmd::objects::text;
 use crate::context::Context;
 use crate::error::CliError;
 use crate::grammar::Matches;
-use crate::opts::{pinned_image, service_auth_header};
+use crate::opts::{pinned_image, service_auth_header, service_headers};
 
 pub(super) async fn run(context: &Context, matches: &Matches) -> Result<(), CliError> {
     let mut spec = spec::from_flags(context, matches).await?;
@@ -27,11 +27,11 @@ pub(super) async fn run(context: &Context, matches: &Matches) -> Result<(), CliE
             None => warning = Some(unpinned(image)),
         }
     }
-    let headers = if with_auth {
-        vec![("x-registry-auth", stored_auth(&auth))]
-    } else {
-        vec![]
-    };
+    let headers = service_headers(
+        with_auth.then_some(stored_auth(&auth)),
+        Some(image),
+        !matches.flag("no-resolve-image"),
+    );
     let answer = context
         .client
         .json_with(

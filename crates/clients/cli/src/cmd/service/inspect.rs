@@ -29,7 +29,18 @@ pub(super) async fn run(context: &Context, matches: &Matches) -> Result<(), CliE
     };
     let format = format.strip_prefix("raw").unwrap_or(format);
     let shown = TemplateRules::of_swarm(|_| "swarm.Service", false);
-    inspect(matches.args(), format, shown, |name| find(context, name)).await
+    let as_called = |name| async move {
+        let mut service = find(context, name).await?;
+        // Docker's command line drops the fields that it does not know.
+        if let Some(fields) = service
+            .as_object_mut()
+            .filter(|_| !crate::program::is_skep())
+        {
+            fields.shift_remove("ImageDigest");
+        }
+        Ok(service)
+    };
+    inspect(matches.args(), format, shown, as_called).await
 }
 
 async fn find(context: &Context, name: &str) -> Result<Value, CliError> {

@@ -4,6 +4,7 @@ mod create;
 mod domains;
 mod extras;
 mod flags;
+pub(crate) mod image_digest;
 mod inspect;
 mod list;
 mod logs;

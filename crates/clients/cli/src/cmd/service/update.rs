@@ -11,7 +11,7 @@ use crate::cmd::versioned::Update;
 use crate::context::Context;
 use crate::error::{CliError, join};
 use crate::grammar::Matches;
-use crate::opts::{pinned_image, service_auth_header};
+use crate::opts::{pinned_image, service_auth_header, service_headers};
 use crate::program;
 
 pub(super) async fn run(context: &Context, matches: &Matches) -> Result<(), CliError> {
@@ -52,7 +52,11 @@ pub(super) async fn run(context: &Context, matches: &Matches) -> Result<(), CliE
         &service,
         &spec,
         query,
-        with_auth.then_some(stored_auth(&auth)),
+        &service_headers(
+            with_auth.then_some(stored_auth(&auth)),
+            matches.given("image").then_some(&image),
+            !matches.flag("no-resolve-image"),
+        ),
     )
     .await?;
     println!("{name}");
@@ -82,7 +86,7 @@ async fn roll_back(
         &service,
         &service["Spec"],
         &[&[("rollback", "previous")], more].concat(),
-        None,
+        &[],
     )
     .await?;
     println!("{name}");
@@ -171,7 +175,7 @@ async fn scale_one(context: &Context, name: &str, count: u64) -> Result<String, 
             "scale can only be used with replicated or replicated-job mode",
         ));
     }
-    send(context, &service, &spec, &[], None).await?;
+    send(context, &service, &spec, &[], &[]).await?;
     Ok(text(&service, "/ID").to_owned())
 }
 
@@ -190,10 +194,10 @@ async fn send(
     service: &Value,
     spec: &Value,
     query: &[(&str, &str)],
-    auth: Option<&str>,
+    headers: &[(&str, &str)],
 ) -> Result<(), CliError> {
     let path = format!("/services/{}", text(service, "/ID"));
-    let update = Update::of(&path, service).query(query).registry_auth(auth);
+    let update = Update::of(&path, service).query(query).headers(headers);
     let answer = update.send(context, spec).await?;
     for warning in answer["Warnings"]
         .as_array()

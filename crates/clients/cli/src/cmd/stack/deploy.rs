@@ -45,20 +45,18 @@ pub(super) async fn run(context: &Context, matches: &Matches) -> Result<(), CliE
             .iter()
             .for_each(|warning| eprintln!("{warning}"));
         let with_auth = matches.flag("with-registry-auth");
-        let digests = match resolve {
-            ImageResolution::Always => {
-                super::digests::of_deployed_images(
-                    context,
-                    name,
-                    &stack,
-                    with_auth,
-                    SERVICES_TIMEOUT,
-                )
-                .await?
-            }
-            ImageResolution::Changed | ImageResolution::Never => Default::default(),
-        };
-        let changes = plan::changes(context, name, &stack, matches.flag("prune"), &digests).await?;
+        let digests =
+            digests::of_deployed_images(context, name, &stack, with_auth, SERVICES_TIMEOUT).await?;
+        let always = resolve == ImageResolution::Always;
+        let changes = plan::changes(
+            context,
+            name,
+            &stack,
+            matches.flag("prune"),
+            &digests,
+            always,
+        )
+        .await?;
         changes.iter().for_each(|change| println!("{change}"));
         return Ok(());
     }

@@ -10,6 +10,7 @@ use super::digests::Digests;
 use super::remove::{list, sorted};
 use super::{differences, of_stack, prune, volumes};
 use crate::cmd::objects::text;
+use crate::cmd::service::image_digest::running_image;
 use crate::cmd::versions;
 use crate::compose::{IMAGE_LABEL, PREDEFINED, Stack};
 use crate::context::Context;
@@ -52,6 +53,7 @@ pub(super) async fn changes(
     stack: &Stack,
     prunes: bool,
     digests: &Digests,
+    always_resolves: bool,
 ) -> Result<Vec<Change>, CliError> {
     let mut changes = Vec::new();
     let services = list(context, "/services", &of_stack(name)).await?;
@@ -91,10 +93,11 @@ pub(super) async fn changes(
             None => change("create", "service", name, ""),
             Some(service) => {
                 let mut found = differences::of(&service["Spec"], spec, &ids);
-                let (runs, named) = (text(&service["Spec"], IMAGE), text(spec, IMAGE));
+                let (runs, named) = (running_image(service), text(spec, IMAGE));
                 if let Some(Some((pinned, _))) = digests.get(named)
                     && service["Spec"]["Labels"][IMAGE_LABEL] == named
-                    && pinned != runs
+                    && *pinned != runs
+                    && (always_resolves || replaces_tasks(&service["Spec"], spec, &ids))
                 {
                     found.push(format!("Image: {named} has a new digest"));
                 }
@@ -114,6 +117,16 @@ pub(super) async fn changes(
         }
     }
     Ok(changes)
+}
+
+/// Whether an update makes new tasks, for which the daemon resolves the image's name again.
+fn replaces_tasks(known: &Value, wanted: &Value, networks: &BTreeMap<&str, &str>) -> bool {
+    let [known, wanted] = [known, wanted].map(|spec| {
+        let mut part = serde_json::json!({"TaskTemplate": spec["TaskTemplate"], "EndpointSpec": spec["EndpointSpec"]});
+        part["TaskTemplate"]["Placement"]["Constraints"] = Value::Null;
+        part
+    });
+    !differences::of(&known, &wanted, networks).is_empty()
 }
 
 /// The swarm's objects for the networks `host`, `bridge` and `none`. They are in no list, but managers find

@@ -13,7 +13,7 @@ use crate::cmd::versioned::Update;
 use crate::compose::{IMAGE_LABEL, Stack};
 use crate::context::Context;
 use crate::error::CliError;
-use crate::opts::{pinned_image, service_auth_header};
+use crate::opts::{pinned_image, service_auth_header, service_headers};
 
 /// `--resolve-image`: when to ask the registry for the digest of an image.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -119,7 +119,17 @@ impl Deployment<'_> {
             // As with Docker, there is no warning if the registry does not answer.
             self.pin(&mut spec, image, auth).await;
         }
-        let answer = self.send("/services/create", &spec, auth).await?;
+        let headers = self.headers(auth, image, self.resolve != ImageResolution::Never);
+        let client = &self.context.client;
+        let answer = client
+            .json_with(
+                http::Method::POST,
+                "/services/create",
+                Some(&spec),
+                &headers,
+            )
+            .await?;
+        self.print_warnings(&answer);
         Ok(text(&answer, "/ID").to_owned())
     }
 
@@ -134,9 +144,9 @@ impl Deployment<'_> {
             .as_str()
             .unwrap_or_default();
         let is_changed = was != image;
-        if self.resolve == ImageResolution::Always
-            || (self.resolve == ImageResolution::Changed && is_changed)
-        {
+        let looks_up = self.resolve == ImageResolution::Always
+            || (self.resolve == ImageResolution::Changed && is_changed);
+        if looks_up {
             if !self.pin(&mut spec, image, auth).await {
                 self.context.warn(&unpinned(&tagged(image)));
                 if !is_changed && self.digests.contains_key(image) {
@@ -151,9 +161,8 @@ impl Deployment<'_> {
             service["Spec"]["TaskTemplate"]["ForceUpdate"].clone();
         let id = text(service, "/ID");
         let path = format!("/services/{id}");
-        // If no credentials are sent, the daemon keeps the stored ones.
-        let auth = self.with_auth.then_some(stored_auth(auth));
-        let update = Update::of(&path, service).registry_auth(auth);
+        let headers = self.headers(auth, image, looks_up);
+        let update = Update::of(&path, service).headers(&headers);
         self.print_warnings(&update.send(self.context, &spec).await?);
         Ok(id.to_owned())
     }
@@ -175,19 +184,18 @@ impl Deployment<'_> {
         true
     }
 
-    async fn send(&self, path: &str, spec: &Value, auth: &str) -> Result<Value, CliError> {
-        let headers: Vec<_> = self
-            .with_auth
-            .then_some(("x-registry-auth", stored_auth(auth)))
-            .into_iter()
-            .collect();
-        let answer = self
-            .context
-            .client
-            .json_with(http::Method::POST, path, Some(spec), &headers)
-            .await?;
-        self.print_warnings(&answer);
-        Ok(answer)
+    /// If no credentials are sent, the daemon keeps the stored ones.
+    fn headers<'a>(
+        &self,
+        auth: &'a str,
+        image: &str,
+        looked_up: bool,
+    ) -> Vec<(&'static str, &'a str)> {
+        service_headers(
+            self.with_auth.then_some(stored_auth(auth)),
+            Some(image),
+            looked_up,
+        )
     }
 
     fn print_warnings(&self, answer: &Value) {

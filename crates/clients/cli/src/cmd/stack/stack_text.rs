@@ -109,10 +109,11 @@ impl StackText {
             &self.name,
             &stack,
             self.is_authors_process(),
-            REGISTRY_TIMEOUT,
+            SERVICES_TIMEOUT,
         )
         .await?;
-        let changes = plan::changes(&context, &self.name, &stack, self.prunes, &digests).await?;
+        let changes =
+            plan::changes(&context, &self.name, &stack, self.prunes, &digests, true).await?;
         Ok(json!({"Warnings": warnings, "Changes": changes, "Services": stack.services}))
     }
 

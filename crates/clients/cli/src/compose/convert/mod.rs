@@ -30,7 +30,7 @@ use crate::error::CliError;
 pub(crate) const NAMESPACE_LABEL: &str = "com.docker.stack.namespace";
 
 /// The label that keeps a service's image as the file names it.
-pub(crate) const IMAGE_LABEL: &str = "com.docker.stack.image";
+pub(crate) const IMAGE_LABEL: &str = skep_objects::service_image::STACK_IMAGE_LABEL;
 
 /// Networks that every host has.
 pub(crate) const PREDEFINED: [&str; 3] = ["host", "bridge", "none"];

@@ -8,6 +8,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
+use skep_objects::skep_v1::ImageTag;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
@@ -32,6 +33,7 @@ pub struct PartsReport {
     pub is_complete: bool,
     pub added: Vec<Part>,
     pub removed: Vec<Part>,
+    pub tags: Vec<ImageTag>,
     /// The address at which it serves parts; without one it serves none.
     pub address: Option<SocketAddr>,
 }
@@ -40,6 +42,7 @@ pub struct PartsReport {
 struct Node {
     address: Option<SocketAddr>,
     parts: BTreeSet<Part>,
+    tags: BTreeMap<Part, ImageTag>,
     /// Those that it is removing, and since when.
     going: BTreeMap<Part, Instant>,
     /// Its session with the dispatcher. Nodes without a session are not used as sources.
@@ -86,6 +89,7 @@ impl Holders {
         let entry = self.nodes.entry(id.clone()).or_insert_with(|| Node {
             address: None,
             parts: BTreeSet::new(),
+            tags: BTreeMap::new(),
             going: BTreeMap::new(),
             ended: ended.clone(),
         });
@@ -93,12 +97,27 @@ impl Holders {
         for part in &report.removed {
             entry.parts.remove(part);
             entry.going.remove(part);
+            entry.tags.remove(part);
         }
         for part in report.added {
             if entry.parts.len() < MAX_PARTS && entry.parts.insert(part) {
                 self.holders.entry(part).or_default().insert(id.clone());
             }
         }
+        for tag in report.tags {
+            if let Some(part) = entry.parts.get(tag.part.as_slice()) {
+                entry.tags.insert(*part, tag);
+            }
+        }
+    }
+
+    /// The node that has set a tag last, among those that are up and not the asker.
+    pub fn newest(&self, asker: &str, tag: &Part) -> Option<(Arc<str>, Option<ImageTag>)> {
+        let holders = self.holders.get(tag)?.iter();
+        let others = holders.filter(|node| ***node != *asker && self.address(node).is_some());
+        let tags = others.filter_map(|node| Some((node, self.nodes.get(node)?.tags.get(tag))));
+        let (node, tag) = tags.max_by_key(|(_, tag)| tag.map(|it| it.unix_nanos))?;
+        Some((node.clone(), tag.cloned()))
     }
 
     /// Forgets what a node has.

@@ -9,9 +9,9 @@ use super::{items, line, words};
 use crate::cmd::objects::text;
 use crate::output::go_duration;
 
-pub(super) fn container_lines(out: &mut String, container: &Value) {
+pub(super) fn container_lines(out: &mut String, container: &Value, image: &str) {
     line(out, "ContainerSpec:");
-    line(out, &format!(" Image:\t\t{}", text(container, "/Image")));
+    line(out, &format!(" Image:\t\t{image}"));
     for (field, head) in [("Args", " Args:\t\t"), ("Env", " Env:\t\t")] {
         let all = words(&container[field]);
         if !all.is_empty() {

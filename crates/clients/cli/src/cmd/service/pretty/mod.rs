@@ -26,7 +26,11 @@ pub(super) fn describe(
     placement(&mut out, &template["Placement"]);
     update_config(&mut out, "Update", &spec["UpdateConfig"]);
     update_config(&mut out, "Rollback", &spec["RollbackConfig"]);
-    container_lines(&mut out, container);
+    container_lines(
+        &mut out,
+        container,
+        &super::image_digest::shown_image(service),
+    );
     extras(&mut out, container);
     capabilities(&mut out, container);
     mounts(&mut out, container);

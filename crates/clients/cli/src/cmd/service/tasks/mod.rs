@@ -175,7 +175,7 @@ fn row(task: &Value, name: String, node: String, full: bool) -> Row {
         (
             "Image",
             if full {
-                full_image.to_owned()
+                super::image_digest::shown_image(task)
             } else {
                 image(full_image).to_owned()
             },

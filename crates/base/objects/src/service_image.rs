@@ -1,0 +1,56 @@
+//! The image of a service: the name that clients read back, and the digest that its tasks run.
+
+use crate::swarmkit::{ContainerSpec, ImageResolution, TaskSpec, task_spec::Runtime};
+
+/// The header by which a client that creates or updates a service says where its image's digest is from: `true` for its
+/// own lookup, also one that failed, and `false` for the user.
+pub const RESOLVE_IMAGE_HEADER: &str = "x-skep-resolve-image";
+/// A service's image as its stack file has it.
+pub const STACK_IMAGE_LABEL: &str = "com.docker.stack.image";
+
+impl ContainerSpec {
+    /// How the digest was found, if a name was resolved.
+    #[must_use]
+    pub fn resolved(&self) -> Option<&ImageResolution> {
+        self.image_resolution
+            .as_ref()
+            .filter(|it| !it.name.is_empty())
+    }
+
+    /// The image as the client sent it.
+    #[must_use]
+    pub fn shown_image(&self) -> &str {
+        let hidden = self.resolved().filter(|it| !it.shows_digest);
+        hidden.map_or(&self.image, |it| &it.name)
+    }
+
+    #[must_use]
+    pub fn image_digest(&self) -> Option<&str> {
+        self.image.split_once('@').map(|(_, digest)| digest)
+    }
+}
+
+impl TaskSpec {
+    #[must_use]
+    pub fn container_spec(&self) -> Option<&ContainerSpec> {
+        match self.runtime.as_ref()? {
+            Runtime::Container(container) => Some(container),
+            Runtime::Attachment(_) | Runtime::Generic(_) => None,
+        }
+    }
+
+    pub fn container_spec_mut(&mut self) -> Option<&mut ContainerSpec> {
+        match self.runtime.as_mut()? {
+            Runtime::Container(container) => Some(container),
+            Runtime::Attachment(_) | Runtime::Generic(_) => None,
+        }
+    }
+
+    /// The digest that tasks run, if the image that clients read back does not have it.
+    pub(crate) fn hidden_digest(&self) -> Option<String> {
+        let container = self
+            .container_spec()
+            .filter(|it| it.shown_image() != it.image)?;
+        container.image_digest().map(str::to_owned)
+    }
+}

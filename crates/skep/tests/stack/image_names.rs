@@ -1,0 +1,228 @@
+//! What an image's name means for a service: each row of the table in the manual's page on images.
+
+use std::time::Duration;
+
+use serde_json::{Value, json};
+use skep_testkit::{Cluster, Host, Output, Registry, eventually, images};
+
+type CommandLine = fn(&Host, &[&str]) -> Output;
+
+/// Returns what the command wrote to standard error.
+#[track_caller]
+fn run(client: CommandLine, host: &Host, line: &str) -> String {
+    let output = client(host, &line.split(' ').collect::<Vec<_>>());
+    assert_eq!(output.code, 0, "{line}: {}", output.stderr);
+    output.stderr
+}
+
+fn build(host: &Host, name: &str, version: u32) {
+    let label = format!("LABEL version={version}");
+    let command = r#"CMD ["sleep", "100000"]"#;
+    let import = [
+        "import",
+        "-c",
+        &label,
+        "-c",
+        command,
+        "-c",
+        "STOPSIGNAL KILL",
+        "-",
+        name,
+    ];
+    host.docker_with_input(&import, &images::busybox().unwrap())
+        .ok();
+}
+
+fn service(host: &Host, name: &str) -> Value {
+    host.api("GET", &format!("/services/{name}"), None)
+        .unwrap()
+        .json()
+}
+
+fn image_of(host: &Host, name: &str) -> String {
+    let spec = &service(host, name)["Spec"]["TaskTemplate"]["ContainerSpec"];
+    spec["Image"].as_str().unwrap().to_owned()
+}
+
+/// Waits until the service has settled with these versions. Returns the ids of its containers.
+#[track_caller]
+fn runs(cluster: &Cluster, name: &str, versions: &[u32]) -> Vec<Value> {
+    eventually(&format!("{name} runs {versions:?}"), || {
+        let state = service(&cluster.hosts[0], name)["UpdateStatus"]["State"].clone();
+        let lists = cluster
+            .hosts
+            .iter()
+            .map(|it| it.api("GET", "/containers/json", None).unwrap().json());
+        let all = lists.flat_map(|list| list.as_array().unwrap().clone());
+        let own = all.filter(|it| it["Labels"]["com.docker.swarm.service.name"] == name);
+        let version = |it: &Value| {
+            it["Labels"]["version"]
+                .as_str()
+                .unwrap()
+                .parse::<u32>()
+                .unwrap()
+        };
+        let (ids, found): (Vec<_>, Vec<_>) = own.map(|it| (it["Id"].clone(), version(&it))).unzip();
+        let is_settled = state != "updating" && state != "rollback_started";
+        (found == versions && is_settled)
+            .then_some(ids)
+            .ok_or(format!("{found:?} {state}"))
+    })
+}
+
+const CREATE: &str = "service create -d --update-monitor 1ms --rollback-monitor 1ms --name";
+
+#[test]
+fn a_built_name_means_the_newest_build_in_the_swarm() {
+    let cluster = Cluster::standard()
+        .start(env!("CARGO_BIN_EXE_skep"))
+        .unwrap();
+    let [first, second, worker] = [0, 1, 3].map(|it| &cluster.hosts[it]);
+    build(first, "app", 1);
+    run(Host::docker, first, &format!("{CREATE} app app"));
+    runs(&cluster, "app", &[1]);
+    assert_eq!(image_of(second, "app"), "app:latest");
+    let digest = service(second, "app")["ImageDigest"].clone();
+    let task = second.api("GET", "/tasks", None).unwrap().json()[0].take();
+    assert_eq!(
+        (
+            &task["Spec"]["ContainerSpec"]["Image"],
+            &task["ImageDigest"]
+        ),
+        (&json!("app:latest"), &digest)
+    );
+    let pinned = format!("app:latest@{}", digest.as_str().unwrap());
+    assert!(
+        second
+            .skep(&["service", "inspect", "--pretty", "app"])
+            .ok()
+            .contains(&pinned)
+    );
+    run(Host::docker, first, &format!("{CREATE} pinned {pinned}"));
+
+    // A build changes nothing by itself, also not for added replicas.
+    build(worker, "app", 2);
+    run(Host::docker, second, "service scale -d app=2");
+    runs(&cluster, "app", &[1, 1]);
+    let mut read = second
+        .api("GET", "/services/app?insertDefaults=true", None)
+        .unwrap()
+        .json();
+    read["Spec"]["Labels"]["by"] = json!("docker-py");
+    let path = format!("/services/app/update?version={}", read["Version"]["Index"]);
+    assert_eq!(
+        second
+            .api("POST", &path, Some(&read["Spec"]))
+            .unwrap()
+            .status,
+        200
+    );
+    assert_eq!(service(second, "app")["ImageDigest"], digest);
+    // The manager that is asked has an older build.
+    run(Host::skep, first, "service update -d --force app");
+    runs(&cluster, "app", &[2, 2]);
+    run(Host::docker, first, "service update -d --force pinned");
+    assert_eq!(image_of(first, "pinned"), pinned);
+
+    run(Host::docker, worker, "rmi -f app");
+    let said = run(Host::skep, first, "service update -d --image app app");
+    assert!(said.contains("the service keeps sha256:"), "{said}");
+    runs(&cluster, "app", &[2, 2]);
+
+    build(second, "app", 3);
+    let looked_up = first.api("GET", "/distribution/app/json", None).unwrap();
+    assert_eq!(looked_up.status, 200, "{}", looked_up.text());
+    run(Host::docker, first, "service update -d --force app");
+    runs(&cluster, "app", &[3, 3]);
+    run(Host::skep, first, "service rollback -d app");
+    runs(&cluster, "app", &[2, 2]);
+}
+
+#[test]
+fn a_registry_wins_however_slow_and_its_outage_stops_no_task() {
+    let builder = Cluster::standard().daemon_flag("--insecure-registry=198.18.0.0/24");
+    let cluster = builder.start(env!("CARGO_BIN_EXE_skep")).unwrap();
+    let (client, address) = cluster.make_client().unwrap();
+    let registry = Registry::start(&client, &address.to_string(), cluster.dir()).unwrap();
+    let [first, second, worker] = [0, 1, 3].map(|it| &cluster.hosts[it]);
+    let name = format!("{}/app:latest", registry.name);
+    let push = |version| {
+        build(second, &name, version);
+        run(Host::docker, second, &format!("push -q {name}"));
+    };
+    push(1);
+    run(
+        Host::docker,
+        first,
+        &format!("{CREATE} bare --no-resolve-image {name}"),
+    );
+    run(Host::docker, first, &format!("{CREATE} docker {name}"));
+    run(Host::skep, first, &format!("{CREATE} skep {name}"));
+    let pinned = image_of(first, "docker");
+    assert!(pinned.starts_with(&format!("{name}@")), "{pinned}");
+    // The user pins what runs already.
+    run(Host::docker, first, &format!("{CREATE} pinned {name}"));
+    run(
+        Host::docker,
+        first,
+        &format!("service update -d --image {pinned} pinned"),
+    );
+
+    push(2);
+    build(first, &name, 9);
+    let force = |name: &str| {
+        run(
+            Host::skep,
+            first,
+            &format!("service update -d --force {name}"),
+        )
+    };
+    let said = registry.slowly(Duration::from_secs(4), || force("bare"));
+    assert!(said.contains("not from the build on this node"), "{said}");
+    assert_eq!(image_of(first, "bare"), name);
+    for (service, version) in [("docker", 2), ("skep", 2), ("pinned", 1)] {
+        force(service);
+        runs(&cluster, service, &[version]);
+    }
+    assert_eq!(image_of(first, "pinned"), pinned);
+
+    let before = runs(&cluster, "bare", &[2]);
+    drop(registry);
+    build(worker, &name, 8);
+    let said = run(
+        Host::skep,
+        first,
+        &format!("service update -d --image {name} bare"),
+    );
+    assert!(said.contains("the service keeps sha256:"), "{said}");
+    assert_eq!(runs(&cluster, "bare", &[2]), before);
+}
+
+#[test]
+fn a_stack_that_never_resolves_follows_its_name_when_tasks_are_replaced() {
+    let cluster = Cluster::standard()
+        .start(env!("CARGO_BIN_EXE_skep"))
+        .unwrap();
+    let (host, file) = (&cluster.hosts[1], cluster.dir().join("stack.yml"));
+    let deploy = format!(
+        "stack deploy --resolve-image never -c {} shop",
+        file.display()
+    );
+    for (variable, built, expected) in [("a", 1, 1), ("a", 2, 1), ("b", 3, 3)] {
+        let app = format!(
+            "image: app, environment: [A={variable}], deploy: {{update_config: {{monitor: 1ms}}}}"
+        );
+        std::fs::write(
+            &file,
+            format!("version: '3.8'\nservices: {{app: {{{app}}}}}\n"),
+        )
+        .unwrap();
+        build(&cluster.hosts[0], "app", built);
+        let plan = host
+            .skep(&format!("{deploy} --dry-run").split(' ').collect::<Vec<_>>())
+            .ok();
+        assert_eq!(plan.contains("has a new digest"), expected == 3, "{plan}");
+        run(Host::docker, host, &deploy);
+        runs(&cluster, "shop_app", &[expected]);
+    }
+}
