@@ -3,7 +3,7 @@
 use serde_json::Value;
 
 use crate::daemon::{DOCKERS_SETTINGS, Daemon};
-use crate::error::Result;
+use crate::error::{AdoptError, Result};
 use crate::finding::Finding;
 use crate::host::Api;
 
@@ -16,8 +16,7 @@ const PRIVACY: [(&str, &str, &str); 2] = [
 /// Compares the engines by their APIs, so it does not matter where a setting is from.
 pub(crate) fn compare(dockerd: &Api, skep: &Api) -> Result<Vec<Finding>> {
     let mut found = Vec::new();
-    // An engine may have no default bridge.
-    let bridges = [dockerd, skep].map(|it| it.get("/networks/bridge").unwrap_or_default());
+    let bridges = [default_bridge(dockerd)?, default_bridge(skep)?];
     for (option, setting, open) in PRIVACY {
         let key = format!("com.docker.network.bridge.{option}");
         let [had, has] = bridges
@@ -42,6 +41,18 @@ pub(crate) fn compare(dockerd: &Api, skep: &Api) -> Result<Vec<Finding>> {
         ));
     }
     Ok(found)
+}
+
+/// Null if the engine has none. Any other error must not pass for a bridge without private ports.
+fn default_bridge(engine: &Api) -> Result<Value> {
+    let request = "/networks/bridge";
+    match engine.wait(engine.client().get(request)) {
+        Err(error) if error.is_not_found() => Ok(Value::Null),
+        answer => answer.map_err(|error| AdoptError::Api {
+            request: request.to_owned(),
+            why: error.message,
+        }),
+    }
 }
 
 pub(crate) fn of_flags(dockerd: &Daemon) -> Vec<Finding> {
