@@ -168,8 +168,7 @@ async fn create(mut call: Call) -> Result<Response> {
     };
     let manager = call.api.manager();
     if let Ok(manager) = &manager
-        && let Some(found) = swarm::find(manager, &request.name).await?
-        && found.name == request.name
+        && swarm::named(manager, &request.name).await?.is_some()
     {
         return Err(taken());
     }
@@ -203,8 +202,7 @@ async fn find(api: &Api, reference: &str, scope: &str, verbose: bool) -> Result<
         // Lists hide the swarm's side of `host` and `bridge`; `service create --network host` asks
         // for it by name.
         if scope == "swarm"
-            && let Some(found) = swarm::find(&manager, reference).await?
-            && found.name == reference
+            && let Some(found) = swarm::named(&manager, reference).await?
             && local.iter().all(|network| network.id != found.id)
         {
             return Ok(found);

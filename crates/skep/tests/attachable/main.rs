@@ -233,6 +233,7 @@ fn connects(site: &Site) {
 }
 
 fn refusals(site: &Site) {
+    a_name_may_be_the_beginning_of_several_ids(site);
     ok(site, 0, "network create -d overlay closed");
     for host in [0, 1] {
         let said = run(site, host, "run -d --name not --network closed IMAGE").refused();
@@ -347,4 +348,23 @@ fn containers_are_on_the_swarms_networks_as_the_tutorials_say() {
     recreates(&site);
     refusals(&site);
     leaves(&site);
+}
+
+fn a_name_may_be_the_beginning_of_several_ids(site: &Site) {
+    let mut ids: Vec<String> = Vec::new();
+    // Ids have 36 different characters.
+    let name = loop {
+        let id = ok(
+            site,
+            0,
+            &format!("network create -d overlay some{}", ids.len()),
+        );
+        let first = id[..1].to_owned();
+        ids.push(id);
+        if ids.iter().filter(|id| id.starts_with(&first)).count() == 2 {
+            break first;
+        }
+    };
+    ids.push(ok(site, 0, &format!("network create -d overlay {name}")));
+    ok(site, 0, &format!("network rm {}", ids.join(" ")));
 }

@@ -169,6 +169,22 @@ pub async fn remove(manager: &Manager, id: &str) -> Result<()> {
     Ok(())
 }
 
+/// The swarm network of exactly this name. Ids that begin with it do not matter.
+pub async fn named(manager: &Manager, name: &str) -> Result<Option<api::Network>> {
+    let request = proto::ListNetworksRequest {
+        filters: Some(proto::list_networks_request::Filters {
+            names: vec![name.to_owned()],
+            ..Default::default()
+        }),
+        ..Default::default()
+    };
+    let found = ask!(manager, list_networks, request)?.networks;
+    Ok(found
+        .iter()
+        .map(network::from_network)
+        .find(|it| it.name == name))
+}
+
 /// A swarm network by id, name or id prefix; none if it does not exist.
 pub async fn find(manager: &Manager, reference: &str) -> Result<Option<api::Network>> {
     match lookup::network(manager, reference).await {
