@@ -21,6 +21,7 @@ const NOT_LABELS: &[&str] = &[
     "skep.copies",
     "skep.copies.status",
     "skep.creating",
+    "skep.no-node-expansion",
     "skep.node.{node}",
     "skep.problem",
     // Tags of restic snapshots.

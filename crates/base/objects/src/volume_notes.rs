@@ -11,6 +11,8 @@ pub enum Note<'a> {
     Problem,
     /// The driver was asked for the volume, and may have made it.
     Creating,
+    /// Nodes need not expand the volume: it has not grown, or its driver says so.
+    NoNodeExpansion,
     /// What the driver calls the snapshot of this name. Empty while it was asked for one and has not answered.
     Snapshot(&'a str),
     /// What the driver calls a node that the volume is attached to. The node may be gone when this is needed.
@@ -22,6 +24,7 @@ impl Note<'_> {
         match self {
             Self::Problem => "skep.problem".to_owned(),
             Self::Creating => "skep.creating".to_owned(),
+            Self::NoNodeExpansion => "skep.no-node-expansion".to_owned(),
             Self::Snapshot(name) => format!("{SNAPSHOT}{name}"),
             Self::NodeName(node) => format!("skep.node.{node}"),
         }

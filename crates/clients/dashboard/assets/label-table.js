@@ -45,6 +45,7 @@ export const CSI_SOCKET_LABEL = "skep.csi.socket";
 export const VOLUME_ID_LABEL = "skep.volume.id";
 export const VOLUME_FROM_LABEL = "skep.volume.from";
 export const VOLUME_FROM_SNAPSHOT_LABEL = "skep.volume.from-snapshot";
+export const VOLUME_SNAPSHOT_OPT_LABEL = "skep.volume.snapshot-opt.";
 export const SNAPSHOT_LABEL = "skep.snapshot.";
 export const REGISTRY_LABEL = "skep.registry";
 export const REGISTRY_USER_LABEL = "skep.registry.user";

@@ -5,6 +5,7 @@
 
 mod crashes;
 mod kinds;
+mod local_storage;
 mod service;
 
 use std::path::Path;
@@ -148,7 +149,7 @@ fn driver_and_daemon_restart(site: &mut Site, storage: &Storage, at: usize) {
     site.cluster.hosts[at].start().unwrap();
     eventually("the new daemon has found the volume", || {
         let calls = storage.take_calls();
-        let found = calls.iter().any(|call| call.contains("NodeExpandVolume"));
+        let found = calls.iter().any(|call| call.contains("NodePublishVolume"));
         if found {
             Ok(())
         } else {

@@ -67,6 +67,11 @@ impl NodeDriver {
                 .push(format!("{call}: there is no such volume"));
             return Err(Status::not_found("there is no such volume"));
         };
+        state.expect(
+            volume.home.as_ref().is_none_or(|it| *it == self.node),
+            &call,
+            "it is on another node",
+        );
         let done = act(&call, &mut state, &mut volume);
         state.volumes.insert(id.to_owned(), volume);
         Ok(done)
@@ -84,13 +89,30 @@ impl NodeDriver {
         _: csi::GetPluginCapabilitiesRequest,
     ) -> Result<csi::GetPluginCapabilitiesResponse, Status> {
         let service = |service: csi::PluginService| csi::PluginCapability {
-            service: Some(csi::TypedCapability {
-                r#type: service as i32,
-            }),
+            service: capability(service as i32).rpc,
+            volume_expansion: None,
         };
-        Ok(csi::GetPluginCapabilitiesResponse {
-            capabilities: vec![service(csi::PluginService::Controller)],
-        })
+        let traits = self.shared.state.lock().traits;
+        let expansion = match traits.expands_offline {
+            true => csi::Expansion::Offline,
+            false => csi::Expansion::Online,
+        };
+        let expansion = csi::PluginCapability {
+            service: None,
+            volume_expansion: capability(expansion as i32).rpc,
+        };
+        let mut capabilities = vec![service(csi::PluginService::Controller), expansion];
+        capabilities.extend(
+            traits
+                .is_local
+                .then(|| service(csi::PluginService::AccessibilityConstraints)),
+        );
+        Ok(csi::GetPluginCapabilitiesResponse { capabilities })
+    }
+
+    pub(super) fn topology(&self, state: &State) -> Option<csi::Topology> {
+        let segments = [("node".to_owned(), self.node.clone())].into();
+        state.traits.is_local.then_some(csi::Topology { segments })
     }
 
     fn controller_can(
@@ -101,7 +123,10 @@ impl NodeDriver {
         let all = [
             Can::CreateDeleteVolume,
             Can::PublishUnpublishVolume,
-            Can::ExpandVolume,
+            match self.shared.state.lock().traits.expands_on_node_only {
+                true => Can::Unknown,
+                false => Can::ExpandVolume,
+            },
             Can::CreateDeleteSnapshot,
             Can::CloneVolume,
         ];
@@ -139,6 +164,7 @@ impl NodeDriver {
                 }
                 let volume = Volume {
                     name: asked.name,
+                    home: state.traits.is_local.then(|| self.node.clone()),
                     capacity_bytes,
                     is_for_one_node: mode == Some(csi::Mode::SingleNodeWriter),
                     ..Volume::default()
@@ -151,6 +177,7 @@ impl NodeDriver {
             volume: Some(csi::Volume {
                 volume_id: id,
                 capacity_bytes,
+                accessible_topology: self.topology(&state).into_iter().collect(),
                 ..csi::Volume::default()
             }),
         })
@@ -211,8 +238,18 @@ impl NodeDriver {
         self.with(
             "ControllerExpandVolume",
             &asked.volume_id,
-            |_, _, volume| {
-                volume.capacity_bytes = wanted;
+            |call, state, volume| {
+                state.expect(
+                    !state.traits.expands_on_node_only,
+                    call,
+                    "only nodes expand",
+                );
+                state.expect(
+                    !state.traits.expands_offline || volume.attached.is_empty(),
+                    call,
+                    "it is in use",
+                );
+                (volume.capacity_bytes, volume.has_grown) = (wanted, true);
             },
         )?;
         Ok(csi::ControllerExpandVolumeResponse {

@@ -40,6 +40,7 @@ pub(crate) struct State {
     snapshots: BTreeSet<String>,
     /// The drivers mount volumes in one step.
     has_no_staging: bool,
+    traits: Traits,
     /// The method whose next call is done and never answered.
     withheld: Option<String>,
     /// Every call, as `node1 NodeStageVolume vol-1`.
@@ -48,12 +49,25 @@ pub(crate) struct State {
     faults: Vec<String>,
 }
 
+/// How the drivers differ from those of network storage with online expansion.
+#[derive(Debug, Default, Clone, Copy)]
+pub struct Traits {
+    /// A volume is on the node whose controller has created it, in the topology `node=NAME`.
+    pub is_local: bool,
+    pub expands_offline: bool,
+    pub expands_on_node_only: bool,
+    pub fails_to_expand_on_node: bool,
+}
+
 /// A volume, and what each node has of it.
 #[derive(Debug, Default)]
 pub(crate) struct Volume {
     name: String,
     capacity_bytes: i64,
     is_for_one_node: bool,
+    /// The node of a local volume.
+    home: Option<String>,
+    has_grown: bool,
     attached: BTreeSet<String>,
     staged: BTreeSet<String>,
     published: BTreeSet<String>,
@@ -138,6 +152,11 @@ impl Storage {
     /// Makes its drivers such that mount in one step. None may listen yet.
     pub fn do_without_staging(&self) {
         self.state().has_no_staging = true;
+    }
+
+    /// Capabilities are read when a driver is first used.
+    pub fn set_traits(&self, traits: Traits) {
+        self.state().traits = traits;
     }
 
     pub fn snapshots(&self) -> BTreeSet<String> {

@@ -39,6 +39,7 @@ impl NodeDriver {
     ) -> Result<csi::NodeGetInfoResponse, Status> {
         Ok(csi::NodeGetInfoResponse {
             node_id: self.node.clone(),
+            accessible_topology: self.topology(&self.shared.state.lock()),
             ..csi::NodeGetInfoResponse::default()
         })
     }
@@ -110,6 +111,9 @@ impl NodeDriver {
         &self,
         asked: csi::NodeExpandVolumeRequest,
     ) -> Result<csi::Done, Status> {
+        if self.shared.state.lock().traits.fails_to_expand_on_node {
+            return Err(Status::internal("the disk is full"));
+        }
         self.with(
             "NodeExpandVolume",
             &asked.volume_id,
@@ -117,6 +121,12 @@ impl NodeDriver {
                 let has_it =
                     volume.staged.contains(&self.node) || volume.published.contains(&self.node);
                 state.expect(has_it, call, "it is not staged");
+                let wanted = asked.capacity_range.map_or(0, |it| it.required_bytes);
+                let is_due = match state.traits.expands_on_node_only {
+                    true => wanted > volume.capacity_bytes,
+                    false => volume.has_grown && wanted == volume.capacity_bytes,
+                };
+                state.expect(is_due, call, "it has not grown to that size");
             },
         )?;
         Ok(csi::Done {})

@@ -21,7 +21,11 @@ impl NodeDriver {
         &self,
         asked: csi::CreateSnapshotRequest,
     ) -> Result<csi::CreateSnapshotResponse, Status> {
-        let (source, id) = (asked.source_volume_id, format!("snapshot-{}", asked.name));
+        let pool = asked.parameters.get("pool").map_or("", String::as_str);
+        let (source, id) = (
+            asked.source_volume_id,
+            format!("{pool}@snapshot-{}", asked.name),
+        );
         let is_new = self.with("CreateSnapshot", &source, |_, state, _| {
             state.snapshots.insert(id.clone())
         })?;

@@ -1649,6 +1649,9 @@ pub struct VolumeAssignment {
     pub access_mode: ::core::option::Option<VolumeAccessMode>,
     #[prost(message, repeated, tag = "7")]
     pub secrets: ::prost::alloc::vec::Vec<VolumeSecret>,
+    /// skep's own: the size that the node expands the volume to, or 0 if it needs no expansion. It is not stored.
+    #[prost(int64, tag = "1000")]
+    pub expand_to_bytes: i64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct VolumeAttachment {

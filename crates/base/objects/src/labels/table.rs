@@ -127,6 +127,8 @@ table! {
             "The cluster volume to clone";
         VOLUME_FROM_SNAPSHOT_LABEL = "skep.volume.from-snapshot", [Volume], any, "", "",
             "The snapshot to create the volume from";
+        VOLUME_SNAPSHOT_OPT_LABEL = "skep.volume.snapshot-opt.", [Volume], any, "", "",
+            "A parameter that the driver gets for each snapshot of the volume";
         SNAPSHOT_LABEL = "skep.snapshot.", [Volume], any, "", "",
             "The volume has a snapshot with this name";
     }

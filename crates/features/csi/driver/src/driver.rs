@@ -13,7 +13,9 @@ use tonic::{Code, Request, Status};
 use tonic_prost::ProstCodec;
 
 use crate::call::Call;
-use crate::messages::{GetPluginCapabilitiesRequest, GetPluginInfoRequest, PluginService};
+use crate::messages::{
+    Expansion, GetPluginCapabilitiesRequest, GetPluginInfoRequest, PluginService,
+};
 
 /// Why a call to a driver failed.
 #[derive(Clone, Debug, thiserror::Error)]
@@ -59,6 +61,7 @@ pub struct DriverParts {
     pub has_controller: bool,
     /// Its volumes may be out of reach for some nodes.
     pub has_topology: bool,
+    pub expansion: Expansion,
 }
 
 /// A client for a driver. It connects when it is first needed, and again after a failure. Clones share the connection.
@@ -126,11 +129,22 @@ impl Driver {
             let mut services = capabilities.capabilities.iter().filter_map(|c| c.service);
             services.any(|service| service.r#type == wanted as i32)
         };
+        let expands = |wanted: &Expansion| {
+            let mut kinds = capabilities
+                .capabilities
+                .iter()
+                .filter_map(|c| c.volume_expansion);
+            kinds.any(|kind| kind.r#type == *wanted as i32)
+        };
         Ok(DriverParts {
             name: info.name,
             version: info.vendor_version,
             has_controller: has(PluginService::Controller),
             has_topology: has(PluginService::AccessibilityConstraints),
+            expansion: [Expansion::Online, Expansion::Offline]
+                .into_iter()
+                .find(expands)
+                .unwrap_or_default(),
         })
     }
 }

@@ -6,16 +6,15 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use parking_lot::Mutex;
 use skep_csi::messages as csi;
-use skep_csi::names::{CONTROLLER_KIND, is_same};
 use skep_csi::{Call, CsiError, Driver, DriverParts, capability};
 use skep_manager::support::Engines;
 use skep_manager::volumes::calls::{Answer, VolumeCall, was_never_asked_for};
-use skep_objects::swarmkit::{Node, Volume, node_status};
+use skep_objects::swarmkit::Volume;
 use skep_store::View;
 use tonic::Code;
 
 use super::dial::dial;
-use super::{CallError, Controllers, requests};
+use super::{CallError, Controllers, requests, topology};
 
 impl From<CsiError> for CallError {
     fn from(error: CsiError) -> Self {
@@ -30,8 +29,8 @@ impl From<CsiError> for CallError {
 #[derive(Debug)]
 pub struct NodeControllers {
     engines: Arc<Engines>,
-    /// By driver. The last one that has answered.
-    known: Mutex<BTreeMap<String, Arc<Controller>>>,
+    /// Those that have answered, by driver and node.
+    known: Mutex<BTreeMap<(String, String), Arc<Controller>>>,
 }
 
 /// A driver's controller service on one node.
@@ -51,27 +50,22 @@ impl NodeControllers {
         }
     }
 
-    /// The controller service that answered last, or the first one that does.
-    async fn find(&self, view: &View, driver: &str) -> Result<Arc<Controller>, CallError> {
-        let nodes: Vec<&str> = view
-            .nodes()
-            .filter(|node| has_controller(node, driver))
-            .map(|node| node.id.as_str())
-            .collect();
-        let known = self.known.lock().get(driver).cloned();
-        if let Some(known) = known.filter(|known| nodes.contains(&known.node.as_str())) {
-            return Ok(known);
-        }
+    /// The best controller service for a volume that answers.
+    async fn find(&self, view: &View, volume: &Volume) -> Result<Arc<Controller>, CallError> {
+        let driver = requests::driver(volume).name;
         let mut error = CallError {
-            text: format!("no node runs the driver {driver}"),
+            text: format!("no node in the volume's topology runs the driver {driver}"),
             is_final: false,
         };
-        for node in nodes {
-            match self.open(node, driver).await {
+        for node in topology::controller_nodes(view, volume) {
+            let key = (driver.clone(), node);
+            if let Some(known) = self.known.lock().get(&key) {
+                return Ok(known.clone());
+            }
+            match self.open(&key.1, &driver).await {
                 Ok(controller) => {
                     let controller = Arc::new(controller);
-                    let mut known = self.known.lock();
-                    known.insert(driver.to_owned(), controller.clone());
+                    self.known.lock().insert(key, controller.clone());
                     return Ok(controller);
                 }
                 Err(refused) => error.text = format!("driver {driver}: {refused}"),
@@ -102,21 +96,10 @@ impl NodeControllers {
     }
 }
 
-fn has_controller(node: &Node, driver: &str) -> bool {
-    let is_ready = |node: &Node| {
-        let status = node.status.as_ref();
-        status.is_some_and(|status| status.state() == node_status::State::Ready)
-    };
-    let engine = node.description.as_ref().and_then(|d| d.engine.as_ref());
-    let mut plugins = engine.into_iter().flat_map(|engine| &engine.plugins);
-    is_ready(node) && plugins.any(|it| it.r#type == CONTROLLER_KIND && is_same(&it.name, driver))
-}
-
 #[async_trait]
 impl Controllers for NodeControllers {
     fn has_driver(&self, view: &View, volume: &Volume) -> bool {
-        let name = requests::driver(volume).name;
-        view.nodes().any(|node| has_controller(node, &name))
+        !topology::controller_nodes(view, volume).is_empty()
     }
 
     async fn make(
@@ -126,7 +109,7 @@ impl Controllers for NodeControllers {
         call: &VolumeCall,
     ) -> Result<Answer, CallError> {
         let name = requests::driver(volume).name;
-        let controller = self.find(view, &name).await?;
+        let controller = self.find(view, volume).await?;
         let answer = match call {
             VolumeCall::Create => controller.create(view, volume).await,
             VolumeCall::Delete => controller.delete(view, volume).await,
@@ -140,7 +123,7 @@ impl Controllers for NodeControllers {
         };
         if answer.as_ref().is_err_and(|error| !error.is_final) {
             // The next attempt may go to another node, and asks again what the driver can do.
-            self.known.lock().remove(&name);
+            self.known.lock().remove(&(name, controller.node.clone()));
         }
         answer
     }
@@ -185,7 +168,16 @@ impl Controller {
             text: "CreateVolume: the driver's answer has no volume".to_owned(),
             is_final: false,
         })?;
-        Ok(Answer::Created(requests::created(volume, created)))
+        let created = requests::created(volume, created);
+        // Its id is needed to delete it.
+        if topology::is_misplaced(volume, &created.accessible_topology) && !volume.pending_delete {
+            return Err(CallError {
+                text: "the driver has created the volume outside its required topology: remove it"
+                    .to_owned(),
+                is_final: false,
+            });
+        }
+        Ok(Answer::Created(created))
     }
 
     async fn delete(&self, view: &View, volume: &Volume) -> Result<Answer, CallError> {
@@ -249,14 +241,32 @@ impl Controller {
     }
 
     async fn expand(&self, view: &View, volume: &Volume) -> Result<Answer, CallError> {
-        if !self.can(csi::ControllerRpc::ExpandVolume) {
-            return Err(CallError {
-                text: "the driver does not support volume expansion".to_owned(),
-                is_final: true,
-            });
-        }
         let spec = requests::spec(volume);
         let range = spec.capacity_range.unwrap_or_default();
+        let refuse = |text: &str| {
+            Err(CallError {
+                text: text.to_owned(),
+                is_final: true,
+            })
+        };
+        match (
+            self.parts.expansion,
+            self.can(csi::ControllerRpc::ExpandVolume),
+        ) {
+            (csi::Expansion::Offline, _) if !volume.publish_status.is_empty() => {
+                return refuse("the driver expands only unused volumes: drain the volume");
+            }
+            (csi::Expansion::Unknown, false) => {
+                return refuse("the driver does not support volume expansion");
+            }
+            (_, false) => {
+                return Ok(Answer::Expanded {
+                    capacity_bytes: range.required_bytes,
+                    needs_node_expansion: true,
+                });
+            }
+            (_, true) => {}
+        }
         let request = csi::ControllerExpandVolumeRequest {
             volume_id: id(volume),
             capacity_range: Some(csi::CapacityRange {
@@ -270,6 +280,7 @@ impl Controller {
         Ok(Answer::Expanded {
             // Some drivers round down, and would be asked again for ever.
             capacity_bytes: answer.capacity_bytes.max(range.required_bytes),
+            needs_node_expansion: answer.node_expansion_required,
         })
     }
 }

@@ -9,6 +9,7 @@ mod requests;
 mod retries;
 mod service;
 mod snapshots;
+mod topology;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -124,7 +125,9 @@ fn observe(event: &Event, marked: &mut BTreeSet<String>, retries: &mut Retries) 
         Event::Updated {
             old: Object::Node(old),
             new: Object::Node(new),
-        } if old.description != new.description => marked.extend(retries.take_all()),
+        } if old.description != new.description || old.status != new.status => {
+            marked.extend(retries.take_all())
+        }
         event => {
             if let Some(Object::Volume(volume)) = event.object() {
                 marked.insert(volume.id.clone());
@@ -146,7 +149,10 @@ async fn attempt(
     };
     if !controllers.has_driver(&view, &volume) {
         let driver = requests::driver(&volume).name;
-        let problem = format!("no node runs the driver {driver}");
+        let problem = match view.nodes().any(|it| topology::has_controller(it, &driver)) {
+            true => format!("no node in the volume's topology runs the driver {driver}"),
+            false => format!("no node runs the driver {driver}"),
+        };
         debug!(
             volume.name = volume.name(),
             reason = problem,

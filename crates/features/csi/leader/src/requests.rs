@@ -81,18 +81,46 @@ pub(super) fn create(
     })
 }
 
+fn find<'a>(view: &'a View, name: &str) -> Option<&'a Volume> {
+    let known = view.by_name::<Volume>(name).next();
+    Some(known.or_else(|| view.volume(name))?)
+}
+
+/// The volume and the snapshot of `VOLUME@SNAPSHOT`. Without such a volume it is the driver's id, as with ZFS.
+fn source_snapshot<'a>(view: &'a View, volume: &'a Volume) -> Option<(&'a Volume, &'a str)> {
+    let (of, name) = label(volume, SNAPSHOT_LABEL)?.split_once('@')?;
+    Some((find(view, of)?, name))
+}
+
+/// The volume whose content a new one gets.
+pub(super) fn source<'a>(view: &'a View, volume: &'a Volume) -> Option<&'a Volume> {
+    let of_snapshot = source_snapshot(view, volume).map(|(of, _)| of);
+    of_snapshot.or_else(|| find(view, label(volume, SOURCE_LABEL)?))
+}
+
+pub(super) fn snapshot_parameters(volume: &Volume) -> BTreeMap<String, String> {
+    let labels = spec(volume)
+        .annotations
+        .unwrap_or_default()
+        .labels
+        .into_iter();
+    let own = labels.filter_map(|(key, value)| {
+        Some((
+            key.strip_prefix(skep_objects::VOLUME_SNAPSHOT_OPT_LABEL)?
+                .to_owned(),
+            value,
+        ))
+    });
+    own.collect()
+}
+
 fn content(view: &View, volume: &Volume) -> Result<Option<csi::VolumeContentSource>, CallError> {
     let source = |id: &str| Some(csi::SourceId { id: id.to_owned() });
-    let find = |name: &str| {
-        let known = view.by_name::<Volume>(name).next();
-        let known = known.or_else(|| view.volume(name));
-        known.ok_or_else(|| refuse(format!("volume {name} not found")))
-    };
     if let Some(snapshot) = label(volume, SNAPSHOT_LABEL) {
-        let id = match snapshot.split_once('@') {
-            Some((of, name)) => volume_notes::read(find(of)?, Note::Snapshot(name))
+        let id = match source_snapshot(view, volume) {
+            Some((of, name)) => volume_notes::read(of, Note::Snapshot(name))
                 .filter(|id| !id.is_empty())
-                .ok_or_else(|| refuse(format!("volume {of} has no snapshot {name}")))?,
+                .ok_or_else(|| refuse(format!("volume {} has no snapshot {name}", of.name())))?,
             None => snapshot,
         };
         return Ok(Some(csi::VolumeContentSource {
@@ -103,7 +131,7 @@ fn content(view: &View, volume: &Volume) -> Result<Option<csi::VolumeContentSour
     let Some(name) = label(volume, SOURCE_LABEL) else {
         return Ok(None);
     };
-    let known = find(name)?;
+    let known = find(view, name).ok_or_else(|| refuse(format!("volume {name} not found")))?;
     let info = known.volume_info.as_ref().ok_or_else(|| CallError {
         text: format!("volume {} is not created yet", known.name()),
         is_final: true,

@@ -31,6 +31,10 @@ impl Retries {
     pub(super) fn note(&mut self, volume: &str, call: VolumeCall, is_done: bool) {
         let calls = self.0.entry(volume.to_owned()).or_default();
         if is_done {
+            if matches!(call, VolumeCall::Detach(_)) {
+                // An offline expansion has waited for this.
+                calls.remove(&VolumeCall::Expand);
+            }
             calls.remove(&call);
         } else {
             let retry = calls.entry(call).or_insert_with(|| Retry {

@@ -46,6 +46,7 @@ impl Controller {
         let request = csi::CreateSnapshotRequest {
             source_volume_id: id(volume),
             name: format!("skep-{}-{name}", volume.id),
+            parameters: requests::snapshot_parameters(volume),
             secrets: requests::secrets(view, volume)?,
         };
         let taken = self.call(request).await?.snapshot;

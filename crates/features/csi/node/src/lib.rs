@@ -25,6 +25,7 @@ use parking_lot::Mutex;
 use skep_csi::names::is_same;
 use skep_objects::swarmkit::{NodeDescription, VolumeAssignment};
 use skep_plugin::Plugins;
+use skep_supervisor::StatusHandle;
 use tokio::sync::{Notify, watch};
 use tracing::warn;
 
@@ -65,6 +66,7 @@ struct Inner {
     changed: Notify,
     /// Whether the node releases all volumes, because it is drained or leaves the swarm.
     is_emptied: watch::Sender<bool>,
+    status: Mutex<Option<StatusHandle>>,
 }
 
 /// A volume with an actor.
@@ -99,6 +101,7 @@ impl NodeVolumes {
             given_back: Mutex::default(),
             changed: Notify::new(),
             is_emptied: watch::Sender::new(false),
+            status: Mutex::default(),
         }));
         for assignment in known {
             let id = assignment.id.clone();
@@ -107,6 +110,11 @@ impl NodeVolumes {
             volumes.0.volumes.lock().insert(id, volume);
         }
         volumes
+    }
+
+    /// Sets where failing calls to drivers are reported, for `swarm doctor`.
+    pub fn report_to(&self, status: StatusHandle) {
+        *self.0.status.lock() = Some(status);
     }
 
     pub fn drivers(&self) -> &Drivers {

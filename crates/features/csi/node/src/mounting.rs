@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use skep_backoff::Backoff;
 use skep_csi::messages::{
-    NodeExpandVolumeRequest, NodePublishVolumeRequest, NodeRpc, NodeStageVolumeRequest,
-    NodeUnpublishVolumeRequest, NodeUnstageVolumeRequest,
+    CapacityRange, NodeExpandVolumeRequest, NodePublishVolumeRequest, NodeRpc,
+    NodeStageVolumeRequest, NodeUnpublishVolumeRequest, NodeUnstageVolumeRequest,
 };
 use skep_csi::{CsiError, capability};
 use skep_objects::swarmkit::VolumeAssignment;
@@ -22,6 +22,8 @@ use super::step::{self, Action, Desired, DesiredVolume, Have, Stage};
 
 const FIRST_RETRY_DELAY: Duration = Duration::from_millis(300);
 const MAX_RETRY_DELAY: Duration = Duration::from_secs(60);
+/// A driver that restarts is not reported to the doctor.
+const REPORT_DELAY: Duration = Duration::from_secs(5);
 
 /// A volume's state as tasks see it.
 #[derive(Debug, Default)]
@@ -72,12 +74,14 @@ impl Mounting {
     pub(super) async fn run(mut self) {
         let mut backoff = Backoff::doubling(FIRST_RETRY_DELAY, MAX_RETRY_DELAY);
         let mut drivers = self.volumes.drivers().watch();
+        let mut reported = None;
         loop {
             drop(drivers.borrow_and_update());
             self.reset_if_driver_ended();
             let wanted = self.orders.borrow_and_update().clone();
             let action = step::next(&wanted, &self.have);
             if action == Action::Idle {
+                reported = None;
                 let is_over = matches!(wanted, Desired::Nothing) && self.have.record.is_none();
                 if is_over && self.volumes.give_back(&self.id) {
                     return;
@@ -89,10 +93,23 @@ impl Mounting {
                 continue;
             }
             match self.perform(action, &wanted).await {
-                Ok(()) => backoff.reset(),
+                Ok(()) => {
+                    backoff.reset();
+                    reported = None;
+                }
                 Err(problem) => {
                     let delay = backoff.next_delay();
                     warn!(volume.name = %self.id, ?action, error = %problem, ?delay, "cluster volume is not ready on this node");
+                    if reported.is_none() {
+                        let cause = format!("volume {}: {problem}", self.id);
+                        reported = self
+                            .volumes
+                            .0
+                            .status
+                            .lock()
+                            .as_ref()
+                            .map(|it| it.degrade_after(REPORT_DELAY, cause));
+                    }
                     self.progress
                         .send_modify(|progress| progress.problem = problem);
                     tokio::select! {
@@ -204,8 +221,12 @@ impl Mounting {
 
     async fn expand(&mut self, volume: &Arc<DesiredVolume>) -> Result<(), String> {
         let (driver, record) = self.driver()?;
-        if driver.can.has(NodeRpc::ExpandVolume) {
+        if volume.expand_to_bytes > 0 && driver.can.has(NodeRpc::ExpandVolume) {
             let request = NodeExpandVolumeRequest {
+                capacity_range: Some(CapacityRange {
+                    required_bytes: volume.expand_to_bytes,
+                    limit_bytes: 0,
+                }),
                 volume_id: record.volume_id,
                 volume_path: text(&driver.places.published.join(&self.id)),
                 staging_target_path: self.staging_path(&driver),

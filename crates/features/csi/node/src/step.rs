@@ -28,6 +28,8 @@ pub(super) enum Desired {
 /// A volume with the contents of its secrets.
 pub(super) struct DesiredVolume {
     pub(super) assignment: VolumeAssignment,
+    /// Taken out of the assignment, because any change of that remounts the volume.
+    pub(super) expand_to_bytes: i64,
     pub(super) secrets: BTreeMap<String, String>,
 }
 
@@ -44,7 +46,8 @@ pub type Secrets<'a> = &'a dyn Fn(&str) -> Option<Arc<skep_objects::swarmkit::Se
 
 impl Desired {
     /// A volume, with those of its secrets that are here.
-    pub(super) fn assigned(assignment: VolumeAssignment, secrets: Secrets<'_>) -> Self {
+    pub(super) fn assigned(mut assignment: VolumeAssignment, secrets: Secrets<'_>) -> Self {
+        let expand_to_bytes = std::mem::take(&mut assignment.expand_to_bytes);
         let secrets = assignment.secrets.iter().filter_map(|wanted| {
             let secret = secrets(&wanted.secret)?;
             let data = secret.spec.as_ref()?.data.clone();
@@ -52,6 +55,7 @@ impl Desired {
         });
         Self::Volume(Arc::new(DesiredVolume {
             secrets: secrets.collect(),
+            expand_to_bytes,
             assignment,
         }))
     }

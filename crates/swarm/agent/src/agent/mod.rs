@@ -190,6 +190,9 @@ impl Agent {
 
 /// Starts the features, and the port on which other nodes reach them.
 fn start_services(config: &AgentConfig, port: &Arc<NodePort>) -> (RunningServices, JoinHandle<()>) {
+    if let Some(volumes) = config.executor.volumes() {
+        volumes.report_to(config.services.supervisor.register("cluster volumes"));
+    }
     let services = config.executor.engine().map(|engine| {
         let (identity, executor) = (&config.identity, &config.executor);
         RunningServices::start(

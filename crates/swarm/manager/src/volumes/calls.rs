@@ -40,6 +40,7 @@ pub enum Answer {
     Deleted,
     Expanded {
         capacity_bytes: i64,
+        needs_node_expansion: bool,
     },
     /// The driver's id of a new snapshot.
     Snapshot {
@@ -165,7 +166,10 @@ pub fn record(tx: &mut Tx, id: &str, answer: Answer) -> Result<(), TxError> {
 fn apply(volume: &mut Volume, answer: Answer, is_member: bool) {
     match answer {
         Answer::Created(info) => {
-            volume.volume_info.get_or_insert(info);
+            if volume.volume_info.is_none() {
+                volume.volume_info = Some(info);
+                volume_notes::write(volume, Note::NoNodeExpansion, Some("yes"));
+            }
             volume_notes::write(volume, Note::Creating, None);
         }
         Answer::Attached {
@@ -191,7 +195,13 @@ fn apply(volume: &mut Volume, answer: Answer, is_member: bool) {
             volume.publish_status.retain(|entry| entry.node_id != node);
             volume_notes::write(volume, Note::NodeName(&node), None);
         }
-        Answer::Expanded { capacity_bytes } => {
+        Answer::Expanded {
+            capacity_bytes,
+            needs_node_expansion,
+        } => {
+            if needs_node_expansion {
+                volume_notes::write(volume, Note::NoNodeExpansion, None);
+            }
             if let Some(info) = &mut volume.volume_info {
                 info.capacity_bytes = capacity_bytes;
             }

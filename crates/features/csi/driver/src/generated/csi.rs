@@ -16,13 +16,15 @@ pub struct GetPluginCapabilitiesResponse {
     #[prost(message, repeated, tag = "1")]
     pub capabilities: ::prost::alloc::vec::Vec<PluginCapability>,
 }
-/// One of the driver's services. The other kinds of capability are left out.
+/// One of the driver's services, or its kind of volume expansion.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct PluginCapability {
     #[prost(message, optional, tag = "1")]
     pub service: ::core::option::Option<TypedCapability>,
+    #[prost(message, optional, tag = "2")]
+    pub volume_expansion: ::core::option::Option<TypedCapability>,
 }
-/// The number of a capability. It is a `PluginService`, `ControllerRpc` or `NodeRpc`, depending on the call.
+/// The number of a capability. It is a `PluginService`, `Expansion`, `ControllerRpc` or `NodeRpc`, depending on the call.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct TypedCapability {
     #[prost(int32, tag = "1")]
@@ -263,6 +265,11 @@ pub struct CreateSnapshotRequest {
         ::prost::alloc::string::String,
         ::prost::alloc::string::String,
     >,
+    #[prost(btree_map = "string, string", tag = "4")]
+    pub parameters: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CreateSnapshotResponse {
@@ -365,6 +372,8 @@ pub struct NodeExpandVolumeRequest {
     pub volume_id: ::prost::alloc::string::String,
     #[prost(string, tag = "2")]
     pub volume_path: ::prost::alloc::string::String,
+    #[prost(message, optional, tag = "3")]
+    pub capacity_range: ::core::option::Option<CapacityRange>,
     #[prost(string, tag = "4")]
     pub staging_target_path: ::prost::alloc::string::String,
     #[prost(message, optional, tag = "5")]
@@ -374,6 +383,36 @@ pub struct NodeExpandVolumeRequest {
         ::prost::alloc::string::String,
         ::prost::alloc::string::String,
     >,
+}
+/// Whether a volume may be in use while it is expanded.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum Expansion {
+    Unknown = 0,
+    Online = 1,
+    Offline = 2,
+}
+impl Expansion {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unknown => "EXPANSION_UNKNOWN",
+            Self::Online => "EXPANSION_ONLINE",
+            Self::Offline => "EXPANSION_OFFLINE",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "EXPANSION_UNKNOWN" => Some(Self::Unknown),
+            "EXPANSION_ONLINE" => Some(Self::Online),
+            "EXPANSION_OFFLINE" => Some(Self::Offline),
+            _ => None,
+        }
+    }
 }
 /// A driver's service, by the numbers of the specification.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]

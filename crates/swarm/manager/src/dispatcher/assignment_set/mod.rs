@@ -31,8 +31,8 @@ pub struct AssignmentSet {
     tasks: BTreeMap<String, Arc<Task>>,
     /// For each dependency, the tasks and volumes that need it.
     users: BTreeMap<Dependency, BTreeSet<String>>,
-    /// Volumes that the node may mount, with their sizes.
-    volumes: BTreeMap<String, (VolumeAssignment, i64)>,
+    /// Volumes that the node may mount.
+    volumes: BTreeMap<String, VolumeAssignment>,
 }
 
 impl AssignmentSet {

@@ -8,6 +8,7 @@ use skep_objects::swarmkit::volume_publish_status::State;
 use skep_objects::swarmkit::{
     AssignmentChange, Volume, VolumeAssignment, VolumePublishStatus, VolumeSecret,
 };
+use skep_objects::volume_notes::{self, Note};
 use skep_store::View;
 
 use super::{AssignmentSet, Dependency, change};
@@ -34,12 +35,12 @@ impl AssignmentSet {
                 // lost.
                 State::PendingNodeUnpublish => {
                     let known = self.volumes.entry(id.to_owned());
-                    known.or_insert_with(|| (assignment(view, volume, entry), 0));
+                    known.or_insert_with(|| assignment(view, volume, entry));
                 }
                 State::PendingPublish | State::PendingUnpublish => {}
             }
         }
-        if let Some((known, _)) = self.volumes.remove(id) {
+        if let Some(known) = self.volumes.remove(id) {
             self.release_all(id, secrets(&known), changes);
             changes.push(change(AssignmentAction::Remove, Item::Volume(known)));
         }
@@ -54,12 +55,10 @@ impl AssignmentSet {
         changes: &mut Vec<AssignmentChange>,
     ) {
         let assignment = assignment(view, volume, entry);
-        let capacity_bytes = volume.volume_info.as_ref().map_or(0, |i| i.capacity_bytes);
-        let current = (assignment.clone(), capacity_bytes);
-        if self.volumes.get(&volume.id) == Some(&current) {
+        if self.volumes.get(&volume.id) == Some(&assignment) {
             return;
         }
-        self.volumes.insert(volume.id.clone(), current);
+        self.volumes.insert(volume.id.clone(), assignment.clone());
         self.need_all(view, &volume.id, secrets(&assignment), changes);
         changes.push(change(AssignmentAction::Update, Item::Volume(assignment)));
     }
@@ -81,6 +80,8 @@ fn assignment(view: &View, volume: &Volume, entry: &VolumePublishStatus) -> Volu
         publish_context: entry.publish_context.clone(),
         access_mode: spec.access_mode,
         secrets: secrets.collect(),
+        expand_to_bytes: volume_notes::read(volume, Note::NoNodeExpansion)
+            .map_or(info.capacity_bytes, |_| 0),
     }
 }
 

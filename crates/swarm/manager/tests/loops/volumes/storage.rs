@@ -75,7 +75,10 @@ impl Storage {
                 assert!(nodes.is_empty(), "{} is deleted with its users", volume.id);
                 Answer::Deleted
             }
-            VolumeCall::Expand => Answer::Expanded { capacity_bytes: 0 },
+            VolumeCall::Expand => Answer::Expanded {
+                capacity_bytes: 0,
+                needs_node_expansion: true,
+            },
             VolumeCall::Snapshot(name) => Answer::Snapshot {
                 name: name.clone(),
                 id: format!("{name} of {}", volume.id),

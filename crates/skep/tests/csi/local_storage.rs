@@ -1,0 +1,141 @@
+//! Drivers whose storage is each node's own, and drivers that expand offline or on the node only.
+
+use skep_testkit::csi::{DRIVER, Storage, Traits};
+use skep_testkit::{Site, eventually};
+
+use super::{WORKERS, docker, inspect, listen, running_on, start, wait_until_nothing_is_left};
+
+/// The service `db` runs with the volume `data`.
+fn with_a_volume(traits: Traits, flags: &str) -> (Site, Storage) {
+    let (site, storage) = start();
+    storage.set_traits(traits);
+    WORKERS
+        .into_iter()
+        .for_each(|at| listen(&site, &storage, at));
+    let manager = &site.cluster.hosts[0];
+    manager
+        .docker_with_input(&["secret", "create", "storage", "-"], b"let me in")
+        .ok();
+    create(&site, &format!("--required-bytes 10m {flags} data"));
+    let mount = "--mount type=cluster,source=data,target=/data";
+    docker(
+        manager,
+        &format!(
+            "service create -d --init --name db {mount} {} sleep 1000",
+            site.image
+        ),
+    );
+    eventually("the task runs", || running_on(manager, "db"));
+    (site, storage)
+}
+
+fn create(site: &Site, flags: &str) {
+    docker(
+        &site.cluster.hosts[0],
+        &format!("volume create -d {DRIVER} --type mount --secret password=storage {flags}"),
+    );
+}
+
+fn await_text(site: &Site, volume: &str, text: &str) {
+    eventually(&format!("{volume} shows {text}"), || {
+        let shown = inspect(&site.cluster.hosts[0], volume).to_string();
+        shown.contains(text).then_some(()).ok_or(shown)
+    });
+}
+
+fn await_node_expansion(storage: &Storage) {
+    eventually("the node expands the volume", || {
+        let calls = storage.take_calls().join(", ");
+        calls
+            .contains("NodeExpandVolume")
+            .then_some(())
+            .ok_or(calls)
+    });
+    assert_eq!(storage.faults(), [""; 0]);
+}
+
+#[test]
+fn calls_for_a_local_volume_go_to_its_node_or_wait_for_it() {
+    let traits = Traits {
+        is_local: true,
+        expands_on_node_only: true,
+        ..Traits::default()
+    };
+    let (site, storage) = with_a_volume(traits, "--topology-required node=host5");
+    let manager = &site.cluster.hosts[0];
+    assert_eq!(running_on(manager, "db").unwrap(), "host5");
+    for (volume, flag, node) in [
+        ("other", "--topology-required node=host4", "host4"),
+        ("clone", "--label skep.volume.from=data", "host5"),
+    ] {
+        create(&site, &format!("{flag} {volume}"));
+        await_text(
+            &site,
+            volume,
+            &format!(r#""AccessibleTopology":[{{"Segments":{{"node":"{node}"}}"#),
+        );
+    }
+
+    storage.set_traits(Traits {
+        fails_to_expand_on_node: true,
+        ..traits
+    });
+    manager
+        .skep(&["volume", "update", "--required-bytes=20m", "data"])
+        .ok();
+    eventually("the doctor names the failure", || {
+        let said = manager.skep(&["swarm", "doctor"]).stdout;
+        said.contains("NodeExpandVolume: the disk is full")
+            .then_some(())
+            .ok_or(said)
+    });
+    storage.set_traits(traits);
+    listen(&site, &storage, WORKERS[1]);
+    await_node_expansion(&storage);
+
+    std::fs::remove_file(
+        site.cluster.hosts[WORKERS[0]]
+            .exec_root()
+            .join("csi/folders.sock"),
+    )
+    .unwrap();
+    eventually("the driver is gone", || {
+        let node = docker(manager, "node inspect host4");
+        (!node.contains(DRIVER)).then_some(()).ok_or(node)
+    });
+    docker(manager, "volume rm other clone");
+    await_text(&site, "other", "no node in the volume's topology");
+    listen(&site, &storage, WORKERS[0]);
+    docker(manager, "service rm db");
+    eventually("the volume is no longer in use", || {
+        let removed = manager.docker(&["volume", "rm", "data"]);
+        (removed.code == 0).then_some(()).ok_or(removed.stderr)
+    });
+    wait_until_nothing_is_left(&site, &storage);
+}
+
+#[test]
+fn an_offline_expansion_waits_for_a_drain_and_snapshots_have_parameters() {
+    let traits = Traits {
+        expands_offline: true,
+        ..Traits::default()
+    };
+    let (site, storage) = with_a_volume(traits, "--label skep.volume.snapshot-opt.pool=tank");
+    let manager = &site.cluster.hosts[0];
+    let update = |flag: &str| manager.skep(&["volume", "update", flag, "data"]).ok();
+    update("--snapshot=monday");
+    await_text(&site, "data", "tank@snapshot-");
+    let id = storage.snapshots().pop_first().unwrap();
+    create(
+        &site,
+        &format!("--label skep.volume.from-snapshot={id} restored"),
+    );
+    await_text(&site, "restored", "folder-2");
+
+    update("--required-bytes=20m");
+    await_text(&site, "data", "drain the volume");
+    update("--availability=drain");
+    await_text(&site, "data", &format!(r#""CapacityBytes":{}"#, 20 << 20));
+    update("--availability=active");
+    await_node_expansion(&storage);
+}
