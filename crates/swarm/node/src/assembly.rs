@@ -189,6 +189,10 @@ impl RunningManager for RealManager {
         Some(self.manager.store().view())
     }
 
+    fn watch(&self) -> Option<skep_store::Watch> {
+        Some(self.manager.store().watch().1)
+    }
+
     fn leads(&self) -> bool {
         *self.manager.leads().borrow()
     }

@@ -45,6 +45,10 @@ pub trait RunningManager: Send + Sync {
     fn view(&self) -> Option<View> {
         None
     }
+    /// The changes of that store.
+    fn watch(&self) -> Option<skep_store::Watch> {
+        None
+    }
     /// Whether it is the leader.
     fn leads(&self) -> bool {
         false

@@ -23,6 +23,11 @@ impl SwarmNode {
         manager.view().ok_or(SwarmError::ManagerNotReady)
     }
 
+    /// The changes of this manager's store from now on. `None` on other nodes.
+    pub fn watch_store(&self) -> Option<skep_store::Watch> {
+        self.membership().manager().ok()?.watch()
+    }
+
     /// Whether this node's manager is the leader.
     pub fn leads(&self) -> bool {
         let manager = self.membership().manager();

@@ -6,6 +6,7 @@
 //! - [`replicate_built_images`]: replicates what was built on it.
 
 mod built_images;
+mod deletions;
 mod endpoint;
 mod registry_replicas;
 mod tags;

@@ -17,6 +17,8 @@ use skep_objects::swarmkit::node_status::State;
 use skep_supervisor::StatusHandle;
 use tokio::sync::Notify;
 
+use crate::deletions::{self, PendingDeletions};
+
 /// How often to check that the nodes with replicas still exist.
 const CHECK_INTERVAL: Duration = Duration::from_secs(300);
 /// A node that has been gone for this long counts as having lost its replicas.
@@ -75,7 +77,12 @@ impl RegistryReplicas {
     /// Runs until dropped.
     pub async fn keep(&self, status: &StatusHandle) {
         let mut known = KnownCopies::default();
+        let (mut store, mut pending) = (None, PendingDeletions::default());
         loop {
+            store = store.or_else(|| self.node.watch_store());
+            let delay = pending
+                .complete(&self.images, &self.node, &self.client, status)
+                .await;
             self.follow_tags();
             let nodes = self.nodes(&mut known);
             // One that is gone here has to go there too.
@@ -87,7 +94,12 @@ impl RegistryReplicas {
                 }
             }
             status.succeeded();
-            let _ = tokio::time::timeout(CHECK_INTERVAL, self.changed.notified()).await;
+            tokio::select! {
+                () = self.changed.notified() => {}
+                () = tokio::time::sleep(delay.unwrap_or(CHECK_INTERVAL)) => {}
+                // Another endpoint may have removed the replicas of a manifest that is pushed again.
+                key = deletions::next_change(&mut store) => known.held.retain(|(_, it)| !key.ends_with(&it.digest)),
+            }
         }
     }
 

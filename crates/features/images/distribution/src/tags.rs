@@ -13,8 +13,10 @@ use skep_manager::RecordClient;
 use skep_node::SwarmNode;
 use skep_registry::{ErrorCode, RegistryError, SharedTags};
 use skep_store::View;
-use skep_store::records::Record as _;
+use skep_store::records::Record;
 use tonic::Code;
+
+use crate::deletions::Deletion;
 
 type Result<T> = std::result::Result<T, RegistryError>;
 
@@ -32,13 +34,22 @@ impl SwarmTags {
         Self(node)
     }
 
-    fn records(&self) -> Result<RecordClient<Tag>> {
+    fn records<T: Record>(&self) -> Result<RecordClient<T>> {
         self.0.control().map(RecordClient::new).map_err(unavailable)
     }
 
     /// Without a leader no tag can be set, so this manager's own store has the answer too.
     fn view(&self) -> Result<View> {
         self.0.view().map_err(unavailable)
+    }
+
+    async fn record<T: Record>(&self, name: &str) -> Result<Option<T>> {
+        match self.records()?.get(name).await {
+            Err(status) if status.code() == Code::Unavailable => {
+                T::get(&self.view()?, name).map_err(unavailable)
+            }
+            found => found.map_err(|it| unavailable(it.message())),
+        }
     }
 
     async fn with_prefix(&self, prefix: &str) -> Result<Repositories> {
@@ -56,14 +67,8 @@ impl SwarmTags {
 #[async_trait]
 impl SharedTags for SwarmTags {
     async fn get(&self, repository: &str, tag: &str) -> Result<Option<String>> {
-        let name = key(repository, tag);
-        let found = match self.records()?.get(&name).await {
-            Err(status) if status.code() == Code::Unavailable => {
-                Tag::get(&self.view()?, &name).map_err(unavailable)
-            }
-            found => found.map_err(|it| unavailable(it.message())),
-        };
-        Ok(found?.map(|tag| tag.digest))
+        let found = self.record::<Tag>(&key(repository, tag)).await?;
+        Ok(found.map(|tag| tag.digest))
     }
 
     async fn all(&self, repository: &str) -> Result<BTreeMap<String, String>> {
@@ -82,8 +87,24 @@ impl SharedTags for SwarmTags {
     }
 
     async fn remove(&self, repository: &str, tag: &str) -> Result<bool> {
-        let removed = self.records()?.remove(&key(repository, tag)).await;
+        let removed = self.records::<Tag>()?.remove(&key(repository, tag)).await;
         removed.map_err(|it| unavailable(it.message()))
+    }
+
+    async fn is_deleted(&self, repository: &str, digest: &str) -> Result<bool> {
+        Ok(self
+            .record::<Deletion>(&Deletion::key(repository, digest))
+            .await?
+            .is_some())
+    }
+
+    async fn set_deleted(&self, repository: &str, digest: &str, is_deleted: bool) -> Result<()> {
+        let (records, name) = (self.records()?, Deletion::key(repository, digest));
+        let done = match is_deleted {
+            true => records.put(&name, &Deletion::new()).await,
+            false => records.remove(&name).await.map(drop),
+        };
+        done.map_err(|it| unavailable(it.message()))
     }
 }
 

@@ -51,6 +51,7 @@ impl Registry {
                     let why = format!("{part} was not pushed to {name}");
                     return Err(RegistryError::new(ErrorCode::ManifestBlobUnknown, why));
                 }
+                self.undelete(&whole, &found, &record).await?;
                 if self.tags.is_some() {
                     // Other hosts learn of the tag when its content is here, and then it holds here too.
                     let digest = self

@@ -19,6 +19,16 @@ pub trait SharedTags: Debug + Send + Sync {
     async fn set(&self, repository: &str, tag: &str, digest: &str) -> Result<(), RegistryError>;
     /// Returns whether the tag existed.
     async fn remove(&self, repository: &str, tag: &str) -> Result<bool, RegistryError>;
+
+    /// Whether a manifest was deleted, though some host may still store it.
+    async fn is_deleted(&self, repository: &str, digest: &str) -> Result<bool, RegistryError>;
+
+    async fn set_deleted(
+        &self,
+        repository: &str,
+        digest: &str,
+        is_deleted: bool,
+    ) -> Result<(), RegistryError>;
 }
 
 /// A referrer is stored under this key instead of a tag. No tag has a colon.

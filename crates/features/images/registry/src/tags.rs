@@ -30,6 +30,7 @@ impl Registry {
                 return found.map_err(failed);
             };
             let digest = match is_tag(tag_or_digest) {
+                false if tags.is_deleted(repository.path(), tag_or_digest).await? => None,
                 false => Some(tag_or_digest.to_owned()),
                 true => tags.get(repository.path(), tag_or_digest).await?,
             };
@@ -204,13 +205,42 @@ impl Registry {
         if is_tag(tag_or_digest) {
             return tags.remove(path, tag_or_digest).await;
         }
-        let mut was_there = false;
+        let mut was_there = self
+            .pushed_manifest(repository, tag_or_digest)
+            .await?
+            .is_some();
         for (tag, digest) in tags.all(path).await? {
             if digest == tag_or_digest {
                 was_there |= tags.remove(path, &tag).await?;
             }
         }
+        if was_there {
+            tags.set_deleted(path, tag_or_digest, true).await?;
+        }
         Ok(was_there)
+    }
+
+    /// Cancels the deletion of a manifest that is pushed again. An index must not name a deleted one.
+    pub(crate) async fn undelete(
+        &self,
+        repository: &Reference,
+        digest: &str,
+        manifest: &PushedManifest,
+    ) -> Result<(), RegistryError> {
+        let Some(tags) = &self.tags else {
+            return Ok(());
+        };
+        let path = repository.path();
+        for child in &manifest.manifests {
+            if tags.is_deleted(path, child).await? {
+                let why = format!("manifest {child} was deleted from {path}");
+                return Err(RegistryError::new(ErrorCode::ManifestBlobUnknown, why));
+            }
+        }
+        if tags.is_deleted(path, digest).await? {
+            tags.set_deleted(path, digest, false).await?;
+        }
+        Ok(())
     }
 
     /// Digests of a manifest's referrers, on any host.

@@ -3,6 +3,8 @@
 
 #![allow(clippy::unwrap_used)] // helpers of tests panic as tests do
 
+mod deletes;
+
 use std::path::Path;
 use std::process::{Command, Stdio};
 

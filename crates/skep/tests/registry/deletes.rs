@@ -1,0 +1,141 @@
+//! Referrers and deletions through any endpoint of the swarm's registry.
+
+use serde_json::{Value, json};
+use skep_testkit::{Cluster, eventually, images};
+
+use super::{PASSWORD, add_user, login, printed, skopeo};
+
+const MANIFEST: &str = "application/vnd.oci.image.manifest.v1+json";
+
+/// The status and body of a request to the repository `web` at a manager.
+fn call(cluster: &Cluster, at: usize, method: &str, path: &str, body: &str) -> (String, String) {
+    let url = format!("https://{}:5000/v2/web/{path}", cluster.hosts[at].address);
+    let mut curl = cluster.hosts[0].inside("curl");
+    curl.args([
+        "-sk",
+        "--noproxy",
+        "*",
+        "-w",
+        "%{http_code}",
+        "-X",
+        method,
+        "-d",
+        body,
+        &url,
+    ]);
+    curl.args([
+        "-u",
+        &format!("ann:{PASSWORD}"),
+        "-H",
+        &format!("Content-Type: {MANIFEST}"),
+    ]);
+    let mut body = printed(curl);
+    (body.split_off(body.len() - 3), body)
+}
+
+fn await_copies(cluster: &Cluster, path: &str, count: usize) {
+    let path = format!("/v2/web/{path}?ns=registry.invalid");
+    eventually(&format!("{count} nodes store {path}"), || {
+        let stored = cluster
+            .hosts
+            .iter()
+            .filter(|it| it.api("GET", &path, None).unwrap().status == 200)
+            .count();
+        (stored == count).then_some(()).ok_or(stored.to_string())
+    });
+}
+
+fn logged_in() -> Cluster {
+    let cluster = Cluster::standard()
+        .daemon_flag("--registry=:5000")
+        .start(env!("CARGO_BIN_EXE_skep"))
+        .unwrap();
+    let client = &cluster.hosts[0];
+    add_user(client, "ann", "operator");
+    for manager in &cluster.hosts[..3] {
+        eventually("the registry answers", || {
+            let login = login(
+                client,
+                &format!("{}:5000", manager.address),
+                "ann",
+                PASSWORD,
+            );
+            (login.code == 0).then_some(()).ok_or(login.stderr)
+        });
+    }
+    cluster
+}
+
+#[test]
+fn a_deleted_manifest_is_gone_at_every_endpoint_and_then_from_every_node() {
+    let mut cluster = logged_in();
+    let archive = cluster.dir().join("root.tar");
+    std::fs::write(&archive, images::busybox().unwrap()).unwrap();
+    let (from, to) = (
+        format!("tarball:{}", archive.display()),
+        format!("docker://{}:5000/web:v1", cluster.hosts[1].address),
+    );
+    let push = |cluster: &Cluster| {
+        printed(skopeo(
+            &cluster.hosts[0],
+            &["copy", "--dest-tls-verify=false", &from, &to],
+        ))
+    };
+    push(&cluster);
+    let (_, text) = call(&cluster, 0, "GET", "manifests/v1", "");
+    let digest = skep_image::digest_of(text.as_bytes());
+    let image = format!("manifests/{digest}");
+
+    let mut signature: Value = serde_json::from_str(&text).unwrap();
+    let layer = format!(
+        "blobs/{}",
+        signature["layers"][0]["digest"].as_str().unwrap()
+    );
+    signature["subject"] = json!({"mediaType": MANIFEST, "digest": digest, "size": text.len()});
+    signature["layers"] = json!([]);
+    let signed = skep_image::digest_of(signature.to_string().as_bytes());
+    let referrer = format!("manifests/{signed}");
+    assert_eq!(
+        call(&cluster, 1, "PUT", &referrer, &signature.to_string()).0,
+        "201"
+    );
+    let is_listed = |cluster: &Cluster| {
+        [0, 1, 2].map(|at| {
+            call(cluster, at, "GET", &format!("referrers/{digest}"), "")
+                .1
+                .contains(&signed)
+        })
+    };
+    assert_eq!(is_listed(&cluster), [true; 3]);
+    await_copies(&cluster, &referrer, 2);
+
+    // While a node is down, the deletions cannot be completed.
+    cluster.hosts[4].stop();
+    let statuses = |cluster: &Cluster| [0, 1, 2].map(|at| call(cluster, at, "GET", &image, "").0);
+    for path in [&referrer, &image] {
+        assert_eq!(call(&cluster, 2, "DELETE", path, "").0, "202");
+    }
+    assert_eq!(is_listed(&cluster), [false; 3]);
+    assert_eq!(statuses(&cluster), ["404"; 3]);
+    eventually("the doctor names the deletion", || {
+        let said = cluster.hosts[0].skep(&["swarm", "doctor"]).stdout;
+        said.contains("may still be stored")
+            .then_some(())
+            .ok_or(said)
+    });
+    push(&cluster);
+    assert_eq!(statuses(&cluster), ["200"; 3]);
+    cluster.hosts[4].start().unwrap();
+    eventually("the node is back", || {
+        let states = cluster.hosts[0]
+            .docker(&["node", "ls", "--format={{.Status}}"])
+            .ok();
+        (states.matches("Ready").count() == 5)
+            .then_some(())
+            .ok_or(states)
+    });
+    assert_eq!(call(&cluster, 0, "DELETE", &image, "").0, "202");
+    for path in [&image, &referrer, &layer] {
+        await_copies(&cluster, path, 0);
+    }
+}
