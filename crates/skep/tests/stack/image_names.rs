@@ -102,6 +102,7 @@ fn a_built_name_means_the_newest_build_in_the_swarm() {
 
     // A build changes nothing by itself, also not for added replicas.
     build(worker, "app", 2);
+    the_use_of_a_workers_build_is_reported(second, worker);
     run(Host::docker, second, "service scale -d app=2");
     runs(&cluster, "app", &[1, 1]);
     let mut read = second
@@ -224,5 +225,23 @@ fn a_stack_that_never_resolves_follows_its_name_when_tasks_are_replaced() {
         assert_eq!(plan.contains("has a new digest"), expected == 3, "{plan}");
         run(Host::docker, host, &deploy);
         runs(&cluster, "shop_app", &[expected]);
+    }
+}
+
+fn the_use_of_a_workers_build_is_reported(manager: &Host, worker: &Host) {
+    for (name, warning) in [
+        ("tool", "which is a worker"),
+        ("127.0.0.1:1/tool", "so a node's image is used"),
+    ] {
+        build(worker, name, 9);
+        eventually("the manager knows the build", || {
+            let said = run(
+                Host::docker,
+                manager,
+                &format!("{CREATE} tool --replicas 0 {name}"),
+            );
+            run(Host::docker, manager, "service rm tool");
+            said.contains(warning).then_some(()).ok_or(said)
+        });
     }
 }

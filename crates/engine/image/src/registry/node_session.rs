@@ -123,6 +123,8 @@ impl NodeSession {
         let answer = answer.map_err(silent)??;
         match answer.status.is_success() {
             true => Ok(answer),
+            // The answer to a HEAD request has no body with an error.
+            false if answer.body.is_empty() => Err(ImageError::Registry(answer.status.to_string())),
             false => Err(ImageError::Registry(Refusal::of(&answer).text())),
         }
     }

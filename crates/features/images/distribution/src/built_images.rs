@@ -9,9 +9,11 @@ use skep_client::{CliError, Client, json_lines, url};
 use skep_image::{Images, LastCopy};
 use skep_node::SwarmNode;
 use skep_objects::reference::Reference;
+use skep_objects::swarmkit::Service;
 use skep_objects::swarmkit::node_spec::Availability;
 use skep_objects::swarmkit::node_status::State;
-use skep_supervisor::StatusHandle;
+use skep_store::{Event, Object, Watch};
+use skep_supervisor::{Degradation, StatusHandle};
 
 /// How long tasks on other nodes get to pull a new image by themselves.
 const REPLICATION_DELAY: Duration = Duration::from_secs(10);
@@ -26,21 +28,63 @@ pub async fn replicate_built_images(
     status: &StatusHandle,
 ) {
     let mut changes = images.changes();
+    let (mut store, mut _failures) = (node.watch_store(), Vec::new());
     loop {
-        let _ = tokio::time::timeout(CHECK_INTERVAL, changes.changed()).await;
+        tokio::select! {
+            _ = changes.changed() => {}
+            () = new_service_image(store) => {}
+            () = tokio::time::sleep(CHECK_INTERVAL) => {}
+        }
         tokio::time::sleep(REPLICATION_DELAY).await;
         changes.borrow_and_update();
+        store = node.watch_store();
+        let mut failures = Vec::new();
         // Services cannot be created on other nodes.
         if node.hands_images_on() {
             for copy in images.only_here().await {
-                spread(client, node, &copy, status).await;
+                failures.extend(spread(client, node, &copy, status).await);
             }
+        }
+        _failures = failures;
+    }
+}
+
+/// Waits until a service is created or gets another image.
+async fn new_service_image(store: Option<Watch>) {
+    fn image(service: &Service) -> Option<&String> {
+        Some(
+            &service
+                .spec
+                .as_ref()?
+                .task
+                .as_ref()?
+                .container_spec()?
+                .image,
+        )
+    }
+    let Some(mut store) = store else {
+        return std::future::pending().await;
+    };
+    while let Some(event) = store.recv().await {
+        match &event {
+            Event::Updated {
+                old: Object::Service(old),
+                new: Object::Service(new),
+            } if image(old) == image(new) => {}
+            _ if matches!(event.object(), Some(Object::Service(_))) => return,
+            _ => {}
         }
     }
 }
 
-/// Pulls the image on the first node that is able to.
-async fn spread(client: &Client, node: &SwarmNode, copy: &LastCopy, status: &StatusHandle) {
+/// Pulls the image on the first node that is able to. Returns the report for the doctor if all have failed.
+async fn spread(
+    client: &Client,
+    node: &SwarmNode,
+    copy: &LastCopy,
+    status: &StatusHandle,
+) -> Option<Degradation> {
+    let mut failure = None;
     for other in others(node) {
         match pull(&client.another(), &other, &copy.image).await {
             Ok(()) => {
@@ -51,7 +95,8 @@ async fn spread(client: &Client, node: &SwarmNode, copy: &LastCopy, status: &Sta
                     node.id = other,
                     "image was copied to a second node"
                 );
-                return status.succeeded();
+                status.succeeded();
+                return None;
             }
             Err(error) => {
                 let image = &copy.image;
@@ -59,11 +104,12 @@ async fn spread(client: &Client, node: &SwarmNode, copy: &LastCopy, status: &Sta
                     image,
                     node.id = other,
                     %error,
-                    "replicating an image to a node failed, trying the next node"
-                );
+                    "replicating an image to a node failed, trying the next node" );
+                failure = Some(format!("only this node has the image {image}: {error}"));
             }
         }
     }
+    failure.map(|it| status.degrade(it))
 }
 
 /// Other nodes that run tasks.

@@ -98,7 +98,7 @@ pub async fn pin(
     }
     let same = old.filter(|it| it.image_digest() == Some(&found.digest));
     if found.is_built_elsewhere && same.is_none() {
-        copy_here(call, &wanted.name, &found.digest).await;
+        warnings.extend(copy_here(call, &wanted.name, &found.digest).await);
     }
     store(call, new, wanted, &found, same);
     // Clients take the platforms from their lookup, so they are missing if it has failed.
@@ -252,7 +252,8 @@ fn store(
     });
 }
 
-async fn copy_here(call: &Call, name: &Reference, digest: &str) {
+/// Returns a warning if it fails.
+async fn copy_here(call: &Call, name: &Reference, digest: &str) -> Option<String> {
     let pull = async {
         let (images, pinned) = (
             call.api.images(),
@@ -265,9 +266,14 @@ async fn copy_here(call: &Call, name: &Reference, digest: &str) {
         }
         Ok::<_, ImageError>(())
     };
-    if let Ok(Err(error)) = tokio::time::timeout(COPY_TIMEOUT, pull).await {
-        tracing::warn!(%error, image = name.familiar(), "copying another node's build failed");
-    }
+    let why = match tokio::time::timeout(COPY_TIMEOUT, pull).await {
+        Ok(copied) => copied.err()?.to_string(),
+        Err(_) => format!("it takes more than {} s", COPY_TIMEOUT.as_secs()),
+    };
+    let name = name.familiar();
+    Some(format!(
+        "image {name} was not copied to this manager, so one node may have its only copy: {why}"
+    ))
 }
 
 /// With dockerd nodes, a name without a digest is resolved by each node.

@@ -4,7 +4,7 @@
 use std::time::SystemTime;
 
 use skep_image::{Distribution, ImageError, RegistryAuth, SwarmTag};
-use skep_objects::reference::Reference;
+use skep_objects::reference::{DEFAULT_DOMAIN, Reference};
 use skep_objects::swarmkit::{Node, NodeRole, Service};
 use skep_objects::timestamp::{timestamp, unix_nanos};
 
@@ -65,7 +65,9 @@ pub async fn resolve(
     let Some(mut found) = in_swarm(api, name, tag, deployed.as_ref()).await else {
         return Err(error);
     };
-    if expects_hub {
+    let has_registry_failed =
+        name.domain() != DEFAULT_DOMAIN && !matches!(error, ImageError::NotInRegistry(_));
+    if expects_hub || has_registry_failed {
         let name = name.familiar();
         found.warning = Some(format!(
             "image {name} cannot be resolved in its registry, so a node's image is used: {error}"
@@ -184,6 +186,12 @@ async fn in_swarm(
         // The node with the newest build may be down. An older one must not roll services back.
         let is_stale = same.is_none() && deployed.is_some_and(|it| it.tag_nanos >= tag_nanos);
         let is_from_registry = same.map_or(!tag.info.is_built, |it| it.is_from_registry);
+        if is_on_worker && same.is_none() {
+            let (name, place) = (name.familiar(), place_of(&tag));
+            warning = Some(format!(
+                "image {name} is taken from {place}, which is a worker"
+            ));
+        }
         return (!is_stale).then_some(Resolved {
             digest,
             is_from_registry,
