@@ -288,3 +288,72 @@ fn bridges_that_are_there_are_taken_over_and_left_behind() {
     );
     crate::assert_no_leaks(&mut lab);
 }
+
+#[test]
+fn fixed_ranges_follow_the_addresses_of_a_bridge_and_ipv6_uses_its_pool() {
+    let mut lab = hosts(1);
+    let host = &mut lab.hosts[0];
+    for (bridge, v4, v6) in [
+        ("docker0", "10.1.1.9/20", "fd01::9/56"),
+        ("lan0", "10.2.1.9/24", "fd02::9/64"),
+    ] {
+        sh(
+            host,
+            &format!(
+                "ip link add {bridge} type bridge && ip addr add {v4} dev {bridge} && ip addr add {v6} dev {bridge} nodad"
+            ),
+        );
+    }
+    let subnets = |host: &Host, name: &str| {
+        ask(host, "GET", &format!("/networks/{name}"), None, 200)["IPAM"]["Config"].take()
+    };
+    host.start_with(&[
+        "--ipv6",
+        "--fixed-cidr=10.1.2.0/24",
+        "--fixed-cidr-v6=fd07::/64",
+    ])
+    .unwrap();
+    let expected = json!([
+        {"Subnet": "10.1.0.0/20", "IPRange": "10.1.2.0/24", "Gateway": "10.1.1.9"},
+        {"Subnet": "fd07::/64", "IPRange": "fd07::/64", "Gateway": "fd07::1"},
+    ]);
+    assert_eq!(subnets(host, "bridge"), expected);
+    import(host);
+    let shown = host
+        .docker(&[
+            "run",
+            "--rm",
+            crate::IMAGE,
+            "sh",
+            "-c",
+            "ping -c1 -w5 10.1.1.9 && ip addr",
+        ])
+        .ok();
+    assert!(
+        shown.contains("10.1.2.0/20") && shown.contains("fd07::2/64"),
+        "{shown}"
+    );
+    host.stop();
+
+    assert!(
+        host.start_with(&["--bridge=lan0", "--ipv6", "--fixed-cidr-v6=fd03::/64"])
+            .is_err()
+    );
+    host.start_with(&["--bridge=lan0", "--fixed-cidr=10.3.0.0/24"])
+        .unwrap();
+    assert_eq!(
+        subnets(host, "bridge"),
+        json!([{"Subnet": "10.2.1.0/24", "Gateway": "10.2.1.9"}])
+    );
+    host.stop();
+
+    host.start_with(&[
+        "--bip=10.4.0.1/24",
+        "--ipv6",
+        "--default-address-pool=base=fd09::/56,size=64",
+    ])
+    .unwrap();
+    host.docker(&["network", "create", "--ipv6", "six"]).ok();
+    assert_eq!(subnets(host, "bridge")[1]["Subnet"], "fd09::/64");
+    assert_eq!(subnets(host, "six")[1]["Subnet"], "fd09:0:0:1::/64");
+}

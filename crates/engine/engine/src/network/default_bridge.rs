@@ -1,6 +1,5 @@
 //! Creates the network `bridge` and updates it when the daemon's flags change.
 
-use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::SystemTime;
@@ -9,6 +8,7 @@ use skep_net::{Cidr, ExistingBridge};
 use skep_objects::api::network as api;
 use skep_objects::ids::new_hex_id;
 
+use super::bridge_address::{Family, choose, covers};
 use super::create::with_gateway;
 use super::record::NetworkRecord;
 use super::{Networks, pools, refused};
@@ -39,7 +39,10 @@ impl Networks {
             }
             return Ok(());
         }
-        let found = self.found(wanted)?;
+        let found = match self.found(wanted)? {
+            None if old.is_none() => self.claim_docker0(wanted)?,
+            found => found,
+        };
         let flags = format!("{wanted:?}");
         let is_same = |old: &NetworkRecord| old.made_for == flags && is_at(old, found.as_ref());
         if old.as_deref().is_some_and(is_same) || self.has_containers(&old)? {
@@ -71,6 +74,9 @@ impl Networks {
             .any(|network| network.is_default_bridge() && network.bridge == name);
         let found = self.0.net.existing_bridge(name);
         let found = found.map_err(|error| refused("inspect the default bridge", &error))?;
+        if let Some(found) = found.as_ref().filter(|it| !it.is_own) {
+            return check_range_v6(&self.0.config.default_bridge, found);
+        }
         if found.is_some() || is_own {
             return Ok(());
         }
@@ -87,6 +93,25 @@ impl Networks {
         let found = self.0.net.existing_bridge(&wanted.name);
         let found = found.map_err(|error| refused("inspect the default bridge", &error))?;
         Ok(found.filter(|bridge| !bridge.is_own))
+    }
+
+    /// Takes over a `docker0` that the user has prepared for a fixed range. Any other one may be needed by a dockerd.
+    fn claim_docker0(&self, wanted: &DefaultBridge) -> Result<Option<ExistingBridge>> {
+        if wanted.name != DefaultBridge::default().name
+            || wanted.range.is_none() && wanted.range_v6.is_none()
+        {
+            return Ok(None);
+        }
+        let failed = |error| refused("take over the default bridge", &error);
+        let found = self.0.net.existing_bridge(&wanted.name).map_err(failed)?;
+        let Some(found) = found.filter(|it| it.is_unused && !is_dockerd_running()) else {
+            return Ok(None);
+        };
+        self.0.net.claim_bridge(&wanted.name).map_err(failed)?;
+        Ok(Some(ExistingBridge {
+            is_own: true,
+            ..found
+        }))
     }
 
     /// Whether containers run on the default bridge: it stays as it is, as with dockerd.
@@ -115,26 +140,9 @@ impl Networks {
         found: Option<&ExistingBridge>,
     ) -> Result<NetworkRecord> {
         let wanted = &self.0.config.default_bridge;
-        let has = |v4: bool| {
-            let mut addresses = found.into_iter().flat_map(|found| &found.addresses);
-            addresses
-                .find(|address| address.is_ipv4() == v4)
-                .map(of_gateway)
-        };
-        // A subnet that has no room for the range was chosen before there was one.
-        let range = wanted
-            .range
-            .as_deref()
-            .map(parse("fixed-cidr"))
-            .transpose()?;
-        let has_room = |kept: &api::IpamConfig| {
-            let subnet = parse("bip")(&kept.subnet);
-            range.is_none_or(|range| subnet.is_ok_and(|subnet| subnet.contains(range.addr)))
-        };
-        let before = || kept(old, true).filter(has_room);
-        let mut ipam = vec![self.subnet(wanted, has(true).or_else(before))?];
+        let mut ipam = vec![self.subnet(&Family::v4(wanted)?, old, found)?];
         if wanted.ipv6 {
-            ipam.push(subnet_v6(wanted, has(false).or_else(|| kept(old, false)))?);
+            ipam.push(self.subnet(&Family::v6(wanted)?, old, found)?);
         }
         let bridge = match old {
             // Another engine may have had the usual name when this network was made.
@@ -177,26 +185,45 @@ impl Networks {
 
     fn subnet(
         &self,
-        wanted: &DefaultBridge,
-        kept: Option<api::IpamConfig>,
+        family: &Family,
+        old: Option<&NetworkRecord>,
+        found: Option<&ExistingBridge>,
     ) -> Result<api::IpamConfig> {
-        let config = match (&wanted.address, kept) {
-            (Some(address), _) => of_address("bip", address)?,
-            (None, Some(kept)) => kept,
-            (None, None) => {
-                let range = wanted.range.as_deref().map(parse("fixed-cidr"));
-                match range.transpose()? {
-                    // Alone, it is the whole subnet.
-                    Some(range) => with_gateway(range.network()),
-                    None => with_gateway(self.free_subnet(&self.subnets_taken())?),
-                }
-            }
+        let present = found.and_then(|it| family.address_of(it));
+        let before = || choose(kept(old, family.is_v4).as_slice(), family.range, false);
+        let config = match (family.address.or(present).or_else(before), family.range) {
+            (Some(address), _) => of_gateway(&address),
+            (None, Some(range)) => with_gateway(range),
+            (None, None) if family.is_v4 => with_gateway(self.free_subnet(&self.subnets_taken())?),
+            (None, None) => with_gateway(pools::choose_v6(
+                &self.0.config.default_address_pools,
+                &self.subnets_taken(),
+            )?),
         };
-        completed(
-            config,
-            ("fixed-cidr", wanted.range.as_deref()),
-            ("default-gateway", wanted.gateway, "DefaultGatewayIPv4"),
-        )
+        family.complete(config)
+    }
+}
+
+/// Whether a dockerd runs in this network namespace.
+fn is_dockerd_running() -> bool {
+    let own = std::fs::read_link("/proc/thread-self/ns/net").ok();
+    let mut processes = std::fs::read_dir("/proc").into_iter().flatten().flatten();
+    processes.any(|it| {
+        std::fs::read(it.path().join("comm")).is_ok_and(|name| name == b"dockerd\n")
+            && std::fs::read_link(it.path().join("ns/net")).ok() == own
+    })
+}
+
+/// dockerd refuses such a range for IPv6, and ignores it for IPv4.
+fn check_range_v6(wanted: &DefaultBridge, users: &ExistingBridge) -> Result<()> {
+    let family = Family::v6(wanted)?;
+    match family.address_of(users).zip(family.range) {
+        Some((address, range)) if wanted.ipv6 && !covers(&address, &range) => {
+            Err(EngineError::invalid(format!(
+                "fixed-cidr-v6={range} is outside any subnet implied by addresses on the user-managed default bridge"
+            )))
+        }
+        _ => Ok(()),
     }
 }
 
@@ -221,38 +248,16 @@ fn live_endpoints(config: &EngineConfig) -> Result<Vec<String>> {
     Ok(out)
 }
 
-fn subnet_v6(wanted: &DefaultBridge, kept: Option<api::IpamConfig>) -> Result<api::IpamConfig> {
-    let mut range = wanted.range_v6.as_deref();
-    let config = match (&wanted.address_v6, range, kept) {
-        (Some(address), _, _) => of_address("bip6", address)?,
-        // Alone, it is the whole subnet.
-        (None, Some(subnet), _) => {
-            range = None;
-            with_gateway(parse("fixed-cidr-v6")(subnet)?.network())
-        }
-        (None, None, Some(kept)) => kept,
-        (None, None, None) => with_gateway(pools::choose_v6()),
-    };
-    completed(
-        config,
-        ("fixed-cidr-v6", range),
-        (
-            "default-gateway-v6",
-            wanted.gateway_v6,
-            "DefaultGatewayIPv6",
-        ),
-    )
-}
-
-/// Subnet and gateway of the bridge before.
-fn kept(old: Option<&NetworkRecord>, v4: bool) -> Option<api::IpamConfig> {
+/// The address that the bridge had before.
+fn kept(old: Option<&NetworkRecord>, v4: bool) -> Option<Cidr> {
     let mut configs = old?.ipam.config.iter().flatten();
     let found = configs.find(|config| config.subnet.contains(':') != v4)?;
-    Some(api::IpamConfig {
-        subnet: found.subnet.clone(),
-        gateway: found.gateway.clone(),
-        ..api::IpamConfig::default()
-    })
+    let subnet: Cidr = found.subnet.parse().ok()?;
+    let gateway = found
+        .gateway
+        .parse()
+        .or_else(|_| with_gateway(subnet).gateway.parse());
+    Some(Cidr::new(gateway.ok()?, subnet.prefix))
 }
 
 /// Whether an external bridge still matches the network: it has no address, or the network's
@@ -261,25 +266,13 @@ fn is_at(network: &NetworkRecord, found: Option<&ExistingBridge>) -> bool {
     let Some(found) = found.filter(|found| !found.addresses.is_empty()) else {
         return true;
     };
-    let gateways: Vec<String> = [true, false]
+    let gateways: Vec<IpAddr> = [true, false]
         .into_iter()
         .filter_map(|v4| kept(Some(network), v4))
-        .map(|config| config.gateway)
+        .map(|gateway| gateway.addr)
         .collect();
     let mut addresses = found.addresses.iter();
-    addresses.any(|address| gateways.contains(&address.addr.to_string()))
-}
-
-fn parse(flag: &'static str) -> impl Fn(&str) -> Result<Cidr> {
-    move |text| {
-        text.parse()
-            .map_err(|_| EngineError::invalid(format!("invalid --{flag}: {text:?}")))
-    }
-}
-
-/// `172.17.0.1/16`: the bridge's address and its subnet.
-fn of_address(flag: &'static str, text: &str) -> Result<api::IpamConfig> {
-    Ok(of_gateway(&parse(flag)(text)?))
+    addresses.any(|address| gateways.contains(&address.addr))
 }
 
 fn of_gateway(gateway: &Cidr) -> api::IpamConfig {
@@ -288,32 +281,4 @@ fn of_gateway(gateway: &Cidr) -> api::IpamConfig {
         gateway: gateway.addr.to_string(),
         ..api::IpamConfig::default()
     }
-}
-
-/// With the range of addresses that are given out, and the containers' way out.
-fn completed(
-    mut config: api::IpamConfig,
-    (flag, range): (&'static str, Option<&str>),
-    (gateway_flag, gateway, name): (&'static str, Option<IpAddr>, &str),
-) -> Result<api::IpamConfig> {
-    let subnet = parse("bip")(&config.subnet)?;
-    if let Some(range) = range {
-        let range = parse(flag)(range)?.network();
-        if !subnet.contains(range.addr) || range.prefix < subnet.prefix {
-            return Err(EngineError::invalid(format!(
-                "--{flag} {range} is not within the bridge's subnet {subnet}"
-            )));
-        }
-        config.ip_range = range.to_string();
-    }
-    if let Some(gateway) = gateway {
-        if !subnet.contains(gateway) {
-            return Err(EngineError::invalid(format!(
-                "--{gateway_flag} {gateway} is not within the bridge's subnet {subnet}"
-            )));
-        }
-        let named = BTreeMap::from([(name.to_owned(), gateway.to_string())]);
-        config.aux_address = Some(named);
-    }
-    Ok(config)
 }

@@ -7,6 +7,7 @@
 mod address_plugin;
 mod addresses;
 mod attachments;
+mod bridge_address;
 mod connect;
 mod containers;
 mod create;

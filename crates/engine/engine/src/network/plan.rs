@@ -196,7 +196,7 @@ impl Networks {
             return Err(EngineError::invalid("IPv4 or IPv6 must be enabled"));
         }
         if record.enable_ipv6 && !has(configs, true) {
-            let subnet = pools::choose_v6();
+            let subnet = pools::choose_v6(&self.0.config.default_address_pools, &taken)?;
             record.chosen_subnets.push(subnet.to_string());
             configs.push(of_subnet(subnet, routers));
         }

@@ -31,19 +31,40 @@ pub(crate) fn choose(pools: &[AddressPool], taken: &[Cidr]) -> Result<Cidr> {
         });
         &defaults
     };
-    let candidates = pools.iter().flat_map(subnets);
-    candidates
-        .into_iter()
-        .find(|subnet| !taken.iter().any(|other| other.overlaps(subnet)))
-        .ok_or_else(|| {
-            EngineError::invalid(
-                "all predefined address pools have been fully subnetted".to_owned(),
-            )
-        })
+    first_free(pools.iter().flat_map(subnets), taken)
+}
+
+fn first_free(mut candidates: impl Iterator<Item = Cidr>, taken: &[Cidr]) -> Result<Cidr> {
+    let free = candidates.find(|subnet| !taken.iter().any(|other| other.overlaps(subnet)));
+    free.ok_or_else(|| {
+        EngineError::invalid("all predefined address pools have been fully subnetted")
+    })
+}
+
+/// A subnet of the IPv6 pools that overlaps none of `taken`, or a random one if there is no such pool.
+pub(crate) fn choose_v6(pools: &[AddressPool], taken: &[Cidr]) -> Result<Cidr> {
+    let mut candidates = pools.iter().filter_map(subnets_v6).flatten().peekable();
+    match candidates.peek() {
+        Some(_) => first_free(candidates, taken),
+        None => Ok(unique_local()),
+    }
+}
+
+fn subnets_v6(pool: &AddressPool) -> Option<impl Iterator<Item = Cidr>> {
+    let (base, size) = (pool.base.parse::<Cidr>().ok()?, pool.size);
+    let IpAddr::V6(first) = base.network().addr else {
+        return None;
+    };
+    let count = 1_u128 << size.checked_sub(base.prefix)?.min(16);
+    let step = 1_u128.checked_shl(128_u32.checked_sub(size.into())?)?;
+    Some(
+        (0..count)
+            .map(move |at| Cidr::new(Ipv6Addr::from(first.to_bits() + at * step).into(), size)),
+    )
 }
 
 /// A unique local /64 made from random bits, as RFC 4193 asks.
-pub(crate) fn choose_v6() -> Cidr {
+fn unique_local() -> Cidr {
     let global: u64 = rand::random::<u64>() >> 24;
     let addr = (0xfd_u128 << 120) | (u128::from(global) << 80);
     Cidr::new(IpAddr::V6(Ipv6Addr::from(addr)), 64)

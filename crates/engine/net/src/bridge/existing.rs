@@ -21,12 +21,12 @@ pub(crate) fn existing_bridge(
     let mark = alias(&host.instance, "");
     let ports = links.iter().filter(|port| port.master == Some(link.index));
     let endpoint = |port: &Link| port.alias.strip_prefix(&mark).map(str::to_owned);
+    let (link_local, addresses) = addresses.into_iter().partition(device::is_link_local);
     Ok(Some(ExistingBridge {
         is_own: link.alias.starts_with(&mark),
-        addresses: addresses
-            .into_iter()
-            .filter(|a| !device::is_link_local(a))
-            .collect(),
+        addresses,
+        link_local,
+        is_unused: link.kind == "bridge" && link.alias.is_empty() && ports.clone().next().is_none(),
         endpoints: ports.filter_map(endpoint).collect(),
     }))
 }

@@ -99,6 +99,9 @@ pub struct ExistingBridge {
     pub is_own: bool,
     /// Its addresses but for link-local ones.
     pub addresses: Vec<Cidr>,
+    pub link_local: Vec<Cidr>,
+    /// No daemon has marked it, and nothing is attached to it.
+    pub is_unused: bool,
     /// Ids of this daemon's attached endpoints. This includes removed containers, because the kernel deletes
     /// the ports of removed namespaces asynchronously.
     pub endpoints: Vec<String>,

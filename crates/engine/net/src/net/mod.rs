@@ -87,6 +87,15 @@ impl Net {
             .change(|state| existing_bridge(&mut state.host, name))
     }
 
+    /// Marks an existing bridge as this daemon's, so that a network may configure and remove it.
+    pub fn claim_bridge(&self, name: &str) -> Result<(), NetError> {
+        self.0.change(|state| {
+            let mark = crate::interface_names::alias(&state.host.instance, "");
+            let marked = state.host.route.set_alias(name, &mark);
+            marked.map_err(NetError::netlink(format!("mark bridge {name}")))
+        })
+    }
+
     /// Returns the host's own subnets, from its interfaces and from routes without a gateway, and the
     /// subnets that it has routes to. A container network with such a subnet would cut the host off
     /// from it.
