@@ -7,7 +7,8 @@ pub const LICENCE: &str = env!("CARGO_PKG_LICENSE");
 /// Debian's formats need an address. The project has none, and `.invalid` is reserved for that case.
 pub const MAINTAINER: &str = "skep <skep@skep.invalid>";
 /// The version of Docker that the packages replace. The program tells its clients the same.
-const DOCKER: &str = "28.2.2";
+const DOCKER: &str = "29.9.0";
+const DOCKER_CLI: &str = "28.2.2";
 
 /// The name of a package, and its relations to others.
 #[derive(Debug, Clone)]
@@ -47,6 +48,7 @@ Containers go on while the daemon is restarted or upgraded.",
     #[must_use]
     pub fn docker(version: &str) -> Self {
         let with_epoch = |epoch: &str| format!("{epoch}{DOCKER}");
+        let cli = |epoch: &str| format!("{epoch}{DOCKER_CLI}");
         Self {
             name: "skep-docker",
             version: version.to_owned(),
@@ -57,18 +59,18 @@ packages where others depend on them.",
             has_program: false,
             debian_names: vec![
                 ("docker.io", with_epoch("")),
-                ("docker-cli", with_epoch("")),
+                ("docker-cli", cli("")),
                 ("docker-engine", with_epoch("")),
                 ("docker-ce", with_epoch("5:")),
-                ("docker-ce-cli", with_epoch("5:")),
+                ("docker-ce-cli", cli("5:")),
             ],
             redhat_names: vec![
                 ("docker", with_epoch("")),
-                ("docker-cli", with_epoch("")),
+                ("docker-cli", cli("")),
                 ("docker-engine", with_epoch("")),
                 ("moby-engine", with_epoch("")),
                 ("docker-ce", with_epoch("3:")),
-                ("docker-ce-cli", with_epoch("1:")),
+                ("docker-ce-cli", cli("1:")),
             ],
         }
     }

@@ -65,7 +65,10 @@ pub mod reference;
 
 /// The version of Docker Engine whose API and behaviour skep answers with; clients decide by it what
 /// they may ask.
-pub const ENGINE_VERSION: &str = "28.2.2";
+pub const ENGINE_VERSION: &str = "29.9.0";
+
+/// The version of Docker's command line whose flags, output and API version skep's has.
+pub const CLI_VERSION: &str = "28.2.2";
 
 /// SwarmKit's messages, generated from `proto/docker/swarmkit/v1`.
 #[allow(missing_debug_implementations, clippy::all, clippy::too_many_lines)]

@@ -26,7 +26,7 @@ pub(crate) async fn run(words: &[String]) -> Result<(), CliError> {
         .map_err(|error| usage_error(&error.to_string(), "[OPTIONS] COMMAND [ARG...]", ""))?;
     if root.flag("version") {
         let (name, version) = match program::name() {
-            "docker" => ("Docker", skep_objects::ENGINE_VERSION),
+            "docker" => ("Docker", skep_objects::CLI_VERSION),
             own => (own, env!("CARGO_PKG_VERSION")),
         };
         println!("{name} version {version}, build {}", skep_objects::commit());

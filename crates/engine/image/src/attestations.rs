@@ -139,26 +139,37 @@ impl Images {
         Ok(documents)
     }
 
-    fn attestation_manifest(
-        &self,
-        record: &Record,
-        blobs: &mut Vec<Vec<u8>>,
-    ) -> Result<Vec<u8>, ImageError> {
+    /// The descriptor and the content of each statement about an image, as a push sends them.
+    ///
+    /// # Errors
+    /// A statement cannot be read.
+    pub fn attestation_layers(&self, record: &Record) -> Result<Vec<(Value, Value)>, ImageError> {
         let mut layers = Vec::new();
         for attestation in &record.attestations {
             let mut statement = self.statement(attestation)?;
             let (kind, digest) = record.manifest.split_once(':').unwrap_or_default();
             let subjects = statement["subject"].as_array_mut().into_iter().flatten();
             subjects.for_each(|subject| subject["digest"] = json!({ kind: digest }));
-            let statement = statement.to_string().into_bytes();
-            layers.push(json!({
+            let text = statement.to_string();
+            let descriptor = json!({
                 "mediaType": STATEMENT_TYPE,
-                "digest": digest_of(&statement),
-                "size": statement.len(),
+                "digest": digest_of(text.as_bytes()),
+                "size": text.len(),
                 "annotations": {"in-toto.io/predicate-type": attestation.predicate_type},
-            }));
-            blobs.push(statement);
+            });
+            layers.push((descriptor, statement));
         }
+        Ok(layers)
+    }
+
+    fn attestation_manifest(
+        &self,
+        record: &Record,
+        blobs: &mut Vec<Vec<u8>>,
+    ) -> Result<Vec<u8>, ImageError> {
+        let (layers, statements): (Vec<_>, Vec<_>) =
+            self.attestation_layers(record)?.into_iter().unzip();
+        blobs.extend(statements.iter().map(|it| it.to_string().into_bytes()));
         let diff_ids: Vec<&Value> = layers.iter().map(|layer| &layer["digest"]).collect();
         let config = json!({
             "architecture": "unknown",

@@ -31,22 +31,25 @@ struct ArchiveImage {
 }
 
 impl Images {
-    /// Loads every image of an archive, or those for a platform. Blocks on the stream. Tells how far layers
+    /// Loads every image of an archive, or those for some platforms. Blocks on the stream. Tells how far layers
     /// are, and what was loaded.
-    pub fn load(
+    pub fn load<'p>(
         &self,
         stream: impl Read,
-        platform: Option<&Platform>,
+        platforms: impl IntoIterator<Item = &'p Platform>,
         layers: &Progress,
         progress: &Progress,
     ) -> Result<Vec<String>, ImageError> {
+        let mut platforms: Vec<&Platform> = platforms.into_iter().collect();
+        // Of an index, the first one gets the name.
+        platforms.sort_by_key(|it| crate::host_platform().distance_to(it).is_none());
         let staged = StagedArchive::read(stream, self.0.blobs.staging()?)?;
         let mut loaded = Vec::new();
         if let Some(manifest) = staged.document("manifest.json")? {
             let entries: Vec<ArchiveImage> = serde_json::from_slice(&manifest)
                 .map_err(|error| ImageError::invalid("manifest.json", error))?;
             for entry in entries {
-                let Some(id) = self.load_docker(&staged, &entry, platform, layers)? else {
+                let Some(id) = self.load_docker(&staged, &entry, &platforms, layers)? else {
                     continue;
                 };
                 self.announce(&id, &entry.tags.unwrap_or_default(), progress, &mut loaded)?;
@@ -61,8 +64,14 @@ impl Images {
                     .or(annotations.get(REF_NAME))
                     .cloned();
                 let digest = entry.digest().as_ref();
-                let id = self.load_oci(&staged, digest, platform, layers)?;
+                let id = self.load_oci(&staged, digest, platforms.first().copied(), layers)?;
                 self.announce(&id, name.as_slice(), progress, &mut loaded)?;
+                for platform in platforms.iter().skip(1) {
+                    let other = self.load_oci(&staged, digest, Some(platform), layers)?;
+                    if other != id {
+                        self.announce(&other, &[], progress, &mut loaded)?;
+                    }
+                }
             }
         } else {
             return Err(ImageError::invalid(
@@ -117,13 +126,13 @@ impl Images {
         &self,
         staged: &StagedArchive,
         entry: &ArchiveImage,
-        platform: Option<&Platform>,
+        platforms: &[&Platform],
         progress: &Progress,
     ) -> Result<Option<String>, ImageError> {
         let config = staged.need(&entry.config)?;
         let decoded = ImageConfig::decode(&config)?;
         let own = decoded.platform();
-        if platform.is_some_and(|wanted| wanted.distance_to(&own).is_none()) {
+        if !platforms.is_empty() && platforms.iter().all(|it| it.distance_to(&own).is_none()) {
             return Ok(None);
         }
         let id = digest_of(&config);

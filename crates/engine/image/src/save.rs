@@ -198,10 +198,29 @@ impl Images {
         Ok(wanted)
     }
 
-    /// Whether a name means something that can be saved.
-    pub fn check_saved(&self, name: &str, platform: Option<&Platform>) -> Result<(), ImageError> {
-        for (image, _) in self.images_named(&[name.to_owned()])? {
-            image.check_platform(name, platform)?;
+    /// Fails unless the names exist, each image is for one of the platforms, and each platform has an image. A name leads
+    /// to the image of one platform here.
+    pub fn check_saved(&self, names: &[String], platforms: &[Platform]) -> Result<(), ImageError> {
+        let mut all = Vec::new();
+        for name in names {
+            let found = self.images_named(std::slice::from_ref(name))?;
+            all.extend(found.into_iter().map(|(image, _)| (name, image)));
+        }
+        let check = |(name, image): &(&String, Image), platform: &Platform| {
+            image.check_platform(name, Some(platform))
+        };
+        for image in &all {
+            platforms
+                .iter()
+                .map(|it| check(image, it))
+                .reduce(Result::or)
+                .transpose()?;
+        }
+        for platform in platforms {
+            all.iter()
+                .map(|it| check(it, platform))
+                .reduce(Result::or)
+                .transpose()?;
         }
         Ok(())
     }

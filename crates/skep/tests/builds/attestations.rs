@@ -67,6 +67,7 @@ fn images_that_a_build_pushes_say_where_they_come_from() {
         assert_eq!(said["materials"][0]["uri"], base);
         assert!(!said.to_string().contains("hidden"), "{said}");
         assert_eq!(said["metadata"]["completeness"]["parameters"], false);
+        the_api_has_the_statement(&site, &name, &said);
 
         // The digest is that of the index, here and there; a push by name brings the same once more.
         let digests = site.docker(&format!("image inspect -f {{{{.RepoDigests}}}} {name}"));
@@ -165,4 +166,28 @@ fn a_scanner_says_what_is_in_an_image() {
         read("sbom.spdx.json")["predicateType"],
         "https://spdx.dev/Document"
     );
+}
+
+fn the_api_has_the_statement(site: &Site, name: &str, provenance: &Value) {
+    let list = |query: &str| {
+        let path = format!("/images/{name}/attestations?{query}");
+        site.host().api("GET", &path, None).unwrap().json()
+    };
+    assert_eq!(
+        list("statement=1")[0]["Statement"]["predicate"],
+        *provenance
+    );
+    let short = list("")[0].take();
+    assert!(
+        short["Statement"].is_null() && short["Descriptor"]["digest"].is_string(),
+        "{short}"
+    );
+    assert_eq!(
+        list(&format!(
+            "type={}",
+            short["PredicateType"].as_str().unwrap()
+        ))[0],
+        short
+    );
+    assert_eq!(list("type=other"), serde_json::json!([]));
 }

@@ -265,10 +265,30 @@ fn images_for_no_platform_are_refused() {
     let pull = "/images/create?fromImage=127.0.0.1:1/x&tag=1&platform=nonsense";
     refused(host, ("POST", pull), Value::Null, 400, unknown);
     let linux = "%7B%22os%22:%22linux%22,%22architecture%22:%22amd64%22%7D";
-    let twice = format!("/images/{IMAGE}/get?platform={linux}&platform={linux}");
+    let both = format!(
+        "platform={linux}&platform={}",
+        linux.replace("amd64", "s390x")
+    );
     let several = "multiple platform parameters not supported";
-    refused(host, ("GET", &twice), Value::Null, 400, several);
+    let old = format!("/v1.51/images/{IMAGE}/get?{both}");
+    refused(host, ("GET", &old), Value::Null, 400, several);
+    let lacking = format!("/images/{IMAGE}/get?{both}");
+    refused(host, ("GET", &lacking), Value::Null, 404, "s390x");
+    let root = skep_testkit::images::busybox().expect("busybox");
+    host.docker_with_input(
+        &["import", "--platform=linux/s390x", "-", "mainframe"],
+        &root,
+    )
+    .ok();
+    let save = format!("/images/get?names={IMAGE}&names=mainframe&{both}");
+    assert!(
+        ask(host, "GET", &save, None, 200)
+            .text()
+            .contains("mainframe:latest")
+    );
     let attestations = format!("/images/{IMAGE}/attestations");
-    let none = "skep does not store image attestations";
-    refused(host, ("GET", &attestations), Value::Null, 501, none);
+    assert_eq!(
+        ask(host, "GET", &attestations, None, 200).text().trim(),
+        "[]"
+    );
 }

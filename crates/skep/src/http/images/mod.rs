@@ -12,6 +12,7 @@ use std::time::Instant;
 
 use http::StatusCode;
 use parking_lot::Mutex;
+use skep_engine::{Filters, ListOptions};
 use skep_image::{Image, ImageError, Images, RegistryAuth};
 use skep_objects::api::image::{DeleteItem, ImagePrune};
 use skep_objects::api::system::{Descriptor, DistributionInspect, OciPlatform};
@@ -57,7 +58,7 @@ pub async fn route(call: Call, path: &[&str]) -> Result<Response> {
             transfer::save(&call, names).await
         }
         ("GET", ["images", name @ .., "get"]) => transfer::save(&call, vec![name.join("/")]).await,
-        ("GET", ["images", name @ .., "json"]) => inspect(&call, &name.join("/")),
+        ("GET", ["images", name @ .., "json"]) => inspect(&call, &name.join("/")).await,
         ("GET", ["images", name @ .., "history"]) => {
             let begun = Instant::now();
             let platform = platform(&call, ApiVersion(1, 48))?;
@@ -68,10 +69,7 @@ pub async fn route(call: Call, path: &[&str]) -> Result<Response> {
             history
         }
         ("GET", ["images", name @ .., "attestations"]) => {
-            call.api.images().resolve(&name.join("/"))?;
-            Err(ApiError::not_implemented(
-                "skep does not store image attestations",
-            ))
+            attestations(&call, &name.join("/")).await
         }
         ("POST", ["images", name @ .., "push"]) => transfer::push(&call, &name.join("/")).await,
         ("POST", ["images", name @ .., "tag"]) => tag(&call, &name.join("/")).await,
@@ -111,6 +109,15 @@ fn platform(call: &Call, since: ApiVersion) -> Result<Option<Platform>> {
     }
 }
 
+/// The platforms to save or load. None means all.
+fn platforms(call: &Call) -> Result<Vec<Platform>> {
+    if call.version < ApiVersion(1, 52) {
+        return Ok(Vec::from_iter(platform(call, ApiVersion(1, 48))?));
+    }
+    let given = call.query.all("platform").filter(|text| !text.is_empty());
+    given.map(parsed).collect()
+}
+
 /// `linux/arm64`, or as newer requests have it an OCI platform as JSON.
 fn parsed(text: &str) -> Result<Platform> {
     if !text.starts_with('{') {
@@ -129,7 +136,7 @@ fn parsed(text: &str) -> Result<Platform> {
     ))
 }
 
-fn inspect(call: &Call, name: &str) -> Result<Response> {
+async fn inspect(call: &Call, name: &str) -> Result<Response> {
     let platform = platform(call, ApiVersion(1, 49))?;
     let manifests = call.query.flag("manifests") && call.version >= ApiVersion(1, 48);
     if manifests && platform.is_some() {
@@ -139,7 +146,43 @@ fn inspect(call: &Call, name: &str) -> Result<Response> {
     }
     let images = call.api.images();
     let image = images.named_for(name, platform.as_ref())?;
+    let manifests = manifests && !is_known_to_compose_by_id(call, &image).await?;
     call::ok(&inspect::inspect(call.version, images, &image, manifests))
+}
+
+/// Compose identifies an image by its manifest if it gets one, and else by its id, as with Docker's classic store. It would
+/// re-create the containers from such a store.
+async fn is_known_to_compose_by_id(call: &Call, image: &Image) -> Result<bool> {
+    if image.record.manifest == image.id() {
+        return Ok(false);
+    }
+    let label = format!("com.docker.compose.image={}", image.id());
+    let options = ListOptions {
+        all: true,
+        filters: Filters::default().with("label", &label),
+        ..ListOptions::default()
+    };
+    Ok(!call.api.engine.list(&options).await?.is_empty())
+}
+
+async fn attestations(call: &Call, name: &str) -> Result<Response> {
+    let images = call.api.images().clone();
+    let image = images.named_for(name, platform(call, ApiVersion::OLDEST)?.as_ref())?;
+    let types: Vec<&str> = call.query.all("type").collect();
+    let mut rows = Vec::new();
+    for (descriptor, statement) in
+        blocking(move || images.attestation_layers(&image.record)).await??
+    {
+        let kind = statement["predicateType"].as_str().unwrap_or_default();
+        if types.is_empty() || types.contains(&kind) {
+            let mut row = serde_json::json!({"Descriptor": descriptor, "PredicateType": kind});
+            if call.query.flag("statement") {
+                row["Statement"] = statement;
+            }
+            rows.push(row);
+        }
+    }
+    call::ok(&rows)
 }
 
 /// A name with the tag or digest that came beside it.

@@ -15,7 +15,7 @@ use tokio_util::io::SyncIoBridge;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
-use super::{auth, platform, pull_auth, reference};
+use super::{auth, platform, platforms, pull_auth, reference};
 use crate::http::call::{self, Call, Response};
 use crate::http::error::{ApiError, Result};
 use crate::settings::ApiVersion;
@@ -185,7 +185,7 @@ pub async fn push(call: &Call, name: &str) -> Result<Response> {
 /// `POST /images/load`.
 pub async fn load(call: Call) -> Result<Response> {
     let images = call.api.images().clone();
-    let platform = platform(&call, ApiVersion(1, 48))?;
+    let platforms = platforms(&call)?;
     let quiet = call.query.flag_or("quiet", true);
     let reader = SyncIoBridge::new(call.into_reader());
     let work = |progress: Progress| async move {
@@ -194,7 +194,7 @@ pub async fn load(call: Call) -> Result<Response> {
                 true => Progress::none(),
                 false => progress.clone(),
             };
-            let loaded = images.load(reader, platform.as_ref(), &layers, &progress);
+            let loaded = images.load(reader, &platforms, &layers, &progress);
             loaded.map(drop)
         };
         tokio::task::spawn_blocking(load)
@@ -248,10 +248,7 @@ async fn import(call: Call) -> Result<Response> {
 /// `GET /images/get`: images as one archive.
 pub async fn save(call: &Call, names: Vec<String>) -> Result<Response> {
     let images = call.api.images().clone();
-    let platform = platform(call, ApiVersion(1, 48))?;
-    for name in &names {
-        images.check_saved(name, platform.as_ref())?;
-    }
+    images.check_saved(&names, &platforms(call)?)?;
     let reader = images.save_stream(names)?;
     Ok(call::reader("application/x-tar", reader))
 }

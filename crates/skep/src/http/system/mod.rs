@@ -15,7 +15,7 @@ use super::version;
 use crate::observe::{Facts, Subject, go_arch};
 use crate::settings::ApiVersion;
 
-pub const SERVER: &str = "Docker/28.2.2 (linux)";
+pub const SERVER: &str = "Docker/29.9.0 (linux)";
 
 pub async fn route(mut call: Call, path: &[&str]) -> Result<Response> {
     match (call.method().as_str(), path) {
