@@ -1,6 +1,7 @@
 //! Programs from PyPI, in an environment of their own, `target/clients`: docker-py, and Ansible with its
 //! modules for Docker, which tests run against skep; a certificate authority, and what is routed by domain; the
-//! formatter of the dashboard's JavaScript, and the check of its accessibility; cargo-deny. From npm: dockerode.
+//! formatter of the dashboard's JavaScript, and the check of its accessibility; cargo-deny. From npm: dockerode and
+//! Testcontainers.
 //!
 //! The package `ansible` brings some hundred collections; only Docker's are taken out of it.
 
@@ -34,6 +35,7 @@ const AXE: &str = "axe-playwright-python==0.1.8";
 const COLLECTIONS: &str = "ansible==12.3.0";
 /// The client of CapRover, Dokploy and Testcontainers for Node.
 const DOCKERODE: &str = "dockerode@4.0.8";
+const TESTCONTAINERS: &str = "testcontainers@11.7.1";
 
 const UNPACK: &str = r#"
 import glob, sys, zipfile
@@ -60,7 +62,7 @@ pub fn install() -> Result<()> {
     let directory = directory();
     let stamp = directory.join("installed");
     let wanted = format!(
-        "{}\n{AXE}\n{COLLECTIONS}\n{DOCKERODE}\n",
+        "{}\n{AXE}\n{COLLECTIONS}\n{DOCKERODE}\n{TESTCONTAINERS}\n",
         PACKAGES.join("\n")
     );
     if std::fs::read_to_string(&stamp).is_ok_and(|installed| installed == wanted) {
@@ -98,6 +100,7 @@ pub fn install() -> Result<()> {
         "--ignore-scripts",
         "--no-audit",
         DOCKERODE,
+        TESTCONTAINERS,
         "--prefix",
     ];
     run(Command::new("npm").args(npm).arg(&directory))

@@ -1,4 +1,4 @@
-//! Programs that Debian lacks, from conda-forge, in `target/conda`: an S3 server and Traefik.
+//! Programs that Debian lacks, from conda-forge, in `target/conda`: an S3 server, Traefik, rclone and Compose 5.
 
 use std::path::Path;
 use std::process::Command;
@@ -8,7 +8,12 @@ use anyhow::{Result, ensure};
 use crate::{packages, run};
 
 /// A program, and the package that brings it.
-const NEEDED: [(&str, &str); 2] = [("minio", "minio-server"), ("traefik", "traefik>=3.6")];
+const NEEDED: [(&str, &str); 4] = [
+    ("docker-compose", "docker-compose=5.5"),
+    ("rclone", "rclone=1.73"),
+    ("minio", "minio-server"),
+    ("traefik", "traefik>=3.6"),
+];
 
 pub fn install() -> Result<()> {
     let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("../target/conda");
@@ -20,10 +25,10 @@ pub fn install() -> Result<()> {
     }
     ensure!(
         packages::is_installed("micromamba"),
-        "the soak test needs MinIO and Traefik: install micromamba, which fetches them from conda-forge, \
-         or put both programs into target/conda/bin"
+        "the tests need MinIO, Traefik, rclone and Compose 5: install micromamba, which fetches them from conda-forge, \
+         or put the programs into target/conda/bin"
     );
-    eprintln!("xtask: installing MinIO and Traefik from conda-forge");
+    eprintln!("xtask: installing programs from conda-forge");
     run(Command::new("micromamba")
         .args([
             "create",

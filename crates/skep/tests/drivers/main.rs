@@ -7,6 +7,7 @@ mod authorization;
 mod logs;
 mod metrics;
 mod networks;
+mod rclone;
 mod secrets;
 mod swarm_networks;
 mod volume_content;

@@ -1,6 +1,7 @@
-//! Requests of CapRover, Portainer and Compose that other clients do not make.
+//! Requests of CapRover, Portainer, Testcontainers and Compose that other clients do not make.
 
 use serde_json::json;
+use skep_testkit::{ChildGuard, eventually};
 
 use super::requests::{ask, refused};
 use super::{IMAGE, here, run, site};
@@ -84,4 +85,80 @@ fn an_exec_may_be_started_twice_and_a_stopped_container_leaves_the_host_network(
         400,
         "invalid JSON",
     );
+}
+
+const TESTCONTAINERS: &str = "
+const {GenericContainer, Network, Wait} = require('testcontainers');
+(async () => {
+  const image = await GenericContainer.fromDockerfile('.').withBuildkit().build();
+  const network = await new Network().start();
+  const web = await image.withNetwork(network).withNetworkAliases('web').withExposedPorts(80)
+    .withCopyContentToContainer([{content: 'copied', target: '/index.html'}])
+    .withWaitStrategy(Wait.forHttp('/', 80)).start();
+  const outside = await fetch(`http://${web.getHost()}:${web.getMappedPort(80)}/`);
+  console.log(await outside.text(), (await web.exec('wget -qO- http://web/')).output);
+  await web.stop();
+  await network.stop();
+})();
+";
+
+#[test]
+fn testcontainers_builds_starts_and_removes_a_container() {
+    let site = site();
+    let context = tempfile::tempdir().expect("a folder");
+    std::fs::write(
+        context.path().join("Dockerfile"),
+        format!("FROM {IMAGE}\nCMD httpd -f\n"),
+    )
+    .expect("a file");
+    let mut node = site.command("node");
+    node.args(["-e", TESTCONTAINERS]).current_dir(&context);
+    node.env("NODE_PATH", here("../../target/clients/node_modules"));
+    // Its reaper is an image from Docker Hub.
+    node.env("TESTCONTAINERS_RYUK_DISABLED", "true")
+        .env("TESTCONTAINERS_HOST_OVERRIDE", "127.0.0.1");
+    let said = run(node);
+    assert!(said.contains("copied copied"), "{said}");
+    assert_eq!(site.lab.hosts[0].docker(&["ps", "-aq"]).ok(), "");
+}
+
+const WATCHED: &str = "
+services:
+  app:
+    image: $IMAGE
+    container_name: app
+    command: sh -c 'busybox ln -sf busybox /bin/rm; ls /src/file || echo started without it; sleep 9999'
+    stop_signal: KILL
+    develop: {watch: [{action: sync+restart, path: src, target: /src}]}
+";
+
+#[test]
+fn compose_watch_restarts_after_a_file_is_deleted() {
+    let site = site();
+    let (host, project) = (&site.lab.hosts[0], site.lab.dir().join("project"));
+    std::fs::create_dir_all(project.join("src")).expect("a folder");
+    std::fs::write(project.join("compose.yml"), WATCHED).expect("a file");
+    let log = std::fs::File::create(project.join("log")).expect("a file");
+    let mut watch = site.command(&here("../../target/conda/bin/docker-compose").to_string_lossy());
+    watch
+        .arg("watch")
+        .current_dir(&project)
+        .stdout(log.try_clone().expect("a file"))
+        .stderr(log);
+    let _watch = ChildGuard(watch.spawn().expect("Compose"));
+    let await_last_line = |line: &str| {
+        eventually(line, || {
+            let said = std::fs::read(project.join("log")).expect("its log");
+            let said = String::from_utf8_lossy(&said).into_owned();
+            let logged = host.docker(&["logs", "app"]).stdout;
+            (said.contains("Watch enabled") && logged.trim_end().ends_with(line))
+                .then_some(())
+                .ok_or(said + &logged)
+        })
+    };
+    await_last_line("started without it");
+    std::fs::write(project.join("src/file"), "").expect("a file");
+    await_last_line("/src/file");
+    std::fs::remove_file(project.join("src/file")).expect("a file");
+    await_last_line("started without it");
 }
