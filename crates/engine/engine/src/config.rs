@@ -81,6 +81,8 @@ pub const OWN_RUNTIME: [&str; 3] = ["runc", "io.containerd.runc.v2", "skep"];
 #[derive(Debug, Clone)]
 pub struct EngineConfig {
     pub data_root: PathBuf,
+    /// Directories of Docker's that a bind mount may name, and the directory that it gets instead.
+    pub bind_aliases: Vec<(PathBuf, PathBuf)>,
     /// State that must not survive a reboot: sockets, pids, pinned namespaces.
     pub exec_root: PathBuf,
     /// The program whose argv role `shim` parents a container: skep itself.
@@ -183,6 +185,16 @@ impl EngineConfig {
         runtime.filter(|runtime| !runtime.path.as_os_str().is_empty())
     }
 
+    /// How a shim calls the runtime of this name, unless that is skep's own.
+    pub(crate) fn runtime_call(&self, name: &str) -> Option<skep_runtime::shim::ExternalRuntime> {
+        let runtime = self.external_runtime(name)?;
+        Some(skep_runtime::shim::ExternalRuntime {
+            program: runtime.path.clone(),
+            args: runtime.args.clone(),
+            root: self.exec_root.join("runtimes").join(name),
+        })
+    }
+
     /// Whether there is a runtime of this name.
     #[must_use]
     pub fn knows_runtime(&self, name: &str) -> bool {
@@ -194,6 +206,7 @@ impl Default for EngineConfig {
     fn default() -> Self {
         Self {
             data_root: PathBuf::from("/var/lib/skep"),
+            bind_aliases: Vec::new(),
             exec_root: PathBuf::from("/run/skep"),
             shim_program: PathBuf::from("/proc/self/exe"),
             cgroup_parent: String::new(),

@@ -180,7 +180,7 @@ async fn create(mut call: Call) -> Result<Response> {
         if local.iter().any(has_name) {
             return Err(taken());
         }
-        swarm::create(&manager, request).await?
+        swarm::create(&call.api, &manager, request).await?
     } else {
         call.api.engine.networks().create(request).await?
     };

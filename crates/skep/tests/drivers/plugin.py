@@ -145,7 +145,8 @@ class Networks:
         pass
 
     def deleteendpoint(self, asked):
-        subprocess.run(["ip", "link", "delete", "to" + asked["EndpointID"][:8]], capture_output=True)
+        if subprocess.run(["ip", "link", "delete", "to" + asked["EndpointID"][:8]], capture_output=True).returncode == 0:
+            os.makedirs(path("returned", asked["EndpointID"]))
 
 
 class WideNetworks(Networks):
@@ -163,6 +164,8 @@ class WideNetworks(Networks):
         return {"Scope": "global", "ConnectivityScope": "global"}
 
     def allocatenetwork(self, asked):
+        if "refuse" in (asked["Options"] or {}):
+            raise ValueError("no number is free")
         open(path("allocated", asked["NetworkID"]), "w").close()
         return {"Options": {"number": str(6 + len(os.listdir(path("allocated")))), **(asked["Options"] or {})}}
 

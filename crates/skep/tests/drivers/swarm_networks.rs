@@ -261,3 +261,22 @@ fn a_plugin_of_the_managers_gives_out_the_addresses_of_an_overlay_network() {
     docker(manager, "network rm n1").ok();
     wait_for_files(&plugin, "given", 0);
 }
+
+#[test]
+fn a_refused_allocation_is_an_error_and_a_plugin_gets_its_interface_back() {
+    let cluster = standard_cluster();
+    std::fs::create_dir_all(cluster.hosts[0].dir.join("../wide-nodes")).unwrap();
+    let plugins = [0, 1, 2].map(|at| plug(&cluster.hosts[at], "wide", "wide"));
+    let manager = &cluster.hosts[0];
+    let said = docker(manager, "network create -d wide -o refuse=1 span").refused();
+    assert!(said.contains("no number is free"), "{said}");
+    docker(manager, "network create -d wide --attachable span").ok();
+    std::fs::create_dir(plugins[0].directory.join("returned")).unwrap();
+    docker(
+        manager,
+        &format!("run -d --name guest --network span {SERVE}"),
+    )
+    .ok();
+    docker(manager, "rm -f guest").ok();
+    wait_for_files(&plugins[0], "returned", 1);
+}

@@ -55,6 +55,7 @@ fn a_plugins_volume_goes_through_dockers_commands_and_restarts_of_the_daemon() {
     std::fs::create_dir(plugin.directory.join("volumes/far")).unwrap();
     let list = ["volume", "ls", "--format", "{{.Driver}} {{.Name}}"];
     assert_eq!(host.docker(&list).ok(), "fs far\nfs v1");
+    assert!(!host.docker(&["system", "df", "-v"]).ok().contains("v1"));
     let info = host.docker(&["info", "--format", "{{.Plugins.Volume}}"]);
     assert_eq!(info.ok(), "[local skep fs]");
 

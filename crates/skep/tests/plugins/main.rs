@@ -302,3 +302,37 @@ fn a_plugin_outlives_the_daemon_and_comes_back_when_it_ends() {
     is_in_use(host);
     assert_eq!(plugin(host, &remote)["Enabled"], true);
 }
+
+#[test]
+fn a_plugin_runs_under_the_default_runtime_with_the_hosts_name() {
+    // Not the standard cluster: the swarm takes no part.
+    let site = site(
+        Cluster::managers(1)
+            .daemon_flag("--add-runtime=other=runc")
+            .daemon_flag("--default-runtime=other"),
+    );
+    let host = &site.cluster.hosts[0];
+    host.docker(&[
+        "plugin",
+        "install",
+        "--grant-all-permissions",
+        "--alias=volumes",
+        &site.remote,
+    ])
+    .ok();
+    let id = plugin(host, "volumes")["Id"].take();
+    assert!(
+        host.exec_root()
+            .join("runtimes/other")
+            .join(id.as_str().unwrap())
+            .exists()
+    );
+    let target = format!("--target={}", pid(host).unwrap());
+    let name = host
+        .inside("nsenter")
+        .args([&target, "--uts", "uname", "-n"])
+        .output()
+        .unwrap();
+    assert_eq!(String::from_utf8_lossy(&name.stdout).trim(), host.name);
+    host.docker(&["plugin", "rm", "-f", "volumes"]).ok();
+}

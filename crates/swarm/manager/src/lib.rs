@@ -51,6 +51,7 @@ pub use founding::certify_founder;
 pub use logbroker::DeliveryProgress;
 pub use manager::{Manager, ManagerConfig, ManagerError, ManagerExit, NewCluster};
 pub use orchestrator::rebalance::RebalanceRequest;
+pub use plugin_records::plugin_allocation;
 pub use records::RecordClient;
 pub use service::{LeaderService, LeaderServices, Sessions, Term};
 pub use unlock::unlock_key;

@@ -154,6 +154,19 @@ pub fn needs_plugins(network: &Network) -> bool {
     network.spec.as_ref().and_then(driver_plugin).is_some() || address_plugin(network).is_some()
 }
 
+/// How a network's plugin has answered the request to allocate it. `None` while that is pending.
+#[must_use]
+pub fn plugin_allocation(view: &View, network: &str) -> Option<Result<(), String>> {
+    if view.network(network)?.driver_state.is_some() {
+        return Some(Ok(()));
+    }
+    let grant = Grant::of_network(view, network).ok()??;
+    // A leader that lacks the plugin asks it once it is installed.
+    (!grant.problem.is_empty()).then_some(match grant.is_ready {
+        true => Err(grant.problem),
+        false => Ok(()),
+    })
+}
 #[cfg(test)]
 mod tests {
     use skep_store::Store;

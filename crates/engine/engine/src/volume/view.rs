@@ -62,7 +62,7 @@ impl Volumes {
         })
     }
 
-    /// Volumes with their size and number of users.
+    /// This host's volumes with their size and number of users, without those of plugins.
     ///
     /// # Errors
     /// A directory that cannot be read.
@@ -82,7 +82,11 @@ impl Volumes {
                     ..volumes.view(&entry.record)
                 }
             };
-            entries.into_iter().map(view).collect()
+            entries
+                .into_iter()
+                .filter(|it| it.by_plugin.is_none())
+                .map(view)
+                .collect()
         };
         tokio::task::spawn_blocking(measure).await.map_err(joined)
     }
@@ -95,8 +99,7 @@ impl Volumes {
             return Some(image.blocks() * 512);
         }
         let device = entry.record.options.as_ref().and_then(device::of);
-        let has_device = entry.by_plugin.is_some() || device.is_some();
-        (!has_device).then(|| bytes_below(&self.data_dir(name)))
+        device.is_none().then(|| bytes_below(&self.data_dir(name)))
     }
 
     pub(super) fn view(&self, record: &VolumeRecord) -> Volume {

@@ -10,6 +10,30 @@ use crate::interface_names::alias;
 use crate::sandbox::Sandbox;
 
 impl LocalNetworks {
+    /// Returns the interface to the host, where its plugin expects it. It gets its former name if that is known.
+    pub(crate) fn detach_given(
+        host: &HostNamespace,
+        sandbox: &mut Sandbox,
+        attached: &AttachedEndpoint,
+    ) -> Result<(), NetError> {
+        let (inside, spec) = (&attached.endpoint.ifname, &attached.spec);
+        let failed = || NetError::netlink(format!("return interface {inside} to the host"));
+        let Some(link) = sandbox.route.link(inside).map_err(failed())? else {
+            return Ok(());
+        };
+        let name = spec.given.clone().filter(|it| !it.is_empty());
+        let name = name.unwrap_or_else(|| format!("ep{:.12}", spec.endpoint_id));
+        sandbox.route.set_up(link.index, false).map_err(failed())?;
+        sandbox
+            .route
+            .rename_marked(inside, &name, "")
+            .map_err(failed())?;
+        sandbox
+            .route
+            .move_link(&name, host.netns.as_fd())
+            .map_err(failed())
+    }
+
     /// Puts the host's interface `given` into a container, or adopts the one that it has.
     pub(super) fn attach_given(
         host: &mut HostNamespace,

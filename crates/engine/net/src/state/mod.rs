@@ -114,6 +114,9 @@ impl State {
             let Ok(sandbox) = self.containers.sandbox(&attached.spec.netns) else {
                 return Ok(());
             };
+            if attached.spec.given.is_some() {
+                return LocalNetworks::detach_given(&self.host, sandbox, attached);
+            }
             (&mut sandbox.route, &endpoint.ifname)
         } else if let Some(overlay) = overlay {
             let Some(namespace) = &mut overlay.namespace else {

@@ -1,5 +1,7 @@
 //! The swarm's part of `/networks/*`.
 
+use std::time::Duration;
+
 use skep_engine::Filters;
 use skep_objects::api::network as api;
 use skep_objects::swarmkit as proto;
@@ -17,6 +19,8 @@ const PREDEFINED: [&str; 4] = ["bridge", "host", "none", "default"];
 
 /// What a node can make of a swarm network without a plugin.
 const DRIVERS: [&str; 5] = ["", "overlay", "bridge", "macvlan", "ipvlan"];
+
+const ALLOCATION_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Whether managers make this network, and not the engine.
 pub async fn is_swarm(api: &Api, request: &api::NetworkCreate) -> Result<bool> {
@@ -120,11 +124,13 @@ pub async fn check(api: &Api, request: &api::NetworkCreate) -> Result<()> {
     Ok(())
 }
 
-/// Makes a swarm network.
+/// Makes a swarm network. One that its plugin fails to allocate is removed again.
 pub async fn create(
+    api: &Api,
     manager: &Manager,
     request: api::NetworkCreate,
 ) -> Result<api::NetworkCreateResponse> {
+    let is_by_plugin = !DRIVERS.contains(&request.driver.as_str());
     let spec = Some(network::to_spec(request));
     let created = ask!(
         manager,
@@ -133,10 +139,33 @@ pub async fn create(
     )?
     .network;
     let id = created.unwrap_or_default().id;
-    Ok(api::NetworkCreateResponse {
-        id,
-        warning: String::new(),
-    })
+    let mut warning = String::new();
+    if is_by_plugin {
+        match tokio::time::timeout(ALLOCATION_TIMEOUT, allocation(api, &id)).await {
+            Ok(Some(Ok(()))) => {}
+            Ok(Some(Err(problem))) => {
+                remove(manager, &id).await?;
+                return Err(ApiError::internal(format!(
+                    "the leader failed to allocate the network: {problem}"
+                )));
+            }
+            Ok(None) | Err(_) => {
+                "the plugin has not allocated the network yet".clone_into(&mut warning)
+            }
+        }
+    }
+    Ok(api::NetworkCreateResponse { id, warning })
+}
+
+/// Waits for the answer of a network's plugin on the leader.
+async fn allocation(api: &Api, id: &str) -> Option<std::result::Result<(), String>> {
+    let mut watch = api.swarm.watch_store()?;
+    loop {
+        if let Some(answer) = skep_manager::plugin_allocation(watch.view(), id) {
+            return Some(answer);
+        }
+        watch.recv_commit().await?;
+    }
 }
 
 /// Removes the swarm's networks that nothing uses, but for that of the mesh; their names.

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use skep_image::layered_root::LayeredRoot;
-use skep_runtime::shim::{ExternalRuntime, OverlaySpec, ShimSpec};
+use skep_runtime::shim::{OverlaySpec, ShimSpec};
 
 use super::{Bundles, fresh_bundle, resolve_user};
 use crate::config::EngineConfig;
@@ -100,12 +100,7 @@ impl Preparation {
         let (record, dir) = (&self.record, &self.container.dir);
         let host = &record.host_config;
         let capabilities = oci::for_container(host)?;
-        let runtime = settings.external_runtime(&host.runtime);
-        let external = runtime.map(|runtime| ExternalRuntime {
-            program: runtime.path.clone(),
-            args: runtime.args.clone(),
-            root: settings.exec_root.join("runtimes").join(&host.runtime),
-        });
+        let external = settings.runtime_call(&host.runtime);
         let marks = self.bundles.images.marks();
         let filters = settings.exec_root.join("seccomp");
         let shim = ShimSpec {
@@ -143,8 +138,19 @@ impl Preparation {
     /// Checks the bind mounts again, because a source may have disappeared since the container was
     /// created.
     fn check_binds(&mut self) -> Result<()> {
+        let settings = self.bundles.settings.current();
         let mounts = self.record.mounts.iter_mut();
         for mount in mounts.filter(|mount| mount.point.kind == "bind") {
+            if let Some((_, own)) = settings
+                .bind_aliases
+                .iter()
+                .find(|(alias, _)| *alias == mount.source)
+            {
+                mount.source.clone_from(own);
+                // As for any other source in the data root, unmounts have to reach the container.
+                mount.own_propagation = true;
+                "rslave".clone_into(&mut mount.point.propagation);
+            }
             if !mount.source.exists() {
                 return Err(EngineError::Start(format!(
                     "failed to create shim task: OCI runtime create failed: invalid mount config for type \"bind\": bind source path does not exist: {}",

@@ -154,8 +154,13 @@ impl Networking {
     pub(in crate::container) async fn leave(&self, id: &str, state: &RunState) {
         let begun = Instant::now();
         for (name, settings) in &state.endpoints {
-            if let Ok(network) = self.network_of(name, settings) {
+            let Ok(network) = self.network_of(name, settings) else {
+                continue;
+            };
+            if !network.is_by_plugin() {
                 self.networks.forget(&network, id, settings);
+            } else if let Err(error) = self.networks.leave(&network, id, settings).await {
+                tracing::warn!(container.id = id, %error, "returning an interface to its network plugin failed");
             }
         }
         if state.netns.is_empty() {

@@ -9,7 +9,7 @@ use skep_objects::ids::short_id;
 use skep_runtime::shim::{LogSpec, ShimSpec};
 
 use super::{PluginProgram, PluginPrograms};
-use crate::config::{EngineConfig, OWN_RUNTIME};
+use crate::config::EngineConfig;
 use crate::container::bundle::{fresh_bundle, resolve_user};
 use crate::container::confinement::apparmor;
 use crate::container::spec::{defaults, oci};
@@ -22,7 +22,6 @@ impl PluginProgram {
         let mut host_config = self.host_config.clone();
         // What it mounts and writes is the host's.
         "host".clone_into(&mut host_config.userns_mode);
-        OWN_RUNTIME[0].clone_into(&mut host_config.runtime);
         defaults::fill(&mut host_config, config);
         let mut args = self.args.iter().cloned();
         Record {
@@ -64,6 +63,7 @@ impl PluginPrograms {
         let confinement = bundles.confinement(&record)?;
         apparmor::ensure(&confinement.profile)?;
         let root = LayeredRoot::new([program.root.clone()]);
+        let external = config.runtime_call(&record.host_config.runtime);
         let mut spec = oci::specification(&oci::SpecInputs {
             record: &record,
             rootfs: &program.root,
@@ -80,7 +80,7 @@ impl PluginPrograms {
             ids: None,
             brings_netns: false,
             confinement: &confinement,
-            is_external: false,
+            is_external: external.is_some(),
         })?;
         add_mounts(&mut spec, program);
         crate::disk::save_json(&bundle.join("config.json"), &spec, false)?;
@@ -96,7 +96,7 @@ impl PluginPrograms {
             log: LogSpec::None,
             overlay: None,
             seccomp_filter: oci::seccomp_filter(host, &capabilities, &filters)?,
-            external: None,
+            external,
         };
         shim.save(bundle)
             .map_err(|error| EngineError::Start(error.to_string()))
