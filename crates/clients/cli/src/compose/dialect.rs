@@ -140,7 +140,8 @@ impl Dialect {
     }
 }
 
-pub(super) const BUILD_ADVICE: &str = "Deploying a stack does not build images: build them first with 'docker compose build --push', so that every node can pull them.";
+pub(super) const BUILD_ADVICE: &str =
+    "Deploying a stack does not build images: build them first with 'docker compose build'.";
 
 fn is_set(service: &Value, key: &str) -> bool {
     service.get(key).is_some()

@@ -149,7 +149,7 @@ impl LinePrefixes<'_> {
         let pad = " ".repeat((self.width + 4).saturating_sub(slot));
         let mut formatted = format!("{name}{id}@{node}{pad}| ");
         if !time.is_empty() {
-            formatted.push_str(&format!("{time} "));
+            formatted.insert_str(0, &format!("{time} "));
         }
         if matches.flag("details") {
             for attribute in ATTRIBUTES {
