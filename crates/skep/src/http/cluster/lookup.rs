@@ -26,6 +26,10 @@ macro_rules! lookup {
                     }
                 }
                 Err(status) if is_no_such(&status) => {}
+                // A dockerd before release 23 leads, and has no volumes.
+                Err(status) if status.code() == Code::Unimplemented => {
+                    return Err(ApiError::not_found(format!("{what} {reference} not found")));
+                }
                 Err(status) => return Err(status.into()),
             }
             $(

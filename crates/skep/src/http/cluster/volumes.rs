@@ -60,6 +60,8 @@ pub async fn list(call: &Call, filters: &Filters) -> Result<Vec<Volume>> {
     let dangling = filters.flag("dangling")?;
     let request = proto::ListVolumesRequest::default();
     let mut known = match ask!(call.api.manager()?, list_volumes, request) {
+        // The leader is a dockerd before release 23.
+        Err(status) if status.code() == tonic::Code::Unimplemented => Vec::new(),
         Err(_) if call.version < SINCE => Vec::new(),
         listed => listed?.volumes,
     };
