@@ -47,6 +47,9 @@ be_docker() {
 # Docker's names are free. Without its file the service would still count as active, and Docker's socket does not start then.
 be_nobody() {
     if lives; then systemctl stop docker.service 2>/dev/null || true; fi
+    # A new dockerd must not reach skep's data.
+    find /var/lib/docker/volumes /var/lib/docker/containers -mindepth 1 -maxdepth 1 -type l \
+        \( -lname '*/skep/volumes/*' -o -lname '*/skep/containers/*' \) -delete 2>/dev/null || true
 }
 
 # The program is about to go: so do containers, networks, mounts and rules. Data stay.
@@ -77,7 +80,7 @@ purge() {
     fi
     rm -rf /etc/skep /run/skep
     # Docker may start again, with what it has.
-    rm -f /etc/systemd/system/*.d/skep-adopt.conf
+    rm -f /etc/systemd/system/*.d/*skep-adopt.conf
     rmdir /etc/systemd/system/docker.service.d /etc/systemd/system/docker.socket.d 2>/dev/null || true
     # What is mounted below it belongs to somebody else.
     rm -rf --one-file-system /var/lib/skep

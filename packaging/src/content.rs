@@ -75,6 +75,10 @@ pub fn docker(program: &Program, family: Family) -> Result<Vec<Item>> {
             format!("{UNITS}/skep.socket.d/skep-docker.conf"),
             file("skep-docker.socket.conf")?,
         ),
+        text(
+            format!("{UNITS}/skep.service.d/skep-docker.conf"),
+            file("skep-docker.service.conf")?,
+        ),
     ];
     items.extend(manual::pages(program, "docker")?);
     items.extend(completions(program, "docker", family)?);

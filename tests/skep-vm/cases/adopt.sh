@@ -1,6 +1,9 @@
 # A server with Docker moves in, and back, through reboots and upgrades of Docker; at the end Docker goes.
 
 ### Docker runs containers of all kinds
+mkdir /etc/systemd/system/docker.service.d
+printf '[Service]\nExecStart=\nExecStart=/usr/sbin/dockerd -H fd:// --dns 192.0.2.53\n' >/etc/systemd/system/docker.service.d/startup.conf
+systemctl daemon-reload
 systemctl enable --now docker.socket docker.service
 CLI=docker image web
 docker tag web spare:1
@@ -34,7 +37,11 @@ Restart=always
 [Install]
 WantedBy=multi-user.target
 UNIT
-systemctl enable --now app
+for kind in BindsTo Requisite; do
+  printf '[Unit]\n%s=docker.service\nAfter=docker.service\n[Service]\nExecStart=sleep infinity\n[Install]\nWantedBy=multi-user.target\n' \
+    $kind >/etc/systemd/system/$kind.service
+done
+systemctl enable --now app BindsTo Requisite
 eventually page 127.0.0.1:8082
 # What there is at Docker's socket; the service re-creates its container each time.
 cat >all <<'END'
@@ -65,6 +72,10 @@ says /var/lib/skep docker info --format '{{.DockerRootDir}}'
 says kept docker exec plain cat /data/file /own
 fails pidof dockerd
 silent reat sh -c 'cd shop && docker-compose up -d'
+for unit in docker BindsTo Requisite; do eventually systemctl is-active $unit; done
+systemctl reload docker
+says 192.0.2.53 docker run --rm web cat /etc/resolv.conf
+says kept docker run --rm -v /var/lib/docker/volumes:/v web cat /v/data/_data/file
 
 ### nobody starts Docker: no administrator, no service that needs it, no upgrade
 systemctl start docker.socket docker.service
@@ -77,6 +88,7 @@ for port in 8080 8081 8082; do eventually page 127.0.0.1:$port; done
 ### reboot
 
 ### it runs again with skep
+for unit in docker BindsTo Requisite; do eventually 90 systemctl is-active $unit; done
 for port in 8080 8081 8082; do eventually 90 page 127.0.0.1:$port; done
 fails pidof dockerd
 [ "$(bash all)" = "$BEFORE" ]
@@ -92,8 +104,9 @@ pidof dockerd
 for port in 8080 8081 8082; do eventually page 127.0.0.1:$port; done
 neighbour client 198.51.100 fd51
 page_from client 198.51.100.1:8080 198.51.100.1:8081
+for unit in docker BindsTo Requisite; do eventually systemctl is-active $unit; done
 silent web skep ps -a
-[ ! -e /etc/systemd/system/docker.service.d ]
+[ "$(ls /etc/systemd/system/docker.service.d)" = startup.conf ]
 
 ### reboot
 
@@ -104,20 +117,22 @@ docker start plain
 
 ### it moves for good
 skep adopt
-skep adopt --finish --force >said
+echo y | skep adopt --finish >said
 says "prevented from starting" cat said
-[ "$(ls /var/lib/docker)" = volumes ]
+[ "$(ls /var/lib/docker | xargs)" = "containers volumes" ]
 says kept cat /var/lib/docker/volumes/data/_data/file
 systemctl restart docker.socket docker.service
 fails pidof dockerd
 [ "$(bash all)" = "$BEFORE" ]
 for port in 8080 8081 8082; do eventually page 127.0.0.1:$port; done
 
-### when Docker's package goes, nothing of the move stays
+### when Docker's package goes, the data and its old paths stay
 apt-get purge -y docker.io
 eventually page
 says kept docker run --rm -v data:/data web cat /data/file
-[ ! -e /etc/systemd/system/docker.service.d ]
+systemctl restart skep
+says kept cat /var/lib/docker/volumes/data/_data/file
+[ "$(ls /etc/systemd/system/docker.service.d)" = startup.conf ]
 [ ! -e /etc/systemd/system/docker.socket.d ]
 [ ! -e /var/lib/skep/adopt ]
 

@@ -39,6 +39,12 @@ eventually says ours /usr/bin/docker -H unix:///run/docker.sock ps
 systemctl restart docker
 eventually page 127.0.0.1:8081
 
+### Docker's paths lead to volumes and logs
+skep run --name talker -v data:/data web sh -c 'echo kept | tee /data/file'
+says kept cat /var/lib/docker/volumes/data/_data/file
+says kept sh -c 'cat /var/lib/docker/containers/*/*-json.log'
+says kept skep run --rm --mount type=bind,src=//var/lib/docker/volumes,dst=/v web cat /v/data/_data/file
+
 ### containers that mount a socket reach the daemon after its restart, its crash and an upgrade
 for socket in /var/run/docker.sock /run/skep/skep.sock; do
   skep run -d --name "${socket##*/}" -v "$socket:/api.sock" web

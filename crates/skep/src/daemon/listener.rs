@@ -91,9 +91,29 @@ impl Listener {
     }
 }
 
+/// Opens the daemon's own sockets, and then those of a migrated dockerd that are free.
+pub async fn bind_all(config: &Config) -> Result<Vec<Listener>, ListenError> {
+    let mut listeners = bind_own(config).await?;
+    for host in &config.inherited_hosts {
+        let path = host.strip_prefix("unix://").map(Path::new);
+        if config.hosts.contains(host)
+            || path.is_some_and(|path| listeners.iter().any(|it| it.is_at(path)))
+        {
+            continue;
+        }
+        match bind(host, config).await {
+            Ok(more) => listeners.extend(more),
+            Err(error) => {
+                tracing::error!(addr = %host, %error, "API is not served at an address of the migrated dockerd")
+            }
+        }
+    }
+    Ok(listeners)
+}
+
 /// Opens every socket that the configuration names, or the default ones. Those that systemd opened are
 /// served in any case, since clients wait there.
-pub async fn bind_all(config: &Config) -> Result<Vec<Listener>, ListenError> {
+async fn bind_own(config: &Config) -> Result<Vec<Listener>, ListenError> {
     let group = config.group.as_deref();
     let mut listeners = match config.hosts.iter().any(|host| host.starts_with("fd://")) {
         true => Vec::new(),

@@ -8,6 +8,7 @@ mod backup_secrets;
 pub mod builder;
 mod dashboard;
 mod dashboard_users;
+mod docker_paths;
 mod features;
 mod heap;
 mod https;
@@ -111,8 +112,7 @@ fn run(flags: &FlagValues) -> Result<(), StartError> {
     let mut config = Config::load(flags)?;
     let data_root = data_root::apply(&mut config, flags)?;
     if flags.flag("validate") == Some(true) {
-        println!("configuration OK");
-        return Ok(());
+        return validate(flags, &config);
     }
     remap::apply(&mut config)?;
     let logging = log::init(&config);
@@ -126,10 +126,6 @@ fn run(flags: &FlagValues) -> Result<(), StartError> {
         );
     }
     log_settings(&config);
-    if let Some(score) = config.oom_score_adjust {
-        std::fs::write("/proc/self/oom_score_adj", score.to_string())
-            .map_err(|err| StartError::System("set oom_score_adj", err))?;
-    }
     if let Err(error) = skep_runtime::open_files::raise() {
         tracing::warn!(%error, "raising the limit of open files failed");
     }
@@ -141,6 +137,22 @@ fn run(flags: &FlagValues) -> Result<(), StartError> {
     };
     let _pid = PidFile::write(&config.pidfile)?;
     skep_adopt::recover(&config.engine.data_root)?;
+    // Only now is it known whether the host is migrated.
+    if config
+        .engine
+        .data_root
+        .join(skep_adopt::settings::FILE)
+        .exists()
+    {
+        config = Config::load_with_inherited(flags, &config.engine.data_root)?;
+        data_root::apply(&mut config, flags)?;
+        remap::apply(&mut config)?;
+    }
+
+    if let Some(score) = config.oom_score_adjust {
+        std::fs::write("/proc/self/oom_score_adj", score.to_string())
+            .map_err(|err| StartError::System("set oom_score_adj", err))?;
+    }
     let mut runtime = tokio::runtime::Builder::new_multi_thread();
     runtime.thread_stack_size(skep_image::tree::WALK_STACK_BYTES);
     let runtime = runtime.enable_all().thread_name("skep").build();
@@ -151,6 +163,24 @@ fn run(flags: &FlagValues) -> Result<(), StartError> {
     };
     runtime.shutdown_timeout(BLOCKING_THREADS_TIMEOUT);
     ended
+}
+
+/// `--validate`. `skep adopt` also asks with it which of dockerd's settings can be taken over.
+fn validate(flags: &FlagValues, config: &Config) -> Result<(), StartError> {
+    let Ok(dockerd) = std::env::var(skep_adopt::settings::VARIABLE) else {
+        if rustix::process::geteuid().is_root() {
+            Config::load_with_inherited(flags, &config.engine.data_root)?;
+        }
+        println!("configuration OK");
+        return Ok(());
+    };
+    let dockerd = serde_json::from_str(&dockerd)
+        .map_err(|why| StartError::System("read dockerd's settings", why.into()))?;
+    println!(
+        "{}",
+        serde_json::json!(Config::inheritance(flags, &dockerd)?)
+    );
+    Ok(())
 }
 
 /// Removes everything that skep set up on the host, except its data.
@@ -168,11 +198,16 @@ async fn leave(config: EngineConfig) -> Result<(), StartError> {
 }
 
 /// Opens everything, serves until shutdown, closes everything.
-async fn daemon(config: Config, flags: &FlagValues, logging: &LogHandle) -> Result<(), StartError> {
+async fn daemon(
+    mut config: Config,
+    flags: &FlagValues,
+    logging: &LogHandle,
+) -> Result<(), StartError> {
     let mut signals =
         Signals::listen().map_err(|err| StartError::System("listen for signals", err))?;
     // Sockets first: what cannot be served must not be started.
     let listeners = log_phase("sockets", listener::bind_all(&config)).await?;
+    let docker_paths = docker_paths::prepare(&mut config.engine)?;
     let engine = log_phase("engine", Engine::open(config.engine.clone())).await?;
     let sockets = listeners.iter().filter_map(listener::Listener::path);
     engine.remount_sockets(sockets.collect()).await;
@@ -188,18 +223,15 @@ async fn daemon(config: Config, flags: &FlagValues, logging: &LogHandle) -> Resu
     };
     let swarm = log_phase("swarm node", assembly.open(&engine)).await;
     let build = log_phase("build cache", builder::open(&engine, &facts)).await?;
-    let api = Arc::new(Api::new(
-        engine.clone(),
-        swarm.clone(),
-        facts.clone(),
-        build,
-    ));
+    let api = Api::new(engine.clone(), swarm.clone(), facts.clone(), build);
+    let api = Arc::new(api);
     let member = swarm.clone();
     let identity = move || https::shown_to_registries(&member);
     api.images().set_swarm(SwarmMember::new(identity));
     let inside = api.clone();
     local_engine.set_dial(move || server::dial(inside.clone()));
     let stop = CancellationToken::new();
+    docker_paths::spawn(docker_paths, &api, &stop);
     let dashboard = dashboard::spawn(&config, &api, &swarm, stop.clone());
     log_phase("dashboard", dashboard).await?;
     registry::spawn(&config, &api, &swarm, stop.clone()).await?;
@@ -281,7 +313,7 @@ fn record_usage(config: &Config, api: &Api, stop: CancellationToken) {
 
 /// SIGHUP: what may change while running is taken from daemon.json, and an event says so.
 fn reload(flags: &FlagValues, api: &Api, logging: &LogHandle) {
-    match Config::load(flags) {
+    match Config::load_with_inherited(flags, &api.engine.config().data_root) {
         Ok(config) => {
             logging.set(&config);
             api.engine.reload(&config.engine);

@@ -170,7 +170,7 @@ fn os_release() -> (String, String) {
 fn engine_id(data_root: &Path) -> String {
     let path = data_root.join("engine-id");
     if let Ok(id) = std::fs::read_to_string(&path)
-        && id.trim().len() == 36
+        && !id.trim().is_empty()
     {
         return id.trim().to_owned();
     }

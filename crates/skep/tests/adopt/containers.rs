@@ -182,7 +182,7 @@ fn a_killed_migration_resumes_and_loses_nothing() {
     // Docker's data can be removed: what was migrated does not need it.
     host.adopt(&[]);
     let said = host.adopt(&["--finish", "--force"]);
-    assert_eq!(host.entries("docker"), ["volumes"], "{said}");
+    assert_eq!(host.entries("docker"), ["containers", "volumes"], "{said}");
     assert!(!said.contains("Kept"), "{said}");
     host.skep("restart db").ok();
     host.skep("exec db ls /data/a /anon/b /c").ok();

@@ -30,7 +30,8 @@ impl DockerHost {
         let mut host = Self::without_daemons();
         host.lab.hosts[0].start().unwrap();
         host.prelude = prepare(&host);
-        let command = host.inside(dockerd.to_str().unwrap());
+        let mut command = host.inside(dockerd.to_str().unwrap());
+        command.current_dir(&host.host().dir);
         skep_testkit::start_dockerd_beside(host.host(), command, dockerd, flags).unwrap();
         let busybox = images::busybox().unwrap();
         let import = host.command("docker", &["import", "-", "box"]);
@@ -98,7 +99,24 @@ impl DockerHost {
         output(self.command("docker", &arguments))
     }
 
-    /// The same against skep.
+    /// Runs a script against the engine at Docker's socket. It has `run NAME [FLAG…]` for an idle container, `$ROOT` for
+    /// Docker's data root, and `$COMPOSE` for Compose 5.
+    pub fn script(&self, lines: &str) -> String {
+        let run =
+            r#"run() { docker run -d --stop-signal KILL --name "$@" "${IMAGE:-box}" sleep 9999; }"#;
+        let mut command = self.command("sh", &["-ec", &format!("{run}\n{lines}")]);
+        let compose = concat!(
+            env!("CARGO_MANIFEST_DIR"),
+            "/../../target/conda/bin/docker-compose"
+        );
+        command
+            .current_dir(&self.host().dir)
+            .env("ROOT", self.at("docker"))
+            .env("COMPOSE", compose);
+        output(command)
+    }
+
+    /// Runs a line of Docker's command line against skep.
     pub fn skep(&self, line: &str) -> Output {
         self.host().docker(&line.split(' ').collect::<Vec<_>>())
     }

@@ -93,7 +93,7 @@ fn the_migration_of_be4ad317_is_finished_with_a_warning_where_a_purge_deletes_it
         said.contains("Do not purge") && said.contains(&data),
         "{said}"
     );
-    assert_eq!(host.entries("docker"), ["volumes"], "{said}");
+    assert_eq!(host.entries("docker"), ["containers", "volumes"], "{said}");
     let table = fs::read_to_string(host.at("docker/volumes/vol/_data/table"));
     assert_eq!(table.unwrap(), "rows\n");
     host.skep("restart db").ok();

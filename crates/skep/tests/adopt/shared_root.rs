@@ -61,7 +61,9 @@ fn finish_removes_only_what_dockerd_made_and_old_volume_paths_lead_to_the_data()
     }
     let left = ["appdata", "containers", "photos", "tmp", "volumes"];
     assert_eq!(host.entries("docker"), left, "{said}");
-    assert_eq!(host.entries("docker/containers"), ["notes.txt", "shop"]);
+    let mut files = host.entries("docker/containers");
+    files.retain(|it| !host.at("docker/containers").join(it).is_symlink());
+    assert_eq!(files, ["notes.txt", "shop"]);
     for line in [
         "docker/network\n",
         "docker/photos (not known to be dockerd's)",
@@ -86,6 +88,7 @@ fn an_undo_that_fails_leaves_an_engine_running_and_can_be_repeated() {
         .ok();
 
     // Before the stop: Docker seems to have a volume that is new.
+    fs::remove_file(host.at("docker/volumes/new")).unwrap();
     write(&host, "volumes/new/_data/stray");
     let said = host.refusal(&["--undo"]);
     assert!(said.contains("volumes/new/_data is in the way"), "{said}");

@@ -1,9 +1,9 @@
-//! Settings and volumes that are not where dockerd usually records them.
+//! Settings, images and volumes that are not where dockerd usually records them.
 
 use crate::docker_host::DockerHost;
 
 #[test]
-fn private_ports_block_the_migration_and_other_lost_settings_are_named() {
+fn flags_and_the_proxy_come_along_and_a_conflict_about_private_ports_blocks() {
     let mut host = DockerHost::prepared(
         &skep_testkit::dockerd().unwrap(),
         &[
@@ -13,18 +13,54 @@ fn private_ports_block_the_migration_and_other_lost_settings_are_named() {
         ],
         |_| Some("export HTTPS_PROXY=http://127.0.0.1:3128".to_owned()),
     );
-    let said = host.refusal(&[]);
-    for named in [
-        "ip=127.0.0.1 and skep has 0.0.0.0",
-        "listens on tcp://127.0.0.1:2375",
-        "through a proxy",
-    ] {
-        assert!(said.contains(named), "{said}");
-    }
     host.lab.hosts[0].stop();
-    host.lab.hosts[0].start_with(&["--ip=127.0.0.1"]).unwrap();
-    let said = host.adopt(&["--dry-run"]);
-    assert!(!said.contains("expose"), "{said}");
+    host.lab.hosts[0].start_with(&["--ip=0.0.0.0"]).unwrap();
+    let said = host.refusal(&[]);
+    assert!(said.contains("ip=127.0.0.1 and skep has 0.0.0.0"), "{said}");
+    host.lab.hosts[0].stop();
+    host.lab.hosts[0].start().unwrap();
+    let said = host.adopt(&[]);
+    assert!(
+        said.contains("https-proxy") && !said.contains(":3128"),
+        "{said}"
+    );
+    let proxy = host.docker("-H tcp://127.0.0.1:2375 info -f {{.HTTPSProxy}}");
+    assert_eq!(proxy, "http://127.0.0.1:3128\n");
+    assert_eq!(
+        host.script("run web -p 8080:80 >/dev/null; docker port web 80"),
+        "127.0.0.1:8080\n"
+    );
+}
+
+#[test]
+fn a_missing_image_blocks_and_a_container_that_does_not_start_fails_the_command() {
+    let dockerd = skep_testkit::newest_dockerd().expect("cargo xtask install fetches it");
+    let host = DockerHost::start(&dockerd, &["--feature", "containerd-snapshotter=true"]);
+    host.script("run base; docker commit base app; IMAGE=app run db; docker stop db; docker rmi -f $(docker images -q app)");
+    let said = host.refusal(&["--dry-run"]);
+    assert!(
+        said.contains("no longer has the image of container db"),
+        "{said}"
+    );
+
+    host.script(
+        "docker rm db; mkdir files; run lost --mount type=bind,src=$PWD/files,dst=/f; rmdir files",
+    );
+    host.script("docker run -d --stop-signal KILL -p 8080:80 box sh -c '[ ! -e /ran ] || sleep 5; touch /ran; httpd -f'");
+    skep_testkit::eventually("it serves", || {
+        let said = host.script("curl -si --noproxy '*' 127.0.0.1:8080 || true");
+        said.contains("404").then_some(()).ok_or(said)
+    });
+    let said = host.refusal(&[]);
+    assert!(said.contains("Container lost failed to start"), "{said}");
+    let seconds = said
+        .split_once("down for up to ")
+        .unwrap()
+        .1
+        .split(' ')
+        .next()
+        .unwrap();
+    assert!(seconds.parse::<f64>().unwrap() > 5.0, "{said}");
 }
 
 #[test]
@@ -55,4 +91,18 @@ fn unrecorded_and_anonymous_volumes_keep_their_data_there_and_back() {
     host.docker("exec db ls /data/row");
     let namespace = |name: &str| host.docker(&format!("exec {name} readlink /proc/self/ns/net"));
     assert_eq!(namespace("sidecar"), namespace("db"));
+}
+
+#[test]
+fn a_mount_that_dockerd_hides_blocks_the_migration() {
+    let host = DockerHost::prepared(&skep_testkit::dockerd().unwrap(), &[], |host| {
+        // dockerd does the second where mounts are not shared.
+        host.script("mkdir -p docker/volumes; mount -t tmpfs disk docker/volumes; mount --bind docker docker");
+        None
+    });
+    let said = host.refusal(&[]);
+    assert!(
+        said.contains("volumes has other files once dockerd stops"),
+        "{said}"
+    );
 }

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use rustix::process::geteuid;
-use skep_cli::{Arity, Command, Context, Echo, Matches, prompt};
+use skep_cli::{Arity, Command, Context, Matches};
 use skep_client::CliError;
 use tokio::runtime::Handle;
 
@@ -14,9 +14,10 @@ use crate::daemon::Daemon;
 use crate::error::{AdoptError, Result};
 use crate::finding::{Finding, Verdict};
 use crate::host::{Api, Host};
-use crate::migrate::{self, Outcome, Parts};
+use crate::migrate::{self, Outcome};
 use crate::migration::{Migration, Stage};
-use crate::{discovery, finishing, fleet, guard, lock, rollback, start, systemd};
+use crate::parts::Parts;
+use crate::{discovery, finishing, fleet, guard, lock, rollback, settings, start, systemd};
 
 /// The commands that this crate adds to the CLI.
 pub const COMMANDS: &[Command] = &[Command {
@@ -109,6 +110,9 @@ fn adopt(
         // The daemon may have been restarted since.
         let skepd = Daemon::serving(&discovery::socket(skep)?, "skep")?;
         if !migration.journal()?.is_empty() {
+            if dry_run {
+                return refuse("A migration was interrupted: run `skep adopt` to complete it");
+            }
             migration.skepd = skepd;
             report("Resuming the interrupted migration");
             let outcome = migrate::complete(&mut migration, skep, &mut Parts::new(report), None)?;
@@ -123,9 +127,7 @@ fn adopt(
     let mut migration = discovery::migration(skep, root, &dockerd, address)?;
     let host = migration.host(dockerd);
     let mut findings = Parts::new(report).survey(&host)?;
-    findings.extend(discovery::settings(&migration.dockerd.command));
-    findings.extend(crate::lost_settings::of_flags(&migration.dockerd));
-    findings.extend(crate::lost_settings::compare(&host.dockerd, skep)?);
+    findings.extend(settings::survey(&mut migration, &host.dockerd, skep)?);
     findings.extend(discovery::start_by_others(&migration.dockerd));
     show(&findings);
     let is_blocked = migrate::is_blocked(&findings);
@@ -139,7 +141,7 @@ fn adopt(
     if is_blocked {
         return refuse("Nothing has changed. Fix the blockers listed above and try again");
     }
-    let outcome = migrate::adopt(&mut migration, &host, skep, report)?;
+    let outcome = migrate::adopt(&mut migration, &host, skep, &findings, report)?;
     conclude(&outcome)
 }
 
@@ -166,6 +168,9 @@ fn roll_back(migration: Option<Migration>, skep: &Api, runtime: Handle) -> Resul
     let host = migration.host(discovery::dockerd(&migration.docker_host, runtime));
     let findings = rollback::undo(&mut migration, &host, skep, report)?;
     show(&findings);
+    if !findings.is_empty() {
+        return refuse("Docker runs again, but with the problems listed above");
+    }
     println!("Docker runs again, with all data written since the migration.");
     Ok(())
 }
@@ -213,6 +218,8 @@ fn end(migration: Option<Migration>, skep: &Api, runtime: Handle, force: bool) -
 fn plan_cleanup(migration: &Migration, host: &Host, skep: &Api) -> Result<(Cleanup, Vec<Bind>)> {
     let (_, mut binds) = left_behind(host)?;
     binds.extend(binds::all(skep)?);
+    let aliases = migration.paths().aliases()?;
+    binds.retain(|bind| aliases.iter().all(|(old, _)| *old != bind.source));
     let cleanup = Cleanup::plan(
         &migration.docker,
         &migration.skep,
@@ -235,10 +242,12 @@ fn show_cleanup(cleanup: &Cleanup, removed: &str, kept: &str) {
 fn confirm(cleanup: &Cleanup) -> Result<bool> {
     show_cleanup(cleanup, "Will remove", "Will keep");
     println!("After this you cannot roll back to Docker.");
-    let answer = prompt("Are you sure you want to continue? [y/N] ", Echo::On);
-    let unasked = "cannot ask for confirmation without a terminal: use --force";
-    let answer = answer.map_err(|_| AdoptError::Refused(unasked.to_owned()))?;
-    Ok(answer.eq_ignore_ascii_case("y"))
+    eprint!("Are you sure you want to continue? [y/N] ");
+    let answer = std::io::stdin().lines().next().and_then(Result::ok);
+    let answer = answer.ok_or_else(|| {
+        AdoptError::Refused("no answer on standard input: use --force".to_owned())
+    })?;
+    Ok(answer.trim().eq_ignore_ascii_case("y"))
 }
 
 fn refuse(why: &str) -> Result<()> {
@@ -251,7 +260,13 @@ fn report(text: &str) {
 
 fn conclude(outcome: &Outcome) -> Result<()> {
     show(&outcome.failed);
-    if let Some(pause) = outcome.pause {
+    if let Some(pause) = outcome.pause.filter(|_| !outcome.late.is_empty()) {
+        println!(
+            "Not serving on this host yet after {} seconds: {}.",
+            pause.as_secs(),
+            outcome.late.join(", ")
+        );
+    } else if let Some(pause) = outcome.pause {
         println!(
             "Containers were down for up to {:.1} seconds, including their own stop and start.",
             pause.as_secs_f64()
@@ -260,7 +275,10 @@ fn conclude(outcome: &Outcome) -> Result<()> {
     println!(
         "This host runs skep. Docker's data is kept: `skep adopt --undo` rolls back, `skep adopt --finish` removes it."
     );
-    Ok(())
+    match outcome.failed.is_empty() {
+        true => Ok(()),
+        false => refuse("The migration has problems that the dry run did not name: see above"),
+    }
 }
 
 /// Prints findings: blockers first, migrated objects last.

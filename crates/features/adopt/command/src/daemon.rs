@@ -18,12 +18,20 @@ use skep_objects::encoding;
 use crate::error::{AdoptError, Result};
 use crate::systemd;
 
-pub(crate) const DOCKERS_SETTINGS: &str = "/etc/docker/daemon.json";
+const DOCKERS_SETTINGS: &str = "/etc/docker/daemon.json";
 /// How long a daemon may take to stop, with all containers. Each has its own stop timeout, ten seconds by default.
 const STOP_TIMEOUT: Timespec = Timespec {
     tv_sec: 600,
     tv_nsec: 0,
 };
+
+/// All sources of a dockerd's settings.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub struct DockerdSettings {
+    pub arguments: Vec<String>,
+    pub environment: BTreeMap<String, String>,
+    pub file: serde_json::Value,
+}
 
 /// How a daemon runs, so that it can be restarted the same way.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -108,18 +116,42 @@ impl Daemon {
             }
             _ => {}
         }
+        match self.configuration()? {
+            Some((file, settings)) => self.check_settings(&file, &settings, skepd),
+            None => Ok(()),
+        }
+    }
+
+    /// A dockerd's configuration file and its content, unless it has none.
+    fn configuration(&self) -> Result<Option<(PathBuf, serde_json::Value)>> {
         let named = self.flag("--config-file");
         let file = self.folder.join(named.unwrap_or(DOCKERS_SETTINGS));
         let bytes = match fs::read(&file) {
-            Err(error) if error.kind() == ErrorKind::NotFound && named.is_none() => return Ok(()),
+            Err(error) if error.kind() == ErrorKind::NotFound && named.is_none() => {
+                return Ok(None);
+            }
             bytes => bytes.map_err(FileError::on("read", &file))?,
         };
         let text = encoding::decode(&bytes).map_err(|why| AdoptError::content(&file, why))?;
-        match serde_json::from_str::<serde_json::Value>(&text) {
+        match serde_json::from_str(&text) {
             Err(why) if !text.trim().is_empty() => Err(AdoptError::content(&file, why)),
-            Err(_) => Ok(()),
-            Ok(settings) => self.check_settings(&file, &settings, skepd),
+            settings => Ok(settings.ok().map(|it| (file, it))),
         }
+    }
+
+    pub fn settings(&self) -> Result<DockerdSettings> {
+        Ok(DockerdSettings {
+            arguments: self.command.iter().skip(1).cloned().collect(),
+            environment: self.environment.clone(),
+            file: self.configuration()?.unwrap_or_default().1,
+        })
+    }
+
+    /// What `--validate` prints with one more environment variable.
+    pub fn validate_with(&self, variable: &str, value: String) -> Result<String> {
+        let mut asked = self.clone();
+        asked.environment.insert(variable.to_owned(), value);
+        asked.output_with("--validate")
     }
 
     /// dockerd rejects unknown keys. Before release 23 it has no `--validate`, so the file is searched for keys that

@@ -1,4 +1,4 @@
-//! Discovers both engines of a host, and the dockerd settings that skep does not read.
+//! Discovers both engines of a host.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -9,27 +9,12 @@ use skep_image::archive::OwnerMap;
 use tokio::runtime::Handle;
 
 use crate::containers::SkepObjects;
-use crate::daemon::{DOCKERS_SETTINGS, Daemon};
+use crate::daemon::Daemon;
 use crate::error::{AdoptError, Result};
 use crate::finding::Finding;
 use crate::host::Api;
 use crate::migration::Migration;
 use crate::owners;
-
-/// dockerd's flags for its own paths and log level.
-const OWN_FLAGS: [&str; 10] = [
-    "-H",
-    "--host",
-    "--containerd",
-    "--data-root",
-    "--exec-root",
-    "--pidfile",
-    "--config-file",
-    "--log-level",
-    "--debug",
-    "-D",
-];
-const OWN_SETTINGS: &str = "/etc/skep/daemon.json";
 
 /// A client of dockerd.
 pub(crate) fn dockerd(address: &str, runtime: Handle) -> Api {
@@ -44,7 +29,7 @@ pub(crate) fn data_root(skep: &Api) -> Result<PathBuf> {
     match root.join("engine.lock").exists() {
         true => Ok(root),
         false => Err(AdoptError::Refused(
-            "DOCKER_HOST or the current context points to Docker: skep adopt needs skep's daemon"
+            "Docker answers instead of skep: start skep's daemon, and check DOCKER_HOST and the current context"
                 .to_owned(),
         )),
     }
@@ -120,34 +105,6 @@ fn containerd_root(info: &Value, docker: &Path) -> Option<PathBuf> {
     Some(root.unwrap_or_else(|| "/var/lib/containerd".into()))
 }
 
-/// dockerd settings in places that skep does not read.
-pub(crate) fn settings(command: &[String]) -> Vec<Finding> {
-    let mut found = Vec::new();
-    let mut words = command.iter().skip(1).peekable();
-    while let Some(word) = words.next() {
-        let name = word.split('=').next().unwrap_or_default();
-        let value = words.next_if(|next| !next.starts_with('-'));
-        if name.starts_with('-') && !OWN_FLAGS.contains(&name) {
-            let given = [Some(word), value].into_iter().flatten();
-            let given: Vec<&str> = given.map(String::as_str).collect();
-            found.push(Finding::warning(
-                format!(
-                    "Docker was started with {}, and skep does not read Docker's flags.",
-                    given.join(" ")
-                ),
-                format!("Put the setting in {DOCKERS_SETTINGS}, which skep reads too"),
-            ));
-        }
-    }
-    if Path::new(OWN_SETTINGS).exists() && Path::new(DOCKERS_SETTINGS).exists() {
-        found.push(Finding::warning(
-            format!("skep reads {OWN_SETTINGS}, and not {DOCKERS_SETTINGS}."),
-            "Copy the settings that containers need",
-        ));
-    }
-    found
-}
-
 /// A dockerd that is not a systemd service cannot be prevented from starting.
 pub(crate) fn start_by_others(dockerd: &Daemon) -> Option<Finding> {
     (!dockerd.has_unit()).then(|| {
@@ -156,19 +113,4 @@ pub(crate) fn start_by_others(dockerd: &Daemon) -> Option<Finding> {
             "Disable whatever starts it",
         )
     })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn settings_on_the_command_line_are_named() {
-        let line = "dockerd -H fd:// --containerd=/run/containerd/containerd.sock --bip 10.9.0.1/24 --icc=false";
-        let command: Vec<String> = line.split(' ').map(str::to_owned).collect();
-        let found = settings(&command);
-        let found: Vec<&str> = found.iter().map(|it| it.what.as_str()).collect();
-        assert!(found[0].contains("--bip 10.9.0.1/24,"), "{found:?}");
-        assert!(found[1].contains("--icc=false,"), "{found:?}");
-    }
 }

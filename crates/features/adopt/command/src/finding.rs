@@ -20,6 +20,8 @@ pub struct Finding {
     pub advice: String,
     /// Content that has to be copied, because it cannot be linked or renamed.
     pub copied_bytes: u64,
+    /// The objects that will be missing afterwards, as the inventory names them.
+    pub left_behind: Vec<String>,
 }
 
 impl Finding {
@@ -35,12 +37,19 @@ impl Finding {
         Self::new(Verdict::Blocker, what, advice)
     }
 
+    #[must_use]
+    pub fn leaving(mut self, kind: &str, name: &str) -> Self {
+        self.left_behind.push(format!("{kind} {name}"));
+        self
+    }
+
     fn new(verdict: Verdict, what: impl Into<String>, advice: impl Into<String>) -> Self {
         Self {
             verdict,
             what: what.into(),
             advice: advice.into(),
             copied_bytes: 0,
+            left_behind: Vec::new(),
         }
     }
 }

@@ -15,6 +15,9 @@ pub(crate) fn finish(migration: &mut Migration, cleanup: &Cleanup) -> Result<()>
     migration.stage = Stage::Finished;
     migration.save()?;
     cleanup.perform()?;
+    // The migration of an earlier release has not recorded them.
+    crate::step::perform(&migration.paths().record()?)?;
+    migration.paths().update_all()?;
     migration.preparation()?.close()?;
     tree::remove(&adoption(&migration.skep).join("copies"))
 }
@@ -42,8 +45,8 @@ pub(crate) fn what_holds(migration: &Migration) -> String {
         false => "Docker is still installed, and nothing prevents it from starting.",
     }
     .to_owned();
-    text += " Remove its packages (`apt remove`), or install skep-docker, which replaces them.\nIf you reinstall Docker after \
-     that, it starts empty, beside skep.";
+    text += " Install skep-docker, which replaces its packages.\nIf you only remove them, the `docker` command and \
+             docker.service are gone, and units that need it stop.";
     text
 }
 
@@ -85,6 +88,7 @@ pub fn prepare_package_removal(skep: &Path) -> Result<()> {
         return Ok(());
     };
     if migration.stage == Stage::Finished {
+        guard::deactivate(migration.dockerd.units())?;
         return guard::remove(migration.dockerd.units());
     }
     if !migration.journal()?.is_empty() {

@@ -13,10 +13,27 @@ use std::path::{Path, PathBuf};
 use skep_files::{Durability, FileError};
 
 use crate::error::Result;
-use crate::systemd::ctl;
+use crate::finding::Finding;
+use crate::systemd::{self, ctl};
 use crate::tree;
 
 const FILE: &str = "skep-adopt.conf";
+/// Sorts after the administrator's drop-ins, which may set `ExecStart`.
+const ACTIVE_FILE: &str = "zzz-skep-adopt.conf";
+const ACTIVE: &str = "\
+# Written by `skep adopt`: this service starts skep instead of dockerd, for the units that depend on it.
+[Unit]
+ConditionPathExists=
+[Service]
+Type=oneshot
+RemainAfterExit=yes
+Restart=no
+ExecStart=
+ExecStart=systemctl start skep.service
+ExecReload=
+ExecReload=systemctl reload skep.service
+ExecStop=
+";
 const MARK: &str = "/run/skep/adopts";
 /// Debian, Docker and Snap each put dockerd into another folder.
 const PROGRAMS: [&str; 3] = [
@@ -75,6 +92,42 @@ pub(crate) fn keep(units: &[String], journal: &Path) -> Result<()> {
     reload(is_changed)
 }
 
+/// Makes Docker's service active without dockerd. `BindsTo=` and `Requisite=` need that.
+pub(crate) fn activate(units: &[String]) -> Result<Vec<Finding>> {
+    let Some(service) = units.last() else {
+        return Ok(Vec::new());
+    };
+    if !systemd::is_loaded("skep.service")? {
+        return Ok(Vec::new());
+    }
+    let path = folder(service).join(ACTIVE_FILE);
+    skep_files::replace(&path, ACTIVE.as_bytes(), 0o644, Durability::Full)
+        .map_err(FileError::on("write", &path))?;
+    reload(true)?;
+    let commands = systemd::show("ExecStart", service)?;
+    if commands.lines().all(|it| it.contains("skep.service")) {
+        return Ok(systemd::restart(std::slice::from_ref(service)));
+    }
+    deactivate(units)?;
+    let what = format!(
+        "{service} stays inactive, because a drop-in after {ACTIVE_FILE} sets its command."
+    );
+    Ok(vec![Finding::warning(what, "Install skep-docker")])
+}
+
+/// Undoes [`activate`].
+pub(crate) fn deactivate(units: &[String]) -> Result<()> {
+    let Some(service) = units
+        .last()
+        .filter(|it| folder(it).join(ACTIVE_FILE).exists())
+    else {
+        return Ok(());
+    };
+    ctl(&["stop", service])?;
+    tree::remove(&folder(service).join(ACTIVE_FILE))?;
+    reload(true)
+}
+
 /// Removes the mark, so that the journal alone decides which engine runs.
 pub(crate) fn open() -> Result<()> {
     tree::remove(Path::new(MARK))
@@ -86,9 +139,10 @@ pub(crate) fn remove(units: &[String]) -> Result<()> {
     let mut is_changed = false;
     for unit in units {
         let folder = folder(unit);
-        let path = folder.join(FILE);
-        is_changed |= path.exists();
-        tree::remove(&path)?;
+        for path in [FILE, ACTIVE_FILE].map(|it| folder.join(it)) {
+            is_changed |= path.exists();
+            tree::remove(&path)?;
+        }
         // Others may have settings there.
         let _ = fs::remove_dir(folder);
     }

@@ -8,6 +8,7 @@ use skep_image::archive::OwnerMap;
 use tokio::runtime::Handle;
 
 use crate::error::{AdoptError, Result};
+use crate::json::{each, text};
 
 /// The host being migrated, as its parts see it.
 #[derive(Debug)]
@@ -77,6 +78,28 @@ impl Api {
 
     pub fn get(&self, path: &str) -> Result<Value> {
         self.wait(self.client.get(path)).map_err(refused(path))
+    }
+
+    /// `None` only if the engine says that it does not exist.
+    pub fn find(&self, path: &str) -> Result<Option<Value>> {
+        match self.wait(self.client.get(path)) {
+            Err(error) if error.is_not_found() => Ok(None),
+            answer => answer.map(Some).map_err(refused(path)),
+        }
+    }
+
+    /// Inspects all containers, also stopped ones and those of tasks.
+    pub fn containers(&self) -> Result<Vec<Value>> {
+        let listed = self.get("/containers/json?all=1")?;
+        let found =
+            each(&listed).map(|it| self.find(&format!("/containers/{}/json", text(it, "Id"))));
+        found.filter_map(Result::transpose).collect()
+    }
+
+    pub fn delete(&self, path: &str) -> Result<()> {
+        self.wait(self.client.delete(path))
+            .map(drop)
+            .map_err(refused(path))
     }
 
     pub fn post(&self, path: &str, body: &Value) -> Result<Value> {

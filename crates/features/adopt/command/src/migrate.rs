@@ -3,94 +3,23 @@
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use skep_files::FileError;
-
-use crate::containers::{Containers, bridges};
+use crate::containers::{REMOVED_VOLUMES, bridges};
+use crate::downtime::Serving;
 use crate::error::{AdoptError, Result};
 use crate::finding::{Finding, Verdict};
 use crate::handover::{self, Handover};
 use crate::host::{Api, Host, adoption};
-use crate::images::Images;
-use crate::meter::size;
+use crate::inventory::Inventory;
 use crate::migration::{Migration, Stage};
-use crate::part::Part;
-use crate::purge::purged_with_docker;
-use crate::swarm::Swarm;
-use crate::{copies, finishing, guard, leftovers, mounts, overlays, start, systemd, tree};
-
-/// Prints a progress message.
-pub(crate) type Report = fn(&str);
-
-/// All parts of a migration, in order.
-pub(crate) struct Parts {
-    pub images: Images,
-    pub swarm: Swarm,
-    pub containers: Containers,
-}
-
-impl Parts {
-    pub fn new(report: Report) -> Self {
-        Self {
-            images: Images::reporting(report),
-            swarm: Swarm::reporting(report),
-            containers: Containers::reporting(report),
-        }
-    }
-
-    pub fn all(&mut self) -> [&mut dyn Part; 3] {
-        [&mut self.images, &mut self.swarm, &mut self.containers]
-    }
-
-    /// Reports what is migrated and what is not.
-    pub fn survey(&mut self, host: &Host) -> Result<Vec<Finding>> {
-        let mut findings = Vec::new();
-        for part in self.all() {
-            findings.extend(part.survey(host)?);
-        }
-        findings.extend(lacking_space(host, &findings)?);
-        findings.extend(purged_data_root(host));
-        findings.sort_by_key(|finding| finding.verdict);
-        Ok(findings)
-    }
-}
-
-/// A data root that is deleted with Docker's packages is a blocker.
-fn purged_data_root(host: &Host) -> Option<Finding> {
-    let purged = purged_with_docker(&host.skep)?;
-    Some(Finding::blocker(
-        format!(
-            "skep's data root {} is in {}, which is deleted when Docker's packages are purged.",
-            host.skep.display(),
-            purged.display()
-        ),
-        "Set \"data-root\" in /etc/skep/daemon.json to a directory outside of it, and restart skep. skep's current data \
-         stays in the old directory",
-    ))
-}
-
-/// A blocker if the data to copy does not fit.
-fn lacking_space(host: &Host, findings: &[Finding]) -> Result<Option<Finding>> {
-    let wanted: u64 = findings.iter().map(|it| it.copied_bytes).sum();
-    let root = &host.skep;
-    let disk = rustix::fs::statvfs(root).map_err(FileError::on("stat", root))?;
-    // What a killed migration has copied is not copied again.
-    let free = disk.f_bavail * disk.f_frsize + copies::bytes(&host.copies())?;
-    Ok((wanted > free).then(|| {
-        Finding::blocker(
-            format!(
-                "Not enough space: {} must be copied, and {} has {} free.",
-                size(wanted),
-                root.display(),
-                size(free)
-            ),
-            "Free up space, or move skep's data with \"data-root\" in /etc/skep/daemon.json",
-        )
-    }))
-}
+use crate::parts::{Parts, Report};
+use crate::step::Step;
+use crate::{finishing, guard, leftovers, mounts, overlays, settings, start, systemd, tree};
 
 pub(crate) struct Outcome {
     /// The longest downtime of a container; unknown after a crash.
     pub pause: Option<Duration>,
+    /// Containers and services that were not serving yet after that time.
+    pub late: Vec<String>,
     /// Containers that did not start, and other remaining problems.
     pub failed: Vec<Finding>,
 }
@@ -100,12 +29,13 @@ pub(crate) fn adopt(
     migration: &mut Migration,
     host: &Host,
     skep: &Api,
+    named: &[Finding],
     report: Report,
 ) -> Result<Outcome> {
     let mut parts = Parts::new(report);
     migration.save()?;
     let mut is_started = false;
-    let moved = leave_docker(migration, host, &mut parts, report).and_then(|begun| {
+    let moved = leave_docker(migration, host, &mut parts, named, report).and_then(|begun| {
         is_started = true;
         migration.skepd.start(&migration.log("skepd"))?;
         start::wait_until_ready(skep)?;
@@ -139,31 +69,46 @@ pub(crate) fn complete(
     migration: &mut Migration,
     skep: &Api,
     parts: &mut Parts,
-    begun: Option<Instant>,
+    begun: Option<(Instant, Serving)>,
 ) -> Result<Outcome> {
     let one_by_one = handover::resume(migration, skep)?;
     let mut failed = start::start_all(skep, &migration.ran);
-    let pause = one_by_one.or(begun.map(|begun| begun.elapsed()));
+    let started = Instant::now();
+    let pause = one_by_one.or(begun.as_ref().map(|(begun, _)| begun.elapsed()));
     leftovers::close(&migration.bridges)?;
+    failed.extend(guard::activate(migration.dockerd.units())?);
     failed.extend(systemd::restart(&migration.dependents));
     for part in parts.all() {
         failed.extend(part.after_start(skep)?);
     }
+    let late = begun
+        .map(|(_, serving)| serving)
+        .unwrap_or_default()
+        .await_return(skep)?;
+    let pause = pause.map(|it| it + started.elapsed());
+    let mut expected = std::mem::take(&mut migration.expected);
+    expected.retain_stored(&migration.docker);
+    failed.extend(expected.differences(&Inventory::of(skep)?));
     migration.journal()?.seal()?;
     migration.stage = Stage::Moved;
     migration.dependents.clear();
     migration.save()?;
     tree::remove(&adoption(&migration.skep).join("staging"))?;
-    Ok(Outcome { pause, failed })
+    Ok(Outcome {
+        pause,
+        late,
+        failed,
+    })
 }
 
-/// Moves all of Docker's data into place. Returns when the downtime began.
+/// Moves all of Docker's data into place. Returns when the downtime began, and what ran until then.
 fn leave_docker(
     migration: &mut Migration,
     host: &Host,
     parts: &mut Parts,
+    named: &[Finding],
     report: Report,
-) -> Result<Instant> {
+) -> Result<(Instant, Serving)> {
     // It reads its records only at its start. Its own containers keep running.
     migration.skepd.stop()?;
     tree::remove(&host.staging())?;
@@ -175,6 +120,9 @@ fn leave_docker(
     }
     preparation.seal()?;
     migration.bridges = bridges(parts.containers.networks());
+    let serving = Serving::of(&host.dockerd)?;
+    let tasks_stopped = parts.swarm.protect_tasks(&host.dockerd, true)?;
+    migration.expected = Inventory::of(&host.dockerd)?.without(named);
     migration.ran = start::running(&host.dockerd)?;
     migration.note_dependents()?;
     migration.stops = true;
@@ -184,9 +132,18 @@ fn leave_docker(
     }
     parts.containers.ran.clone_from(&migration.ran);
     let (begun, live) = stop_docker(migration, host, parts, report)?;
+    if live.is_none() {
+        mounts::release_containers(&migration.docker)?;
+    }
     mounts::release(&migration.docker)?;
     report("Moving container data");
-    let mut steps = Vec::new();
+    let mut steps = vec![
+        migration.paths().record()?,
+        settings::step(&migration.skep, &migration.flags)?,
+    ];
+    if let Some(id) = migration.info["ID"].as_str() {
+        steps.push(Step::write(migration.skep.join("engine-id"), id, 0o600)?);
+    }
     for part in parts.all() {
         steps.extend(part.after_stop(host)?);
     }
@@ -202,7 +159,7 @@ fn leave_docker(
         }
     }
     report("Starting skep");
-    Ok(begun)
+    Ok((tasks_stopped.unwrap_or(begun), serving))
 }
 
 /// Stops dockerd, and its containers unless they can be migrated one at a time.
@@ -244,11 +201,15 @@ fn stop_docker(
 
 /// Undoes all steps; from then on dockerd may start.
 pub(crate) fn undo_steps(migration: &Migration) -> Result<()> {
+    guard::deactivate(migration.dockerd.units())?;
+    migration.paths().unlink_all()?;
     leftovers::close(&migration.bridges)?;
     let (mut journal, mut preparation) = (migration.journal()?, migration.preparation()?);
     journal.undo(&mut |_| {})?;
     preparation.undo(&mut |_| {})?;
     migration.changes()?.close()?;
+    // dockerd would list it as a volume.
+    tree::remove(&migration.docker.join(REMOVED_VOLUMES))?;
     preparation.close()?;
     journal.close()
 }

@@ -12,8 +12,10 @@ use skep_image::archive::OwnerMap;
 
 use crate::containers::SkepObjects;
 use crate::daemon::Daemon;
+use crate::docker_paths::DockerPaths;
 use crate::error::{AdoptError, Result};
 use crate::host::{Api, Host, adoption};
+use crate::inventory::Inventory;
 use crate::journal::Journal;
 use crate::systemd;
 
@@ -52,6 +54,12 @@ pub(crate) struct Migration {
     pub stops: bool,
     /// What skep had before the migration.
     pub own: BTreeSet<String>,
+    /// dockerd's settings that skep takes over.
+    #[serde(skip)]
+    pub flags: Vec<String>,
+    /// What skep must have afterwards, until that is checked.
+    #[serde(default)]
+    pub expected: Inventory,
     /// What skep had when the rollback began.
     #[serde(rename = "returning")]
     pub rollback: Option<SkepObjects>,
@@ -110,6 +118,10 @@ impl Migration {
             owners: self.owners.clone(),
             dockerd,
         }
+    }
+
+    pub fn paths(&self) -> DockerPaths {
+        DockerPaths::new(&self.docker, &self.skep)
     }
 
     fn folder(&self, name: &str) -> PathBuf {

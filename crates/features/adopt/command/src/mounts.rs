@@ -113,6 +113,28 @@ pub(crate) fn are_together(one: &Path, other: &Path) -> Result<bool> {
     Ok(mount_of(&all, &real(one)?) == mount_of(&all, &real(other)?))
 }
 
+/// A mount point directly in a folder that is bound onto itself. When that bind mount goes, other files appear there.
+pub(crate) fn unstable_in(folder: &Path) -> Result<Option<PathBuf>> {
+    let all = table()?;
+    let folder = fs::canonicalize(folder).map_err(FileError::on("stat", folder))?;
+    let Some(bind) = all
+        .iter()
+        .find(|it| it.point == folder && it.itself(&all).is_some())
+    else {
+        return Ok(None);
+    };
+    let inside = || {
+        all.iter()
+            .filter(|it| it.point.parent() == Some(&folder) && it.itself(&all).is_none())
+    };
+    let is_on = |mount: &Mount, parent: u32| {
+        inside().any(|it| it.point == mount.point && it.parent == parent)
+    };
+    Ok(inside()
+        .find(|it| is_on(it, bind.id) != is_on(it, bind.parent))
+        .map(|it| it.point.clone()))
+}
+
 /// Unmounts bind mounts of a folder, and of folders in it, onto themselves.
 pub(crate) fn release(folder: &Path) -> Result<()> {
     let all = table()?;
@@ -121,6 +143,19 @@ pub(crate) fn release(folder: &Path) -> Result<()> {
     for mount in inside.filter(|mount| mount.itself(&all).is_some()) {
         unmount(&mount.point, UnmountFlags::DETACH)
             .map_err(FileError::on("unmount", &mount.point))?;
+    }
+    Ok(())
+}
+
+/// Unmounts the root file systems that a dockerd leaves when its shutdown times out.
+pub(crate) fn release_containers(docker: &Path) -> Result<()> {
+    let docker = fs::canonicalize(docker).map_err(FileError::on("stat", docker))?;
+    for Mount { point, .. } in table()? {
+        let is_classic = point.starts_with(docker.join("overlay2")) && point.ends_with("merged");
+        if is_classic || point.parent() == Some(&docker.join("rootfs/overlayfs")) {
+            // A propagated mount is gone with its peer, and `--finish` names one that stays.
+            let _ = unmount(&point, UnmountFlags::DETACH);
+        }
     }
     Ok(())
 }

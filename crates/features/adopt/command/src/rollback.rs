@@ -11,9 +11,13 @@ use crate::containers::{Rollback, SkepObjects};
 use crate::error::{AdoptError, Result};
 use crate::finding::Finding;
 use crate::host::{Api, Host};
+use crate::inventory::Inventory;
 use crate::journal::Step;
-use crate::migrate::{Parts, Report, start_dockerd, undo_steps};
+use crate::json::{name, text};
+use crate::migrate::{start_dockerd, undo_steps};
 use crate::migration::Migration;
+use crate::part::Part as _;
+use crate::parts::{Parts, Report};
 use crate::undo_check::{self, UndoCheck};
 use crate::{copies, mounts, start, step, swarm, systemd, tree};
 
@@ -59,16 +63,58 @@ pub(crate) fn undo(
     migration.rollback = Some(rollback.now.clone());
     migration.note_dependents()?;
     migration.save()?;
+    let mut expected = Inventory::of(skep)?;
+    parts.images.users = rollback.new_containers(host);
+    for container in &rollback.now.containers {
+        what_changes(container, parts.images.users.contains(container))
+            .iter()
+            .for_each(|it| report(it));
+    }
+    // A rollback has to work without a quorum too.
+    if let Err(error) = parts.swarm.protect_tasks(skep, false) {
+        report(&format!(
+            "Tasks of this host may start on other nodes: {error}"
+        ));
+    }
     report("Stopping skep and its containers");
     let running = rollback.now.running();
     let given = give_back(migration, host, &mut rollback, &mut parts, report);
-    let mut findings = given.map_err(|error| recover(migration, skep, &running, error, report))?;
+    let mut findings = given.map_err(|error| {
+        let error = recover(migration, skep, &running, error, report);
+        for finding in parts.swarm.after_start(skep).unwrap_or_default() {
+            report(&finding.what);
+        }
+        error
+    })?;
     migration.skepd.start(&migration.log("skepd"))?;
     start::wait_until_ready(skep)?;
     swarm::remove_tasks(skep)?;
     let own: BTreeSet<String> = running.intersection(&migration.own).cloned().collect();
     findings.extend(start::start_all(skep, &own));
+    findings.extend(rollback.remove_duplicate_networks(host, skep)?);
+    let returned = Inventory::of(&host.dockerd)?;
+    expected.retain_returned(&returned);
+    findings.extend(expected.differences(&returned));
     Ok(findings)
+}
+
+/// `is_new` says whether dockerd has to create the container.
+fn what_changes(container: &serde_json::Value, is_new: bool) -> Option<String> {
+    let (host, state) = (&container["HostConfig"], &container["State"]);
+    let change = match text(state, "Status") {
+        _ if host["AutoRemove"] == true => "was started with --rm, and is removed".to_owned(),
+        "paused" => "is paused, and will run".to_owned(),
+        "exited" if is_new => format!(
+            "gets a new ID, and the status Created instead of Exited ({})",
+            state["ExitCode"]
+        ),
+        "exited" if host["RestartPolicy"]["Name"] == "always" => {
+            "is stopped, and will run because of its restart policy".to_owned()
+        }
+        _ if is_new => "gets a new ID".to_owned(),
+        _ => return None,
+    };
+    Some(format!("Container {} {change}", name(container)))
 }
 
 /// From skep's stop until Docker runs everything.
@@ -84,6 +130,7 @@ fn give_back(
     if !migration.journal()?.is_empty() {
         report("Moving container data back to Docker");
         mounts::release(&migration.docker)?;
+        migration.paths().unlink_all()?;
         // Containers have run since the first check.
         check_steps(migration, host, rollback, false)?;
         let steps = plan(migration, host, rollback, parts)?;
@@ -96,7 +143,7 @@ fn give_back(
     for part in parts.all() {
         findings.extend(part.after_return(host)?);
     }
-    findings.extend(rollback.hand_over(host)?);
+    findings.extend(rollback.hand_over(host, &parts.images.by_id)?);
     let to_start: BTreeSet<String> = rollback.to_start.iter().cloned().collect();
     findings.extend(start::start_all(&host.dockerd, &to_start));
     findings.extend(systemd::restart(&migration.dependents));
@@ -161,7 +208,12 @@ fn check_steps(migration: &Migration, host: &Host, rollback: &Rollback, runs: bo
         {
             released.push(migration.skep.join("volumes").join(name));
         }
-        if moved.contains_key(OsStr::new(name)) || migration.own.contains(name) {
+        let [old, new] =
+            [&migration.docker, &migration.skep].map(|it| it.join("volumes").join(name));
+        if step::leads_to(&old, &new)
+            || moved.contains_key(OsStr::new(name))
+            || migration.own.contains(name)
+        {
             continue;
         }
         // A new volume would stay with skep if Docker seemed to have it.

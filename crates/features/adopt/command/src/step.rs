@@ -13,7 +13,7 @@ use crate::error::{AdoptError, Result};
 use crate::{copies, tree};
 
 /// Where a directory is kept while a link replaces it. No volume can have this name.
-const ASIDE: &str = ".skep-adopt";
+pub(crate) const ASIDE: &str = ".skep-adopt";
 
 /// A change, as recorded in the journal. Missing parent folders of its target are created.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -168,7 +168,7 @@ pub(crate) fn leads_to(path: &Path, target: &Path) -> bool {
 
 fn is_redirected(from: &Path, to: &Path) -> bool {
     let folders = from.parent().zip(to.parent());
-    folders.is_some_and(|(from, to)| leads_to(from, to))
+    leads_to(from, to) || folders.is_some_and(|(from, to)| leads_to(from, to))
 }
 
 pub(crate) fn symlink(path: &Path, target: &Path) -> Result<()> {
@@ -178,7 +178,9 @@ pub(crate) fn symlink(path: &Path, target: &Path) -> Result<()> {
 
 /// Empty directories at the old path are removed: a bind mount of a missing path creates them.
 fn rename_back(from: &Path, to: &Path) -> Result<()> {
-    check_vacant(to)?;
+    if !leads_to(to, from) {
+        check_vacant(to)?;
+    }
     tree::remove(to)?;
     rename(from, to)
 }

@@ -10,7 +10,7 @@ use crate::error::{AdoptError, Result};
 use crate::finding::Finding;
 
 /// The reverse dependencies of a unit. A unit that has one of them on Docker usually runs containers.
-const NEEDED_BY: &str = "RequiredBy,BoundBy,ConsistsOf,UpheldBy,WantedBy";
+const NEEDED_BY: &str = "RequiredBy,RequisiteOf,BoundBy,ConsistsOf,UpheldBy,WantedBy";
 
 /// Whether systemd is the host's init.
 pub(crate) fn is_init() -> bool {
@@ -30,7 +30,7 @@ pub(crate) fn ctl(arguments: &[&str]) -> Result<String> {
     }
 }
 
-fn show(properties: &str, unit: &str) -> Result<String> {
+pub(crate) fn show(properties: &str, unit: &str) -> Result<String> {
     ctl(&["show", "--value", "--property", properties, unit])
 }
 

@@ -72,9 +72,12 @@ impl<'a> UndoCheck<'a> {
 
     fn rename(&self, from: &Path, to: &Path) -> Result<()> {
         let to = step::current_path(self.steps, to);
-        distinct(&to, from)?;
-        if !to.ancestors().any(|it| self.freed.contains(it)) {
-            vacant(&to)?;
+        // The link to a container's log is replaced.
+        if !(step::leads_to(&to, from) && from.is_file()) {
+            distinct(&to, from)?;
+            if !to.ancestors().any(|it| self.freed.contains(it)) {
+                vacant(&to)?;
+            }
         }
         let folder = existing_parent(&to);
         writable(folder)?;

@@ -4,6 +4,7 @@ mod dashboard;
 #[cfg(test)]
 mod documented_settings;
 mod engine;
+mod inherited;
 mod mirrors;
 mod network;
 mod registry;
@@ -16,6 +17,7 @@ mod value;
 
 use std::path::{Path, PathBuf};
 
+use skep_adopt::settings::{DockerdSettings, Inheritance};
 use skep_engine::EngineConfig;
 use skep_objects::extras::AllowedExtras;
 
@@ -53,6 +55,8 @@ pub enum ConfigError {
 pub struct Config {
     /// Where to listen; empty for the default sockets.
     pub hosts: Vec<String>,
+    /// Where a migrated dockerd has listened.
+    pub inherited_hosts: Vec<String>,
     /// Group of unix sockets, when asked for.
     pub group: Option<String>,
     /// File with the process id.
@@ -111,7 +115,42 @@ pub struct Config {
 impl Config {
     /// Reads daemon.json, lays it under the flags and checks every value.
     pub fn load(flags: &FlagValues) -> Result<Self, ConfigError> {
-        let settings = file::merge(flags, file::DEFAULT_FILES.map(Path::new))?;
+        Self::load_over(flags, &FlagValues::default())
+    }
+
+    /// The same with the settings that a migration has left in the data root.
+    pub fn load_with_inherited(flags: &FlagValues, data_root: &Path) -> Result<Self, ConfigError> {
+        let (own, path) = (
+            Self::load(flags)?,
+            data_root.join(skep_adopt::settings::FILE),
+        );
+        match inherited::read(&path)? {
+            none if none == FlagValues::default() => Ok(own),
+            inherited => Self::load_over(flags, &inherited).map_err(|error| ConfigError::InFile {
+                path,
+                source: Box::new(error),
+            }),
+        }
+    }
+
+    /// Which of a dockerd's settings this daemon would take over.
+    pub fn inheritance(
+        flags: &FlagValues,
+        dockerd: &DockerdSettings,
+    ) -> Result<Inheritance, ConfigError> {
+        let own = file::merge(flags, file::DEFAULT_FILES.map(Path::new))?.given;
+        Ok(inherited::decide(own, dockerd, |given| {
+            Some(Self::build(given).err()?.to_string())
+        }))
+    }
+
+    fn load_over(flags: &FlagValues, inherited: &FlagValues) -> Result<Self, ConfigError> {
+        let mut settings = file::merge(flags, file::DEFAULT_FILES.map(Path::new))?;
+        for name in inherited.names().filter(|it| *it != "host") {
+            if !settings.given.names().any(|it| it == name) {
+                settings.given.set(name, inherited.list(name));
+            }
+        }
         let config =
             Self::build(&settings.given).map_err(|error| match (error, &settings.file) {
                 (ConfigError::Value { flag, reason }, Some(path))
@@ -128,6 +167,7 @@ impl Config {
         Ok(Self {
             ignored: config.ignored.iter().cloned().chain(of_file).collect(),
             file: settings.file,
+            inherited_hosts: inherited.list("host"),
             is_dockers_file: settings.is_dockers,
             is_data_root_set: flags.value("data-root").is_some()
                 || (config.is_data_root_set && !settings.is_dockers),
@@ -148,6 +188,7 @@ impl Config {
         let ignored = without_effect(given, &engine);
         Ok(Self {
             hosts: given.list("host"),
+            inherited_hosts: Vec::new(),
             group: given.value("group"),
             pidfile,
             tls: TlsConfig::of(given),

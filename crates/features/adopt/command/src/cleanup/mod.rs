@@ -23,7 +23,7 @@ pub(crate) struct Cleanup {
     pub remove: Vec<PathBuf>,
     /// With the reason.
     pub keep: Vec<(PathBuf, String)>,
-    /// Old paths of volumes, and their link targets.
+    /// Old paths of volumes and containers, and their link targets.
     links: BTreeMap<PathBuf, PathBuf>,
 }
 
@@ -31,6 +31,8 @@ pub(crate) struct Cleanup {
 struct Rules {
     root: PathBuf,
     skep: PathBuf,
+    /// Not resolved, as the links to it have it.
+    skep_as_named: PathBuf,
     binds: Vec<Bind>,
     /// Origins that the journal proves.
     known: BTreeMap<PathBuf, Origin>,
@@ -42,6 +44,7 @@ impl Cleanup {
         let mut rules = Rules {
             root: binds::resolve(docker)?,
             skep: binds::resolve(skep)?,
+            skep_as_named: skep.to_owned(),
             binds: Vec::new(),
             known: BTreeMap::new(),
         };
@@ -79,6 +82,12 @@ impl Cleanup {
         let meta = path.symlink_metadata();
         let is_dir = meta.map_err(FileError::on("stat", path))?.is_dir();
         if self.is_link(path) {
+            return Ok(());
+        }
+        let below = path.strip_prefix(&rules.root).unwrap_or(path);
+        if step::leads_to(path, &rules.skep_as_named.join(below)) {
+            self.links
+                .insert(path.to_owned(), rules.skep_as_named.join(below));
             return Ok(());
         }
         let origin = match rules.origin(path) {

@@ -4,9 +4,10 @@ use std::collections::BTreeSet;
 
 use serde_json::{Map, Value, json};
 
-use super::new_containers::{requested_settings, text};
+use super::new_containers::requested_settings;
 use crate::error::Result;
 use crate::host::Host;
+use crate::json::text;
 
 /// Length of the id prefix that dockerd gives a container as an alias.
 const SHORT_ID: usize = 12;

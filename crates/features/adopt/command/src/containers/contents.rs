@@ -28,6 +28,7 @@ pub(super) struct Contents<'a> {
     pub is_same_mount: bool,
     /// The same for writable layers, which containerd may keep elsewhere.
     are_layers_on_same_mount: bool,
+    are_volumes_on_same_mount: bool,
 }
 
 /// A volume's files, or a container's writable layer.
@@ -48,6 +49,10 @@ impl<'a> Contents<'a> {
             host,
             layers: WritableLayers::of(host)?,
             is_same_mount,
+            are_volumes_on_same_mount: mounts::are_together(
+                &host.docker.join("volumes"),
+                &host.skep,
+            )?,
             are_layers_on_same_mount: match &host.containerd {
                 Some(root) => mounts::are_together(root, &host.skep)?,
                 None => is_same_mount,
@@ -63,7 +68,7 @@ impl<'a> Contents<'a> {
                 form: Form::Plain,
                 owners: self.host.owners.clone(),
             },
-            is_same_mount: self.is_same_mount,
+            is_same_mount: self.are_volumes_on_same_mount,
             is_seen: !volume.has_device(),
         }
     }
@@ -101,7 +106,7 @@ impl<'a> Contents<'a> {
     /// The dry run's finding about that.
     pub fn finding(&self, copied: &[Content]) -> Result<Option<Finding>> {
         let why = match layers::driver(self.host) {
-            _ if !self.is_same_mount || !self.are_layers_on_same_mount => format!(
+            _ if copied.iter().any(|it| !it.is_same_mount) => format!(
                 "{} and Docker's data are on different file systems",
                 self.host.skep.display()
             ),

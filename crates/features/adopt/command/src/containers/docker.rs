@@ -12,6 +12,7 @@ use skep_objects::api::container::{Config, HostConfig};
 use skep_objects::api::network::EndpointSettings;
 
 use crate::error::{AdoptError, Result};
+use crate::host::Host;
 
 /// The label of a task's container. These are not migrated: the swarm creates new ones.
 pub(super) const TASK: &str = "com.docker.swarm.task.id";
@@ -22,6 +23,8 @@ pub(super) struct DockerContainer {
     pub folder: PathBuf,
     pub record: DockerRecord,
     pub host: HostConfig,
+    /// dockerd does not list it, because it is from another storage driver.
+    pub is_hidden: bool,
 }
 
 #[derive(Debug, Default, Deserialize)]
@@ -31,6 +34,7 @@ pub(super) struct DockerRecord {
     #[serde(rename = "ID")]
     pub id: String,
     pub created: String,
+    pub driver: String,
     pub path: String,
     pub args: Option<Vec<String>>,
     pub config: Config,
@@ -100,17 +104,19 @@ pub(super) struct DockerMountSpec {
 }
 
 impl DockerContainer {
-    fn load(folder: &Path) -> Result<Self> {
+    fn load(folder: &Path, host: &Host) -> Result<Self> {
+        let record: DockerRecord = json(&folder.join("config.v2.json"))?;
         Ok(Self {
             folder: folder.to_owned(),
-            record: json(&folder.join("config.v2.json"))?,
+            is_hidden: !record.driver.is_empty() && host.info["Driver"] != record.driver,
+            record,
             host: json(&folder.join("hostconfig.json"))?,
         })
     }
 
     /// All of dockerd's containers, except those of swarm tasks.
-    pub fn all(docker: &Path) -> Result<Vec<Self>> {
-        let root = docker.join("containers");
+    pub fn all(host: &Host) -> Result<Vec<Self>> {
+        let root = host.docker.join("containers");
         let mut all = Vec::new();
         for entry in fs::read_dir(&root).map_err(FileError::on("read", &root))? {
             let folder = entry.map_err(FileError::on("read", &root))?.path();
@@ -118,7 +124,7 @@ impl DockerContainer {
                 // A file of the user's, in a data root that is shared.
                 continue;
             }
-            match Self::load(&folder) {
+            match Self::load(&folder, host) {
                 // It is being removed, or dockerd failed to make it.
                 Err(error) if error.is_missing() => {}
                 read => all.push(read?),

@@ -3,6 +3,7 @@
 //! Writable layers are renamed, or else copied, but never linked. Records are written in the engine's own format
 //! ([`skep_engine::adopted`]).
 
+mod behaviour;
 mod connections;
 mod contents;
 mod docker;
@@ -12,6 +13,7 @@ mod local_log;
 mod logs;
 mod networks;
 mod new_containers;
+mod new_objects;
 mod old_paths;
 mod rollback;
 mod survey;
@@ -34,6 +36,7 @@ use crate::part::Part;
 use contents::Contents;
 use docker::DockerContainer;
 pub(crate) use networks::bridges;
+pub(crate) use rollback::REMOVED_VOLUMES;
 pub use rollback::{Rollback, SkepObjects};
 
 /// The migration of containers, volumes and networks. Images are a separate part.
@@ -91,16 +94,17 @@ impl Containers {
 
 impl Part for Containers {
     fn survey(&mut self, host: &Host) -> Result<Vec<Finding>> {
-        let containers = DockerContainer::all(&host.docker)?;
+        let containers = DockerContainer::all(host)?;
         let (volumes, networks) = (volumes::all(host)?, networks::all(host)?);
         let mut findings = survey::findings(host, &containers, &volumes, &networks)?;
         findings.extend(old_paths::findings(host, &volumes)?);
+        findings.extend(behaviour::findings(host)?);
         Ok(findings)
     }
 
     fn before_stop(&mut self, host: &Host) -> Result<Vec<Step>> {
         let contents = Contents::of(host)?;
-        let mut containers = DockerContainer::all(&host.docker)?;
+        let mut containers = DockerContainer::all(host)?;
         containers.retain(|container| survey::reason_to_stay(container).is_none());
         let volumes = volumes::all(host)?;
         let copied = contents.copied(&containers, &volumes)?;
@@ -122,7 +126,7 @@ impl Part for Containers {
     }
 
     fn after_stop(&mut self, host: &Host) -> Result<Vec<Step>> {
-        let mut containers = DockerContainer::all(&host.docker)?;
+        let mut containers = DockerContainer::all(host)?;
         containers.retain(|container| survey::reason_to_stay(container).is_none());
         let own = fs::read_dir(host.skep.join("containers"));
         let is_new_here = own.map_or(true, |mut all| all.next().is_none());
@@ -151,7 +155,7 @@ impl Part for Containers {
 /// Names of the containers that were not migrated and are removed with Docker's data, and their bind mounts, which are
 /// kept.
 pub(crate) fn left_behind(host: &Host) -> Result<(Vec<String>, Vec<Bind>)> {
-    let mut stayed = match DockerContainer::all(&host.docker) {
+    let mut stayed = match DockerContainer::all(host) {
         Err(error) if error.is_missing() => Vec::new(),
         all => all?,
     };

@@ -14,7 +14,7 @@ use crate::host::Host;
 use crate::journal::Step;
 
 /// The three that every host has.
-const PREDEFINED: [&str; 3] = ["bridge", "host", "none"];
+pub(super) const PREDEFINED: [&str; 3] = ["bridge", "host", "none"];
 /// Drivers of dockerd's whose networks skep can make.
 const DRIVERS: [&str; 5] = ["bridge", "macvlan", "ipvlan", "host", "null"];
 /// Each engine makes its own, for tasks of a swarm.

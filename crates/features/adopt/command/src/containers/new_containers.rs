@@ -5,6 +5,8 @@ use std::path::Path;
 
 use serde_json::{Map, Value, json};
 
+use crate::json::text;
+
 /// The endpoint settings that come from the user. The engine assigns the rest.
 const REQUESTED: [&str; 4] = ["IPAMConfig", "Links", "Aliases", "DriverOpts"];
 
@@ -45,10 +47,6 @@ pub(super) fn creation(container: &Value) -> (Value, Vec<(String, Value)>) {
     request["NetworkingConfig"] = json!({"EndpointsConfig": main});
     let joins = !matches!(mode.as_str(), "host" | "none") && !mode.starts_with("container:");
     (request, others.into_iter().filter(|_| joins).collect())
-}
-
-pub(super) fn text<'v>(value: &'v Value, key: &str) -> &'v str {
-    value[key].as_str().unwrap_or_default()
 }
 
 pub(super) fn requested_settings(endpoint: &Value) -> Value {

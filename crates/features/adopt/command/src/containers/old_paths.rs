@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 
 use super::volumes::DockerVolume;
 use crate::binds;
+use crate::docker_paths::DockerPaths;
 use crate::error::Result;
 use crate::finding::Finding;
 use crate::host::Host;
@@ -16,12 +17,21 @@ pub(super) fn findings(host: &Host, volumes: &[DockerVolume]) -> Result<Vec<Find
     let new = host.skep.join("volumes");
     let moving = volumes.iter().filter(|volume| volume.is_here(host));
     let moving: Vec<PathBuf> = moving.map(|it| resolve(&it.folder(host))).collect();
+    let aliases = DockerPaths::new(&host.docker, &host.skep).aliases()?;
     let mut found = Vec::new();
     for bind in binds::all(&host.dockerd)? {
         let source = resolve(&bind.source);
         let mounts = format!("The {} mounts {}", bind.user, bind.source.display());
         let below = source.strip_prefix(&root);
-        if moving.iter().any(|folder| source.starts_with(folder)) {
+        if let Some((_, own)) = aliases
+            .iter()
+            .find(|(old, _)| *old == bind.source && bind.user.starts_with("container"))
+        {
+            found.push(Finding::migrated(format!(
+                "{mounts}, and will get {} instead.",
+                own.display()
+            )));
+        } else if moving.iter().any(|folder| source.starts_with(folder)) {
             found.push(Finding::warning(
                 format!(
                     "{mounts}, which will be a symbolic link to the volume after the migration."

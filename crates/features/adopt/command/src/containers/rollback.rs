@@ -1,27 +1,29 @@
 //! Rollback of containers, volumes and networks. Changes since the migration are written to dockerd's files while it is
 //! stopped, and new objects are created through its API.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
-use std::io::ErrorKind;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use skep_engine::adopted::{AdoptedContainer, AdoptedVolume};
 use skep_files::FileError;
 
-use super::contents::{self, Contents};
+use super::contents::Contents;
 use super::docker::{DockerContainer, TASK};
 use super::layers::WritableLayers;
-use super::new_containers::{creation, in_creation_order, text};
+use super::new_containers::in_creation_order;
+use super::new_objects::{give_container, give_volume, is_same_network, remove_network};
 use super::{connections, logs, networks, survey, volumes};
-use crate::copies::{self, Form, Source};
 use crate::error::{AdoptError, Result};
 use crate::finding::Finding;
 use crate::host::{Api, Host};
 use crate::journal::Step;
-use crate::{step, tree};
+use crate::json::{each, name, text};
+use crate::step;
+
+/// Below Docker's data root: its directories of the volumes that were removed since. They may be on a disk of their own.
+pub(crate) const REMOVED_VOLUMES: &str = "volumes/.skep-removed";
 
 /// A snapshot of skep's objects, from its API.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -98,7 +100,7 @@ impl Rollback {
     /// Fails if a record of dockerd's that [`Rollback::steps`] needs cannot be read.
     pub(crate) fn check_records(host: &Host) -> Result<()> {
         WritableLayers::of(host)?;
-        DockerContainer::all(&host.docker)?;
+        DockerContainer::all(host)?;
         volumes::all(host).map(drop)
     }
 
@@ -106,7 +108,7 @@ impl Rollback {
     pub fn steps(&self, host: &Host) -> Result<Vec<Step>> {
         let mut steps = Vec::new();
         let (layers, contents) = (WritableLayers::of(host)?, Contents::of(host)?);
-        for container in DockerContainer::all(&host.docker)? {
+        for container in DockerContainer::all(host)? {
             if survey::reason_to_stay(&container).is_some() {
                 continue;
             }
@@ -126,15 +128,22 @@ impl Rollback {
                 _ => volume.folder(host),
             };
             if volume.is_local() && folder.exists() && !self.now.volumes.iter().any(is_here) {
-                steps.push(aside(host, &folder));
+                let to = host.docker.join(REMOVED_VOLUMES).join(&volume.name);
+                steps.push(Step::Rename { from: folder, to });
             }
         }
         Ok(steps)
     }
 
     /// Creates the new objects in the running dockerd. Returns findings for those that stay with skep.
-    pub fn hand_over(&mut self, host: &Host) -> Result<Vec<Finding>> {
-        let mut findings = Vec::new();
+    /// `images` has dockerd's image ids, by container, where the container's name for it does not lead to it.
+    pub fn hand_over(
+        &mut self,
+        host: &Host,
+        images: &BTreeMap<String, String>,
+    ) -> Result<Vec<Finding>> {
+        // First, because a new network may have the name or the subnet of a removed one.
+        let mut findings = self.remove_networks(host)?;
         let known = host.dockerd.get("/networks")?;
         let known: BTreeSet<&str> = known
             .as_array()
@@ -153,9 +162,15 @@ impl Rollback {
         }
         for volume in now.volumes.iter().filter(|it| is_new(text(it, "Name"))) {
             let name = text(volume, "Name");
+            // Cluster volumes stay in the swarm, and anonymous ones may have gone with their containers.
+            let is_gone =
+                volume["Driver"] == "local" && !host.skep.join("volumes").join(name).exists();
+            if is_gone || volume["Driver"] != "skep" && volume["ClusterVolume"].is_object() {
+                continue;
+            }
             findings.extend(refusal("Volume", name, give_volume(host, volume).err()));
         }
-        let there = DockerContainer::all(&host.docker)?;
+        let there = DockerContainer::all(host)?;
         let there: BTreeSet<&str> = there.iter().map(|it| it.record.id.as_str()).collect();
         for container in &in_creation_order(&now.containers) {
             let id = text(container, "Id");
@@ -174,12 +189,12 @@ impl Rollback {
             if self.own.contains(id) || container["HostConfig"]["AutoRemove"] == true {
                 continue;
             }
-            match give_container(host, container) {
+            match give_container(host, container, images.get(id)) {
                 Ok(id) if runs(container) => self.to_start.push(id),
                 given => findings.extend(refusal("Container", name, given.err())),
             }
         }
-        findings.extend(self.remove_networks(host)?);
+
         Ok(findings)
     }
 
@@ -187,17 +202,65 @@ impl Rollback {
     fn remove_networks(&self, host: &Host) -> Result<Vec<Finding>> {
         let mut findings = Vec::new();
         for network in networks::all(host)? {
-            let is_here = |it: &Value| text(it, "Name") == network.name;
+            let dockers = json!(network);
             let came = networks::is_known(&network) && !networks::is_predefined(&network);
-            if came && !self.now.networks.iter().any(is_here) {
-                let path = format!("/networks/{}", network.id);
-                let removed = host.dockerd.wait(host.dockerd.client().delete(&path));
-                findings.extend(removed.err().map(|why| {
-                    let what = format!(
-                        "Failed to remove network {}: {}.",
-                        network.name, why.message
-                    );
+            if came
+                && !self
+                    .now
+                    .networks
+                    .iter()
+                    .any(|it| is_same_network(&dockers, it))
+            {
+                findings.extend(remove_network(host, &network.name).err().map(|why| {
+                    let what = format!("Failed to remove network {}: {why}.", network.name);
                     Finding::warning(what, "Remove it: docker network rm")
+                }));
+            }
+        }
+        Ok(findings)
+    }
+
+    /// The containers that dockerd does not have, and has to create.
+    pub(crate) fn new_containers(&self, host: &Host) -> Vec<Value> {
+        let is_new = |id: &str| {
+            !self.own.contains(id)
+                && !host
+                    .docker
+                    .join("containers")
+                    .join(id)
+                    .join("config.v2.json")
+                    .exists()
+        };
+        self.now
+            .containers
+            .iter()
+            .filter(|it| is_new(text(it, "Id")))
+            .cloned()
+            .collect()
+    }
+
+    /// Removes skep's networks that Docker has now. Two bridges with one subnet would make one of them unreachable.
+    pub(crate) fn remove_duplicate_networks(
+        &self,
+        host: &Host,
+        skep: &Api,
+    ) -> Result<Vec<Finding>> {
+        let (dockers, containers) = (host.dockerd.get("/networks")?, skep.containers()?);
+        let mut findings = Vec::new();
+        for network in each(&skep.get("/networks")?) {
+            let (id, name) = (text(network, "Id"), name(network));
+            let is_given = !self.own.contains(id)
+                && !networks::PREDEFINED.contains(&name)
+                && each(&dockers).any(|it| it["Name"] == name);
+            let is_used = containers
+                .iter()
+                .any(|it| it["NetworkSettings"]["Networks"].get(name).is_some());
+            if network["Scope"] == "local" && (is_given || name == "docker_gwbridge") && !is_used {
+                findings.extend(skep.delete(&format!("/networks/{id}")).err().map(|why| {
+                    Finding::warning(
+                        format!("Both engines have the network {name}: {why}."),
+                        "Remove it from skep",
+                    )
                 }));
             }
         }
@@ -284,102 +347,5 @@ fn edited(path: &Path, edit: impl FnOnce(&mut Value)) -> Result<Option<Step>> {
     match after == before {
         true => Ok(None),
         false => Step::write(path, after.to_string(), 0o600).map(Some),
-    }
-}
-
-/// Makes a volume and gives it its content, unless Docker has all of it from an earlier call.
-fn give_volume(host: &Host, volume: &Value) -> Result<()> {
-    let name = text(volume, "Name");
-    let content = host.skep.join(AdoptedVolume::data(name));
-    // It has this name until Docker has all of it, so that a killed run can resume.
-    let leaving = logs::with(&content, ".leaving");
-    let known = host.docker.join("volumes").join(name).join("_data");
-    if !leaving.exists() {
-        if known.exists() {
-            return Ok(());
-        }
-        fs::rename(&content, &leaving).map_err(FileError::on("move", &content))?;
-    }
-    let given = make_volume(host, volume, &leaving);
-    if given.is_err() && leaving.exists() {
-        fs::rename(&leaving, &content).map_err(FileError::on("move", &leaving))?;
-    }
-    given?;
-    tree::remove(&host.skep.join("volumes").join(name))
-}
-
-fn make_volume(host: &Host, volume: &Value, content: &Path) -> Result<()> {
-    let request = json!({
-        "Name": volume["Name"], "Driver": "local", "DriverOpts": volume["Options"], "Labels": volume["Labels"],
-    });
-    let made = host.dockerd.post("/volumes/create", &request)?;
-    let place = Source {
-        folder: PathBuf::from(text(&made, "Mountpoint")),
-        form: Form::Plain,
-        owners: host.owners.clone(),
-    };
-    give(content, &place)
-}
-
-/// Re-creates a container with its writable layer and log. Returns its new id.
-fn give_container(host: &Host, container: &Value) -> Result<String> {
-    let (request, others) = creation(container);
-    let name = text(container, "Name").trim_start_matches('/');
-    let path = skep_client::url("/containers/create", &[("name", name)]);
-    let made = host.dockerd.post(&path, &request)?;
-    let id = text(&made, "Id").to_owned();
-    for (network, settings) in others {
-        let path = format!("/networks/{network}/connect");
-        let request = json!({"Container": id, "EndpointConfig": settings});
-        host.dockerd.post(&path, &request)?;
-    }
-    let old = text(container, "Id");
-    let folder = host.skep.join(AdoptedContainer::folder(old));
-    if let Some(layer) = WritableLayers::of(host)?.of_container(&id)? {
-        let mode = text(&container["HostConfig"], "UsernsMode");
-        let place = Source {
-            owners: contents::owners_of(host, mode),
-            ..layer
-        };
-        give(&folder.join(AdoptedContainer::FOLDERS[0]), &place)?;
-    }
-    let log = folder.join(format!("{old}-json.log"));
-    if log.exists() {
-        let to = host.docker.join("containers").join(&id);
-        let to = to.join(format!("{id}-json.log"));
-        take_place(&log, &to)?;
-    }
-    tree::remove(&folder)?;
-    Ok(id)
-}
-
-/// Gives a new volume or container its content.
-fn give(here: &Path, place: &Source) -> Result<()> {
-    if place.form == Form::Plain && place.owners.is_none() {
-        return take_place(here, &place.folder);
-    }
-    place.fill(here)?;
-    discard(here, &place.folder)
-}
-
-/// Removes the original once its copy is on disk. It is renamed first, so that a run after a crash finds all of it or
-/// nothing.
-fn discard(copied: &Path, copy: &Path) -> Result<()> {
-    copies::sync(copy)?;
-    let gone = logs::with(copied, ".given");
-    tree::remove(&gone)?;
-    fs::rename(copied, &gone).map_err(FileError::on("move", copied))?;
-    tree::remove(&gone)
-}
-
-/// Replaces a new file or folder with this one. dockerd is running, and its data root may be a separate mount.
-fn take_place(from: &Path, to: &Path) -> Result<()> {
-    tree::remove(to)?;
-    match fs::rename(from, to) {
-        Err(error) if error.kind() == ErrorKind::CrossesDevices => {
-            tree::link(from, to)?;
-            discard(from, to)
-        }
-        moved => Ok(moved.map_err(FileError::on("move", from))?),
     }
 }

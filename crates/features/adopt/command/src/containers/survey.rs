@@ -20,6 +20,15 @@ use crate::host::Host;
 /// Why a container cannot run here: it stays with Docker.
 pub(super) fn reason_to_stay(container: &DockerContainer) -> Option<Finding> {
     let name = container.name();
+    if container.is_hidden {
+        let driver = &container.record.driver;
+        return Some(Finding::warning(
+            format!(
+                "Docker hides a container {name} of its former storage driver {driver}. It stays with Docker."
+            ),
+            "`skep adopt --finish` removes it",
+        ));
+    }
     let mut mounts = container.mounts();
     let is_foreign = |driver: &str| !matches!(driver, "" | "local");
     if let Some(mount) = mounts.find(|it| it.kind == "volume" && is_foreign(&it.driver)) {
@@ -47,6 +56,14 @@ pub(super) fn reason_to_stay(container: &DockerContainer) -> Option<Finding> {
             "Re-create it after the migration, with that driver's plugin or another log driver",
         )
     })
+}
+
+/// containerd's store drops an image when its tag is built again, and keeps only the containers' snapshots.
+fn without_image(name: &str) -> Finding {
+    Finding::blocker(
+        format!("Docker no longer has the image of container {name}, so skep could not start it."),
+        "Re-create or remove the container. `docker export` saves its files",
+    )
 }
 
 /// Warnings about settings and state that a migrated container loses.
@@ -122,7 +139,20 @@ pub(super) fn findings(
     let (stay, come): (Vec<_>, Vec<_>) = containers
         .iter()
         .partition(|it| reason_to_stay(it).is_some());
-    found.extend(stay.into_iter().filter_map(reason_to_stay));
+    for container in stay {
+        // A hidden one may have the name of another.
+        let name = if container.is_hidden {
+            ""
+        } else {
+            container.name()
+        };
+        found.extend(reason_to_stay(container).map(|it| it.leaving("container", name)));
+    }
+    let images = crate::images::migrated_ids(host)?;
+    let lacking = come
+        .iter()
+        .filter(|it| !it.host.auto_remove && !images.contains(&it.record.image));
+    found.extend(lacking.map(|it| without_image(it.name())));
     found.extend(come.iter().flat_map(|container| losses(container)));
     let mut moved = 0;
     for volume in volumes {
@@ -139,13 +169,16 @@ pub(super) fn findings(
         found.extend(own_file_system(host, volume)?);
     }
     for network in networks.iter().filter(|it| !networks::is_known(it)) {
-        found.push(Finding::warning(
-            format!(
-                "Network {} belongs to the plugin {}.",
-                network.name, network.driver
-            ),
-            "Create another network for its containers",
-        ));
+        found.push(
+            Finding::warning(
+                format!(
+                    "Network {} belongs to the plugin {}.",
+                    network.name, network.driver
+                ),
+                "Create another network for its containers",
+            )
+            .leaving("network", &network.name),
+        );
     }
     let contents = Contents::of(host)?;
     let copied = contents.copied(come.iter().copied(), volumes)?;
@@ -171,13 +204,16 @@ pub(super) fn findings(
 /// A volume whose content is a mount point cannot be renamed. One with a device is not mounted while no container runs.
 fn own_file_system(host: &Host, volume: &DockerVolume) -> Result<Option<Finding>> {
     let data = volume.folder(host).join("_data");
-    let is_elsewhere = || -> Result<bool> { Ok(device(&data)? != device(&host.docker)?) };
+    let is_elsewhere = || -> Result<bool> {
+        let all = host.docker.join("volumes");
+        Ok(device(&data)? != device(&all)? || !crate::mounts::are_together(&data, &all)?)
+    };
     if !volume.is_local() || volume.has_device() || !data.exists() || !is_elsewhere()? {
         return Ok(None);
     }
     Ok(Some(Finding::blocker(
-        format!("{} is a mount point.", data.display()),
-        "Create a volume with this device (docker volume create --opt device=…), or unmount it",
+        format!("{} is on a mount of its own.", data.display()),
+        "Use a volume with that device or directory instead (docker volume create --opt device=…)",
     )))
 }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 
-use super::decision::each;
+use crate::json::each;
 
 /// Half the tasks of each service that runs only on this node but could run on others: the service would be down while
 /// this node is. Their replacements go to the least loaded nodes.

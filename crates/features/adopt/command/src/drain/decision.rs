@@ -4,6 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 
+use crate::json::each;
+
 /// The prefix of the scheduler's message for a task that cannot be placed.
 const NOWHERE: &str = "no suitable node";
 
@@ -30,7 +32,7 @@ impl Leaving {
         let mut leaving = Self::default();
         for task in each(tasks).filter(running).filter(is_here) {
             let service = task["ServiceID"].as_str().unwrap_or_default();
-            match elsewhere.contains(service) && !has_local_data(task) {
+            match elsewhere.contains(service) && !serves_its_host(task) && !has_local_data(task) {
                 true => leaving.tasks.extend(task["ID"].as_str().map(str::to_owned)),
                 false => leaving.some_stay = true,
             }
@@ -39,8 +41,21 @@ impl Leaving {
     }
 }
 
+pub(super) fn is_global(task: &Value) -> bool {
+    task["Slot"].as_u64().unwrap_or_default() == 0
+}
+
+/// A global task that clients reach at its host's own ports. Stopping it early would only make them wait longer.
+fn serves_its_host(task: &Value) -> bool {
+    let mut networks = each(&task["NetworksAttachments"]);
+    let has_port = each(&task["Status"]["PortStatus"]["Ports"])
+        .next()
+        .is_some();
+    is_global(task) && (has_port || networks.any(|it| it["Network"]["Spec"]["Name"] == "host"))
+}
+
 /// Whether a task may have written to a volume or a folder that another node would not have.
-fn has_local_data(task: &Value) -> bool {
+pub(super) fn has_local_data(task: &Value) -> bool {
     let mut mounts = each(&task["Spec"]["ContainerSpec"]["Mounts"]);
     mounts.any(|it| it["Type"] == "volume" || it["Type"] == "bind")
 }
@@ -66,10 +81,6 @@ pub(super) fn short_but_for(services: &Value, tasks: &Value) -> BTreeMap<String,
         (running + waiting < wanted).then(|| (name.to_owned(), format!("{running}/{wanted}")))
     });
     short.collect()
-}
-
-pub(crate) fn each(list: &Value) -> impl Iterator<Item = &Value> {
-    list.as_array().into_iter().flatten()
 }
 
 #[cfg(test)]
@@ -110,6 +121,19 @@ mod tests {
             assert_eq!(
                 (leaving.tasks.is_empty(), leaving.some_stay),
                 (stays, stays)
+            );
+        }
+    }
+
+    #[test]
+    fn a_global_task_with_a_port_of_its_host_stays() {
+        for (slot, stays) in [(0, true), (1, false)] {
+            let status =
+                json!({"State": "running", "PortStatus": {"Ports": [{"PublishedPort": 80}]}});
+            let task = |node| json!({"Slot": slot, "ServiceID": "proxy", "NodeID": node, "DesiredState": "running", "Status": status});
+            assert_eq!(
+                Leaving::new("here", &json!([task("here"), task("there")])).some_stay,
+                stays
             );
         }
     }

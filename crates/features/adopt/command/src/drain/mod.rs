@@ -3,32 +3,34 @@
 //! A node is drained if all its tasks can leave. Otherwise it is paused, and the tasks that can leave are removed one
 //! by one. The state is kept in the swarm, as a node label, so any later run can resume.
 
+mod availability;
 mod colocated;
 mod decision;
+mod staying;
+mod waiting;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use serde_json::Value;
 use skep_client::Endpoint;
-use skep_objects::ADOPT_DRAINED_LABEL as LABEL;
 
+use self::availability::restrict;
 use self::colocated::colocated;
 use self::decision::{Leaving, short, short_but_for};
+use self::waiting::wait_within;
 use crate::daemon::Daemon;
 use crate::error::{AdoptError, Result};
 use crate::host::Api;
+use crate::json::each;
 
-pub(crate) use self::decision::each;
+pub(crate) use self::availability::activate;
+pub(crate) use self::staying::{findings, protect};
+pub(crate) use self::waiting::wait_for;
 
-/// How long tasks may take to start elsewhere, or a node to return, before the command stops.
-const WAIT_TIMEOUT: Duration = Duration::from_secs(300);
-/// The same for tasks that may have no way to run elsewhere, such as an image that only this host has.
+/// How long to wait for tasks that may have no way to run elsewhere, such as an image that only this host has.
 const SPREAD_TIMEOUT: Duration = Duration::from_secs(60);
-/// How long the managers may take to accept a change of a node: with dockerd's, an election takes 20 s.
-const CHANGE_TIMEOUT: Duration = Duration::from_secs(60);
-const POLL_INTERVAL: Duration = Duration::from_millis(300);
 /// How long dockerd keeps a removed task running while it is taken out of other nodes' tables.
 const TASK_REMOVAL_DELAY: Duration = Duration::from_secs(3);
 /// Below the folder that dockerd is given with `--exec-root`.
@@ -69,7 +71,7 @@ impl<'a> Drain<'a> {
         (self.report)(&format!("{name}: moving its tasks to other nodes"));
         let cleared = match control {
             Some(socket) => self.end_each(id, &leaving.tasks, socket),
-            None => set_availability(self.engine, id, Some("drain")),
+            None => restrict(self.engine, id, "drain", ""),
         };
         let cleared = cleared.and_then(|()| {
             wait_for("its tasks to run elsewhere", || {
@@ -107,7 +109,7 @@ impl<'a> Drain<'a> {
     }
 
     fn end_each(&self, node_id: &str, tasks: &[String], control: &Path) -> Result<()> {
-        set_availability(self.engine, node_id, Some("pause"))?;
+        restrict(self.engine, node_id, "pause", "")?;
         for task in tasks {
             let removed = self.engine.wait(skep_rpc::remove_task(control, task));
             removed.map_err(|status| AdoptError::Api {
@@ -163,69 +165,4 @@ fn control_socket(engine: &Api) -> Option<PathBuf> {
     }
     let control = daemon.exec_root().join(CONTROL_SOCKET);
     control.exists().then_some(control)
-}
-
-/// Activates a node that was drained or paused for its migration. `engine` is a manager's.
-pub(crate) fn activate(engine: &Api, id: &str) -> Result<()> {
-    set_availability(engine, id, None)
-}
-
-/// Sets a node's availability, or activates it again if it was changed for the migration. Retries, because an election
-/// may be under way and others may update the node.
-fn set_availability(engine: &Api, id: &str, wanted: Option<&str>) -> Result<()> {
-    let begun = Instant::now();
-    loop {
-        match try_availability(engine, id, wanted) {
-            Err(_) if begun.elapsed() < CHANGE_TIMEOUT => std::thread::sleep(POLL_INTERVAL),
-            done => return done,
-        }
-    }
-}
-
-fn try_availability(engine: &Api, id: &str, wanted: Option<&str>) -> Result<()> {
-    let path = format!("/nodes/{id}");
-    let node = engine.get(&path)?;
-    let mut spec = node["Spec"].clone();
-    let is_marked = spec["Labels"].get(LABEL).is_some();
-    if is_marked == wanted.is_some() || (wanted.is_some() && spec["Availability"] != "active") {
-        return Ok(());
-    }
-    spec["Availability"] = wanted.unwrap_or("active").into();
-    if wanted.is_some() {
-        spec["Labels"][LABEL] = "".into();
-    } else if let Some(labels) = spec["Labels"].as_object_mut() {
-        labels.remove(LABEL);
-    }
-    let version = &node["Version"]["Index"];
-    engine.post(&format!("{path}/update?version={version}"), &spec)?;
-    Ok(())
-}
-
-/// Polls until `missing` returns `None`. Errors are retried, since they occur during an election.
-pub(crate) fn wait_for(what: &str, missing: impl FnMut() -> Result<Option<String>>) -> Result<()> {
-    let waited = wait_within(WAIT_TIMEOUT, what, missing);
-    waited.map_err(|error| AdoptError::Refused(format!("{error}; run the command again to resume")))
-}
-
-fn wait_within(
-    limit: Duration,
-    what: &str,
-    mut missing: impl FnMut() -> Result<Option<String>>,
-) -> Result<()> {
-    let begun = Instant::now();
-    loop {
-        let why = match missing() {
-            Ok(None) => return Ok(()),
-            Ok(Some(why)) => why,
-            Err(error) => error.to_string(),
-        };
-        if begun.elapsed() > limit {
-            let why = format!(
-                "timed out after {} s waiting for {what}: {why}",
-                limit.as_secs()
-            );
-            return Err(AdoptError::Refused(why));
-        }
-        std::thread::sleep(POLL_INTERVAL);
-    }
 }

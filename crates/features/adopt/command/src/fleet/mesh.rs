@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use crate::drain::each;
+use crate::json::each;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// A firewall may drop them all.

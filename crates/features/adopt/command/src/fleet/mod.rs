@@ -9,10 +9,13 @@ mod mesh;
 mod plan;
 mod remote;
 
+use std::time::Instant;
+
 use self::plan::{Member, Rank, order};
 use self::remote::RemoteCommand;
-use crate::drain::{Drain, activate, wait_for};
+use crate::drain::{Drain, activate, findings, protect, wait_for};
 use crate::error::{AdoptError, Result};
+use crate::finding::Verdict;
 use crate::host::Api;
 
 /// Prints a progress message.
@@ -64,6 +67,16 @@ impl<'a> Fleet<'a> {
         for member in others.iter().filter(|member| !member.is_moved) {
             (self.report)(&format!("{}: dry run", member.name));
             remote::run(&member.addr, RemoteCommand::Survey)?;
+            if member.rank != Rank::Worker {
+                continue;
+            }
+            for finding in findings(self.engine, &member.id)? {
+                let line = format!("{}: {} {}", member.name, finding.what, finding.advice);
+                if finding.verdict == Verdict::Blocker {
+                    return Err(AdoptError::Refused(line));
+                }
+                (self.report)(line.trim_end());
+            }
         }
         Ok(others)
     }
@@ -79,10 +92,17 @@ impl<'a> Fleet<'a> {
 
     fn migrate_one(&self, member: &Member, drain: &Drain<'_>) -> Result<()> {
         let answered = mesh::answering_port(&member.addr, &self.engine.get("/services")?);
+        let mut tasks_stopped = None;
         if !member.is_moved {
             drain.clear(&member.id, &member.name)?;
             (self.report)(&format!("{}: moves", member.name));
-            remote::run(&member.addr, RemoteCommand::Move)?;
+            let moved = self.stop_and_migrate(member);
+            if moved.is_err()
+                && let Err(error) = activate(self.engine, &member.id)
+            {
+                (self.report)(&error.to_string());
+            }
+            tasks_stopped = moved?;
             wait_for("the node to return", || self.has_returned(&member.id))?;
         }
         activate(self.engine, &member.id)?;
@@ -90,8 +110,25 @@ impl<'a> Fleet<'a> {
         wait_for("its published ports to answer", || {
             Ok(answered.and_then(mesh::refusal))
         })?;
+        if let Some(begun) = tasks_stopped {
+            (self.report)(&format!(
+                "{}: its tasks were down for {} seconds",
+                member.name,
+                begun.elapsed().as_secs()
+            ));
+        }
         (self.report)(&format!("{}: runs skep", member.name));
         Ok(())
+    }
+
+    /// A manager protects its tasks itself. Returns when those of a worker were stopped, if they were.
+    fn stop_and_migrate(&self, member: &Member) -> Result<Option<Instant>> {
+        let stopped = match member.rank {
+            Rank::Worker => protect(self.engine, &member.id, true, self.report)?,
+            _ => None,
+        };
+        remote::run(&member.addr, RemoteCommand::Move)?;
+        Ok(stopped)
     }
 
     fn members(&self) -> Result<Vec<Member>> {

@@ -3,7 +3,7 @@
 use serde_json::Value;
 use skep_objects::DATA_PATH_LABEL;
 
-use crate::drain::each;
+use crate::json::each;
 
 /// Managers come after workers, because a swarm with both kinds of managers is slow to elect a leader.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

@@ -12,7 +12,7 @@ mod rollback;
 mod source;
 mod survey;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -42,6 +42,10 @@ pub struct Images {
     report: Option<Box<Report>>,
     /// Tags that this migration added. Those that Docker has removed since are removed again.
     names: BTreeSet<Reference>,
+    /// For a rollback: the containers that dockerd has to create.
+    pub(crate) users: Vec<serde_json::Value>,
+    /// dockerd's image ids for those of them whose name for it would lead to another image.
+    pub(crate) by_id: BTreeMap<String, String>,
 }
 
 impl fmt::Debug for Images {
@@ -114,6 +118,11 @@ impl Images {
     }
 }
 
+pub(crate) fn migrated_ids(host: &Host) -> Result<BTreeSet<String>> {
+    let found = source::read(host, source::root(host))?;
+    Ok(found.source.ids().map(str::to_owned).collect())
+}
+
 /// The store in skep's data root. No daemon may have it open.
 fn open(root: &Path) -> Result<skep_image::Images> {
     let root = root.join("image");
@@ -140,6 +149,9 @@ impl Part for Images {
 
     /// Sends images added since the migration to dockerd, and removes from skep those that dockerd has.
     fn after_return(&mut self, host: &Host) -> Result<Vec<Finding>> {
-        rollback::give_back(host, &open(&host.skep)?)
+        let store = open(&host.skep)?;
+        let (findings, by_id) = rollback::give_back(host, &store, &self.users)?;
+        self.by_id = by_id;
+        Ok(findings)
     }
 }

@@ -1,7 +1,7 @@
 //! Rollback of images: those added to skep since the migration are sent to dockerd, the others are removed from skep's
 //! store.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::io::ErrorKind;
 use std::path::PathBuf;
@@ -15,6 +15,7 @@ use tokio_util::io::ReaderStream;
 use crate::error::{AdoptError, Result};
 use crate::finding::Finding;
 use crate::host::Host;
+use crate::json::text;
 
 /// Records which images skep has before the first one is migrated.
 pub(super) fn note_own(host: &Host, store: &Images) -> Result<()> {
@@ -61,8 +62,12 @@ fn remove(store: &Images, mut images: Vec<Image>) {
     }
 }
 
-/// dockerd runs, and skep does not.
-pub(super) fn give_back(host: &Host, store: &Images) -> Result<Vec<Finding>> {
+/// dockerd runs, and skep does not. Also returns dockerd's image ids for those of `users` that no given tag leads to.
+pub(super) fn give_back(
+    host: &Host,
+    store: &Images,
+    users: &[serde_json::Value],
+) -> Result<(Vec<Finding>, BTreeMap<String, String>)> {
     let mut images = new_images(host, store)?;
     let mut findings = Vec::new();
     images.retain(|image| {
@@ -78,8 +83,40 @@ pub(super) fn give_back(host: &Host, store: &Images) -> Result<Vec<Finding>> {
         }
         findings.len() == before
     });
+    let mut by_id = BTreeMap::new();
+    for user in users {
+        let (id, name) = (text(user, "Image"), text(&user["Config"], "Image"));
+        let tag = Reference::parse(name).map(Reference::or_latest);
+        let is_given = tag.is_ok_and(|tag| {
+            images
+                .iter()
+                .any(|it| it.id() == id && it.tags.contains(&tag))
+        });
+        let leads_to_it = |name: &str| {
+            host.dockerd
+                .get(&format!("/images/{name}/json"))
+                .is_ok_and(|it| it["Id"] == id)
+        };
+        if is_given || leads_to_it(name) {
+            continue;
+        }
+        let known = match leads_to_it(id) {
+            true => Ok(id.to_owned()),
+            false => load(host, store, id.to_owned()),
+        };
+        let known = known.unwrap_or_else(|error| {
+            findings.push(Finding::warning(
+                format!("Failed to move image {id} to Docker: {error}."),
+                "",
+            ));
+            // Its container stays with skep, and needs it.
+            images.retain(|it| it.id() != id);
+            id.to_owned()
+        });
+        by_id.insert(text(user, "Id").to_owned(), known);
+    }
     remove(store, images);
-    Ok(findings)
+    Ok((findings, by_id))
 }
 
 /// Tags the image in dockerd, and loads it there if dockerd does not have it.
@@ -96,8 +133,14 @@ fn give(host: &Host, store: &Images, image: &Image, tag: &Reference) -> Result<(
         let path = url(&path, &[("repo", &repository), ("tag", tag)]);
         return api.post(&path, &serde_json::Value::Null).map(drop);
     }
+    load(host, store, name).map(drop)
+}
+
+/// Returns the image's name or id in dockerd. containerd's store gives it another id.
+fn load(host: &Host, store: &Images, mut name: String) -> Result<String> {
+    let api = &host.dockerd;
     api.wait(async {
-        let archive = ReaderStream::new(store.save_stream(vec![name])?);
+        let archive = ReaderStream::new(store.save_stream(vec![name.clone()])?);
         let headers = [("Content-Type", "application/x-tar")];
         let load = api.client().send(
             http::Method::POST,
@@ -112,10 +155,14 @@ fn give(host: &Host, store: &Images, image: &Image, tag: &Reference) -> Result<(
         let answer = load.await.map_err(refused)?;
         let mut lines = skep_client::json_lines(data(answer.into_body()));
         while let Some(line) = futures::StreamExt::next(&mut lines).await {
-            if let Some(why) = line.map_err(refused)?["error"].as_str() {
+            let line = line.map_err(refused)?;
+            if let Some(why) = line["error"].as_str() {
                 return Err(refused(skep_client::CliError::new(why)));
             }
+            if let Some(id) = text(&line, "stream").strip_prefix("Loaded image ID: ") {
+                id.trim().clone_into(&mut name);
+            }
         }
-        Ok(())
+        Ok(name)
     })
 }

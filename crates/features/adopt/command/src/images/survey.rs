@@ -13,6 +13,7 @@ use super::source::{self, Source};
 use crate::error::Result;
 use crate::finding::Finding;
 use crate::host::Host;
+use crate::json::each;
 use crate::meter::{COPIED_BYTES_PER_SECOND, SAVED_BYTES_PER_SECOND, size, time};
 
 pub(super) fn findings(host: &Host) -> Result<Vec<Finding>> {
@@ -47,10 +48,31 @@ pub(super) fn findings(host: &Host) -> Result<Vec<Finding>> {
     for (name, why) in found.left {
         let advice = format!("Pull or build it again, or remove it: docker rmi {name}");
         let what = format!("Image {name} is damaged and stays with Docker: {why}.");
-        findings.push(Finding::warning(what, advice));
+        let known = host
+            .dockerd
+            .get(&format!("/images/{name}/json"))
+            .unwrap_or_default();
+        let tags = each(&known["RepoTags"]).filter_map(|it| it.as_str());
+        findings.push(tags.fold(Finding::warning(what, advice), |it, tag| {
+            it.leaving("image", tag)
+        }));
     }
     findings.extend(untagged(host)?);
+    let listed = host.dockerd.get("/images/json?manifests=1")?;
+    findings.extend(each(&listed).filter_map(several_platforms));
     Ok(findings)
+}
+
+fn several_platforms(image: &serde_json::Value) -> Option<Finding> {
+    let mut stored =
+        each(&image["Manifests"]).filter(|it| it["Kind"] == "image" && it["Available"] == true);
+    let name = stored.nth(1).and(image["RepoTags"][0].as_str())?;
+    let what =
+        format!("Image {name} has several platforms, and its name will lead only to this host's.");
+    Some(Finding::warning(
+        what,
+        "Push or save it first if you need the others",
+    ))
 }
 
 /// Dangling images, which are not migrated.

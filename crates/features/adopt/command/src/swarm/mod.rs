@@ -24,7 +24,7 @@ use skep_files::FileError;
 use skep_rpc::{Kek, NodeFiles};
 
 use self::docker_state::DockerState;
-use crate::drain::{Drain, activate};
+use crate::drain::{Drain, activate, protect};
 use crate::error::{AdoptError, Result};
 use crate::finding::Finding;
 use crate::host::{Api, Host};
@@ -60,13 +60,23 @@ impl Swarm {
         }
     }
 
+    /// Keeps the remaining tasks on this node if it is a manager. Returns when they were stopped, if they were.
+    pub(crate) fn protect_tasks(&self, engine: &Api, is_dockerd: bool) -> Result<Option<Instant>> {
+        match managed_node(engine)? {
+            Some(id) => protect(engine, &id, is_dockerd, self.report),
+            None => Ok(None),
+        }
+    }
+
     /// Activates this node again if it was drained or paused for the migration.
     pub fn reactivate(&self, engine: &Api, command: &str) -> Vec<Finding> {
         let Ok(Some(id)) = managed_node(engine) else {
             return Vec::new();
         };
         let describe = |error| {
-            let advice = format!("Run `{command} node update --availability active {id}`.");
+            let advice = format!(
+                "Run `{command} node update --availability active {id}`, and then the same for paused nodes."
+            );
             Finding::warning(
                 format!("Failed to activate this node, so it gets no tasks: {error}."),
                 advice,
@@ -249,7 +259,7 @@ fn out_of_reach(swarm: &Value) -> Finding {
     let why = why.unwrap_or("no manager responds");
     Finding::warning(
         format!("This node has not reached its swarm yet: {why}."),
-        "See `docker info`.",
+        "See `docker info`. When it is ready, activate the nodes that have the label skep.adopt.drained, this one first.",
     )
 }
 

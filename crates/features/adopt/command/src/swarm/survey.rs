@@ -1,11 +1,14 @@
 //! Dry-run findings for the swarm: what is not migrated, and when migrating a manager would lose quorum.
 
+use std::collections::BTreeSet;
+
 use serde_json::Value;
 
 use super::kernel::{can_encrypt, lacks_mesh};
 use crate::error::Result;
 use crate::finding::Finding;
 use crate::host::Host;
+use crate::json::{self, each, text};
 
 /// What dockerd says of this node.
 pub(super) fn survey(host: &Host) -> Result<Vec<Finding>> {
@@ -32,13 +35,16 @@ pub(super) fn survey(host: &Host) -> Result<Vec<Finding>> {
         .chain(encrypted(&networks));
     if !is_manager {
         let worker = Finding::migrated("This host stays a worker of its swarm.");
-        let running = host.dockerd.get("/containers/json")?;
-        let is_task = |it: &Value| it["Labels"]["com.docker.swarm.task.id"].is_string();
-        let busy = each(&running).any(is_task).then(|| {
-            let advice = "To keep them running on other nodes, use `skep adopt --swarm` on a manager, or run `docker node update \
-             --availability drain` first.";
-            Finding::warning("Tasks on this host are stopped during the migration.", advice)
-        });
+        let containers = host.dockerd.containers()?;
+        let running = containers
+            .iter()
+            .filter(|it| it["State"]["Running"] == true);
+        let services =
+            Vec::from_iter(running.filter_map(json::service).collect::<BTreeSet<_>>()).join(", ");
+        let busy = (!services.is_empty()).then(|| {
+            let advice = "Only `skep adopt --swarm` on a manager gives them more than 10 seconds to stop, and keeps them from \
+                          starting elsewhere on empty volumes";
+Finding::warning(format!("Tasks on this host are stopped during the migration: {services}."), advice) });
         return Ok([worker].into_iter().chain(busy).chain(of_kernel).collect());
     }
     let mut findings = vec![Finding::migrated(
@@ -54,6 +60,10 @@ pub(super) fn survey(host: &Host) -> Result<Vec<Finding>> {
         ));
     }
     findings.extend(of_kernel);
+    findings.extend(crate::drain::findings(
+        &host.dockerd,
+        text(swarm, "NodeID"),
+    )?);
     findings.extend(quorum(&host.dockerd.get("/nodes")?));
     let services = host.dockerd.get("/services")?;
     findings.extend(each(&services).filter_map(service));
@@ -99,10 +109,6 @@ fn encrypted_networks(networks: &Value) -> Vec<&str> {
     encrypted
         .filter_map(|network| network["Name"].as_str())
         .collect()
-}
-
-fn each(list: &Value) -> impl Iterator<Item = &Value> {
-    list.as_array().into_iter().flatten()
 }
 
 /// Whether the other managers keep quorum while this one is migrated.

@@ -1,0 +1,77 @@
+//! Dry-run findings from dockerd's API: what changes because containers restart under another engine.
+
+use serde_json::Value;
+
+use crate::error::Result;
+use crate::finding::Finding;
+use crate::host::Host;
+use crate::inventory::subnets;
+use crate::json::{each, entries, name, service, text};
+
+pub(super) fn findings(host: &Host) -> Result<Vec<Finding>> {
+    let mut containers = host.dockerd.containers()?;
+    containers.retain(|it| service(it).is_none());
+    let mut found: Vec<Finding> = containers.iter().flat_map(of_container).collect();
+    if containers.iter().any(|it| it["State"]["Running"] == true) {
+        let what = "Running containers restart. They lose what is in a tmpfs, and may get other IP and MAC addresses unless these are set.";
+        found.push(Finding::warning(what, ""));
+    }
+    for plugin in each(&host.dockerd.get("/plugins")?) {
+        let what = format!("Plugin {} stays with Docker.", name(plugin));
+        let authorizes = plugin["Enabled"] == true
+            && plugin["Config"]["Interface"]["Types"]
+                .to_string()
+                .contains("authz");
+        found.push(match authorizes {
+            true => Finding::blocker(
+                what,
+                "skep could not authorize requests: disable it for the migration",
+            ),
+            false => Finding::warning(what, "Install it again after the migration"),
+        });
+    }
+    let gateway = host
+        .dockerd
+        .find("/networks/docker_gwbridge")?
+        .unwrap_or_default();
+    for subnet in subnets(&gateway) {
+        let what = format!(
+            "Network docker_gwbridge is created again, and may get another subnet than {subnet}."
+        );
+        found.push(Finding::warning(what, ""));
+    }
+    Ok(found)
+}
+
+fn of_container(container: &Value) -> Vec<Finding> {
+    let (status, host) = (
+        text(&container["State"], "Status"),
+        &container["HostConfig"],
+    );
+    let mut ports = entries(&host["PortBindings"]).flat_map(|(_, all)| each(all));
+    let has_chosen_port = host["PublishAllPorts"] == true
+        || ports.any(|it| text(it, "HostPort").parse::<u16>().unwrap_or(0) == 0);
+    let rules = [
+        (
+            status == "paused",
+            "is paused, and will run",
+            "Pause it again after the migration",
+        ),
+        (
+            status == "exited" && host["RestartPolicy"]["Name"] == "always",
+            "is stopped, and will run because of its restart policy",
+            "To keep it stopped: docker update --restart unless-stopped",
+        ),
+        (
+            container["State"]["Running"] == true && has_chosen_port,
+            "publishes a port that Docker chose, and may get another",
+            "",
+        ),
+    ];
+    let applying = rules.into_iter().filter(|(applies, ..)| *applies);
+    applying
+        .map(|(_, what, advice)| {
+            Finding::warning(format!("Container {} {what}.", name(container)), advice)
+        })
+        .collect()
+}

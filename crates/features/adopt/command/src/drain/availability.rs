@@ -1,0 +1,76 @@
+//! Pauses and drains nodes for a migration, and activates them again. A label marks them, so that a later run can do that.
+
+use std::time::Duration;
+
+use serde_json::Value;
+use skep_objects::ADOPT_DRAINED_LABEL as LABEL;
+
+use super::waiting::{wait_for, wait_within};
+use crate::error::Result;
+use crate::host::Api;
+use crate::json::{each, text};
+
+/// How long the managers may take to accept a change of a node: with dockerd's, an election takes 20 s.
+const CHANGE_TIMEOUT: Duration = Duration::from_secs(60);
+/// How long the scheduler gets for the tasks that have waited for a node. Others may fit on no node.
+const ASSIGNMENT_TIMEOUT: Duration = Duration::from_secs(15);
+
+/// Pauses or drains a node, unless the user has. `waits_for` is the node that is migrated, if that is another one.
+pub(super) fn restrict(engine: &Api, id: &str, availability: &str, waits_for: &str) -> Result<()> {
+    update(engine, id, |spec| {
+        let is_marked = spec["Labels"].get(LABEL).is_some();
+        if spec["Availability"] == "active" || is_marked && availability == "drain" {
+            spec["Availability"] = availability.into();
+            spec["Labels"][LABEL] = waits_for.into();
+        }
+    })
+}
+
+/// Activates a node after its migration, and once it has its tasks, the nodes that were paused for it.
+pub(crate) fn activate(engine: &Api, id: &str) -> Result<()> {
+    update(engine, id, unmark)?;
+    let mut paused = Vec::new();
+    wait_for("the node to be ready", || {
+        let nodes = engine.get("/nodes")?;
+        paused = each(&nodes)
+            .filter(|it| it["Spec"]["Labels"][LABEL] == id)
+            .map(|it| text(it, "ID").to_owned())
+            .collect();
+        let is_ready = each(&nodes).any(|it| it["ID"] == id && it["Status"]["State"] == "ready");
+        Ok((!is_ready && !paused.is_empty()).then(|| "the other nodes stay paused".to_owned()))
+    })?;
+    if !paused.is_empty() {
+        let waits = |it: &Value| {
+            text(it, "NodeID").is_empty() && matches!(text(it, "DesiredState"), "ready" | "running")
+        };
+        let _ = wait_within(ASSIGNMENT_TIMEOUT, "its tasks", || {
+            Ok(each(&engine.get("/tasks")?).any(waits).then(String::new))
+        });
+    }
+    paused
+        .iter()
+        .try_for_each(|other| update(engine, other, unmark))
+}
+
+fn unmark(spec: &mut Value) {
+    let labels = spec.get_mut("Labels").and_then(Value::as_object_mut);
+    if labels.and_then(|it| it.remove(LABEL)).is_some() {
+        spec["Availability"] = "active".into();
+    }
+}
+
+/// Retries, because an election may be under way and others may update the node.
+fn update(engine: &Api, id: &str, edit: impl Fn(&mut Value)) -> Result<()> {
+    wait_within(CHANGE_TIMEOUT, "the update of a node", || {
+        let node = engine.get(&format!("/nodes/{id}"))?;
+        let mut spec = node["Spec"].clone();
+        edit(&mut spec);
+        if spec != node["Spec"] {
+            engine.post(
+                &format!("/nodes/{id}/update?version={}", node["Version"]["Index"]),
+                &spec,
+            )?;
+        }
+        Ok(None)
+    })
+}

@@ -1,0 +1,122 @@
+//! Protects the tasks that stay on a host while it is migrated.
+//!
+//! The swarm replaces the tasks of a silent node elsewhere, on empty volumes, so the other nodes are paused. A dockerd that
+//! stops kills tasks after 10 seconds, so the node is drained first if one has a longer grace period.
+
+use std::time::{Duration, Instant};
+
+use serde_json::Value;
+
+use super::availability::restrict;
+use super::decision::{Leaving, has_local_data, is_global};
+use super::waiting::{WAIT_TIMEOUT, wait_within};
+use crate::error::Result;
+use crate::finding::Finding;
+use crate::host::Api;
+use crate::json::{each, text};
+
+const DOCKERD_GRACE: Duration = Duration::from_secs(10);
+
+/// `is_dockerd` says which engine is about to stop on the node. Returns when the tasks were stopped, if they were.
+pub(crate) fn protect(
+    engine: &Api,
+    id: &str,
+    is_dockerd: bool,
+    report: fn(&str),
+) -> Result<Option<Instant>> {
+    let tasks = engine.get("/tasks")?;
+    let longest = running(&tasks, id)
+        .map(grace)
+        .max()
+        .filter(|it| is_dockerd && *it > DOCKERD_GRACE);
+    if longest.is_some() || running(&tasks, id).any(could_lose_data) {
+        for other in each(&engine.get("/nodes")?).filter(|it| it["ID"] != id) {
+            restrict(engine, text(other, "ID"), "pause", id)?;
+        }
+    }
+    let Some(longest) = longest else {
+        return Ok(None);
+    };
+    report(&format!(
+        "Stopping the host's tasks, which may take {} seconds",
+        longest.as_secs()
+    ));
+    restrict(engine, id, "drain", "")?;
+    let begun = Instant::now();
+    wait_within(longest + WAIT_TIMEOUT, "the host's tasks to stop", || {
+        let tasks = engine.get("/tasks")?;
+        Ok(running(&tasks, id)
+            .next()
+            .map(|it| format!("task {} runs", text(it, "ID"))))
+    })?;
+    Ok(Some(begun))
+}
+
+/// What the dry run says of the tasks that stay on a node.
+pub(crate) fn findings(engine: &Api, id: &str) -> Result<Vec<Finding>> {
+    let (tasks, services) = (engine.get("/tasks")?, engine.get("/services")?);
+    let leaving = Leaving::new(id, &tasks).tasks;
+    let staying: Vec<&Value> = running(&tasks, id)
+        .filter(|it| !leaving.iter().any(|id| id == text(it, "ID")))
+        .collect();
+    let mut found = Vec::new();
+    for service in each(&services) {
+        let Some(task) = staying.iter().find(|it| it["ServiceID"] == service["ID"]) else {
+            continue;
+        };
+        let advice = match text(&task["Spec"]["RestartPolicy"], "Condition") {
+            "none" => {
+                "Its restart condition is none, so it may need `docker service update --force` afterwards"
+            }
+            _ if could_lose_data(task) => {
+                "Other nodes get no new tasks meanwhile, so that it stays with its data"
+            }
+            _ => "",
+        };
+        let name = text(&service["Spec"], "Name");
+        found.push(Finding::warning(
+            format!(
+                "Service {name} is down on this host during the migration, and gets new containers."
+            ),
+            advice,
+        ));
+    }
+    let spec = engine.get(&format!("/nodes/{id}"))?["Spec"].take();
+    let is_paused = spec["Availability"] == "pause"
+        && spec["Labels"]
+            .get(skep_objects::ADOPT_DRAINED_LABEL)
+            .is_none();
+    if is_paused
+        && staying
+            .iter()
+            .any(|it| could_lose_data(it) || grace(it) > DOCKERD_GRACE)
+    {
+        let advice = format!("Run `docker node update --availability active {id}`");
+        found.push(Finding::blocker(
+            "The node is paused, so its tasks could not start there again.",
+            advice,
+        ));
+    }
+    Ok(found)
+}
+
+fn running<'v>(tasks: &'v Value, node: &'v str) -> impl Iterator<Item = &'v Value> {
+    each(tasks).filter(move |it| it["NodeID"] == node && it["Status"]["State"] == "running")
+}
+
+fn grace(task: &Value) -> Duration {
+    Duration::from_nanos(
+        task["Spec"]["ContainerSpec"]["StopGracePeriod"]
+            .as_u64()
+            .unwrap_or_default(),
+    )
+}
+
+/// Whether a task has local data, and its replacement could start on another node.
+fn could_lose_data(task: &Value) -> bool {
+    let constraints = each(&task["Spec"]["Placement"]["Constraints"]).filter_map(Value::as_str);
+    let mut keys = constraints.filter_map(|it| Some(it.split_once("==")?.0.trim()));
+    has_local_data(task)
+        && !is_global(task)
+        && !keys.any(|it| matches!(it, "node.id" | "node.hostname"))
+}

@@ -1,0 +1,39 @@
+//! Tasks with local data stay on their node during a migration, and get their whole grace period.
+
+use skep_testkit::eventually;
+
+use crate::swarm_hosts::SwarmHosts;
+
+/// It needs longer to stop than dockerd waits at its shutdown.
+const STORE: &str = "trap 'sleep 12; echo closed >>/data/log; exit' TERM; echo opened >>/data/log; sleep 9999 & wait";
+
+#[test]
+fn a_database_on_a_worker_closes_its_files_and_returns_to_its_volume() {
+    let mut swarm = SwarmHosts::start(2, &skep_testkit::dockerd().unwrap());
+    swarm.init(" --availability pause");
+    swarm.join(1, "worker");
+    let flags = "--stop-grace-period 60s --restart-condition on-failure --mount src=data,dst=/data";
+    let line = format!("service create -d --name db {flags} {} sh -c", swarm.image);
+    swarm.fed(&line.split(' ').chain([STORE]).collect::<Vec<_>>(), b"");
+    swarm.await_tasks(0);
+    swarm.docker(
+        0,
+        &format!("node update --availability active {}", swarm.host(0).name),
+    );
+
+    let said = swarm.adopt_all(&[]);
+    assert!(said.status.success(), "{said:?}");
+    swarm.moved.extend([0, 1]);
+    eventually("it has opened its files again", || {
+        let log = std::fs::read_to_string(swarm.host(1).data_root().join("volumes/data/_data/log"))
+            .unwrap();
+        log.starts_with("opened\nclosed\nopened\n")
+            .then_some(())
+            .ok_or(log)
+    });
+    assert_eq!(swarm.docker(0, "volume ls -q"), "");
+    assert_eq!(
+        swarm.docker(0, "node ls --format {{.Availability}}"),
+        "Active\nActive"
+    );
+}
