@@ -292,8 +292,10 @@ fn unknown_exit() -> ExitRecord {
 /// Whether the restart policy starts a container that was not running when the daemon started.
 fn is_due(container: &Container) -> bool {
     container.with(|record, state| {
+        let retries = record.host_config.restart_policy.maximum_retry_count;
         !state.running
             && record.task.is_none()
+            && (retries == 0 || state.restart_count < retries)
             && restart_policy::starts_with_daemon(
                 &record.host_config.restart_policy,
                 state.starts > 0,
