@@ -150,7 +150,16 @@ impl ImageSender {
 
     /// Removes a tag, or a manifest with its tags. A missing one is not an error.
     pub async fn delete_manifest(&mut self, tag_or_digest: &str) -> Result<(), CliError> {
-        let path = self.path(&format!("manifests/{tag_or_digest}"), "");
+        self.delete(&format!("manifests/{tag_or_digest}")).await
+    }
+
+    /// Removes a blob that no manifest names. A missing one is not an error.
+    pub async fn delete_blob(&mut self, digest: &str) -> Result<(), CliError> {
+        self.delete(&format!("blobs/{digest}")).await
+    }
+
+    async fn delete(&mut self, what: &str) -> Result<(), CliError> {
+        let path = self.path(what, "");
         let answer = self.ask(Method::DELETE, &path, &[], empty()).await?;
         match answer.status {
             StatusCode::NOT_FOUND => Ok(()),

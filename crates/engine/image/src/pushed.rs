@@ -38,10 +38,10 @@ impl Images {
             return Ok(false);
         }
         index.change_repository(repository, |repository| {
-            if !repository.has_blob(digest) {
-                let since = unix_seconds();
-                repository.loose_blobs.insert(digest.to_owned(), since);
-            }
+            // Also if a manifest names it already: that one may be deleted before the push ends.
+            repository
+                .loose_blobs
+                .insert(digest.to_owned(), unix_seconds());
         })?;
         Ok(true)
     }

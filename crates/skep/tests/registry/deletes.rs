@@ -11,18 +11,11 @@ const MANIFEST: &str = "application/vnd.oci.image.manifest.v1+json";
 fn call(cluster: &Cluster, at: usize, method: &str, path: &str, body: &str) -> (String, String) {
     let url = format!("https://{}:5000/v2/web/{path}", cluster.hosts[at].address);
     let mut curl = cluster.hosts[0].inside("curl");
-    curl.args([
-        "-sk",
-        "--noproxy",
-        "*",
-        "-w",
-        "%{http_code}",
-        "-X",
-        method,
-        "-d",
-        body,
-        &url,
-    ]);
+    curl.args(["-sk", "--noproxy", "*", "-w", "%{http_code}", &url]);
+    match method {
+        "HEAD" => curl.arg("-I"),
+        _ => curl.args(["-X", method, "-d", body]),
+    };
     curl.args([
         "-u",
         &format!("ann:{PASSWORD}"),
@@ -134,8 +127,20 @@ fn a_deleted_manifest_is_gone_at_every_endpoint_and_then_from_every_node() {
             .then_some(())
             .ok_or(states)
     });
+    a_push_outlasts_the_deletion_of_its_blobs(&cluster, &image, &text);
     assert_eq!(call(&cluster, 0, "DELETE", &image, "").0, "202");
     for path in [&image, &referrer, &layer] {
         await_copies(&cluster, path, 0);
     }
+}
+
+fn a_push_outlasts_the_deletion_of_its_blobs(cluster: &Cluster, image: &str, manifest: &str) {
+    let parsed: Value = serde_json::from_str(manifest).unwrap();
+    for blob in [&parsed["config"], &parsed["layers"][0]] {
+        let path = format!("blobs/{}", blob["digest"].as_str().unwrap());
+        assert_eq!(call(cluster, 2, "HEAD", &path, "").0, "200");
+    }
+    assert_eq!(call(cluster, 0, "DELETE", image, "").0, "202");
+    await_copies(cluster, image, 0);
+    assert_eq!(call(cluster, 2, "PUT", image, manifest).0, "201");
 }

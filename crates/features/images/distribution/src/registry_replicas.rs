@@ -187,7 +187,18 @@ impl RegistryReplicas {
         let client = self.client.another();
         let mut to = ImageSender::open(client, &prefix, OWN_REGISTRY, path).await?;
         for entry in missing {
-            self.send(&mut to, entry).await?;
+            let mut blobs = Vec::new();
+            let sent = self.send(&mut to, entry, &mut blobs).await;
+            let has_it = |it: &Repository| it.manifests.contains_key(&entry.digest);
+            if self.images.with_repository(&name, has_it) != Some(true) {
+                // It was deleted meanwhile, perhaps there before it arrived.
+                to.delete_manifest(&entry.digest).await?;
+                for blob in blobs {
+                    to.delete_blob(&blob).await?;
+                }
+                continue;
+            }
+            sent?;
             // A tag leads to one manifest there.
             known
                 .held
@@ -214,7 +225,13 @@ impl RegistryReplicas {
         self.images.with_repository(&entry.repository, has_it) == Some(true)
     }
 
-    async fn send(&self, to: &mut ImageSender, entry: &Entry) -> Result<(), CliError> {
+    /// Adds the blobs that the other node did not have to `sent`.
+    async fn send(
+        &self,
+        to: &mut ImageSender,
+        entry: &Entry,
+        sent: &mut Vec<String>,
+    ) -> Result<(), CliError> {
         let is_tag = entry.tag_or_digest != entry.digest;
         if !is_tag && to.has_manifest(&entry.digest).await? {
             return Ok(());
@@ -224,7 +241,7 @@ impl RegistryReplicas {
             .images
             .pushed_manifest(&entry.repository, &entry.digest)
             .map_err(failed)?;
-        // It was removed meanwhile: the next pass updates the other node.
+
         let Some(manifest) = found else {
             return Ok(());
         };
@@ -241,7 +258,10 @@ impl RegistryReplicas {
                 let parts = blob.read(at..bytes);
                 async move { Ok(streamed(parts.map_err(std::io::Error::other))) }
             };
-            to.send_blob(&Blob { digest, bytes }, read).await?;
+            let blob = Blob { digest, bytes };
+            if to.send_blob(&blob, read).await? {
+                sent.push(blob.digest);
+            }
         }
         let kind = &manifest.media_type;
         let put = to.put_manifest(&entry.tag_or_digest, kind, manifest.content);

@@ -126,8 +126,8 @@ impl Registry {
         };
         let removed = self.images.remove_pushed(&repository, remove);
         match removed.map_err(|error| RegistryError::of_image(ErrorCode::Unknown, &error))? {
-            (true, _) => Ok(Answer::new(StatusCode::ACCEPTED).finish()),
-            (false, true) => Err(RegistryError::unsupported(
+            (true, false) => Ok(Answer::new(StatusCode::ACCEPTED).finish()),
+            (_, true) => Err(RegistryError::unsupported(
                 "removing a blob that a manifest names",
             )),
             (false, false) => {

@@ -67,6 +67,13 @@ impl Registry {
         let reference = at_digest(&call.repository(name)?, digest)?;
         self.images.arrived(digest).await;
         call.check(Action::Pull, &reference).await?;
+        // A client that pushes skips the blobs that it finds.
+        if call.method == http::Method::HEAD
+            && self.tags.is_some()
+            && call.check(Action::Push, &reference).await.is_ok()
+        {
+            self.reserve_blob(&call.repository(name)?, digest).await?;
+        }
         let has_it = self.has_blob(&reference, digest);
         let here = has_it.then(|| self.images.served_blob(digest)).flatten();
         let blob = match here {

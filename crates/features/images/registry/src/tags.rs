@@ -154,6 +154,32 @@ impl Registry {
             .map_err(|error| RegistryError::of_image(ErrorCode::ManifestUnknown, &error))
     }
 
+    /// Keeps a repository's blob on this host for a push, even if the manifests that name it are deleted meanwhile.
+    pub(crate) async fn reserve_blob(
+        &self,
+        repository: &Reference,
+        digest: &str,
+    ) -> Result<(), RegistryError> {
+        let name = repository.canonical_name();
+        let is_kept = match self.has_blob(repository, digest) {
+            true => self
+                .images
+                .keep_pushed_blob(&name, digest)
+                .is_ok_and(|it| it),
+            false => match self.blob_elsewhere(repository, digest).await {
+                Some(blob) => self.keep_blob(&name, digest, &blob).await.is_ok(),
+                None => false,
+            },
+        };
+        let why = || {
+            RegistryError::new(
+                ErrorCode::BlobUnknown,
+                format!("blob {digest} is not in {}", repository.path()),
+            )
+        };
+        is_kept.then_some(()).ok_or_else(why)
+    }
+
     async fn keep_blob(
         &self,
         repository: &str,
