@@ -67,6 +67,16 @@ fn calls_for_a_local_volume_go_to_its_node_or_wait_for_it() {
     for (volume, flag, node) in [
         ("other", "--topology-required node=host4", "host4"),
         ("clone", "--label skep.volume.from=data", "host5"),
+        (
+            "second",
+            "--topology-preferred node=host4 -o full=host4",
+            "host5",
+        ),
+        (
+            "imported",
+            "--topology-required node=host5 --label skep.volume.id=old",
+            "host5",
+        ),
     ] {
         create(&site, &format!("{flag} {volume}"));
         await_text(
@@ -103,7 +113,7 @@ fn calls_for_a_local_volume_go_to_its_node_or_wait_for_it() {
         let node = docker(manager, "node inspect host4");
         (!node.contains(DRIVER)).then_some(()).ok_or(node)
     });
-    docker(manager, "volume rm other clone");
+    docker(manager, "volume rm other clone second imported");
     await_text(&site, "other", "no node in the volume's topology");
     listen(&site, &storage, WORKERS[0]);
     docker(manager, "service rm db");
@@ -132,8 +142,9 @@ fn an_offline_expansion_waits_for_a_drain_and_snapshots_have_parameters() {
     );
     await_text(&site, "restored", "folder-2");
 
-    update("--required-bytes=20m");
+    update("--required-bytes=2000g");
     await_text(&site, "data", "drain the volume");
+    update("--required-bytes=20m");
     update("--availability=drain");
     await_text(&site, "data", &format!(r#""CapacityBytes":{}"#, 20 << 20));
     update("--availability=active");

@@ -139,6 +139,9 @@ impl NodeDriver {
         if asked.secrets.get("password").map(String::as_str) != Some("let me in") {
             return Err(Status::unauthenticated("wrong password"));
         }
+        if asked.parameters.get("full") == Some(&self.node) {
+            return Err(Status::resource_exhausted("no space"));
+        }
         let mut state = self.shared.state.lock();
         state.calls.push(format!("{} CreateVolume", self.node));
         let capacity_bytes = asked.capacity_range.map_or(0, |range| range.required_bytes);

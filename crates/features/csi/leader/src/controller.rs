@@ -50,14 +50,20 @@ impl NodeControllers {
         }
     }
 
-    /// The best controller service for a volume that answers.
-    async fn find(&self, view: &View, volume: &Volume) -> Result<Arc<Controller>, CallError> {
+    /// The best controller service for a volume that answers, except on the nodes in `full`.
+    async fn find(
+        &self,
+        view: &View,
+        volume: &Volume,
+        full: &[String],
+    ) -> Result<Arc<Controller>, CallError> {
         let driver = requests::driver(volume).name;
         let mut error = CallError {
             text: format!("no node in the volume's topology runs the driver {driver}"),
             is_final: false,
         };
-        for node in topology::controller_nodes(view, volume) {
+        let nodes = topology::controller_nodes(view, volume).into_iter();
+        for node in nodes.filter(|it| !full.contains(it)) {
             let key = (driver.clone(), node);
             if let Some(known) = self.known.lock().get(&key) {
                 return Ok(known.clone());
@@ -109,9 +115,19 @@ impl Controllers for NodeControllers {
         call: &VolumeCall,
     ) -> Result<Answer, CallError> {
         let name = requests::driver(volume).name;
-        let controller = self.find(view, volume).await?;
+        let mut full = Vec::new();
+        let mut controller = self.find(view, volume, &full).await?;
         let answer = match call {
-            VolumeCall::Create => controller.create(view, volume).await,
+            VolumeCall::Create => loop {
+                let answer = controller.create(view, volume, &mut full).await;
+                if !full.contains(&controller.node) {
+                    break answer;
+                }
+                match self.find(view, volume, &full).await {
+                    Ok(next) => controller = next,
+                    Err(_) => break answer,
+                }
+            },
             VolumeCall::Delete => controller.delete(view, volume).await,
             VolumeCall::Attach(node) => controller.attach(view, volume, node).await,
             VolumeCall::Detach(node) => controller.detach(view, volume, node).await,
@@ -138,7 +154,13 @@ impl Controller {
         self.driver.call(request).await
     }
 
-    async fn create(&self, view: &View, volume: &Volume) -> Result<Answer, CallError> {
+    /// Adds this node to `full` if it has no room on its own storage.
+    async fn create(
+        &self,
+        view: &View,
+        volume: &Volume,
+        full: &mut Vec<String>,
+    ) -> Result<Answer, CallError> {
         if let Some(id) = requests::label(volume, requests::EXISTING_LABEL) {
             return Ok(Answer::Created(requests::existing(volume, id)));
         }
@@ -158,6 +180,14 @@ impl Controller {
             ..refused
         })?;
         let answer = self.driver.call(request).await;
+        let info = requests::node_info(view, &self.node, &requests::driver(volume).name);
+        if answer
+            .as_ref()
+            .is_err_and(|it| it.code == Code::ResourceExhausted)
+            && info.is_some_and(topology::is_topology_of_its_own)
+        {
+            full.push(self.node.clone());
+        }
         let answer = answer.map_err(|error| CallError {
             // No other volume has its name, so what is there was made by an earlier call.
             is_final: error.is_final() && error.code != Code::AlreadyExists,

@@ -95,7 +95,16 @@ fn source_snapshot<'a>(view: &'a View, volume: &'a Volume) -> Option<(&'a Volume
 /// The volume whose content a new one gets.
 pub(super) fn source<'a>(view: &'a View, volume: &'a Volume) -> Option<&'a Volume> {
     let of_snapshot = source_snapshot(view, volume).map(|(of, _)| of);
-    of_snapshot.or_else(|| find(view, label(volume, SOURCE_LABEL)?))
+    let by_id = || {
+        let id = label(volume, SNAPSHOT_LABEL)?;
+        let found = view
+            .volumes()
+            .find(|it| volume_notes::snapshots(it).any(|(_, known)| known == id))?;
+        find(view, &found.id)
+    };
+    of_snapshot
+        .or_else(by_id)
+        .or_else(|| find(view, label(volume, SOURCE_LABEL)?))
 }
 
 pub(super) fn snapshot_parameters(volume: &Volume) -> BTreeMap<String, String> {
@@ -163,7 +172,10 @@ pub(super) fn existing(volume: &Volume, id: &str) -> VolumeInfo {
         capacity_bytes: spec(volume).capacity_range.map_or(0, |r| r.required_bytes),
         volume_context: driver(volume).options,
         volume_id: id.to_owned(),
-        accessible_topology: Vec::new(),
+        accessible_topology: spec(volume)
+            .accessibility_requirements
+            .unwrap_or_default()
+            .requisite,
     }
 }
 

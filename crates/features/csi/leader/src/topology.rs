@@ -68,7 +68,7 @@ fn contains(topology: &Topology, node: &NodeCsiInfo) -> bool {
 }
 
 /// Drivers of local storage put the node's id in its topology.
-fn is_topology_of_its_own(node: &NodeCsiInfo) -> bool {
+pub(super) fn is_topology_of_its_own(node: &NodeCsiInfo) -> bool {
     let mut values = node
         .accessible_topology
         .iter()

@@ -183,7 +183,12 @@ pub fn update(tx: &mut Tx, request: UpdateVolumeRequest) -> Answer<UpdateVolumeR
     }
     let required = |spec: &VolumeSpec| spec.capacity_range.map_or(0, |range| range.required_bytes);
     validate_capacity(spec.capacity_range.as_ref())?;
-    if required(&spec) < required(&was) {
+    // A size that the driver has refused can be corrected.
+    let actual = stored
+        .volume_info
+        .as_ref()
+        .map_or(i64::MAX, |it| it.capacity_bytes);
+    if required(&spec) < required(&was).min(actual) {
         return refuse("a volume cannot be made smaller");
     }
     skep_objects::records::notes::keep(&mut spec, was.annotations.as_ref());
