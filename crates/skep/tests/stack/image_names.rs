@@ -245,3 +245,28 @@ fn the_use_of_a_workers_build_is_reported(manager: &Host, worker: &Host) {
         });
     }
 }
+
+/// As in a mixed swarm, the task has no digest.
+#[test]
+fn a_node_that_resolves_a_name_itself_waits_for_a_slow_registry() {
+    let builder = Cluster::standard().daemon_flag("--insecure-registry=198.18.0.0/24");
+    let cluster = builder.start(env!("CARGO_BIN_EXE_skep")).unwrap();
+    let (client, address) = cluster.make_client().unwrap();
+    let registry = Registry::start(&client, &address.to_string(), cluster.dir()).unwrap();
+    let (manager, name) = (&cluster.hosts[0], format!("{}/app:latest", registry.name));
+    run(
+        Host::docker,
+        manager,
+        &format!("{CREATE} app --replicas 0 --constraint node.hostname==host4 {name}"),
+    );
+    for version in [1, 2] {
+        build(manager, &name, version);
+        run(Host::docker, manager, &format!("push -q {name}"));
+        registry.slowly(Duration::from_secs(4), || {
+            run(Host::docker, manager, "service scale -d app=1");
+            runs(&cluster, "app", &[version])
+        });
+        run(Host::docker, manager, "service scale -d app=0");
+        runs(&cluster, "app", &[]);
+    }
+}

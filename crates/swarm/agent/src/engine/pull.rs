@@ -17,7 +17,9 @@ use tracing::debug;
 
 /// How long the registry may take to resolve an image's name, if there is a local image.
 const RESOLVE_TIMEOUT: Duration = Duration::from_millis(1500);
-/// How long the result of a request holds for other tasks.
+/// The same if the local image is from that registry, which may have a newer one.
+const KNOWN_REGISTRY_TIMEOUT: Duration = Duration::from_secs(15);
+/// How long a failed request holds for other tasks. A successful one holds only for those that have waited for it.
 const RESULT_LIFETIME: Duration = Duration::from_secs(10);
 
 /// An image of this size is packed before another node could answer.
@@ -32,6 +34,7 @@ pub(super) struct Puller {
     images: Images,
     /// Use a local image without asking the registry (`DOCKER_SERVICE_PREFER_OFFLINE_IMAGE=1`).
     prefer_local: bool,
+    /// By name: tasks that ask before this time need no request.
     asked: Mutex<BTreeMap<String, Arc<AsyncMutex<Option<Instant>>>>>,
     silent: Arc<Mutex<SilentRegistries>>,
     /// Requests to registries that did not respond. They are cancelled when this is dropped.
@@ -74,9 +77,10 @@ impl Puller {
             asked.retain(|_, cell| Arc::strong_count(cell) > 1 || !is_stale(cell));
             Arc::clone(asked.entry(reference.to_string()).or_default())
         };
+        let begun = Instant::now();
         let mut last = cell.lock().await;
         let has_local = self.images.resolve(&spec.image).is_ok();
-        if self.has_for_host(&spec.image) && last.is_some_and(|at| at.elapsed() < RESULT_LIFETIME) {
+        if self.has_for_host(&spec.image) && last.is_some_and(|until| begun < until) {
             return Ok(());
         }
         let auth = RegistryAuth::decode(
@@ -92,7 +96,12 @@ impl Puller {
             true => self.bring(&reference, spec, auth).await,
             false => self.pull(&reference, spec, auth, has_local).await,
         };
-        *last = Some(Instant::now());
+        *last = Some(
+            Instant::now()
+                + outcome
+                    .as_ref()
+                    .map_or(RESULT_LIFETIME, |()| Duration::ZERO),
+        );
         match outcome {
             Err(error) if has_local => {
                 if error.is_unreachable() {
@@ -135,14 +144,23 @@ impl Puller {
         has_local: bool,
     ) -> Result<(), ImageError> {
         if has_local {
+            let local = self.images.resolve(&spec.image)?;
+            let is_known = local
+                .digests
+                .iter()
+                .any(|it| it.domain() == reference.domain());
+            let limit = if is_known {
+                KNOWN_REGISTRY_TIMEOUT
+            } else {
+                RESOLVE_TIMEOUT
+            };
             let ask = self.images.distribution(reference, &auth);
-            let Ok(answer) = tokio::time::timeout(RESOLVE_TIMEOUT, ask).await else {
+            let Ok(answer) = tokio::time::timeout(limit, ask).await else {
                 return Err(ImageError::Unreachable(
                     "registry does not answer".to_owned(),
                 ));
             };
             let digest = answer?.digest;
-            let local = self.images.resolve(&spec.image)?;
             let is_current = local.repo_digests().iter().any(|d| d.ends_with(&digest));
             if is_current && self.has_for_host(&spec.image) {
                 return Ok(());
@@ -200,7 +218,7 @@ impl Puller {
 
 fn is_stale(cell: &AsyncMutex<Option<Instant>>) -> bool {
     match cell.try_lock() {
-        Ok(at) => at.is_none_or(|at| at.elapsed() >= RESULT_LIFETIME),
+        Ok(at) => at.is_none_or(|until| until <= Instant::now()),
         Err(_) => false,
     }
 }
