@@ -79,6 +79,12 @@ impl Images {
                 "does not contain a manifest.json, nor an index.json",
             ));
         }
+        if loaded.is_empty() && !platforms.is_empty() {
+            return Err(ImageError::invalid(
+                "archive",
+                "it has no image for the requested platforms",
+            ));
+        }
         Ok(loaded)
     }
 
