@@ -10,7 +10,28 @@ use crate::docker_host::DockerHost;
 /// A script that adds something to a host, one that looks at it, and the text that excuses a difference.
 type Feature = (&'static str, &'static str, Option<&'static str>);
 
-const FEATURES: [Feature; 16] = [
+const FEATURES: [Feature; 20] = [
+    (
+        "docker volume rm again; mkdir bound; touch bound/row; docker volume create -o type=none -o o=bind -o device=$PWD/bound again",
+        "docker run --rm -v again:/a box ls /a",
+        None,
+    ),
+    (
+        "run owner -v /shared; docker exec owner touch /shared/row; run heir --volumes-from owner:ro; docker rm -f owner",
+        "docker exec heir sh -c 'ls /shared; ! touch /shared/row'",
+        None,
+    ),
+    (
+        "docker rename target renamed",
+        "docker exec linked grep -c alias /etc/hosts",
+        None,
+    ),
+    (
+        "docker run --name job --restart on-failure:1 box sh -c 'echo ran; exit 1' || true
+         until docker inspect -f {{.State.Status}}{{.RestartCount}} job | grep exited1; do sleep 0.1; done",
+        "docker logs job",
+        None,
+    ),
     ("run named -v data:/d; docker exec named touch /d/row /own", "docker exec named ls /d/row /own; ls $ROOT/volumes/data/_data", None),
     ("run anonymous -v /a --mount dst=/b; docker exec anonymous touch /a/1 /b/2", "docker exec anonymous ls /a /b", None),
     ("run vpn; run sidecar --network container:vpn", "for it in vpn sidecar; do docker exec $it readlink /proc/self/ns/net; done | uniq | wc -l", None),
@@ -89,6 +110,7 @@ fn migrate_and_roll_back(seed: u64) {
     let rng = &mut StdRng::seed_from_u64(seed);
     let host = host(seed, rng);
     host.script("docker network create --subnet 10.70.0.0/24 back; docker volume create removed");
+    host.script("docker volume create again; run target; run linked --link target:alias");
     let (early, late): (Vec<_>, Vec<_>) = FEATURES.into_iter().partition(|_| rng.random());
     early.iter().for_each(|it| drop(host.script(it.0)));
     compare(&host, &early, || {

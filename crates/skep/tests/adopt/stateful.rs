@@ -12,7 +12,7 @@ fn a_database_on_a_worker_closes_its_files_and_returns_to_its_volume() {
     let mut swarm = SwarmHosts::start(2, &skep_testkit::dockerd().unwrap());
     swarm.init(" --availability pause");
     swarm.join(1, "worker");
-    let flags = "--stop-grace-period 60s --restart-condition on-failure --mount src=data,dst=/data";
+    let flags = "--stop-grace-period 60s --restart-condition on-failure --mount src=data,dst=/data --mount dst=/cache";
     let line = format!("service create -d --name db {flags} {} sh -c", swarm.image);
     swarm.fed(&line.split(' ').chain([STORE]).collect::<Vec<_>>(), b"");
     swarm.await_tasks(0);
@@ -23,6 +23,8 @@ fn a_database_on_a_worker_closes_its_files_and_returns_to_its_volume() {
 
     let said = swarm.adopt_all(&[]);
     assert!(said.status.success(), "{said:?}");
+    let text = String::from_utf8_lossy(&said.stdout);
+    assert!(text.contains("in its anonymous volume at /cache"), "{text}");
     swarm.moved.extend([0, 1]);
     eventually("it has opened its files again", || {
         let log = std::fs::read_to_string(swarm.host(1).data_root().join("volumes/data/_data/log"))

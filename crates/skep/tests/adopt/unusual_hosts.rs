@@ -85,6 +85,13 @@ fn unrecorded_and_anonymous_volumes_keep_their_data_there_and_back() {
     ))
     .ok();
     host.skep("exec db touch /data/row").ok();
+    host.script("docker volume create -d skep -o size=32m sized; docker run --rm -v part:/p box mkdir /p/sub");
+    host.script("run part --mount src=part,dst=/p,volume-subpath=sub");
+    let said = host.refusal(&["--undo"]);
+    for named in ["sized has the driver skep", "part has a volume-subpath"] {
+        assert!(said.contains(named) && !said.contains("Stopping"), "{said}");
+    }
+    host.script("docker rm -f part; docker volume rm sized");
     let said = host.adopt(&["--undo"]);
     assert!(!said.contains("Failed"), "{said}");
     assert_eq!(host.docker(read), "restored");
@@ -101,8 +108,5 @@ fn a_mount_that_dockerd_hides_blocks_the_migration() {
         None
     });
     let said = host.refusal(&[]);
-    assert!(
-        said.contains("volumes has other files once dockerd stops"),
-        "{said}"
-    );
+    assert!(said.contains("volumes would have other files"), "{said}");
 }

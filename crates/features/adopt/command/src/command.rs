@@ -70,6 +70,7 @@ async fn run(context: &Context, matches: &Matches) -> Result<(), CliError> {
             if is_migrated {
                 return Ok(());
             }
+            report("This host:");
         }
         match (dry_run, undo, finish) {
             (_, true, _) => roll_back(migration, &skep, runtime),
@@ -88,6 +89,11 @@ fn skep_root(skep: &Api) -> Result<PathBuf> {
     if skep.get("/version").is_err() && systemd::is_init() {
         systemd::ctl(&["start", "skep.socket", "skep.service"])?;
         start::wait_until_ready(skep)?;
+    }
+    if skep.get("/version").is_err() {
+        refuse(
+            "skep's daemon does not answer. An interrupted migration leaves it stopped: start it as before, and run this again",
+        )?;
     }
     discovery::data_root(skep)
 }

@@ -28,6 +28,12 @@ pub struct Host {
 }
 
 impl Host {
+    /// dockerd's major version.
+    pub(crate) fn release(&self) -> u32 {
+        let major = text(&self.info, "ServerVersion").split('.').next();
+        major.and_then(|it| it.parse().ok()).unwrap_or(0)
+    }
+
     /// A folder on skep's file system for files that a later step puts in place. It is empty when a migration or
     /// rollback begins, and removed at its end.
     pub fn staging(&self) -> PathBuf {

@@ -91,6 +91,8 @@ impl Inventory {
         }
         for it in each(&engine.get("/volumes")?["Volumes"]).filter(|it| it["Driver"] == "local") {
             let mut item = Item::of(it, &["Options"]);
+            // dockerd lists none for a volume that is missing in its database.
+            item.fields.retain(|_, it| !it.is_null());
             let labels =
                 entries(&it["Labels"]).filter(|(key, _)| *key != "com.docker.volume.anonymous");
             item.set("Labels", labels.collect::<BTreeMap<_, _>>());

@@ -81,10 +81,11 @@ pub(crate) fn complete(
     for part in parts.all() {
         failed.extend(part.after_start(skep)?);
     }
-    let late = begun
+    let (late, down) = begun
         .map(|(_, serving)| serving)
         .unwrap_or_default()
         .await_return(skep)?;
+    failed.extend(down);
     let pause = pause.map(|it| it + started.elapsed());
     let mut expected = std::mem::take(&mut migration.expected);
     expected.retain_stored(&migration.docker);

@@ -113,6 +113,18 @@ pub(crate) fn are_together(one: &Path, other: &Path) -> Result<bool> {
     Ok(mount_of(&all, &real(one)?) == mount_of(&all, &real(other)?))
 }
 
+/// The same, where only the bind mounts in `released` go.
+pub(crate) fn can_rename(one: &Path, other: &Path, released: &Path) -> Result<bool> {
+    let all = table()?;
+    let real = |path: &Path| fs::canonicalize(path).map_err(FileError::on("stat", path));
+    let (one, other, released) = (real(one)?, real(other)?, real(released)?);
+    let mut staying = all
+        .iter()
+        .filter(|it| !it.point.starts_with(&released) && it.itself(&all).is_some());
+    Ok(are_together(&one, &other)?
+        && staying.all(|it| one.starts_with(&it.point) == other.starts_with(&it.point)))
+}
+
 /// A mount point directly in a folder that is bound onto itself. When that bind mount goes, other files appear there.
 pub(crate) fn unstable_in(folder: &Path) -> Result<Option<PathBuf>> {
     let all = table()?;

@@ -57,10 +57,10 @@ impl Parts {
 fn unstable_mount(point: &std::path::Path) -> Finding {
     Finding::blocker(
         format!(
-            "{} has other files once dockerd stops, because dockerd has mounted its data root over that mount or under it.",
+            "{} would have other files during the migration, which removes the bind mount of the data root onto itself.",
             point.display()
         ),
-        "Stop Docker, put its files on that mount, run `mount --make-rshared /`, and start Docker",
+        "Stop Docker, unmount that bind mount, mount the disk with the files again, run `mount --make-rshared /`, and start Docker",
     )
 }
 

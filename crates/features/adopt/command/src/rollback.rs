@@ -7,7 +7,8 @@ use skep_engine::adopted::AdoptedVolume;
 use skep_files::FileError;
 
 use crate::cleanup::moved_volumes;
-use crate::containers::{Rollback, SkepObjects};
+use crate::containers::{Rollback, SkepObjects, anonymous_volumes_of_task};
+use crate::downtime::Serving;
 use crate::error::{AdoptError, Result};
 use crate::finding::Finding;
 use crate::host::{Api, Host};
@@ -48,6 +49,7 @@ pub(crate) fn undo(
         migration.skepd.run_with("--validate")?;
         migration.dockerd.check_dockerd(&migration.skepd)?;
         Rollback::check_records(host)?;
+        rollback.check_supported(host)?;
         check_steps(migration, host, &rollback, true)?;
     }
     for part in parts.all() {
@@ -65,11 +67,8 @@ pub(crate) fn undo(
     migration.save()?;
     let mut expected = Inventory::of(skep)?;
     parts.images.users = rollback.new_containers(host);
-    for container in &rollback.now.containers {
-        what_changes(container, parts.images.users.contains(container))
-            .iter()
-            .for_each(|it| report(it));
-    }
+    announce(skep, &parts.images.users, report)?;
+    let serving = Serving::of(skep)?;
     // A rollback has to work without a quorum too.
     if let Err(error) = parts.swarm.protect_tasks(skep, false) {
         report(&format!(
@@ -92,10 +91,27 @@ pub(crate) fn undo(
     let own: BTreeSet<String> = running.intersection(&migration.own).cloned().collect();
     findings.extend(start::start_all(skep, &own));
     findings.extend(rollback.remove_duplicate_networks(host, skep)?);
+    // Only a manager knows whether the tasks should come back.
+    if host.dockerd.get("/info")?["Swarm"]["ControlAvailable"] == true {
+        findings.extend(serving.await_return(&host.dockerd)?.1);
+    }
     let returned = Inventory::of(&host.dockerd)?;
     expected.retain_returned(&returned);
     findings.extend(expected.differences(&returned));
     Ok(findings)
+}
+
+fn announce(skep: &Api, new: &[serde_json::Value], report: Report) -> Result<()> {
+    for container in skep.containers()? {
+        anonymous_volumes_of_task(&container)
+            .iter()
+            .for_each(|it| report(&it.what));
+        let is_new = new.iter().any(|it| it["Id"] == container["Id"]);
+        what_changes(&container, is_new)
+            .iter()
+            .for_each(|it| report(it));
+    }
+    Ok(())
 }
 
 /// `is_new` says whether dockerd has to create the container.

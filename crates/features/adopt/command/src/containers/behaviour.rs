@@ -1,6 +1,7 @@
 //! Dry-run findings from dockerd's API: what changes because containers restart under another engine.
 
 use serde_json::Value;
+use skep_objects::reference::is_hex_id;
 
 use crate::error::Result;
 use crate::finding::Finding;
@@ -10,8 +11,12 @@ use crate::json::{each, entries, name, service, text};
 
 pub(super) fn findings(host: &Host) -> Result<Vec<Finding>> {
     let mut containers = host.dockerd.containers()?;
+    let mut found: Vec<Finding> = containers
+        .iter()
+        .flat_map(anonymous_volumes_of_task)
+        .collect();
     containers.retain(|it| service(it).is_none());
-    let mut found: Vec<Finding> = containers.iter().flat_map(of_container).collect();
+    found.extend(containers.iter().flat_map(of_container));
     if containers.iter().any(|it| it["State"]["Running"] == true) {
         let what = "Running containers restart. They lose what is in a tmpfs, and may get other IP and MAC addresses unless these are set.";
         found.push(Finding::warning(what, ""));
@@ -41,6 +46,22 @@ pub(super) fn findings(host: &Host) -> Result<Vec<Finding>> {
         found.push(Finding::warning(what, ""));
     }
     Ok(found)
+}
+
+/// Also those of its image's `VOLUME`. The swarm deletes them with a task's container.
+pub(crate) fn anonymous_volumes_of_task(container: &Value) -> Vec<Finding> {
+    let Some(service) = service(container).filter(|_| container["State"]["Running"] == true) else {
+        return Vec::new();
+    };
+    let anonymous = each(&container["Mounts"]).filter(|it| is_hex_id(text(it, "Name")));
+    let lost = anonymous.map(|it| {
+        format!(
+            "Service {service} LOSES THE DATA in its anonymous volume at {}.",
+            text(it, "Destination")
+        )
+    });
+    lost.map(|it| Finding::warning(it, "If it needs that data, copy it to a named volume first"))
+        .collect()
 }
 
 fn of_container(container: &Value) -> Vec<Finding> {

@@ -1,7 +1,7 @@
 //! [`Contents`]: writable layers and volume data. They are renamed where possible and otherwise copied: mostly while
 //! containers run, the rest after they stop.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use skep_image::archive::OwnerMap;
 
@@ -44,17 +44,15 @@ pub(super) struct Content {
 
 impl<'a> Contents<'a> {
     pub fn of(host: &'a Host) -> Result<Self> {
-        let is_same_mount = mounts::are_together(&host.docker, &host.skep)?;
+        let can_rename = |from: &Path| mounts::can_rename(from, &host.skep, &host.docker);
+        let is_same_mount = can_rename(&host.docker)?;
         Ok(Self {
             host,
             layers: WritableLayers::of(host)?,
             is_same_mount,
-            are_volumes_on_same_mount: mounts::are_together(
-                &host.docker.join("volumes"),
-                &host.skep,
-            )?,
+            are_volumes_on_same_mount: can_rename(&host.docker.join("volumes"))?,
             are_layers_on_same_mount: match &host.containerd {
-                Some(root) => mounts::are_together(root, &host.skep)?,
+                Some(root) => can_rename(root)?,
                 None => is_same_mount,
             },
         })

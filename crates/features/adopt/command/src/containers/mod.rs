@@ -33,6 +33,7 @@ use crate::finding::Finding;
 use crate::host::Host;
 use crate::journal::Step;
 use crate::part::Part;
+pub(crate) use behaviour::anonymous_volumes_of_task;
 use contents::Contents;
 use docker::DockerContainer;
 pub(crate) use networks::bridges;
@@ -45,6 +46,8 @@ pub struct Containers {
     /// What dockerd reported before it stopped.
     networks: Vec<Network>,
     volumes_made: BTreeMap<String, String>,
+    /// By container. dockerd's files keep the names from before a rename.
+    links: BTreeMap<String, Vec<String>>,
     /// Ids of those that ran until the migration stopped them.
     pub(crate) ran: BTreeSet<String>,
     /// Whether files have to be copied or unmounted after all containers have stopped.
@@ -76,6 +79,9 @@ impl Containers {
         let mut steps = vec![make(folder.clone())];
         let mut adopted = translate::translate(container);
         adopted.state.manually_stopped &= !self.ran.contains(id);
+        if let Some(links) = self.links.get(id) {
+            adopted.host_config.links = Some(links.clone());
+        }
         for record in adopted.records(&host.skep)? {
             let path = host.skep.join(record.path);
             steps.push(Step::write(path, record.text, 0o600)?);
@@ -122,6 +128,18 @@ impl Part for Containers {
         }
         self.networks = networks::all(host)?;
         self.volumes_made = volumes::creation_times(host)?;
+        let links = |it: &serde_json::Value| {
+            Some((
+                it["Id"].as_str()?.to_owned(),
+                serde_json::from_value(it["HostConfig"]["Links"].clone()).ok()?,
+            ))
+        };
+        self.links = host
+            .dockerd
+            .containers()?
+            .iter()
+            .filter_map(links)
+            .collect();
         Ok(Vec::new())
     }
 

@@ -1,7 +1,7 @@
 //! Builds the requests that re-create a skep container in dockerd.
 
 use std::collections::BTreeSet;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use serde_json::{Map, Value, json};
 
@@ -31,6 +31,8 @@ pub(super) fn creation(container: &Value) -> (Value, Vec<(String, Value)>) {
     let mut request = container["Config"].clone();
     let mut host = container["HostConfig"].clone();
     host["Binds"] = json!(binds(container));
+    // The binds have its mounts. The other container has another id now, or is gone.
+    host["VolumesFrom"] = Value::Null;
     let mode = text(&host, "NetworkMode").to_owned();
     name_anonymous_mounts(&mut host, container);
     if mode.starts_with("container:") {
@@ -79,13 +81,19 @@ fn binds(container: &Value) -> Vec<String> {
         .filter_map(|bind| bind.as_str().map(str::to_owned))
         .collect();
     let of_binds = binds.iter().filter_map(|bind| bind.split(':').nth(1));
-    let mut known: BTreeSet<String> = of_binds.map(str::to_owned).collect();
+    let mut known: BTreeSet<PathBuf> = of_binds.map(PathBuf::from).collect();
     let mounts = list(&host["Mounts"]);
-    known.extend(mounts.iter().map(|mount| text(mount, "Target").to_owned()));
+    known.extend(mounts.iter().map(|mount| text(mount, "Target").into()));
     for mount in list(&container["Mounts"]) {
         let target = text(&mount, "Destination");
-        if mount["Type"] == "volume" && !known.contains(target) {
-            binds.push(format!("{}:{target}", text(&mount, "Name")));
+        let source = match text(&mount, "Type") {
+            "volume" => "Name",
+            "bind" => "Source",
+            _ => continue,
+        };
+        if !known.contains(Path::new(target)) {
+            let mode = if mount["RW"] == false { ":ro" } else { "" };
+            binds.push(format!("{}:{target}{mode}", text(&mount, source)));
         }
     }
     binds

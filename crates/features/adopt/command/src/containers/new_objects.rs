@@ -1,5 +1,6 @@
 //! Rollback of the networks, volumes and containers that were created since the migration, through dockerd's API.
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
@@ -7,6 +8,7 @@ use std::path::{Path, PathBuf};
 use serde_json::{Value, json};
 use skep_engine::adopted::{AdoptedContainer, AdoptedVolume};
 use skep_files::FileError;
+use skep_objects::reference::is_hex_id;
 
 use super::layers::WritableLayers;
 use super::new_containers::creation;
@@ -106,13 +108,52 @@ pub(super) fn give_volume(host: &Host, volume: &Value) -> Result<()> {
     tree::remove(&host.skep.join("volumes").join(name))
 }
 
-fn make_volume(host: &Host, volume: &Value, content: &Path) -> Result<()> {
+/// Re-creates a volume of dockerd's that was removed and created with other options or labels since. It keeps its content.
+pub(super) fn redefine_volume(host: &Host, volume: &Value) -> Result<()> {
+    let (name, path) = (name(volume), format!("/volumes/{}", name(volume)));
+    let content = host.docker.join(AdoptedVolume::data(name));
+    // A killed run resumes from it.
+    let kept = host
+        .docker
+        .join("volumes")
+        .join(format!(".skep-content-{name}"));
+    if !kept.exists() {
+        let Some(old) = host
+            .dockerd
+            .find(&path)?
+            .filter(|_| volume["Driver"] == "local" && !is_hex_id(name))
+        else {
+            return Ok(());
+        };
+        let is_same = |key: &str| {
+            entries(&old[key]).collect::<BTreeMap<_, _>>() == entries(&volume[key]).collect()
+        };
+        let filters = json!({"volume": [name]}).to_string();
+        let users = skep_client::url("/containers/json", &[("all", "1"), ("filters", &filters)]);
+        // A volume that an old container uses has not been removed.
+        if is_same("Options") && is_same("Labels")
+            || each(&host.dockerd.get(&users)?).next().is_some()
+        {
+            return Ok(());
+        }
+        fs::rename(&content, &kept).map_err(FileError::on("move", &content))?;
+    }
+    host.dockerd.delete(&format!("{path}?force=1"))?;
+    take_place(&kept, &create_volume(host, volume)?)
+}
+
+/// Returns the path of its content.
+fn create_volume(host: &Host, volume: &Value) -> Result<PathBuf> {
     let request = json!({
         "Name": volume["Name"], "Driver": "local", "DriverOpts": volume["Options"], "Labels": volume["Labels"],
     });
     let made = host.dockerd.post("/volumes/create", &request)?;
+    Ok(text(&made, "Mountpoint").into())
+}
+
+fn make_volume(host: &Host, volume: &Value, content: &Path) -> Result<()> {
     let place = Source {
-        folder: PathBuf::from(text(&made, "Mountpoint")),
+        folder: create_volume(host, volume)?,
         form: Form::Plain,
         owners: host.owners.clone(),
     };
@@ -130,6 +171,12 @@ pub(super) fn give_container(
     let folder = host.skep.join(AdoptedContainer::folder(old));
     let (mut request, mut others) = creation(container);
     add_mac_addresses(&folder, &mut request, &mut others)?;
+    // `connect` ignores a MAC address before release 29.
+    if host.release() >= 25 {
+        for (network, settings) in others.drain(..) {
+            request["NetworkingConfig"]["EndpointsConfig"][network] = settings;
+        }
+    }
     if let Some(image) = image {
         request["Image"] = json!(image);
     }

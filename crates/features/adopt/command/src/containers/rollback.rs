@@ -13,7 +13,9 @@ use super::contents::Contents;
 use super::docker::{DockerContainer, TASK};
 use super::layers::WritableLayers;
 use super::new_containers::in_creation_order;
-use super::new_objects::{give_container, give_volume, is_same_network, remove_network};
+use super::new_objects::{
+    give_container, give_volume, is_same_network, redefine_volume, remove_network,
+};
 use super::{connections, logs, networks, survey, volumes};
 use crate::error::{AdoptError, Result};
 use crate::finding::Finding;
@@ -104,6 +106,44 @@ impl Rollback {
         volumes::all(host).map(drop)
     }
 
+    /// Fails if dockerd cannot take something without a loss.
+    pub(crate) fn check_supported(&self, host: &Host) -> Result<()> {
+        let volumes = self
+            .now
+            .volumes
+            .iter()
+            .filter(|it| it["Driver"] == "skep" && !self.own.contains(name(it)));
+        let mut problems: Vec<String> = volumes
+            .map(|it| {
+                format!(
+                    "volume {} has the driver skep: copy its data to a plain volume, and remove it",
+                    name(it)
+                )
+            })
+            .collect();
+        for container in self
+            .new_containers(host)
+            .iter()
+            .filter(|_| host.release() < 26)
+        {
+            if each(&container["HostConfig"]["Mounts"])
+                .any(|it| !text(&it["VolumeOptions"], "Subpath").is_empty())
+            {
+                problems.push(format!(
+                    "container {} has a volume-subpath, and would see the whole volume: remove it",
+                    name(container)
+                ));
+            }
+        }
+        match problems.is_empty() {
+            true => Ok(()),
+            false => Err(AdoptError::Refused(format!(
+                "This Docker cannot take everything:\n  {}",
+                problems.join("\n  ")
+            ))),
+        }
+    }
+
     /// The steps that update the objects dockerd already knows. Both engines are stopped.
     pub fn steps(&self, host: &Host) -> Result<Vec<Step>> {
         let mut steps = Vec::new();
@@ -162,10 +202,13 @@ impl Rollback {
         }
         for volume in now.volumes.iter().filter(|it| is_new(text(it, "Name"))) {
             let name = text(volume, "Name");
+            findings.extend(redefine_volume(host, volume).err().map(|why| {
+                Finding::warning(format!("Failed to update volume {name}: {why}."), "")
+            }));
             // Cluster volumes stay in the swarm, and anonymous ones may have gone with their containers.
             let is_gone =
                 volume["Driver"] == "local" && !host.skep.join("volumes").join(name).exists();
-            if is_gone || volume["Driver"] != "skep" && volume["ClusterVolume"].is_object() {
+            if is_gone || volume["ClusterVolume"].is_object() {
                 continue;
             }
             findings.extend(refusal("Volume", name, give_volume(host, volume).err()));
@@ -273,7 +316,10 @@ fn refusal(kind: &str, name: &str, error: Option<AdoptError>) -> Option<Finding>
         "Failed to move {kind} {name} to Docker, so it stays with skep: {}.",
         error?
     );
-    Some(Finding::warning(what, "Re-create it with Docker"))
+    Some(Finding::warning(
+        what,
+        "Re-create it with Docker, and remove it from skep",
+    ))
 }
 
 /// Moves aside dockerd's folder of a removed object.
@@ -297,8 +343,9 @@ fn removal(
     Ok(folders.iter().map(|folder| aside(host, folder)).collect())
 }
 
-/// What `docker update` changes.
-const UPDATED: [&str; 14] = [
+/// What `docker update` changes, and `docker rename` of a linked container.
+const UPDATED: [&str; 15] = [
+    "Links",
     "BlkioWeight",
     "CpuPeriod",
     "CpuQuota",

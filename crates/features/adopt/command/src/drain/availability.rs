@@ -5,6 +5,7 @@ use std::time::Duration;
 use serde_json::Value;
 use skep_objects::ADOPT_DRAINED_LABEL as LABEL;
 
+use super::decision::has_local_data;
 use super::waiting::{wait_for, wait_within};
 use crate::error::Result;
 use crate::host::Api;
@@ -44,7 +45,13 @@ pub(crate) fn activate(engine: &Api, id: &str) -> Result<()> {
             text(it, "NodeID").is_empty() && matches!(text(it, "DesiredState"), "ready" | "running")
         };
         let _ = wait_within(ASSIGNMENT_TIMEOUT, "its tasks", || {
-            Ok(each(&engine.get("/tasks")?).any(waits).then(String::new))
+            let tasks = engine.get("/tasks")?;
+            let was_here = |task: &Value| {
+                each(&tasks).any(|it| it["NodeID"] == id && it["ServiceID"] == task["ServiceID"])
+            };
+            Ok(each(&tasks)
+                .any(|it| waits(it) && (has_local_data(it) || was_here(it)))
+                .then(String::new))
         });
     }
     paused

@@ -30,7 +30,13 @@ pub(crate) fn protect(
         .max()
         .filter(|it| is_dockerd && *it > DOCKERD_GRACE);
     if longest.is_some() || running(&tasks, id).any(could_lose_data) {
-        for other in each(&engine.get("/nodes")?).filter(|it| it["ID"] != id) {
+        let nodes = engine.get("/nodes")?;
+        if each(&nodes).count() > 1 {
+            report(
+                "Pausing the other nodes. If this command is interrupted, they stay paused until it is run again",
+            );
+        }
+        for other in each(&nodes).filter(|it| it["ID"] != id) {
             restrict(engine, text(other, "ID"), "pause", id)?;
         }
     }
@@ -68,8 +74,11 @@ pub(crate) fn findings(engine: &Api, id: &str) -> Result<Vec<Finding>> {
             "none" => {
                 "Its restart condition is none, so it may need `docker service update --force` afterwards"
             }
+            _ if task["Spec"]["RestartPolicy"]["MaxAttempts"].as_u64() > Some(0) => {
+                "That may use up one of its restart attempts"
+            }
             _ if could_lose_data(task) => {
-                "Other nodes get no new tasks meanwhile, so that it stays with its data"
+                "Other nodes get no new tasks meanwhile, so that it stays on this node"
             }
             _ => "",
         };
