@@ -1,6 +1,6 @@
 //! Seeded hosts are migrated and rolled back. Whatever a probe sees differently afterwards was named before.
 //!
-//! `SKEP_ADOPT_SEEDS=10-40` tries other hosts.
+//! `SKEP_ADOPT_SEEDS=3-8` tries other hosts.
 
 use rand::rngs::StdRng;
 use rand::{Rng as _, SeedableRng as _};
@@ -12,7 +12,9 @@ type Feature = (&'static str, &'static str, Option<&'static str>);
 
 const FEATURES: [Feature; 20] = [
     (
-        "docker volume rm again; mkdir bound; touch bound/row; docker volume create -o type=none -o o=bind -o device=$PWD/bound again",
+        // dockerd cannot remove a volume's content where `volumes` is a link.
+        "rmdir $ROOT/volumes/again/_data; docker volume rm again
+         mkdir bound; touch bound/row; docker volume create -o type=none -o o=bind -o device=$PWD/bound again",
         "docker run --rm -v again:/a box ls /a",
         None,
     ),
@@ -28,7 +30,7 @@ const FEATURES: [Feature; 20] = [
     ),
     (
         "docker run --name job --restart on-failure:1 box sh -c 'echo ran; exit 1' || true
-         until docker inspect -f {{.State.Status}}{{.RestartCount}} job | grep exited1; do sleep 0.1; done",
+         timeout 60 sh -c 'until docker inspect -f {{.State.Status}}{{.RestartCount}} job | grep exited1; do sleep 0.1; done'",
         "docker logs job",
         None,
     ),
@@ -129,9 +131,27 @@ fn migrate_and_roll_back(seed: u64) {
     host.adopt(&["--dry-run"]);
 }
 
-#[test]
-fn generated_hosts_have_no_difference_that_was_not_named() {
+/// Each of three consecutive seeds has another dockerd.
+fn try_seeds(dockerd: u64) {
     let seeds = std::env::var("SKEP_ADOPT_SEEDS").unwrap_or_else(|_| "0-2".to_owned());
     let (first, last) = seeds.split_once('-').unwrap();
-    (first.parse().unwrap()..=last.parse().unwrap()).for_each(migrate_and_roll_back);
+    let seeds = first.parse::<u64>().unwrap()..=last.parse().unwrap();
+    seeds
+        .filter(|seed| seed % 3 == dockerd)
+        .for_each(migrate_and_roll_back);
+}
+
+#[test]
+fn hosts_of_dockerd_20_have_no_unnamed_difference() {
+    try_seeds(0);
+}
+
+#[test]
+fn hosts_with_the_classic_store_have_no_unnamed_difference() {
+    try_seeds(1);
+}
+
+#[test]
+fn hosts_with_containerds_store_have_no_unnamed_difference() {
+    try_seeds(2);
 }

@@ -10,6 +10,7 @@ use serde_json::Value;
 use crate::error::{AdoptError, Result};
 use crate::finding::Finding;
 use crate::host::Api;
+use crate::json::{each, text};
 
 /// How long a daemon may take to respond: it restores its containers first.
 const READY_TIMEOUT: Duration = Duration::from_secs(120);
@@ -31,12 +32,38 @@ pub(crate) fn wait_until_ready(engine: &Api) -> Result<()> {
 
 /// Starts those that the engine has, and returns a finding for each that fails.
 pub(crate) fn start_all(engine: &Api, containers: &BTreeSet<String>) -> Vec<Finding> {
-    let mut left: Vec<String> = containers.iter().cloned().collect();
+    let Ok(there) = engine.get("/containers/json?all=1") else {
+        return start_together(engine, containers.iter().cloned().collect());
+    };
     // Those with --rm went when they were stopped, and some stay with the other engine.
-    if let Ok(there) = engine.get("/containers/json?all=1") {
-        let there: BTreeSet<&str> = ids(&there).collect();
-        left.retain(|id| there.contains(id.as_str()));
+    let mut left: Vec<&Value> = each(&there)
+        .filter(|it| containers.contains(text(it, "Id")))
+        .collect();
+    let mut failed = Vec::new();
+    while !left.is_empty() {
+        let (mut waiting, mut ready): (Vec<&Value>, Vec<&Value>) = left
+            .iter()
+            .partition(|it| left.iter().any(|other| links_to(it, other)));
+        if ready.is_empty() {
+            ready.append(&mut waiting);
+        }
+        failed.extend(start_together(
+            engine,
+            ready.iter().map(|it| text(it, "Id").to_owned()).collect(),
+        ));
+        left = waiting;
     }
+    failed
+}
+
+/// The target of `--link` has a name like `/web/db`. If both start at once, dockerd may leave it out of `/etc/hosts`.
+fn links_to(container: &Value, target: &Value) -> bool {
+    let mut parents =
+        each(&target["Names"]).filter_map(|it| Some(it.as_str()?.rsplit_once('/')?.0));
+    parents.any(|parent| each(&container["Names"]).any(|it| it == parent))
+}
+
+fn start_together(engine: &Api, mut left: Vec<String>) -> Vec<Finding> {
     loop {
         let starts = left.iter().map(|id| async move {
             let path = format!("/containers/{id}/start");
@@ -121,11 +148,6 @@ pub(crate) fn survivor(containers: &BTreeSet<String>) -> Option<&String> {
         let groups = fs::read_to_string(process.path().join("cgroup")).ok()?;
         containers.iter().find(|id| groups.contains(id.as_str()))
     })
-}
-
-fn ids(list: &Value) -> impl Iterator<Item = &str> {
-    let all = list.as_array().into_iter().flatten();
-    all.filter_map(|container| container["Id"].as_str())
 }
 
 fn name(engine: &Api, id: &str) -> String {

@@ -138,8 +138,14 @@ pub(super) fn redefine_volume(host: &Host, volume: &Value) -> Result<()> {
         }
         fs::rename(&content, &kept).map_err(FileError::on("move", &content))?;
     }
-    host.dockerd.delete(&format!("{path}?force=1"))?;
-    take_place(&kept, &create_volume(host, volume)?)
+    let created = host
+        .dockerd
+        .delete(&format!("{path}?force=1"))
+        .and_then(|()| create_volume(host, volume));
+    let place = created.map_err(|why| {
+        AdoptError::Refused(format!("{why}; its files are in {}", kept.display()))
+    })?;
+    take_place(&kept, &place)
 }
 
 /// Returns the path of its content.
