@@ -186,7 +186,9 @@ async fn in_swarm(
         // The node with the newest build may be down. An older one must not roll services back.
         let is_stale = same.is_none() && deployed.is_some_and(|it| it.tag_nanos >= tag_nanos);
         let is_from_registry = same.map_or(!tag.info.is_built, |it| it.is_from_registry);
-        if is_on_worker && same.is_none() {
+        // An image that was loaded on all nodes has its newest tag on any of them.
+        let is_unexpected = deployed.is_some() || api.images().local_tag(name).is_none();
+        if is_on_worker && same.is_none() && is_unexpected {
             let (name, place) = (name.familiar(), place_of(&tag));
             warning = Some(format!(
                 "image {name} is taken from {place}, which is a worker"
