@@ -92,7 +92,7 @@ fn packages_have_what_a_server_needs_and_their_program_runs() {
 fn stands_in_for_docker(deb: &Path) {
     let mut fields = Command::new("dpkg-deb");
     let fields = said(fields.arg("-f").arg(deb));
-    assert!(fields.contains("Provides: docker.io (= 28"), "{fields}");
+    assert!(fields.contains("Provides: docker.io (= 29"), "{fields}");
     assert!(fields.contains("Conflicts: docker.io"), "{fields}");
     let files = said(Command::new("dpkg-deb").arg("-c").arg(deb));
     assert!(files.contains("usr/bin/docker -> skep"), "{files}");
