@@ -138,6 +138,8 @@ pub(super) fn redefine_volume(host: &Host, volume: &Value) -> Result<()> {
         }
         fs::rename(&content, &kept).map_err(FileError::on("move", &content))?;
     }
+    // The volume may have new files since the run that left `kept`.
+    crate::step::check_vacant(&content)?;
     let created = host
         .dockerd
         .delete(&format!("{path}?force=1"))
