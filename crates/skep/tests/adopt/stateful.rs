@@ -1,4 +1,4 @@
-//! Tasks with local data stay on their node during a migration, and get their whole grace period.
+//! Tasks with local data stay on their node during a migration, and get their whole grace period. What stays down is reported.
 
 use skep_testkit::eventually;
 
@@ -38,4 +38,35 @@ fn a_database_on_a_worker_closes_its_files_and_returns_to_its_volume() {
         swarm.docker(0, "node ls --format {{.Availability}}"),
         "Active\nActive"
     );
+}
+
+#[test]
+fn a_task_that_keeps_failing_and_a_port_that_stays_closed_fail_the_migration() {
+    let swarm = SwarmHosts::start(1, &skep_testkit::dockerd().unwrap());
+    swarm.init("");
+    for (create, second_start) in [
+        ("service create --name db", "sleep 0.5"),
+        ("run --name web -p 8080:80", "sleep 9999"),
+    ] {
+        let script =
+            format!("[ -e /data/$0 ] && exec {second_start}; touch /data/$0; exec httpd -f");
+        let line = format!(
+            "{create} -d --init --mount src=data,dst=/data {} sh -c",
+            swarm.image
+        );
+        swarm.fed(
+            &line
+                .split(' ')
+                .chain([&script, &create[..3]])
+                .collect::<Vec<_>>(),
+            b"",
+        );
+    }
+    swarm.await_tasks(0);
+    let said = swarm.adoption(0, &[]).output().unwrap();
+    let text = String::from_utf8_lossy(&said.stdout);
+    assert_eq!(said.status.code(), Some(1), "{said:?}");
+    for problem in ["service db lacks tasks", "container web does not listen"] {
+        assert!(text.contains(problem), "{said:?}");
+    }
 }

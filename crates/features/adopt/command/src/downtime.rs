@@ -11,6 +11,8 @@ use crate::host::Api;
 use crate::json::{each, entries, name, service};
 
 const RETURN_TIMEOUT: Duration = Duration::from_secs(30);
+/// A task that fails at each start runs for a moment too.
+const MIN_TASK_UPTIME: Duration = Duration::from_secs(2);
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// The state of a listening socket in `/proc/net/tcp`.
 const LISTEN: &str = "0A";
@@ -23,6 +25,15 @@ pub(crate) struct Serving {
     short: BTreeSet<String>,
 }
 
+/// The end of the downtime.
+pub(crate) struct Return {
+    pub at: Instant,
+    /// Containers and services that were not serving by then.
+    pub late: Vec<String>,
+    /// For those of them that are known to be missing on this host.
+    pub findings: Vec<Finding>,
+}
+
 impl Serving {
     pub fn of(engine: &Api) -> Result<Self> {
         Ok(Self {
@@ -31,37 +42,47 @@ impl Serving {
         })
     }
 
-    /// Waits until all are back, except containers that have ended and tasks that run elsewhere. Returns those that are not,
-    /// and a finding for each service that lacks tasks because of that.
-    pub fn await_return(mut self, engine: &Api) -> Result<(Vec<String>, Vec<Finding>)> {
-        let begun = Instant::now();
+    /// Waits until all are back, except containers that have ended and tasks that run elsewhere.
+    pub fn await_return(&self, engine: &Api) -> Result<Return> {
+        let is_service = |key: &String| key.starts_with("service ");
+        let has_tasks = self.ports.keys().any(is_service);
+        let (begun, mut back) = (Instant::now(), None);
         loop {
             let (now, services) = (running(engine)?, services(engine));
             let is_due = |key: &String| {
-                key.starts_with("service ")
+                is_service(key)
                     && services
                         .as_ref()
                         .is_none_or(|(short, here)| short.contains(key) || here.contains(key))
             };
-            self.ports.retain(|key, ports| {
-                now.get(key)
+            let late = self.ports.iter().filter(|(key, ports)| {
+                now.get(*key)
                     .map_or_else(|| is_due(key), |it| !it.is_superset(ports))
             });
-            if self.ports.is_empty() || begun.elapsed() > RETURN_TIMEOUT {
-                let short = &services.unwrap_or_default().0 - &self.short;
-                let down = self
-                    .ports
-                    .keys()
-                    .filter(|key| short.contains(*key) && !now.contains_key(*key));
-                let down = down
-                    .map(|it| {
+            let late: Vec<String> = late.map(|(key, _)| key.clone()).collect();
+            back = late.is_empty().then(|| back.unwrap_or_else(Instant::now));
+            let is_over = match back {
+                Some(at) => !has_tasks || at.elapsed() >= MIN_TASK_UPTIME,
+                None => begun.elapsed() > RETURN_TIMEOUT,
+            };
+            if is_over {
+                let describe = |key: &String| match now.contains_key(key) {
+                    true => Some(Finding::warning(
+                        format!("The {key} does not listen on its published ports yet."),
+                        "See its logs",
+                    )),
+                    false => (services.is_some() && !self.short.contains(key)).then(|| {
                         Finding::warning(
-                            format!("The {it} lacks tasks."),
+                            format!("The {key} lacks tasks."),
                             "See `docker service ps`",
                         )
-                    })
-                    .collect();
-                return Ok((self.ports.into_keys().collect(), down));
+                    }),
+                };
+                return Ok(Return {
+                    at: back.unwrap_or_else(Instant::now),
+                    findings: late.iter().filter_map(describe).collect(),
+                    late,
+                });
             }
             std::thread::sleep(POLL_INTERVAL);
         }

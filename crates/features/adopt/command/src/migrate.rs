@@ -81,12 +81,12 @@ pub(crate) fn complete(
     for part in parts.all() {
         failed.extend(part.after_start(skep)?);
     }
-    let (late, down) = begun
+    let back = begun
         .map(|(_, serving)| serving)
         .unwrap_or_default()
         .await_return(skep)?;
-    failed.extend(down);
-    let pause = pause.map(|it| it + started.elapsed());
+    failed.extend(back.findings);
+    let pause = pause.map(|it| it + (back.at - started));
     let mut expected = std::mem::take(&mut migration.expected);
     expected.retain_stored(&migration.docker);
     failed.extend(expected.differences(&Inventory::of(skep)?));
@@ -97,7 +97,7 @@ pub(crate) fn complete(
     tree::remove(&adoption(&migration.skep).join("staging"))?;
     Ok(Outcome {
         pause,
-        late,
+        late: back.late,
         failed,
     })
 }

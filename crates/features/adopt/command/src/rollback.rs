@@ -14,7 +14,7 @@ use crate::finding::Finding;
 use crate::host::{Api, Host};
 use crate::inventory::Inventory;
 use crate::journal::Step;
-use crate::json::{name, text};
+use crate::json::{entries, name, service, text};
 use crate::migrate::{start_dockerd, undo_steps};
 use crate::migration::Migration;
 use crate::part::Part as _;
@@ -93,7 +93,7 @@ pub(crate) fn undo(
     findings.extend(rollback.remove_duplicate_networks(host, skep)?);
     // Only a manager knows whether the tasks should come back.
     if host.dockerd.get("/info")?["Swarm"]["ControlAvailable"] == true {
-        findings.extend(serving.await_return(&host.dockerd)?.1);
+        findings.extend(serving.await_return(&host.dockerd)?.findings);
     }
     let returned = Inventory::of(&host.dockerd)?;
     expected.retain_returned(&returned);
@@ -155,17 +155,30 @@ fn give_back(
     }
     report("Starting Docker");
     start_dockerd(migration, host)?;
-    let mut findings = Vec::new();
-    for part in parts.all() {
-        findings.extend(part.after_return(host)?);
+    let mut findings = parts.images.after_return(host)?;
+    findings.extend(parts.containers.after_return(host)?);
+    // Without a quorum, the wait for the swarm takes a minute.
+    let needs_swarm = uses_swarm_networks(&rollback.now);
+    if needs_swarm {
+        findings.extend(parts.swarm.after_return(host)?);
     }
     findings.extend(rollback.hand_over(host, &parts.images.by_id)?);
     let to_start: BTreeSet<String> = rollback.to_start.iter().cloned().collect();
     findings.extend(start::start_all(&host.dockerd, &to_start));
+    if !needs_swarm {
+        findings.extend(parts.swarm.after_return(host)?);
+    }
     findings.extend(systemd::restart(&migration.dependents));
     tree::remove(&host.adoption())?;
     tree::remove(&host.docker_staging())?;
     Ok(findings)
+}
+
+/// Whether a container that is not a task is on a network of the swarm.
+fn uses_swarm_networks(objects: &SkepObjects) -> bool {
+    let containers = objects.containers.iter().filter(|it| service(it).is_none());
+    let mut networks = containers.flat_map(|it| entries(&it["NetworkSettings"]["Networks"]));
+    networks.any(|(used, _)| !objects.networks.iter().any(|it| name(it) == used))
 }
 
 /// Starts skep again after a failure, with the containers that it still has. Returns the error to report.

@@ -5,9 +5,9 @@ use std::time::Duration;
 use serde_json::Value;
 use skep_objects::ADOPT_DRAINED_LABEL as LABEL;
 
-use super::decision::has_local_data;
+use super::decision::{could_lose_data, has_local_data};
 use super::waiting::{wait_for, wait_within};
-use crate::error::Result;
+use crate::error::{AdoptError, Result};
 use crate::host::Api;
 use crate::json::{each, text};
 
@@ -41,22 +41,59 @@ pub(crate) fn activate(engine: &Api, id: &str) -> Result<()> {
         Ok((!is_ready && !paused.is_empty()).then(|| "the other nodes stay paused".to_owned()))
     })?;
     if !paused.is_empty() {
-        let waits = |it: &Value| {
-            text(it, "NodeID").is_empty() && matches!(text(it, "DesiredState"), "ready" | "running")
-        };
-        let _ = wait_within(ASSIGNMENT_TIMEOUT, "its tasks", || {
-            let tasks = engine.get("/tasks")?;
-            let was_here = |task: &Value| {
-                each(&tasks).any(|it| it["NodeID"] == id && it["ServiceID"] == task["ServiceID"])
-            };
-            Ok(each(&tasks)
-                .any(|it| waits(it) && (has_local_data(it) || was_here(it)))
-                .then(String::new))
-        });
+        await_assignments(engine, id)?;
     }
     paused
         .iter()
         .try_for_each(|other| update(engine, other, unmark))
+}
+
+/// Fails if a task could start away from its data once the paused nodes are active.
+fn await_assignments(engine: &Api, id: &str) -> Result<()> {
+    let assigned = wait_within(ASSIGNMENT_TIMEOUT, "its tasks", || {
+        let tasks = engine.get("/tasks")?;
+        let was_here = |task: &Value| {
+            each(&tasks).any(|it| it["NodeID"] == id && it["ServiceID"] == task["ServiceID"])
+        };
+        Ok(each(&tasks)
+            .any(|it| is_unassigned(it) && (has_local_data(it) || was_here(it)))
+            .then(String::new))
+    });
+    let is_paused =
+        |it: &Value| it["Spec"]["Labels"][LABEL] == id && it["Spec"]["Availability"] != "active";
+    if assigned.is_ok() || !each(&engine.get("/nodes")?).any(is_paused) {
+        return Ok(());
+    }
+    let tasks = engine.get("/tasks")?;
+    let Some(task) = unassigned_with_data_on(&tasks, id) else {
+        return Ok(());
+    };
+    let service = engine.get(&format!("/services/{}", text(task, "ServiceID")))?;
+    let node = engine.get(&format!("/nodes/{id}"))?;
+    Err(AdoptError::Refused(format!(
+        "the other nodes stay paused, because a task of {} may have its data on {} and is not assigned to it: {}",
+        text(&service["Spec"], "Name"),
+        text(&node["Description"], "Hostname"),
+        text(&task["Status"], "Err")
+    )))
+}
+
+fn is_unassigned(task: &Value) -> bool {
+    text(task, "NodeID").is_empty() && matches!(text(task, "DesiredState"), "ready" | "running")
+}
+
+/// A slot without history may have run anywhere, because the swarm can be set to keep none.
+fn unassigned_with_data_on<'v>(tasks: &'v Value, node: &str) -> Option<&'v Value> {
+    each(tasks)
+        .filter(|it| is_unassigned(it) && could_lose_data(it))
+        .find(|task| {
+            let slot = each(tasks)
+                .filter(|it| it["ServiceID"] == task["ServiceID"] && it["Slot"] == task["Slot"]);
+            let placed = slot.filter(|it| !text(it, "NodeID").is_empty());
+            placed
+                .max_by_key(|it| text(it, "CreatedAt"))
+                .is_none_or(|last| last["NodeID"] == node)
+        })
 }
 
 fn unmark(spec: &mut Value) {
@@ -80,4 +117,34 @@ fn update(engine: &Api, id: &str, edit: impl Fn(&mut Value)) -> Result<()> {
         }
         Ok(None)
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn only_a_task_that_may_have_left_data_on_the_node_keeps_the_others_paused() {
+        for (history, mount, is_found) in [
+            (&["b", "a"][..], "volume", true),
+            (&[], "bind", true),
+            (&["a", "b"], "volume", false),
+            (&["a"], "tmpfs", false),
+        ] {
+            let task = |(age, node): (usize, &&str)| {
+                json!({
+                    "ServiceID": "db", "Slot": 1, "NodeID": node, "CreatedAt": age.to_string(), "DesiredState": "running",
+                    "Spec": {"ContainerSpec": {"Mounts": [{"Type": mount}]}},
+                })
+            };
+            let tasks: Value = history.iter().chain(&[""]).enumerate().map(task).collect();
+            assert_eq!(
+                unassigned_with_data_on(&tasks, "a").is_some(),
+                is_found,
+                "{history:?} {mount}"
+            );
+        }
+    }
 }

@@ -60,6 +60,15 @@ pub(super) fn has_local_data(task: &Value) -> bool {
     mounts.any(|it| it["Type"] == "volume" || it["Type"] == "bind")
 }
 
+/// Whether a task has local data, and its replacement could start on another node.
+pub(super) fn could_lose_data(task: &Value) -> bool {
+    let constraints = each(&task["Spec"]["Placement"]["Constraints"]).filter_map(Value::as_str);
+    let mut keys = constraints.filter_map(|it| Some(it.split_once("==")?.0.trim()));
+    has_local_data(task)
+        && !is_global(task)
+        && !keys.any(|it| matches!(it, "node.id" | "node.hostname"))
+}
+
 /// Services with fewer running tasks than desired, with both numbers: `2/3`.
 pub(super) fn short(services: &Value) -> BTreeMap<String, String> {
     short_but_for(services, &Value::Null)

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use serde_json::Value;
 
 use super::availability::restrict;
-use super::decision::{Leaving, has_local_data, is_global};
+use super::decision::{Leaving, could_lose_data};
 use super::waiting::{WAIT_TIMEOUT, wait_within};
 use crate::error::Result;
 use crate::finding::Finding;
@@ -119,13 +119,4 @@ fn grace(task: &Value) -> Duration {
             .as_u64()
             .unwrap_or_default(),
     )
-}
-
-/// Whether a task has local data, and its replacement could start on another node.
-fn could_lose_data(task: &Value) -> bool {
-    let constraints = each(&task["Spec"]["Placement"]["Constraints"]).filter_map(Value::as_str);
-    let mut keys = constraints.filter_map(|it| Some(it.split_once("==")?.0.trim()));
-    has_local_data(task)
-        && !is_global(task)
-        && !keys.any(|it| matches!(it, "node.id" | "node.hostname"))
 }

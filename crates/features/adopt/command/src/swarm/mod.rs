@@ -75,12 +75,9 @@ impl Swarm {
         };
         let describe = |error| {
             let advice = format!(
-                "Run `{command} node update --availability active {id}`, and then the same for paused nodes."
+                "See `{command} node ls`. Activate this node first, and the paused ones once its tasks run."
             );
-            Finding::warning(
-                format!("Failed to activate this node, so it gets no tasks: {error}."),
-                advice,
-            )
+            Finding::warning(format!("Failed to activate all nodes: {error}."), advice)
         };
         activate(engine, &id)
             .err()
@@ -259,7 +256,7 @@ fn out_of_reach(swarm: &Value) -> Finding {
     let why = why.unwrap_or("no manager responds");
     Finding::warning(
         format!("This node has not reached its swarm yet: {why}."),
-        "See `docker info`. When it is ready, activate the nodes that have the label skep.adopt.drained, this one first.",
+        "See `docker info`. When it is ready, activate any nodes that have the label skep.adopt.drained, this one first.",
     )
 }
 
