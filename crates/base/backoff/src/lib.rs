@@ -19,8 +19,9 @@ enum Growth {
 }
 
 impl Backoff {
+    /// Its limit is below the 5 s that a new leader gives the remaining nodes once most have found it.
     pub fn session() -> Self {
-        Self::doubling(Duration::from_millis(100), Duration::from_secs(8))
+        Self::doubling(Duration::from_millis(100), Duration::from_secs(3))
     }
 
     /// Doubles: `b ← min(base + 2 b, max)`. The delay is random in [0, b), which keeps many nodes from
@@ -82,12 +83,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_session_never_waits_longer_than_eight_seconds() {
+    fn a_session_never_waits_longer_than_three_seconds() {
         let mut backoff = Backoff::session();
         for _ in 0..50 {
-            assert!(backoff.next_delay() < Duration::from_secs(8));
+            assert!(backoff.next_delay() < Duration::from_secs(3));
         }
-        assert_eq!(backoff.current, Duration::from_secs(8));
+        assert_eq!(backoff.current, Duration::from_secs(3));
         backoff.reset();
         assert!(backoff.next_delay() <= Duration::from_millis(100));
     }

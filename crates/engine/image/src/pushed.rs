@@ -31,8 +31,13 @@ impl Images {
     }
 
     /// Keeps a blob that is here for a repository, until a manifest names it or a day is over. Tells whether there is
-    /// such a blob.
-    pub fn keep_pushed_blob(&self, repository: &str, digest: &str) -> Result<bool, ImageError> {
+    /// such a blob. `is_reserved`: see [`Repository::reserved_blobs`].
+    pub fn keep_pushed_blob(
+        &self,
+        repository: &str,
+        digest: &str,
+        is_reserved: bool,
+    ) -> Result<bool, ImageError> {
         let mut index = self.index();
         if !self.0.blobs.has(digest) {
             return Ok(false);
@@ -42,6 +47,9 @@ impl Images {
             repository
                 .loose_blobs
                 .insert(digest.to_owned(), unix_seconds());
+            repository
+                .reserved_blobs
+                .extend(is_reserved.then(|| digest.to_owned()));
         })?;
         Ok(true)
     }

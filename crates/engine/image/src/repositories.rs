@@ -34,6 +34,9 @@ pub struct Repository {
     /// Blobs that no manifest names yet, and when they came, in seconds since 1970.
     #[serde(default)]
     pub loose_blobs: BTreeMap<String, u64>,
+    /// The loose blobs that a client's unfinished push to this node relies on. Replication does not release them.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub reserved_blobs: BTreeSet<String>,
 }
 
 /// A manifest or an index, with what it leads to.
@@ -79,16 +82,25 @@ impl Repository {
     /// Takes in a manifest, and puts a tag on it if there is one.
     pub fn put_manifest(&mut self, digest: &str, tag: Option<&str>, mut manifest: PushedManifest) {
         manifest.pushed = unix_seconds();
+        for blob in &manifest.blobs {
+            self.release_blob(blob, manifest.is_copy);
+        }
         let known = self.manifests.get(digest);
         manifest.is_copy &= known.is_none_or(|known| known.is_copy);
-        for blob in &manifest.blobs {
-            self.loose_blobs.remove(blob);
-        }
         self.manifests.insert(digest.to_owned(), manifest);
         if let Some(tag) = tag {
             self.remove_tag(tag);
             self.tags.insert(tag.to_owned(), digest.to_owned());
         }
+    }
+
+    /// Stops keeping a blob that no manifest may name. Returns whether it did.
+    pub fn release_blob(&mut self, digest: &str, is_by_replication: bool) -> bool {
+        if is_by_replication && self.reserved_blobs.contains(digest) {
+            return false;
+        }
+        self.reserved_blobs.remove(digest);
+        self.loose_blobs.remove(digest).is_some()
     }
 
     /// Removes a tag; tells whether it was there.
@@ -159,6 +171,8 @@ impl Repository {
         let is_young = |since: u64, lifetime: Duration| since + lifetime.as_secs() > now;
         self.loose_blobs
             .retain(|_, since| is_young(*since, LOOSE_BLOB_LIFETIME));
+        self.reserved_blobs
+            .retain(|blob| self.loose_blobs.contains_key(blob));
         let needed = self.led_to(self.tags.values());
         self.manifests.retain(|digest, manifest| {
             needed.contains(digest) || is_young(manifest.pushed, UNTAGGED_LIFETIME)

@@ -131,6 +131,7 @@ impl Images {
         id: &str,
         digest: &str,
         repository: &str,
+        is_reserved: bool,
     ) -> Result<(), UploadError> {
         let (turn, state) = self.take_upload(id).await?;
         let found = format!("sha256:{}", hex::encode(state.hash.finalize()));
@@ -153,7 +154,9 @@ impl Images {
             let path = images.upload_path(&id);
             images.0.blobs.take_in(&path, &digest)?;
             images.open_uploads().remove(&id);
-            images.keep_pushed_blob(&repository, &digest).map(drop)
+            images
+                .keep_pushed_blob(&repository, &digest, is_reserved)
+                .map(drop)
         };
         let kept = tokio::task::spawn_blocking(keep).await;
         Ok(kept.map_err(|_| ImageError::Interrupted)??)

@@ -132,15 +132,78 @@ fn a_deleted_manifest_is_gone_at_every_endpoint_and_then_from_every_node() {
     for path in [&image, &referrer, &layer] {
         await_copies(&cluster, path, 0);
     }
+    the_layers_of_a_failed_replication_are_deleted_too(&cluster);
 }
 
 fn a_push_outlasts_the_deletion_of_its_blobs(cluster: &Cluster, image: &str, manifest: &str) {
     let parsed: Value = serde_json::from_str(manifest).unwrap();
+    // What another endpoint may send to this one meanwhile.
+    let replicate = |method: &str, path: &str, body: &str| {
+        let mut curl = cluster.hosts[2].inside("curl");
+        curl.args([
+            "-so/dev/null",
+            "-w%{http_code}",
+            "--noproxy",
+            "*",
+            "-X",
+            method,
+            "-d",
+            body,
+        ]);
+        curl.args(["-H", &format!("Content-Type: {MANIFEST}"), "--unix-socket"]);
+        curl.arg(cluster.hosts[2].socket());
+        curl.arg(format!("http://d/v2/web/{path}?ns=registry.invalid"));
+        printed(curl)
+    };
     for blob in [&parsed["config"], &parsed["layers"][0]] {
         let path = format!("blobs/{}", blob["digest"].as_str().unwrap());
         assert_eq!(call(cluster, 2, "HEAD", &path, "").0, "200");
+        assert_eq!(replicate("DELETE", &path, ""), "405");
     }
+    assert_eq!(replicate("PUT", image, manifest), "201");
     assert_eq!(call(cluster, 0, "DELETE", image, "").0, "202");
     await_copies(cluster, image, 0);
     assert_eq!(call(cluster, 2, "PUT", image, manifest).0, "201");
+}
+
+fn the_layers_of_a_failed_replication_are_deleted_too(cluster: &Cluster) {
+    let upload = |number: u32| {
+        let content = format!("layer-{number}");
+        let digest = skep_image::digest_of(content.as_bytes());
+        assert_eq!(
+            call(
+                cluster,
+                0,
+                "POST",
+                &format!("blobs/uploads/?digest={digest}"),
+                &content
+            )
+            .0,
+            "201"
+        );
+        (
+            format!("blobs/{digest}"),
+            json!({"mediaType": "text/plain", "digest": digest, "size": content.len()}),
+        )
+    };
+    let (paths, blobs): (Vec<_>, Vec<_>) = (0..40).map(upload).unzip();
+    let manifest = json!({"schemaVersion": 2, "mediaType": MANIFEST, "config": blobs[0], "layers": blobs[1..]}).to_string();
+    let image = format!("manifests/{}", skep_image::digest_of(manifest.as_bytes()));
+    assert_eq!(call(cluster, 0, "PUT", &image, &manifest).0, "201");
+    // Without its first layer, the node refuses the manifest after it has got all others.
+    let first = format!("/v2/web/{}?ns=registry.invalid", paths[1]);
+    eventually("another node has got the first layer", || {
+        let mut answers = cluster.hosts[1..]
+            .iter()
+            .map(|it| it.api("DELETE", &first, None).unwrap());
+        answers
+            .any(|it| it.status != 404)
+            .then_some(())
+            .ok_or(String::new())
+    });
+    await_copies(cluster, &image, 2);
+    assert_eq!(call(cluster, 1, "DELETE", &image, "").0, "202");
+    for path in &paths {
+        await_copies(cluster, path, 0);
+    }
 }

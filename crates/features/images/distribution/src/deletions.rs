@@ -10,11 +10,8 @@ use skep_node::SwarmNode;
 use skep_objects::swarmkit::node_status::State;
 use skep_store::Watch;
 use skep_store::records::{Json, Record};
-use skep_supervisor::{Degradation, StatusHandle};
 
 const NODE_TIMEOUT: Duration = Duration::from_secs(10);
-/// Other endpoints need a moment, so the first failures are not reported.
-const SILENT_ATTEMPTS: u32 = 3;
 
 type Result<T> = std::result::Result<T, Box<dyn std::error::Error + Send + Sync>>;
 
@@ -81,12 +78,16 @@ impl Deletion {
             .map(|it| format!("node {} is down", it.id))
             .or(failure);
         let others: Vec<String> = ready.iter().map(|it| it.id.clone()).collect();
-        for other in others {
+        // Until an endpoint has removed its manifest, it may replicate it to a node that was checked before.
+        for (number, other) in others.iter().chain(&others).enumerate() {
+            if number == others.len() && failure.is_some() {
+                break;
+            }
             if !self.is_current(&records, key).await? {
                 return Ok(());
             }
             let removed =
-                tokio::time::timeout(NODE_TIMEOUT, remove_from(client, &other, path, digest)).await;
+                tokio::time::timeout(NODE_TIMEOUT, remove_from(client, other, path, digest)).await;
             if let Err(error) = removed.unwrap_or_else(|elapsed| Err(elapsed.into())) {
                 failure = Some(format!("node {other}: {error}"));
             }
@@ -106,42 +107,27 @@ impl Deletion {
     }
 }
 
-/// The retries of deletions that are not complete.
-#[derive(Default)]
-pub(crate) struct PendingDeletions {
-    attempts: u32,
-    reported: Option<Degradation>,
-}
-
-impl PendingDeletions {
-    /// Tries to complete all. Returns the delay until the next attempt, if one is needed.
-    pub async fn complete(
-        &mut self,
-        images: &Images,
-        node: &SwarmNode,
-        client: &Client,
-        status: &StatusHandle,
-    ) -> Option<Duration> {
-        let all: Vec<_> = Deletion::with_prefix(&node.view().ok()?, "").collect();
-        let mut failure = None;
-        for record in all {
-            let done = match record {
-                Ok((key, deletion)) => {
-                    let done = deletion.complete(&key, images, node, client).await;
-                    done.map_err(|error| {
-                        format!("the deleted image {key} may still be stored: {error}")
-                    })
-                }
-                Err(error) => Err(error.to_string()),
-            };
-            failure = done.err().or(failure);
-        }
-        self.attempts = failure.as_ref().map_or(0, |_| self.attempts + 1);
-        self.reported = failure
-            .filter(|_| self.attempts > SILENT_ATTEMPTS)
-            .map(|it| status.degrade(it));
-        (self.attempts > 0).then(|| Duration::from_secs(1 << self.attempts.min(8)))
+/// Tries to complete all deletions. Returns the last failure.
+pub(crate) async fn complete_all(
+    images: &Images,
+    node: &SwarmNode,
+    client: &Client,
+) -> Option<String> {
+    let all: Vec<_> = Deletion::with_prefix(&node.view().ok()?, "").collect();
+    let mut failure = None;
+    for record in all {
+        let done = match record {
+            Ok((key, deletion)) => {
+                let done = deletion.complete(&key, images, node, client).await;
+                done.map_err(|error| {
+                    format!("the deleted image {key} may still be stored: {error}")
+                })
+            }
+            Err(error) => Err(error.to_string()),
+        };
+        failure = done.err().or(failure);
     }
+    failure
 }
 
 /// Waits until a deletion begins or ends, and returns its name.

@@ -8,7 +8,10 @@
 mod built_images;
 mod deletions;
 mod endpoint;
+mod entries;
+mod partial_replicas;
 mod registry_replicas;
+mod retries;
 mod tags;
 
 pub use built_images::replicate_built_images;

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use futures::TryStreamExt as _;
 use skep_client::{Blob, CliError, Client, ImageSender, streamed};
-use skep_image::{Images, OWN_REGISTRY, PushedManifest, Repository};
+use skep_image::{Images, OWN_REGISTRY, Repository};
 use skep_images_leader::tags;
 use skep_manager::is_dockerd;
 use skep_node::SwarmNode;
@@ -17,26 +17,15 @@ use skep_objects::swarmkit::node_status::State;
 use skep_supervisor::StatusHandle;
 use tokio::sync::Notify;
 
-use crate::deletions::{self, PendingDeletions};
+use crate::deletions;
+use crate::entries::{Entry, own_entries};
+use crate::partial_replicas::PartialReplicas;
+use crate::retries::Retries;
 
 /// How often to check that the nodes with replicas still exist.
 const CHECK_INTERVAL: Duration = Duration::from_secs(300);
 /// A node that has been gone for this long counts as having lost its replicas.
 const LOST_AFTER: Duration = Duration::from_secs(900);
-
-/// What a tag or a digest of a repository resolves to.
-#[derive(Debug, Clone, PartialEq, Eq, Hash)]
-struct Entry {
-    repository: String,
-    tag_or_digest: String,
-    digest: String,
-}
-
-impl Entry {
-    fn is_replaced_by(&self, other: &Self) -> bool {
-        self.repository == other.repository && self.tag_or_digest == other.tag_or_digest
-    }
-}
 
 /// Replicates the repositories of this manager.
 #[derive(Debug)]
@@ -54,6 +43,7 @@ pub struct RegistryReplicas {
 #[derive(Default)]
 struct KnownCopies {
     held: HashSet<(String, Entry)>,
+    partial: PartialReplicas,
     /// Nodes that are not ready, and since when that is known.
     away: BTreeMap<String, Instant>,
 }
@@ -77,22 +67,32 @@ impl RegistryReplicas {
     /// Runs until dropped.
     pub async fn keep(&self, status: &StatusHandle) {
         let mut known = KnownCopies::default();
-        let (mut store, mut pending) = (None, PendingDeletions::default());
+        let (mut store, mut deleting, mut replicating) =
+            (None, Retries::default(), Retries::default());
         loop {
             store = store.or_else(|| self.node.watch_store());
-            let delay = pending
-                .complete(&self.images, &self.node, &self.client, status)
-                .await;
+            let failure = deletions::complete_all(&self.images, &self.node, &self.client).await;
+            let delay = deleting.after(failure, status);
             self.follow_tags();
             let nodes = self.nodes(&mut known);
             // One that is gone here has to go there too.
             let held = known.held.iter().map(|(_, entry)| entry.repository.clone());
             let names: BTreeSet<String> = held.chain(self.images.repository_names()).collect();
+            let mut failure = None;
             for name in names {
                 if let Some(path) = path_of(&name) {
-                    self.spread(path, &name, &nodes, &mut known).await;
+                    failure = self
+                        .spread(path, &name, &nodes, &mut known)
+                        .await
+                        .or(failure);
                 }
             }
+            let partial = &mut known.partial;
+            let retry = partial.remove_deleted(&self.images, &self.node, &self.client, status);
+            let delay = [retry.await, delay, replicating.after(failure, status)]
+                .into_iter()
+                .flatten()
+                .min();
             status.succeeded();
             tokio::select! {
                 () = self.changed.notified() => {}
@@ -142,14 +142,20 @@ impl RegistryReplicas {
         present
     }
 
-    /// Replicates a repository to the required number of nodes.
-    async fn spread(&self, path: &str, name: &str, nodes: &[String], known: &mut KnownCopies) {
+    /// Replicates a repository to the required number of nodes. Returns why it has fewer replicas.
+    async fn spread(
+        &self,
+        path: &str,
+        name: &str,
+        nodes: &[String],
+        known: &mut KnownCopies,
+    ) -> Option<String> {
         let wanted = self.images.with_repository(name, own_entries);
         let wanted = wanted.unwrap_or_default();
-        let mut copies = 0;
+        let (mut copies, mut failure) = (0, None);
         for node in ranked(name, nodes) {
             if copies == self.others {
-                return;
+                break;
             }
             match self.bring(path, node, &wanted, known).await {
                 Ok(()) => copies += 1,
@@ -158,11 +164,14 @@ impl RegistryReplicas {
                         image = path,
                         node.id = node,
                         %error,
-                        "replicating an image to a node failed, trying the next node"
-                    );
+                        "replicating an image to a node failed, trying the next node");
+                    failure = Some(format!(
+                        "images of {path} lack a replica: node {node}: {error}"
+                    ));
                 }
             }
         }
+        failure.filter(|_| copies < self.others)
     }
 
     /// Sends what a node lacks, and removes what was deleted here.
@@ -190,12 +199,13 @@ impl RegistryReplicas {
             let mut blobs = Vec::new();
             let sent = self.send(&mut to, entry, &mut blobs).await;
             let has_it = |it: &Repository| it.manifests.contains_key(&entry.digest);
-            if self.images.with_repository(&name, has_it) != Some(true) {
-                // It was deleted meanwhile, perhaps there before it arrived.
+            let is_deleted = self.images.with_repository(&name, has_it) != Some(true);
+            if is_deleted || sent.is_err() {
+                known.partial.add(node, path, blobs);
+            }
+            if is_deleted {
+                // Its deletion there may have come before it arrived.
                 to.delete_manifest(&entry.digest).await?;
-                for blob in blobs {
-                    to.delete_blob(&blob).await?;
-                }
                 continue;
             }
             sent?;
@@ -225,7 +235,7 @@ impl RegistryReplicas {
         self.images.with_repository(&entry.repository, has_it) == Some(true)
     }
 
-    /// Adds the blobs that the other node did not have to `sent`.
+    /// Adds the blobs that the other node may have received to `sent`.
     async fn send(
         &self,
         to: &mut ImageSender,
@@ -259,9 +269,11 @@ impl RegistryReplicas {
                 async move { Ok(streamed(parts.map_err(std::io::Error::other))) }
             };
             let blob = Blob { digest, bytes };
-            if to.send_blob(&blob, read).await? {
+            let is_new = to.send_blob(&blob, read).await;
+            if !matches!(is_new, Ok(false)) {
                 sent.push(blob.digest);
             }
+            is_new?;
         }
         let kind = &manifest.media_type;
         let put = to.put_manifest(&entry.tag_or_digest, kind, manifest.content);
@@ -271,51 +283,6 @@ impl RegistryReplicas {
 
 fn path_of(repository: &str) -> Option<&str> {
     repository.strip_prefix(OWN_REGISTRY)?.strip_prefix('/')
-}
-
-/// What was pushed here itself: manifests before those that name them, and then the tags.
-fn own_entries(repository: &Repository) -> Vec<Entry> {
-    let (mut order, mut known) = (Vec::new(), HashSet::new());
-    let own = |manifest: &PushedManifest| !manifest.is_copy;
-    for (digest, manifest) in &repository.manifests {
-        if own(manifest) {
-            add(repository, digest, &mut order, &mut known);
-        }
-    }
-    let entry = |tag_or_digest: &String, digest: &String| Entry {
-        repository: repository.name.clone(),
-        tag_or_digest: tag_or_digest.clone(),
-        digest: digest.clone(),
-    };
-    let mut entries: Vec<Entry> = order.iter().map(|digest| entry(digest, digest)).collect();
-    // A referrer is listed among the tags as `SUBJECT/DIGEST`. Its manifest names its subject.
-    let tags = repository.tags.iter().filter(|(tag, _)| !tag.contains('/'));
-    entries.extend(
-        tags.filter(|(_, digest)| known.contains(digest))
-            .map(|(tag, digest)| entry(tag, digest)),
-    );
-    entries
-}
-
-/// Adds a manifest after everything it references. Digests are derived from content, so there are no cycles.
-fn add<'a>(
-    repository: &'a Repository,
-    digest: &'a String,
-    order: &mut Vec<&'a String>,
-    known: &mut HashSet<&'a String>,
-) {
-    // No recursion: clients decide how deeply indexes are nested.
-    let mut stack = vec![(digest, false)];
-    while let Some((digest, are_children_added)) = stack.pop() {
-        if are_children_added {
-            order.push(digest);
-        } else if let Some(manifest) = repository.manifests.get(digest)
-            && known.insert(digest)
-        {
-            stack.push((digest, true));
-            stack.extend(manifest.manifests.iter().rev().map(|child| (child, false)));
-        }
-    }
 }
 
 /// Nodes in the order in which they get a repository.
@@ -333,40 +300,6 @@ fn ranked<'a>(repository: &str, nodes: &'a [String]) -> Vec<&'a str> {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn an_index_comes_after_its_images_and_copies_are_not_copied() {
-        let mut repository = Repository::default();
-        let manifest = |manifests: &[&str], is_copy| PushedManifest {
-            manifests: manifests.iter().map(|it| (*it).to_owned()).collect(),
-            is_copy,
-            ..PushedManifest::default()
-        };
-        repository.put_manifest("z", None, manifest(&[], false));
-        repository.put_manifest("a", Some("1"), manifest(&["z"], false));
-        repository.put_manifest("c", Some("2"), manifest(&[], true));
-        repository
-            .tags
-            .insert("sha256:a/sha256:z".to_owned(), "z".to_owned());
-        let entries = own_entries(&repository);
-        let names: Vec<&str> = entries.iter().map(|it| it.tag_or_digest.as_str()).collect();
-        assert_eq!(names, ["z", "a", "1"]);
-    }
-
-    #[test]
-    fn indexes_may_be_nested_to_any_depth() {
-        let mut repository = Repository::default();
-        let name = |level: usize| format!("{level:06}");
-        for level in 0..100_000 {
-            let index = PushedManifest {
-                manifests: vec![name(level + 1)],
-                ..PushedManifest::default()
-            };
-            repository.manifests.insert(name(level), index);
-        }
-        let digests = own_entries(&repository).into_iter().map(|it| it.digest);
-        assert!(digests.eq((0..100_000).rev().map(name)));
-    }
 
     #[test]
     fn a_repository_comes_to_the_same_nodes_again() {

@@ -121,7 +121,7 @@ impl Registry {
         self.check_removes()?;
         let repository = reference.canonical_name();
         let remove = |it: &mut Repository| {
-            let is_loose = it.loose_blobs.remove(digest).is_some();
+            let is_loose = it.release_blob(digest, self.takes_copies);
             (is_loose, it.has_blob(digest))
         };
         let removed = self.images.remove_pushed(&repository, remove);

@@ -109,7 +109,8 @@ impl Registry {
                     continue;
                 }
                 if let Some(blob) = self.blob_anywhere(repository, digest).await {
-                    self.keep_blob(&name, digest, &blob).await?;
+                    self.keep_blob(&name, digest, &blob, !manifest.is_copy)
+                        .await?;
                 }
             }
             for digest in &manifest.manifests {
@@ -164,10 +165,10 @@ impl Registry {
         let is_kept = match self.has_blob(repository, digest) {
             true => self
                 .images
-                .keep_pushed_blob(&name, digest)
+                .keep_pushed_blob(&name, digest, true)
                 .is_ok_and(|it| it),
             false => match self.blob_elsewhere(repository, digest).await {
-                Some(blob) => self.keep_blob(&name, digest, &blob).await.is_ok(),
+                Some(blob) => self.keep_blob(&name, digest, &blob, true).await.is_ok(),
                 None => false,
             },
         };
@@ -185,17 +186,20 @@ impl Registry {
         repository: &str,
         digest: &str,
         blob: &ServedBlob,
+        is_reserved: bool,
     ) -> Result<(), RegistryError> {
         let kept = async {
             let (id, at) = self.images.begin_upload(Some(digest))?;
             let parts = blob.read(at..blob.bytes).map_err(|error| error.to_string());
             self.images.append_upload(&id, Some(at), parts).await?;
-            self.images.finish_upload(&id, digest, repository).await
+            self.images
+                .finish_upload(&id, digest, repository, is_reserved)
+                .await
         };
         kept.await.map_err(crate::upload::refused)
     }
 
-    /// Publishes a local manifest to all hosts: by its tag, or by its subject.
+    /// Publishes a local manifest to all hosts: by its digest, its tag and its subject.
     pub(crate) async fn share(
         &self,
         repository: &Reference,
@@ -208,10 +212,8 @@ impl Registry {
         };
         let subject = subject.map(|subject| referrer(subject, digest));
         let names: Vec<String> = tag.map(str::to_owned).into_iter().chain(subject).collect();
-        if !names.is_empty() {
-            // A host that learns of the tag asks for the content at once.
-            self.images.tell_others().await;
-        }
+        // The client may ask another host for the manifest at once, by its tag or by its digest.
+        self.images.tell_others().await;
         for name in &names {
             tags.set(repository.path(), name, digest).await?;
         }

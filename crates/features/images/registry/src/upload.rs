@@ -63,7 +63,9 @@ impl Registry {
         if call.check(Action::Pull, &from).await.is_err() || !self.has_blob(&from, digest) {
             return Ok(false);
         }
-        let kept = self.images.keep_pushed_blob(&to.canonical_name(), digest);
+        let kept = self
+            .images
+            .keep_pushed_blob(&to.canonical_name(), digest, self.tags.is_some());
         kept.map_err(|error| RegistryError::of_image(ErrorCode::BlobUnknown, &error))
     }
 
@@ -127,7 +129,9 @@ impl Registry {
         (id, digest): (&str, &str),
     ) -> Result<Response, RegistryError> {
         let repository = repository.canonical_name();
-        let kept = self.images.finish_upload(id, digest, &repository);
+        let kept = self
+            .images
+            .finish_upload(id, digest, &repository, self.tags.is_some());
         kept.await.map_err(refused)?;
         Ok(created(call, name, digest))
     }
