@@ -24,7 +24,7 @@ struct Site {
 impl Site {
     /// Hosts whose daemons know the place and the password.
     fn new(hosts: usize) -> Self {
-        let mut lab = Lab::new(&LabSpec::new(env!("CARGO_BIN_EXE_skep"), hosts)).unwrap();
+        let lab = Lab::new(&LabSpec::new(env!("CARGO_BIN_EXE_skep"), hosts)).unwrap();
         let first = &lab.hosts[0];
         let bucket = Bucket::start(&first.namespace, &first.address.to_string()).unwrap();
         let credentials = lab.dir().join("backup.env");
@@ -32,13 +32,20 @@ impl Site {
             "RESTIC_PASSWORD=correct horse\nAWS_ACCESS_KEY_ID=key\nAWS_SECRET_ACCESS_KEY=secret\n";
         fs::write(&credentials, lines).unwrap();
         fs::set_permissions(&credentials, fs::Permissions::from_mode(0o600)).unwrap();
-        let credentials = credentials.display().to_string();
-        for host in &mut lab.hosts {
-            let place = ["--backup-to", &bucket.place];
-            let flags = [&place[..], &["--backup-credentials", &credentials]].concat();
-            host.start_with(&flags).unwrap();
-        }
-        Self { lab, bucket }
+        let mut site = Self { lab, bucket };
+        (0..hosts).for_each(|number| site.start(number));
+        site
+    }
+
+    fn start(&mut self, number: usize) {
+        let credentials = self.lab.dir().join("backup.env").display().to_string();
+        let flags = [
+            "--backup-to",
+            &self.bucket.place,
+            "--backup-credentials",
+            &credentials,
+        ];
+        self.lab.hosts[number].start_with(&flags).unwrap();
     }
 
     fn host(&self, number: usize) -> &Host {

@@ -5,9 +5,9 @@ use std::io::Read as _;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-use skep_testkit::ChildGuard;
+use skep_testkit::{ChildGuard, eventually};
 
-use crate::{Site, back_up, backups, content, create_with_keep, skep, status};
+use crate::{Site, back_up, backups, busybox, content, create_with_keep, skep, status};
 
 /// While the process lives, its write lease makes a non-blocking `open` of the file fail, also for root.
 fn make_unreadable(file: &Path) -> ChildGuard {
@@ -126,4 +126,41 @@ fn retention_leaves_the_snapshots_of_restic_alone() {
     skep(host, &format!("volume restore --from data copy {place}")).ok();
     let text = fs::read_to_string(content(host, "copy").join("file"));
     assert_eq!(text.unwrap(), "second");
+}
+
+#[test]
+fn the_retention_of_a_mount_outlives_its_container_but_not_its_volume() {
+    let mut site = Site::new(1);
+    let await_keep = |site: &Site, keep: &str| {
+        eventually("the retention applies", || {
+            let status = status(site.host(0), "data");
+            (status["Next"].is_string() && status["Keep"].as_str().unwrap_or_default() == keep)
+                .then_some(())
+                .ok_or(status.to_string())
+        });
+    };
+    let restart = |site: &mut Site| {
+        site.lab.hosts[0].stop();
+        site.start(0);
+    };
+    busybox(site.host(0));
+    create_with_keep(site.host(0), "data", "1");
+    skep(
+        site.host(0),
+        "create --name db --mount src=data,dst=/data,volume-label=skep.backup.keep=9 busybox true",
+    )
+    .ok();
+    await_keep(&site, "9");
+    skep(site.host(0), "rm db").ok();
+    let made = ["first", "second"].map(|it| back_up(site.host(0), "data", it));
+    assert_eq!(backups(site.host(0), "data", ""), made);
+    restart(&mut site);
+    await_keep(&site, "9");
+
+    skep(site.host(0), "volume rm data").ok();
+    create_with_keep(site.host(0), "data", "1");
+    await_keep(&site, "1");
+    fs::write(site.host(0).data_root().join("backup-labels.json"), "{").unwrap();
+    restart(&mut site);
+    await_keep(&site, "");
 }

@@ -6,6 +6,7 @@ mod companions;
 mod credentials;
 mod hooks;
 mod host;
+mod last_mounts;
 mod make;
 mod policy;
 mod policy_labels;

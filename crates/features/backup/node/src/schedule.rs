@@ -14,6 +14,7 @@ use tokio::sync::broadcast::error::RecvError;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
+use super::last_mounts::LastMounts;
 use super::make::By;
 use super::policy::BackupPolicy;
 use super::policy_labels::PolicyLabels;
@@ -36,7 +37,11 @@ const END_TIMEOUT: Duration = Duration::from_secs(8);
 pub(super) async fn run(backups: Backups, stop: CancellationToken) {
     let engine = &backups.0.engine;
     let (_, mut events) = engine.events().subscribe();
-    let mut sources = PolicyLabels::load(engine).await;
+    let last_mounts = LastMounts::load(
+        &backups.0.host.config().engine.data_root,
+        backups.0.status.clone(),
+    );
+    let mut sources = PolicyLabels::load(engine, last_mounts).await;
     let mut gates = engine.volumes().gates();
     let started = OffsetDateTime::now_utc();
     let mut running = JoinSet::new();
@@ -95,7 +100,7 @@ pub(super) async fn run(backups: Backups, stop: CancellationToken) {
                     }
                 }
                 Err(RecvError::Lagged(_)) => {
-                    sources = PolicyLabels::load(engine).await;
+                    sources = sources.reload(engine).await;
                     backups.read(&sources);
                 }
                 Err(RecvError::Closed) => break,
