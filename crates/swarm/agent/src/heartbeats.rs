@@ -1,5 +1,6 @@
 //! A session's heartbeats: the first at once, and each further one after the period that the manager asks for.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::{StreamExt as _, stream};
@@ -7,10 +8,11 @@ use skep_objects::swarmkit::{HeartbeatRequest, HeartbeatResponse};
 use skep_objects::timestamp;
 use skep_rpc::skep_v1::liveness_client::LivenessClient;
 use skep_rpc::{CALL_TIMEOUT, swarmkit::dispatcher_client::DispatcherClient};
-use tokio::sync::watch;
-use tokio::time::{Instant, sleep, timeout, timeout_at};
+use tokio::time::{sleep, timeout};
 use tonic::transport::Channel;
 use tonic::{Code, Request, Status};
+
+use crate::periodic_timer::PeriodicTimer;
 
 const MIN_PERIOD: Duration = Duration::from_millis(100);
 
@@ -25,28 +27,29 @@ pub(crate) async fn send(channel: Channel, session_id: String) -> Result<(), Sta
 }
 
 async fn on_stream(channel: Channel, heartbeat: HeartbeatRequest) -> Result<(), Status> {
-    let (period, periods) = watch::channel(MIN_PERIOD);
-    let pauses = stream::unfold(periods, |mut periods| async {
-        let last = Instant::now();
-        loop {
-            let due = last + *periods.borrow_and_update();
-            match timeout_at(due, periods.changed()).await {
-                Ok(changed) => changed.ok()?,
-                Err(_) => return Some(((), periods)),
-            }
-        }
+    let timer = Arc::new(PeriodicTimer::start(MIN_PERIOD)?);
+    let pauses = stream::unfold(Arc::clone(&timer), |timer| async {
+        timer.tick().await.ok()?;
+        Some(((), timer))
     });
     let heartbeats = stream::iter([()])
         .chain(pauses)
         .map(move |()| heartbeat.clone());
+    // The connection owns the stream, and would keep sending after this call has ended.
+    let (_running, ended) = tokio::sync::oneshot::channel::<()>();
+    let heartbeats = heartbeats.take_until(ended);
     let mut client = LivenessClient::new(channel);
     let mut answers = within(CALL_TIMEOUT, client.heartbeats(heartbeats))
         .await?
         .into_inner();
-    let mut limit = CALL_TIMEOUT;
+    let (mut period, mut limit) = (MIN_PERIOD, CALL_TIMEOUT);
     while let Some(answer) = within(limit, answers.message()).await? {
-        period.send_replace(period_of(answer));
-        limit = period_of(answer) + CALL_TIMEOUT;
+        // A smaller difference is the manager's jitter.
+        if period.abs_diff(period_of(answer)) > period / 4 {
+            period = period_of(answer);
+            timer.restart(period)?;
+        }
+        limit = period + CALL_TIMEOUT;
     }
     Ok(())
 }

@@ -27,6 +27,7 @@ mod host_engine;
 mod log_reader;
 mod logs;
 pub mod meter;
+mod periodic_timer;
 mod phase;
 mod port;
 mod presence;

@@ -48,6 +48,8 @@ pub(crate) struct Session {
     id: String,
     stream: Streaming<SessionMessage>,
     description: NodeDescription,
+    /// They begin with the session, in a task of their own. Applying its first message may wait for a busy kernel.
+    heartbeats: AbortOnDropHandle<Result<(), Status>>,
 }
 
 impl Session {
@@ -72,12 +74,15 @@ impl Session {
         let started = tokio::time::timeout(OPEN_TIMEOUT, start).await;
         let (stream, first) = started.map_err(|_| SessionError::StartTimeout)??;
         let id = first.session_id.clone();
+        let heartbeats =
+            AbortOnDropHandle::new(tokio::spawn(heartbeats::send(channel.clone(), id.clone())));
         Ok((
             Self {
                 channel,
                 id,
                 stream,
                 description,
+                heartbeats,
             },
             first,
         ))
@@ -104,11 +109,6 @@ impl Session {
         worker.shared().reporter.repeat_all();
         let client =
             DispatcherClient::new(self.channel.clone()).max_decoding_message_size(usize::MAX);
-        // In a task of its own, so that no other work of the session delays them.
-        let heartbeats = AbortOnDropHandle::new(tokio::spawn(heartbeats::send(
-            self.channel(),
-            self.id.clone(),
-        )));
         let assignments = assignments(client.clone(), &self.id, worker);
         let statuses = statuses(client.clone(), &self.id, worker);
         let volumes = volume_reports(client, &self.id, worker);
@@ -150,7 +150,7 @@ impl Session {
         };
         let error = tokio::select! {
             error = messages => error,
-            error = heartbeats => error.ok().and_then(Result::err).map_or(SessionError::Closed, SessionError::Rpc),
+            error = self.heartbeats => error.ok().and_then(Result::err).map_or(SessionError::Closed, SessionError::Rpc),
             error = assignments => error,
             error = statuses => error,
             error = volumes => error,

@@ -1,5 +1,6 @@
 //! Receives the kernel's notifications about changes to the tables of a namespace.
 
+use socket2::{SockFilter, SockRef};
 use tokio::io::unix::AsyncFd;
 
 use super::existing_rules::comment;
@@ -46,9 +47,11 @@ pub struct NftWatch {
 }
 
 impl NftWatch {
-    /// Listens in the calling thread's network namespace. Must run inside a tokio runtime.
-    pub fn open() -> Result<NftWatch, NetlinkError> {
+    /// Listens in the calling thread's network namespace. Must run inside a tokio runtime. Changes by the socket with
+    /// the port `ignored` do not wake the listener, if the kernel allows a filter.
+    pub fn open(ignored: u32) -> Result<NftWatch, NetlinkError> {
         let socket = Socket::open_in(Subsystem::Netfilter, 1 << (GROUP - 1))?;
+        let _ = SockRef::from(&socket).attach_filter(&all_but(ignored));
         // Its replacement is unsafe because some types change their descriptor, which a `Socket` does not.
         #[allow(deprecated, reason = "sound for a Socket")]
         let socket = AsyncFd::new(socket).map_err(NetlinkError::Socket)?;
@@ -66,6 +69,21 @@ impl NftWatch {
             }
         }
     }
+}
+
+/// A classic BPF program that drops this port's datagrams. A datagram has the messages of one transaction.
+fn all_but(port: u32) -> [SockFilter; 4] {
+    const LOAD_BIG_ENDIAN: u16 = 0x20;
+    const JUMP_IF_EQUAL: u16 = 0x15;
+    const RETURN: u16 = 0x06;
+    /// Of `nlmsg_pid`.
+    const OFFSET: u32 = 12;
+    [
+        SockFilter::new(LOAD_BIG_ENDIAN, 0, 0, OFFSET),
+        SockFilter::new(JUMP_IF_EQUAL, 0, 1, port.to_be()),
+        SockFilter::new(RETURN, 0, 0, 0),
+        SockFilter::new(RETURN, 0, 0, u32::MAX),
+    ]
 }
 
 fn drain(socket: &Socket) -> Result<Vec<ObservedEvent>, NetlinkError> {

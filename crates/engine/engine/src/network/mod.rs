@@ -80,6 +80,9 @@ struct Inner {
     state: Mutex<State>,
     /// Held while networks are made and removed, so that two never get the same subnet.
     changes: tokio::sync::Mutex<()>,
+    /// Held until endpoint tables are applied, also if the session that brought them has ended. So they cannot overtake
+    /// those of the next session, or pile up behind a busy kernel.
+    applying_endpoints: Arc<tokio::sync::Mutex<()>>,
     containers: OnceLock<Weak<dyn ConnectedContainers>>,
     /// None until the daemon has its swarm node.
     attacher: watch::Sender<Option<Arc<dyn Attacher>>>,
@@ -151,6 +154,7 @@ impl Networks {
                 ..State::default()
             }),
             changes: tokio::sync::Mutex::default(),
+            applying_endpoints: Arc::default(),
             containers: OnceLock::new(),
             attacher: watch::Sender::default(),
             attachments: Attachments::default(),

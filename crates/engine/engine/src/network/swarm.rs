@@ -283,8 +283,10 @@ impl Networks {
     /// # Errors
     /// What the kernel refuses.
     pub async fn apply_endpoints(&self, message: &skep_v1::EndpointsMessage) -> Result<()> {
+        let lock = self.0.applying_endpoints.clone().lock_owned().await;
         let message = message.clone();
         self.kernel("apply endpoint tables", move |net| {
+            let _lock = lock;
             net.apply_endpoints(&message)
         })
         .await

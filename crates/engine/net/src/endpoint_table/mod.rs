@@ -7,7 +7,7 @@ mod peers;
 #[cfg(test)]
 mod tests;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::net::IpAddr;
 
 use skep_netlink::{Cidr, Mac};
@@ -20,10 +20,10 @@ pub(crate) use self::peers::{AddressLocations, PeerChange, Peers};
 #[derive(Debug, Clone, Default, PartialEq)]
 pub(crate) struct NetworkTable {
     services: BTreeMap<String, ServiceEndpoint>,
-    tasks: BTreeMap<String, TaskEndpoint>,
+    tasks: HashMap<String, TaskEndpoint>,
     nodes: BTreeMap<String, NodeEndpoint>,
-    tasks_by_service: BTreeMap<String, BTreeSet<String>>,
-    task_by_address: BTreeMap<IpAddr, String>,
+    tasks_by_service: HashMap<String, BTreeSet<String>>,
+    task_by_address: HashMap<IpAddr, String>,
     node_by_address: BTreeMap<IpAddr, String>,
     /// Ids of the nodes that run dockerd.
     dockerds: BTreeSet<String>,
@@ -243,11 +243,13 @@ impl NetworkTable {
 
     /// The whole table as a message.
     pub fn to_message(&self, network_id: &str) -> NetworkEndpoints {
+        let mut set_tasks: Vec<_> = self.tasks.values().cloned().collect();
+        set_tasks.sort_unstable_by(|one, other| one.task_id.cmp(&other.task_id));
         NetworkEndpoints {
             network_id: network_id.to_owned(),
             complete: true,
             set_services: self.services.values().cloned().collect(),
-            set_tasks: self.tasks.values().cloned().collect(),
+            set_tasks,
             set_nodes: self.nodes.values().cloned().collect(),
             subnets: self.subnets.iter().map(Cidr::to_string).collect(),
             ..NetworkEndpoints::default()

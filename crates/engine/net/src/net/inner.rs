@@ -69,7 +69,7 @@ impl Inner {
         let mut host = HostNamespace::open(&config.instance)?;
         let failed = || NetError::netlink("open nf_tables socket");
         let own_port = host.nft.port().map_err(failed())?;
-        let watch = NftWatch::open().map_err(failed())?;
+        let watch = NftWatch::open(own_port).map_err(failed())?;
         let netns = host.netns.clone();
         let local = LocalNetworks::open(config, &mut host, &runtime)?;
         let tables = local.rules.table(true).name.clone();

@@ -40,7 +40,9 @@ impl State {
 
     pub fn ensure_overlay(&mut self, spec: &OverlaySpec) -> Result<(), NetError> {
         self.swarm.ensure(spec)?;
-        self.serve_names(&spec.network_id, &spec.name);
+        if !spec.ingress {
+            self.serve_names(&spec.network_id, &spec.name);
+        }
         Ok(())
     }
 

@@ -187,8 +187,7 @@ impl SwarmNetworks {
         gone.collect()
     }
 
-    /// Merges a message into the table of a network. Returns what changed, or `None` where the whole table is to
-    /// be synced: it is new, or the message has all of it, which also repairs what was half applied.
+    /// Merges a message into the table of a network. Returns what changed, or `None` if the table is new.
     pub fn merge(
         &mut self,
         host: &HostNamespace,
@@ -205,7 +204,7 @@ impl SwarmNetworks {
         } else {
             table.merge(message)
         };
-        (!is_new && !message.complete).then_some(changed)
+        (!is_new).then_some(changed)
     }
 
     /// Forgets the table of a network that is not on this node, once the managers have removed all that

@@ -122,10 +122,10 @@ impl SwarmNetworks {
             let id = &task.node_id;
             known.contains_key(id) || task.is_dockerd || has_ipsec && over_ipsec.contains_key(id)
         };
-        let task = table
+        let unreached = table
             .tasks()
-            .find(|task| task.node_id != own_id && !is_reached(task));
-        let node = &task?.node_id;
+            .filter(|task| task.node_id != own_id && !is_reached(task));
+        let node = unreached.map(|task| &task.node_id).min()?;
         Some(Warning::EncryptionUnavailable {
             network_id: network_id.to_owned(),
             reason: format!("node {node} has published no WireGuard key"),

@@ -33,6 +33,8 @@ impl TableSync<'_> {
         let start = Instant::now();
         let id = &message.network_id;
         let synced = match self.swarm.merge(self.host, message) {
+            // The kernel may have refused an earlier change. Names always follow the table.
+            Some(changed) if message.complete => self.whole_kernel_state(id, &changed),
             Some(changed) => self.change(id, &changed),
             None => self.network(id),
         };
@@ -45,6 +47,22 @@ impl TableSync<'_> {
 
     /// Brings a network to its whole table.
     pub fn network(&mut self, network_id: &str) -> Result<(), NetError> {
+        let synced = self.kernel(network_id);
+        self.names(network_id);
+        synced
+    }
+
+    fn whole_kernel_state(
+        &mut self,
+        network_id: &str,
+        changed: &TableChange,
+    ) -> Result<(), NetError> {
+        let synced = self.kernel(network_id);
+        self.changed_names(network_id, changed);
+        synced
+    }
+
+    fn kernel(&mut self, network_id: &str) -> Result<(), NetError> {
         let mut results = vec![
             self.link_subnets(network_id),
             self.peers(network_id, None),
@@ -54,14 +72,13 @@ impl TableSync<'_> {
             results.push(self.mesh_tasks(network_id, None));
             results.push(self.swarm.sync_ingress(self.host, None));
         }
-        self.names(network_id);
         NetError::collect(results)
     }
 
-    /// The same for a table that was already applied; the cost is proportional to the change.
+    /// For a table that was already applied. The cost is proportional to the change.
     fn change(&mut self, network_id: &str, changed: &TableChange) -> Result<(), NetError> {
         if changed.subnets || changed.dockerds {
-            return self.network(network_id);
+            return self.whole_kernel_state(network_id, changed);
         }
         let mut results = Vec::new();
         if changed.nodes || !changed.addresses.is_empty() {

@@ -19,7 +19,7 @@ use crate::table_source::TableSource;
 use crate::worker::Worker;
 
 /// How much sooner a node tries again whose managers ran dockerd. They may come back as skep's, whose new tasks are in no gossip.
-const HASTE_IN_GOSSIP: u32 = 8;
+const HASTE_IN_GOSSIP: u32 = 3;
 
 /// The last manager that the agent tried. `Local` means that the manager in this process failed.
 #[derive(Debug, PartialEq)]

@@ -38,6 +38,7 @@ struct Inner {
     failures: Mutex<BTreeMap<String, TaskError>>,
     endpoints: Mutex<Vec<u64>>,
     description_gate: Mutex<Option<mpsc::Receiver<()>>>,
+    configuration: tokio::sync::Mutex<()>,
 }
 
 impl FakeExecutor {
@@ -61,6 +62,11 @@ impl FakeExecutor {
         let (open, gate) = mpsc::channel();
         *self.inner.description_gate.lock() = Some(gate);
         open
+    }
+
+    /// Blocks the setup of the node's networks until the result is dropped.
+    pub async fn block_configuration(&self) -> tokio::sync::MutexGuard<'_, ()> {
+        self.inner.configuration.lock().await
     }
 
     /// Makes the next call of a phase fail: `fail_next("start t1", …)`.
@@ -124,6 +130,7 @@ impl Executor for FakeExecutor {
     }
 
     async fn configure(&self, _node: &Node) -> Result<(), TaskError> {
+        drop(self.block_configuration().await);
         Ok(())
     }
 

@@ -114,3 +114,18 @@ async fn a_log_subscription_gets_the_lines_of_its_tasks_and_an_end() {
     assert_eq!(lines[0].context.as_ref().unwrap().node_id, "node1");
     agent.stop().await;
 }
+
+#[tokio::test]
+async fn heartbeats_do_not_wait_for_the_setup_of_networks() {
+    let dir = tempfile::tempdir().unwrap();
+    let (machine, dispatcher) = (FakeExecutor::default(), FakeDispatcher::spawn());
+    let _blocked = machine.block_configuration().await;
+    let _agent = agent(dir.path(), &machine, Some(&dispatcher)).await;
+    let mut heartbeats = dispatcher.heartbeats();
+    let first = heartbeats.wait_for(|count| *count > 0);
+    assert!(
+        tokio::time::timeout(std::time::Duration::from_secs(30), first)
+            .await
+            .is_ok()
+    );
+}

@@ -29,6 +29,7 @@ fn main() -> Result<()> {
         _ => NODES.to_vec(),
     };
     let period = Duration::from_secs(if quick { 1 } else { 20 });
+    std::sync::LazyLock::force(&cpu::UNRELATED);
     let _disk = Disk::mount()?;
     for nodes in sizes {
         if nodes <= 3 {
@@ -41,7 +42,7 @@ fn main() -> Result<()> {
             "CPU of bare TCP heartbeats, without skep",
             floor::heartbeats(nodes, period)?,
         );
-        measure(&Swarm::start(nodes)?, period)?;
+        measure(&mut Swarm::start(nodes)?, period)?;
     }
     Ok(())
 }
@@ -89,7 +90,7 @@ fn remove(swarm: &Swarm, services: Range<usize>) -> Result<f64> {
 
 /// The last wave of services is measured, with and without networks, while all others run. So both kinds meet the same
 /// kernel, whose costs grow with the containers of all hosts.
-fn measure(swarm: &Swarm, period: Duration) -> Result<()> {
+fn measure(swarm: &mut Swarm, period: Duration) -> Result<()> {
     let services = swarm.cluster.hosts.len();
     let last = services.saturating_sub(WAVE)..services;
     // The first containers of a host also create its bridges and unpack the image.
@@ -128,6 +129,8 @@ fn measure(swarm: &Swarm, period: Duration) -> Result<()> {
         plain_removal,
     );
     start(swarm, last, true)?;
+    let election = cpu::cost(|| swarm.replace_leader())? / services as f64;
+    row("CPU per node for a change of leader", election, "ms");
     let left = swarm.cut_a_tenth()?;
     let (failed, asked) = swarm.ask_all(left)?;
     row(

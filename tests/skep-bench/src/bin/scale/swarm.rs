@@ -54,11 +54,19 @@ fn prioritize(manager: &Host) -> Result<()> {
     Ok(())
 }
 
+/// A real manager does not share its disk with 150 hosts, whose syncs would delay raft's by seconds.
+fn start_host(host: &mut Host, _flags: &[&str]) -> Result<()> {
+    if (1..=MANAGERS).any(|number| host.name == format!("host{number}")) {
+        host.mount_own_disk()?;
+    }
+    host.start()
+}
+
 impl Swarm {
     /// Every host has the image.
     pub fn start(nodes: usize) -> Result<Self> {
         let hosts = Cluster::managers(MANAGERS).workers(nodes.saturating_sub(MANAGERS));
-        let cluster = hosts.start(skep_bench::program()?)?;
+        let cluster = hosts.started_by(start_host).start(skep_bench::program()?)?;
         let image = images::busybox()?;
         for host in &cluster.hosts {
             host.docker_with_input(&["import", "-", IMAGE], &image).ok();
@@ -96,21 +104,7 @@ impl Swarm {
             spec["EndpointSpec"] =
                 json!({"Ports": [{"TargetPort": 80, "PublishedPort": FIRST_PORT + number}]});
         }
-        // The leader steps down while the disk that all hosts share keeps it waiting.
-        let create = || ask(self.follower(), "POST", "/services/create", Some(&spec));
-        let find = || {
-            ask(
-                self.follower(),
-                "GET",
-                &format!("/services/s{number}"),
-                None,
-            )
-        };
-        create().map(drop).or_else(|_| {
-            wait_for("the service is created", || {
-                find().or_else(|_| create()).map(|_| true)
-            })
-        })
+        ask(self.follower(), "POST", "/services/create", Some(&spec)).map(drop)
     }
 
     fn await_replicas(&self, path: &str) -> Result<()> {
@@ -177,6 +171,16 @@ impl Swarm {
         Ok(left)
     }
 
+    /// Kills the leader and starts it again, so that all nodes open new sessions.
+    pub fn replace_leader(&mut self) -> Result<()> {
+        let leader = self.cluster.leader()?;
+        self.cluster.hosts[leader].kill();
+        self.cluster.leader()?;
+        self.cluster.hosts[leader].start()?;
+        prioritize(&self.cluster.hosts[leader])?;
+        self.await_running()
+    }
+
     /// Asks each service through ten of the first `nodes`. Returns the number of failures, and of requests.
     pub fn ask_all(&self, nodes: usize) -> Result<(usize, usize)> {
         let (client, _) = self.cluster.make_client()?;
@@ -206,11 +210,14 @@ impl Swarm {
         for (number, host) in self.cluster.hosts.iter().enumerate() {
             let info = ask(host, "GET", "/info", None)?;
             let id = info["Swarm"]["NodeID"].as_str().unwrap_or_default();
-            let was_down = lines.iter().any(|line| line.contains(id));
-            if number >= nodes && !was_down {
+            let line = lines.iter().find(|line| line.contains(id));
+            if number >= nodes && line.is_none() {
                 bail!("no log says that {} is down", host.name);
             }
-            wrong += usize::from(number < nodes && was_down);
+            if let Some(line) = line.filter(|_| number < nodes) {
+                eprintln!("{}: {line}", host.name);
+                wrong += 1;
+            }
         }
         Ok(wrong)
     }

@@ -1,13 +1,13 @@
 //! The names of one network. Pure.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 use std::net::IpAddr;
 
 use skep_objects::swarmkit::endpoint_spec::ResolutionMode;
 
 use crate::endpoint_table::{NetworkTable, parse_ips};
 
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 enum NameOwner {
     /// On this host.
     Endpoint(String),
@@ -17,7 +17,7 @@ enum NameOwner {
 }
 
 /// The containers for which a record counts.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
 enum Scope {
     Everyone,
     /// The containers of the stack with this name.
@@ -26,7 +26,7 @@ enum Scope {
     Service(Box<str>),
 }
 
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
 struct Key {
     scope: Scope,
     /// In lower case.
@@ -54,9 +54,9 @@ struct NameTargets {
 pub(crate) struct NetworkNames {
     /// The network's own name: `<container>.<network>` is found too.
     network: String,
-    names_by_owner: BTreeMap<NameOwner, OwnedNames>,
-    forward: BTreeMap<Key, NameTargets>,
-    reverse: BTreeMap<IpAddr, BTreeMap<NameOwner, String>>,
+    names_by_owner: HashMap<NameOwner, OwnedNames>,
+    forward: HashMap<Key, NameTargets>,
+    reverse: HashMap<IpAddr, BTreeMap<NameOwner, String>>,
 }
 
 impl NetworkNames {

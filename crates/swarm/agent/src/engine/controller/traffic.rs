@@ -59,11 +59,7 @@ impl EngineController {
         let task = self.task();
         let labels = &task.service_annotations.as_ref()?.labels;
         // Only managers know which kinds of labels are read, and that may change while the task runs.
-        let settings = skep_routes::Settings {
-            reads_traefik: true,
-            reads_caddy: true,
-            ..skep_routes::Settings::default()
-        };
+        let settings = skep_routes::Settings::reading_all();
         if !skep_routes::is_routed(labels, &settings) {
             return None;
         }

@@ -41,6 +41,7 @@ struct Inner {
     feeds: Mutex<Feeds>,
     statuses: watch::Sender<BTreeMap<String, Vec<TaskStatus>>>,
     sessions: watch::Sender<u64>,
+    heartbeats: watch::Sender<u64>,
     acks: watch::Sender<Vec<u64>>,
     published: watch::Sender<Vec<PublishLogsMessage>>,
 }
@@ -157,6 +158,11 @@ impl FakeDispatcher {
     /// The number of sessions opened so far.
     pub fn sessions(&self) -> watch::Receiver<u64> {
         self.inner.sessions.subscribe()
+    }
+
+    /// The number of heartbeats so far.
+    pub fn heartbeats(&self) -> watch::Receiver<u64> {
+        self.inner.heartbeats.subscribe()
     }
 
     /// The sequence numbers that the agent acknowledged.

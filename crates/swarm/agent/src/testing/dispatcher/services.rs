@@ -33,6 +33,7 @@ impl Dispatcher for Inner {
         let session_id = format!("session{}", *self.sessions.borrow());
         let _ = feed.send(Ok(SessionMessage {
             session_id,
+            node: Some(skep_objects::swarmkit::Node::default()),
             ..Default::default()
         }));
         lock(&self.feeds).session = Some(feed);
@@ -43,6 +44,7 @@ impl Dispatcher for Inner {
         &self,
         _request: Request<HeartbeatRequest>,
     ) -> Result<Response<HeartbeatResponse>, Status> {
+        self.heartbeats.send_modify(|n| *n += 1);
         let period = Some(duration_message(std::time::Duration::from_secs(5)));
         Ok(Response::new(HeartbeatResponse { period }))
     }

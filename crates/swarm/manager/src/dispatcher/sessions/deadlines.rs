@@ -54,6 +54,12 @@ impl Sessions {
             }
             entry.queued = None;
             entry.deadline = entry.deadline.max(entry.excused_until);
+            if let Some(until) = self
+                .inherited
+                .awaited_until(&node, entry.called, &self.timing)
+            {
+                entry.deadline = entry.deadline.max(until);
+            }
             if entry.deadline <= now && node == self.own {
                 entry.deadline = now + self.timing.grace;
             } else if entry.deadline <= now && entry.state == State::Up {

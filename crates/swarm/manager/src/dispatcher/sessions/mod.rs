@@ -9,7 +9,8 @@
 //! - If most nodes are silent at once, the leader itself is probably cut off, and they get a long period.
 //! - If the leader itself was held up, nodes get their whole grace period again.
 //! - After a change of leader, nodes of the previous leader get a long period to find the new one.
-//!   Once most have found it, the others get only as long as nodes whose connection ended.
+//!   Once most have found it, the others get only as long as nodes whose connection ended, counted from the
+//!   last one that arrived.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
@@ -84,14 +85,26 @@ struct InheritedNodes {
     all: usize,
     /// The nodes that have not found this leader yet.
     left: BTreeSet<Arc<str>>,
+    /// When the last of the others did.
+    last_arrival: Option<Instant>,
 }
 
 impl InheritedNodes {
     /// Records that a node has found this leader. Returns true for the node that completes the
     /// majority.
-    fn note(&mut self, node: &str) -> bool {
+    fn note(&mut self, node: &str, now: Instant) -> bool {
         let before = self.all - self.left.len();
-        self.left.remove(node) && 2 * before <= self.all && 2 * (before + 1) > self.all
+        if !self.left.remove(node) {
+            return false;
+        }
+        self.last_arrival = Some(now);
+        2 * before <= self.all && 2 * (before + 1) > self.all
+    }
+
+    /// While other nodes still arrive, one that is missing may only be waiting its turn.
+    fn awaited_until(&self, node: &str, since: Instant, timing: &Timing) -> Option<Instant> {
+        let last = self.last_arrival.filter(|_| self.left.contains(node))?;
+        Some((last + timing.reconnect).min(since + timing.unknown))
     }
 }
 
@@ -118,6 +131,7 @@ impl Sessions {
         self.inherited = InheritedNodes {
             all: left.len(),
             left,
+            last_arrival: None,
         };
     }
 
@@ -171,7 +185,7 @@ impl Sessions {
         entry.is_connected = true;
         entry.deadline = now + entry.max_silence(&self.timing);
         self.queue_deadline(node);
-        if self.inherited.note(node) {
+        if self.inherited.note(node, now) {
             self.shorten_deadlines(now);
         }
         Ok(session)
@@ -181,13 +195,12 @@ impl Sessions {
     /// leader.
     fn shorten_deadlines(&mut self, now: Instant) {
         let deadline = now + self.timing.reconnect;
-        for node in std::mem::take(&mut self.inherited.left) {
+        for node in self.inherited.left.clone() {
             if let Some(entry) = self.nodes.get_mut(&node) {
                 entry.deadline = entry.deadline.min(deadline);
                 self.queue_deadline(&node);
             }
         }
-        self.inherited = InheritedNodes::default();
     }
 
     /// Refuses a new description of a node that changes it too often, since every manager stores

@@ -255,3 +255,31 @@ fn a_node_is_in_use_while_its_connection_is_open_and_not_silent() {
     sessions.disconnected("n", &session.id, start);
     assert!(!sessions.is_in_use("n", "", start));
 }
+
+#[test]
+fn a_new_leader_waits_for_missing_nodes_while_others_still_arrive() {
+    let (mut sessions, start) = (Sessions::new(Timing::DEFAULT, "a"), Instant::now());
+    let at = |seconds| start + Duration::from_secs(seconds);
+    for node in ["a", "b", "c", "slow", "dead"] {
+        sessions.expect(node, false, start);
+    }
+    sessions.take_over();
+    let mut open = Vec::new();
+    for second in 0..=9 {
+        let arriving: &[&str] = match second {
+            0 => &["a", "b", "c"],
+            4 => &["slow"],
+            _ => &[],
+        };
+        open.extend(
+            arriving
+                .iter()
+                .map(|node| (node, sessions.register(node, "", at(second)).unwrap())),
+        );
+        for (node, session) in &open {
+            sessions.beat(node, &session.id, at(second)).unwrap();
+        }
+        sessions.expire(at(second), at(second));
+        assert_eq!(sessions.is_down("dead"), second == 9, "after {second} s");
+    }
+}

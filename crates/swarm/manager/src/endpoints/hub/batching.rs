@@ -10,12 +10,14 @@ use skep_objects::{skep_v1::TaskEndpoint, swarmkit::Task};
 use tokio::time::Instant;
 
 use super::{Hub, stream::Change};
-use crate::endpoints::table::is_leaving;
+use crate::endpoints::table::{is_leaving, is_present};
 
 /// With fewer nodes, batching saves too little to be worth a delay.
 const MIN_NODES: u32 = 8;
 const DELAY_PER_NODE: Duration = Duration::from_millis(8);
-const MAX_DELAY: Duration = Duration::from_millis(300);
+const MAX_DELAY: Duration = Duration::from_secs(1);
+/// A draining task waits for the acknowledgements, and only for a limited time.
+const MAX_DRAIN_DELAY: Duration = Duration::from_millis(300);
 
 impl Hub {
     /// Notes for the network's nodes that the task's endpoint is no longer `old`. The table has the new one.
@@ -43,7 +45,12 @@ impl Hub {
                 };
             }
         }
-        let due = now + (DELAY_PER_NODE * nodes).min(MAX_DELAY);
+        let limit = if is_present(task) && is_leaving(task) {
+            MAX_DRAIN_DELAY
+        } else {
+            MAX_DELAY
+        };
+        let due = now + (DELAY_PER_NODE * nodes).min(limit);
         self.batch_due = Some(self.batch_due.map_or(due, |earlier| earlier.min(due)));
     }
 

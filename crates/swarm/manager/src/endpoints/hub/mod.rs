@@ -113,7 +113,13 @@ impl Hub {
                     view.services()
                         .for_each(|service| self.set_service(service));
                 }
-                _ => {}
+                event => {
+                    if let Some(service) = crate::named::AuthPorts::service_in(event)
+                        .and_then(|id| self.view.service(id).cloned())
+                    {
+                        self.set_service(&service);
+                    }
+                }
             }
         }
     }

@@ -71,3 +71,23 @@ async fn a_task_that_fails_leaves_rotation_at_once_also_while_it_drains() {
     fixture.observe("t2", TaskState::Failed).await;
     assert_eq!(told(&mut fixture), "in: -t2");
 }
+
+#[tokio::test]
+async fn a_drain_shortens_the_delay_of_a_very_large_network() {
+    let mut fixture = large().await;
+    for number in NODES..200 {
+        fixture.hub.open(&format!("other{number}"));
+    }
+    for id in ["t1", "t2"] {
+        fixture.task(id, "n1", &["in"], TaskState::Assigned).await;
+        fixture
+            .put(|tx| tx.edit_task(id, |task| task.service_id = "web".into()))
+            .await;
+        fixture.settle();
+        fixture.observe(id, RUNNING).await;
+    }
+    let delay = |fixture: &Fixture| (fixture.hub.next_limit().unwrap() - fixture.now).as_millis();
+    assert_eq!(delay(&fixture), 1000);
+    fixture.want("t1", TaskState::Shutdown).await;
+    assert_eq!(delay(&fixture), 300);
+}
