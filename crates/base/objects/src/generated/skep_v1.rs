@@ -449,6 +449,24 @@ pub struct FrontCertificate {
     /// Shown only to an authority that looks whether the name is ours (RFC 8737).
     #[prost(bool, tag = "5")]
     pub is_challenge: bool,
+    /// The other fields are for the leader. Release be4ad317 stored none of them.
+    /// The ACME directory that it came from.
+    #[prost(string, tag = "6")]
+    pub directory: ::prost::alloc::string::String,
+    #[prost(bool, tag = "7")]
+    pub is_imported: bool,
+    /// The swarm's own CA has issued it.
+    #[prost(bool, tag = "8")]
+    pub is_private: bool,
+    /// When it was stored, in milliseconds since 1970.
+    #[prost(int64, tag = "9")]
+    pub stored_at: i64,
+    /// When its CA wants it renewed (RFC 9773), in seconds since 1970.
+    #[prost(int64, tag = "10")]
+    pub renew_at: i64,
+    /// A user has asked for its renewal.
+    #[prost(bool, tag = "11")]
+    pub is_renewal_forced: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct FrontAck {
@@ -461,6 +479,9 @@ pub struct FrontAck {
     /// Ports that it cannot listen on.
     #[prost(uint32, repeated, tag = "3")]
     pub closed_ports: ::prost::alloc::vec::Vec<u32>,
+    /// JSON of the node's containers with routing labels, a list of RoutedContainer in features/proxy/routes. Empty if unchanged.
+    #[prost(string, tag = "4")]
+    pub containers: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct FrontCertificates {
@@ -509,6 +530,12 @@ pub struct FrontState {
         ::prost::alloc::string::String,
         ::prost::alloc::string::String,
     >,
+}
+/// JSON of a CertificateCommand in features/proxy/leader, or of its result.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CertificateMessage {
+    #[prost(string, tag = "1")]
+    pub json: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ImageReport {

@@ -2184,6 +2184,9 @@ pub struct ImageResolution {
     /// Tags that nodes got up to this time do not replace the digest.
     #[prost(int64, tag = "4")]
     pub unix_nanos: i64,
+    /// In an update: no node can resolve the name. The leader does not store the spec, and shows the update as paused.
+    #[prost(bool, tag = "5")]
+    pub has_failed: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct EndpointSpec {

@@ -85,9 +85,23 @@ pub(super) fn acme_server(name: &str, value: &str) -> Checked {
 }
 
 pub(super) fn dns_hook(name: &str, value: &str) -> Checked {
+    const PROVIDERS: [&str; 6] = [
+        "cloudflare",
+        "desec",
+        "digitalocean",
+        "hetzner",
+        "rfc2136",
+        "route53",
+    ];
+    let is_provider = value
+        .split_once(':')
+        .is_some_and(|(provider, secret)| PROVIDERS.contains(&provider) && !secret.is_empty());
     require(
-        value.starts_with('/') || url(name, value).is_ok(),
-        "a URL, or the absolute path of a program on the managers",
+        is_provider || value.starts_with('/') || url(name, value).is_ok(),
+        &format!(
+            "a URL, the absolute path of a program on the managers, or PROVIDER:SECRET with one of {}",
+            PROVIDERS.join(", ")
+        ),
     )
 }
 

@@ -47,14 +47,16 @@ pub fn parse_http(value: &str) -> Result<Vec<Domain>, String> {
             Some((path, last)) if port.is_none() => (path, Some(read_port(last)?)),
             _ => (path, port),
         };
-        let name = name.to_ascii_lowercase();
-        check_domain(&name)?;
+        let name = ascii_domain(name)?;
         let path = path.trim_matches('/');
         let path = match path {
             "" => String::new(),
             path => format!("/{path}"),
         };
-        if let Some(odd) = path.chars().find(|char| !char.is_ascii_graphic()) {
+        if let Some(odd) = path
+            .chars()
+            .find(|char| char.is_whitespace() || char.is_control())
+        {
             return Err(format!(
                 "invalid path {path:?}: {odd:?} is not allowed in a URL"
             ));
@@ -75,8 +77,7 @@ pub fn parse_tcp(value: &str) -> Result<Vec<TcpRoute>, String> {
     let items = value.split(',').map(str::trim).filter(|it| !it.is_empty());
     let named = items.map(|item| {
         let mut parts = item.split(':');
-        let name = parts.next().unwrap_or_default().to_ascii_lowercase();
-        check_domain(&name)?;
+        let name = ascii_domain(parts.next().unwrap_or_default())?;
         let ports: Vec<u16> = parts.map(read_port).collect::<Result<_, _>>()?;
         let (outer, port) = match ports[..] {
             [] => (HTTPS, None),
@@ -96,6 +97,15 @@ pub fn parse_tcp(value: &str) -> Result<Vec<TcpRoute>, String> {
 fn read_port(text: &str) -> Result<u16, String> {
     let port = text.parse().ok().filter(|port| *port != 0);
     port.ok_or_else(|| format!("invalid port {text:?}"))
+}
+
+/// A domain as clients send it: in lower case, and an internationalised one in Punycode.
+pub fn ascii_domain(name: &str) -> Result<String, String> {
+    let ascii = match name.is_ascii() {
+        true => name.to_ascii_lowercase(),
+        false => idna::domain_to_ascii(name).map_err(|_| format!("invalid domain {name:?}"))?,
+    };
+    check_domain(&ascii).map(|()| ascii)
 }
 
 /// Accepts a host name, with or without a leading `*.`.

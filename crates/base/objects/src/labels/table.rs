@@ -1,7 +1,9 @@
 //! Every `skep.*` label. A name that ends with a dot is a prefix. Columns: the constant and the name, the kinds of
 //! objects, the parser, the flag, the key in a stack file, and the help.
 
-use super::Kind::{Config, Engine, Node, Secret, Service, ServiceContainer, Swarm, Volume};
+use super::Kind::{
+    Config, Container, Engine, Node, Secret, Service, ServiceContainer, Swarm, Volume,
+};
 use super::{Label, Section, parsers};
 
 macro_rules! table {
@@ -69,8 +71,28 @@ table! {
             "How long the load must stay lower before replicas are removed. The default is `5m`";
     }
     "Reverse proxy", "reverse-proxy.md" {
-        HTTP_LABEL = "skep.http", [Service], http, "http", "x-http",
+        HTTP_LABEL = "skep.http", [Service, Container], http, "http", "x-http",
             "Domains, with optional ports and paths";
+        HTTP_AUTH_LABEL = "skep.http.auth", [Service], any, "", "x-http-auth",
+            "Basic auth: the secret with an htpasswd file";
+        HTTP_FORWARD_AUTH_LABEL = "skep.http.forward-auth", [Service, Container], any, "", "x-http-forward-auth",
+            "Forward auth: the URL that allows or denies each request";
+        HTTP_FORWARD_AUTH_HEADERS_LABEL = "skep.http.forward-auth-headers", [Service, Container], any, "", "x-http-forward-auth-headers",
+            "Headers of its response that the service gets";
+        HTTP_ALLOW_LABEL = "skep.http.allow", [Service, Container], any, "", "x-http-allow",
+            "The addresses and CIDRs of the clients that are served";
+        HTTP_CLIENT_CA_LABEL = "skep.http.client-ca", [Service], any, "", "x-http-client-ca",
+            "The secret with the CAs whose client certificates are required";
+        HTTP_REDIRECT_LABEL = "skep.http.redirect", [Service, Container], any, "", "x-http-redirect",
+            "Domains that redirect to the first domain, or `DOMAIN[/PATH]=URL`";
+        HTTP_PLAIN_LABEL = "skep.http.plain", [Service, Container], any, "", "x-http-plain",
+            "`true` serves HTTP beside HTTPS, `only` instead of it";
+        HTTP_STRIP_PREFIX_LABEL = "skep.http.strip-prefix", [Service, Container], any, "", "x-http-strip-prefix",
+            "`true` removes the route's path from requests";
+        HTTP_MAX_BODY_LABEL = "skep.http.max-body", [Service, Container], any, "", "x-http-max-body",
+            "The largest request body, such as `10m`";
+        HTTP_RATE_LIMIT_LABEL = "skep.http.rate-limit", [Service, Container], any, "", "x-http-rate-limit",
+            "Requests of one client to one node, such as `10/s` or `100/5m`";
         TLS_LABEL = "skep.tls", [Service], tcp, "", "",
             "Domains of TCP services, for which the proxy terminates TLS";
         TLS_PASSTHROUGH_LABEL = "skep.tls-passthrough", [Service], tcp, "", "",
@@ -86,9 +108,11 @@ table! {
         ACME_SERVER_LABEL = "skep.acme.server", [Swarm], acme_server, "acme-server", "",
             "URL of the CA's ACME directory, or `off`. The default is Let's Encrypt";
         ACME_DNS_LABEL = "skep.acme.dns", [Swarm], dns_hook, "acme-dns", "",
-            "URL, or path of a program on the managers, that sets DNS-01 records. Wildcard domains need it";
+            "What sets DNS-01 records: `PROVIDER:SECRET`, a URL, or the path of a program on the managers. Wildcard domains need it";
+        ACME_PROFILE_LABEL = "skep.acme.profile", [Swarm], any, "acme-profile", "",
+            "The CA's certificate profile, such as `shortlived`";
         HTTP_LABELS_LABEL = "skep.http.labels", [Swarm], any, "http-labels", "",
-            "Also route by the labels of `traefik`, `caddy` or `traefik,caddy`";
+            "Also route by the labels of `traefik` or `caddy`, and with `containers` by those of containers too; several with commas";
         HTTP_LOG_LABEL = "skep.http.log", [Swarm], any, "http-log", "",
             "Access log on each node: `combined`, `json` or `off`";
         HTTP_TRUST_LABEL = "skep.http.trust", [Swarm], any, "http-trust", "",

@@ -57,15 +57,15 @@ fn warning(kind: Kind, name: &str, value: &str) -> Option<String> {
     };
     let name = label.name;
     if !label.on.contains(&kind) {
-        let hint = match (kind, label.on) {
+        let places = match (kind, label.on) {
             (Kind::ServiceContainer, [Kind::Service, ..]) => {
-                " (--label, or deploy.labels in a stack file)"
+                "a service (--label, or deploy.labels in a stack file)".to_owned()
             }
-            _ => "",
+            _ => label.places(),
         };
-        let (here, places) = (kind.name(), label.places());
         return Some(format!(
-            "label {name} has no effect on {here}: set it on {places}{hint}"
+            "label {name} has no effect on {}: set it on {places}",
+            kind.name()
         ));
     }
     let error = label.check(value).err()?;

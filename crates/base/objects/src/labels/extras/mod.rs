@@ -7,8 +7,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+pub use self::values::parse_size;
 pub use self::values::{Device, join_parts, parse_device, split_parts};
-use self::values::{check_security, parse_size, parts};
+use self::values::{check_security, parts};
 use crate::api::container::{DeviceMapping, DeviceRequest};
 use crate::go_bool;
 

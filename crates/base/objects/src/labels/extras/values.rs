@@ -92,7 +92,7 @@ pub(super) fn check_security(option: &str) -> Result<(), String> {
 }
 
 /// `64m`, `1.5g`, `1048576`.
-pub(super) fn parse_size(text: &str) -> Option<i64> {
+pub fn parse_size(text: &str) -> Option<i64> {
     let lower = text.trim().to_ascii_lowercase();
     let digits = lower
         .find(|c: char| !c.is_ascii_digit() && c != '.')
