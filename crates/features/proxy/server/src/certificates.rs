@@ -1,11 +1,10 @@
 //! Selects the certificate for a TLS connection by SNI.
 
 use std::collections::HashMap;
-use std::io;
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use arc_swap::ArcSwap;
-use rustls::ServerConfig;
 use rustls::crypto::CryptoProvider;
 use rustls::server::{ClientHello, ResolvesServerCert};
 use rustls::sign::CertifiedKey;
@@ -28,6 +27,8 @@ pub(crate) struct Certificates {
 struct ByName {
     names: HashMap<String, Arc<CertifiedKey>>,
     challenges: HashMap<String, Arc<CertifiedKey>>,
+    /// The names that are IP addresses, in order.
+    addresses: Vec<IpAddr>,
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -70,17 +71,37 @@ impl Certificates {
                 map.insert(name.to_ascii_lowercase(), Arc::clone(&key));
             }
         }
+        known.addresses = known
+            .names
+            .keys()
+            .filter_map(|it| it.parse().ok())
+            .collect();
+        known.addresses.sort_unstable();
         self.known.store(Arc::new(known));
     }
 
-    fn find(&self, name: &str) -> Option<Arc<CertifiedKey>> {
+    /// The name for a client that sends no SNI, as all do for an IP address. Behind NAT it is not the local address.
+    pub fn address_for(&self, local: IpAddr) -> Option<String> {
+        let addresses = &self.known.load().addresses;
+        addresses
+            .iter()
+            .find(|it| **it == local)
+            .or(addresses.first())
+            .map(IpAddr::to_string)
+    }
+
+    pub fn find(&self, name: &str) -> Option<Arc<CertifiedKey>> {
+        self.covering(name).or_else(|| self.fallback.clone())
+    }
+
+    pub fn covering(&self, name: &str) -> Option<Arc<CertifiedKey>> {
         let known = self.known.load();
         let own = known.names.get(name);
         let wildcard = || {
             let (_, parent) = name.split_once('.')?;
             known.names.get(&format!("*.{parent}"))
         };
-        own.or_else(wildcard).or(self.fallback.as_ref()).cloned()
+        own.or_else(wildcard).cloned()
     }
 }
 
@@ -93,27 +114,6 @@ impl ResolvesServerCert for Certificates {
         }
         self.find(&name)
     }
-}
-
-/// ALPN protocols, in order of preference.
-pub(crate) const HTTP: [&[u8]; 3] = [b"h2", b"http/1.1", CHALLENGE_PROTOCOL];
-
-/// The TLS configuration for these ALPN protocols, or for any if the list is empty.
-pub(crate) fn server(
-    certificates: &Arc<Certificates>,
-    provider: &Arc<CryptoProvider>,
-    protocols: &[&[u8]],
-) -> io::Result<Arc<ServerConfig>> {
-    let builder = ServerConfig::builder_with_provider(Arc::clone(provider))
-        .with_safe_default_protocol_versions()
-        .map_err(io::Error::other)?;
-    let resolver = Arc::clone(certificates);
-    let mut config = builder.with_no_client_auth().with_cert_resolver(resolver);
-    config.alpn_protocols = protocols.iter().map(|protocol| protocol.to_vec()).collect();
-    // Session resumption saves a returning client the full handshake.
-    config.ticketer = rustls::crypto::ring::Ticketer::new().map_err(io::Error::other)?;
-    config.send_tls13_tickets = 1;
-    Ok(Arc::new(config))
 }
 
 fn read(

@@ -1,18 +1,21 @@
 //! Accepts one connection: PROXY protocol, TLS, and protocol detection.
 
 use std::io;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
 use rustls::ServerConfig;
+use rustls::server::Acceptor;
+use rustls::sign::SingleCertAndKey;
 use tokio::io::AsyncReadExt as _;
 use tokio::net::TcpStream;
 use tokio::sync::watch;
-use tokio_rustls::TlsAcceptor;
+use tokio_rustls::{LazyConfigAcceptor, TlsAcceptor};
 
 use crate::certificates::CHALLENGE_PROTOCOL;
 use crate::exchange::From;
+use crate::permit::Permit;
 use crate::proxy::Proxy;
 use crate::proxy_header::{Header, read};
 use crate::requests::{Requests, Serving, Stream};
@@ -29,9 +32,6 @@ const HANDSHAKE: u8 = 0x16;
 #[derive(Clone, Debug)]
 pub(crate) struct Host {
     pub proxy: Arc<Proxy>,
-    pub tls: Arc<ServerConfig>,
-    /// For what is not HTTP.
-    pub stream_tls: Arc<ServerConfig>,
     /// Turns true when the process shuts down.
     pub is_shutting_down: watch::Receiver<bool>,
 }
@@ -39,7 +39,8 @@ pub(crate) struct Host {
 impl Host {
     /// Serves a connection to its end. Errors are the client's, and only traced.
     pub async fn serve(self, stream: TcpStream, peer: SocketAddr, port: u16) {
-        let accepted = Box::pin(self.handshake(stream, peer, port)).await;
+        let mut permit = None;
+        let accepted = Box::pin(self.handshake(stream, peer, port, &mut permit)).await;
         if let Err(error) = async { accepted?.await }.await {
             tracing::trace!(%peer, %error, "connection failed");
         }
@@ -50,7 +51,9 @@ impl Host {
         stream: TcpStream,
         peer: SocketAddr,
         port: u16,
+        permit: &mut Option<Permit>,
     ) -> io::Result<Serving> {
+        let local = stream.local_addr()?.ip().to_canonical();
         let serving = self.proxy.shared.serving();
         let is_secure = serving.routes(port, true).is_some_and(|it| !it.is_empty());
         let is_plain = serving.routes(port, false).is_some_and(|it| !it.is_empty())
@@ -65,7 +68,9 @@ impl Host {
         let mut from = From {
             peer,
             port,
-            has_tls: is_secure,
+            has_tls: false,
+            client_chain: None,
+            tls_policy: None,
         };
         let mut stream = Rewound::new(stream);
         if has_header {
@@ -74,6 +79,7 @@ impl Host {
             from.peer = client.unwrap_or(peer);
             stream = rest;
         }
+        *permit = self.admit(&from)?;
         if has_streams
             && !is_secure
             && !is_plain
@@ -82,10 +88,11 @@ impl Host {
             // The service may be the one that speaks first.
             return Ok(self.stream_to(service, stream));
         }
-        if is_secure && is_plain || has_streams {
-            let mut first = [0];
-            tokio::time::timeout(HANDSHAKE_TIMEOUT, stream.read_exact(&mut first)).await??;
-            from.has_tls = first[0] == HANDSHAKE;
+        // ACME challenges come without TLS on port 80 and with it on port 443, whatever the routes are.
+        if is_secure || has_streams || port == 443 {
+            let mut first = Vec::with_capacity(2 << 10);
+            tokio::time::timeout(HANDSHAKE_TIMEOUT, stream.read_buf(&mut first)).await??;
+            from.has_tls = first.first() == Some(&HANDSHAKE);
             stream.put_back(&first);
         }
         if has_streams && from.has_tls {
@@ -96,7 +103,11 @@ impl Host {
                 Some((service, false)) => return Ok(self.stream_to(service, stream)),
                 // A TLS-ALPN-01 challenge is answered by the proxy itself.
                 Some((service, true)) if !hello.is_challenge => {
-                    let acceptor = TlsAcceptor::from(Arc::clone(&self.stream_tls));
+                    let configs = self
+                        .proxy
+                        .shared
+                        .tls_for(port, &hello.name.unwrap_or_default())?;
+                    let acceptor = TlsAcceptor::from(Arc::clone(&configs.stream));
                     let inside =
                         tokio::time::timeout(HANDSHAKE_TIMEOUT, acceptor.accept(stream)).await??;
                     return Ok(self.stream_to(service, inside));
@@ -109,17 +120,26 @@ impl Host {
             from,
             is_shutting_down: self.is_shutting_down,
         };
-        if !from.has_tls {
-            return requests.of_any_version(stream).await;
+        match requests.from.has_tls {
+            true => terminate_tls(requests, stream, local).await,
+            false => requests.of_any_version(stream).await,
         }
-        let acceptor = TlsAcceptor::from(self.tls);
-        let stream = tokio::time::timeout(HANDSHAKE_TIMEOUT, acceptor.accept(stream)).await??;
-        match stream.get_ref().1.alpn_protocol() {
-            Some(b"h2") => requests.of_any_version(Rewound::new(stream)).await,
-            // The handshake was all that the CA needed.
-            Some(CHALLENGE_PROTOCOL) => Ok(Box::pin(std::future::ready(Ok(())))),
-            _ => Ok(requests.of_version_1(stream)),
+    }
+
+    /// Counts a connection against its client's limit. A trusted proxy stands for many clients, and has none.
+    fn admit(&self, from: &From) -> io::Result<Option<Permit>> {
+        let (serving, client) = (self.proxy.shared.serving(), from.peer.ip().to_canonical());
+        if serving.trusts(from.port, &client) {
+            return Ok(None);
         }
+        let permit = self
+            .proxy
+            .shared
+            .clients
+            .take(client, serving.table.connections_of_client);
+        permit
+            .map(Some)
+            .ok_or_else(|| io::Error::other("the client has too many connections"))
     }
 
     /// The service that has this port to itself, with or without TLS.
@@ -140,6 +160,59 @@ impl Host {
     /// Forwards a TCP stream.
     fn stream_to(self, service: Arc<Service>, stream: impl Stream) -> Serving {
         Box::pin(async move { forward_stream(&self.proxy, &service, stream).await })
+    }
+}
+
+async fn terminate_tls(
+    mut requests: Requests,
+    stream: Rewound,
+    local: IpAddr,
+) -> io::Result<Serving> {
+    let deadline = tokio::time::Instant::now() + HANDSHAKE_TIMEOUT;
+    let hello = tokio::time::timeout_at(
+        deadline,
+        LazyConfigAcceptor::new(Acceptor::default(), stream),
+    )
+    .await??;
+    let shared = &requests.proxy.shared;
+    let sni = hello
+        .client_hello()
+        .server_name()
+        .map(|it| it.trim_end_matches('.').to_ascii_lowercase());
+    let address = sni
+        .is_none()
+        .then(|| shared.certificates.address_for(local))
+        .flatten();
+    let name = sni.as_deref().or(address.as_deref()).unwrap_or_default();
+    let is_mutual = shared.serving().asks_for_certificate(name);
+    let is_challenge = hello
+        .client_hello()
+        .alpn()
+        .is_some_and(|it| it.eq([CHALLENGE_PROTOCOL]));
+    let configs = match is_challenge {
+        true => Arc::clone(&shared.tls),
+        false => shared.tls_for(requests.from.port, name)?,
+    };
+    requests.from.tls_policy =
+        (!Arc::ptr_eq(&configs, &shared.tls)).then(|| Arc::new(configs.policy.clone()));
+    let mut config = Arc::clone(if is_mutual {
+        &configs.mutual
+    } else {
+        &configs.http
+    });
+    if let Some(certificate) = address.and_then(|it| shared.certificates.find(&it)) {
+        Arc::<ServerConfig>::make_mut(&mut config).cert_resolver =
+            Arc::new(SingleCertAndKey::from(certificate));
+    }
+    let stream = tokio::time::timeout_at(deadline, hello.into_stream(config)).await??;
+    let session = stream.get_ref().1;
+    requests.from.client_chain =
+        is_mutual.then(|| session.peer_certificates().unwrap_or_default().into());
+    match session.alpn_protocol() {
+        Some(b"h2") => requests.of_any_version(Rewound::new(stream)).await,
+        // The handshake was all that the CA needed.
+        Some(CHALLENGE_PROTOCOL) => Ok(Box::pin(std::future::ready(Ok(())))),
+        _ => Ok(requests.of_version_1(stream)),
     }
 }
 

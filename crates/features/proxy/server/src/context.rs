@@ -1,10 +1,14 @@
 //! [`RequestContext`]: what is known of a request besides its head, and the `X-Forwarded-*` headers.
 
+use std::fmt::Write as _;
 use std::net::{IpAddr, SocketAddr};
 
+use bytes::BytesMut;
 use http::request::Parts;
 use http::{HeaderMap, HeaderName, HeaderValue, header};
 
+use crate::client_certificate::Chain;
+use crate::matcher::RequestInfo;
 use crate::permit::Permit;
 
 const FOR: HeaderName = HeaderName::from_static("x-forwarded-for");
@@ -22,33 +26,70 @@ pub(crate) struct RequestContext {
     pub is_trusted: bool,
     pub port: u16,
     pub has_tls: bool,
+    /// Whether the client uses TLS, here or at a trusted proxy.
+    pub is_secure: bool,
+    /// None if the client was not asked for a certificate.
+    pub client_chain: Option<Chain>,
+    /// The `Host` that the client sent, unless a middleware has replaced it.
+    pub authority: HeaderValue,
+    /// `Set-Cookie` values of an auth service, for the response.
+    pub cookies: Vec<HeaderValue>,
     /// In lower case, without port.
     pub host: String,
     pub user: Option<String>,
-    /// The `Host` that the service gets, if a middleware overrides it.
-    pub sent_host: Option<HeaderValue>,
+    /// As in its [`Entry`](crate::table::Entry).
+    pub peer_is_client: bool,
     pub max_body_bytes: u64,
     /// How many tasks may be tried.
     pub attempts: u32,
     /// Released when the response has ended.
     pub permits: Vec<Permit>,
+    /// When each circuit breaker on its route has admitted the request. None: it has refused it.
+    pub admitted_at: Vec<Option<std::time::Instant>>,
 }
 
 impl RequestContext {
     pub fn scheme(&self) -> &'static str {
-        if self.has_tls { "https" } else { "http" }
+        if self.is_secure { "https" } else { "http" }
+    }
+
+    /// The scheme of the client's connection. Where a load balancer counts as the client, that is its own.
+    pub fn client_scheme(&self) -> &'static str {
+        match (self.peer_is_client, self.has_tls) {
+            (false, _) => self.scheme(),
+            (true, true) => "https",
+            (true, false) => "http",
+        }
     }
 
     /// The whole address, as a browser shows it.
     pub fn address(&self, parts: &Parts) -> String {
         let path = parts.uri.path_and_query().map_or("/", |path| path.as_str());
-        format!("{}://{}{path}", self.scheme(), self.host_with_port())
+        format!("{}://{}{path}", self.client_scheme(), self.host_with_port())
     }
 
-    pub fn host_with_port(&self) -> String {
-        match (self.has_tls, self.port) {
-            (true, 443) | (false, 80) => self.host.clone(),
-            (_, port) => format!("{}:{port}", self.host),
+    pub fn host_with_port(&self) -> &str {
+        self.authority.to_str().unwrap_or_default()
+    }
+
+    /// The port that the client has connected to, which may be forwarded to another one here.
+    pub fn public_port(&self) -> u16 {
+        self.named_port()
+            .unwrap_or(if self.is_secure { 443 } else { 80 })
+    }
+
+    pub fn named_port(&self) -> Option<u16> {
+        self.host_with_port().rsplit_once(':')?.1.parse().ok()
+    }
+
+    pub fn info<'a>(&'a self, parts: &'a Parts) -> RequestInfo<'a> {
+        RequestInfo {
+            host: &self.host,
+            path: parts.uri.path(),
+            query: parts.uri.query().unwrap_or_default(),
+            method: &parts.method,
+            headers: &parts.headers,
+            client: self.client,
         }
     }
 
@@ -56,58 +97,75 @@ impl RequestContext {
     pub fn client_at(&self, parts: &Parts, depth: usize) -> Option<IpAddr> {
         match depth {
             0 => Some(self.client),
-            depth => addresses(&parts.headers).rev().nth(depth - 1),
+            depth => addresses(&parts.headers).rev().nth(depth - 1)?,
         }
     }
 
-    /// Removes the forwarding headers of an untrusted peer, before middlewares set the same headers.
-    pub fn drop_untrusted_headers(&self, headers: &mut HeaderMap) {
-        if self.is_trusted || !headers.keys().any(forwarded) {
-            return;
+    /// Sets the forwarding headers, before rules and middlewares, which may read and change them. Only those of a trusted
+    /// proxy are kept.
+    pub fn set_forwarded(&mut self, headers: &mut HeaderMap) {
+        if !self.is_trusted && headers.keys().any(forwarded) {
+            let theirs = headers.keys().filter(|name| forwarded(name)).cloned();
+            for name in theirs.collect::<Vec<HeaderName>>() {
+                headers.remove(name);
+            }
         }
-        let theirs = headers.keys().filter(|name| forwarded(name)).cloned();
-        for name in theirs.collect::<Vec<HeaderName>>() {
-            headers.remove(name);
+        if self.is_trusted
+            && let Some(scheme) = headers.get(PROTO)
+        {
+            self.is_secure = [&b"https"[..], b"wss"]
+                .iter()
+                .any(|it| it.eq_ignore_ascii_case(scheme.as_bytes()));
         }
-    }
-
-    /// Sets the forwarding headers for the service.
-    pub fn forward(&self, headers: &mut HeaderMap) {
         // Otherwise the map would grow twice.
         let _ = headers.try_reserve(6);
-        let mut clients = String::new();
-        if self.is_trusted {
-            for before in addresses(headers) {
-                clients.push_str(&format!("{before}, "));
-            }
-        }
-        clients.push_str(&self.peer.ip().to_canonical().to_string());
-        let host = self.host_with_port();
-        let port = self.port.to_string();
-        let client = self.client.to_string();
-        for (name, value, is_kept) in [
-            (FOR, clients.as_str(), false),
-            (PROTO, self.scheme(), self.is_trusted),
-            (HOST, &host, self.is_trusted),
-            (PORT, &port, self.is_trusted),
-            (REAL, &client, false),
-        ] {
-            if is_kept && headers.contains_key(&name) {
-                continue;
-            }
-            if let Ok(value) = HeaderValue::from_str(value) {
-                headers.insert(name, value);
-            }
-        }
-        let quoted = match self.client {
-            IpAddr::V4(client) => client.to_string(),
-            IpAddr::V6(client) => format!("\"[{client}]\""),
+        headers
+            .entry(PROTO)
+            .or_insert(HeaderValue::from_static(self.scheme()));
+        headers
+            .entry(HOST)
+            .or_insert_with(|| self.authority.clone());
+        headers
+            .entry(PORT)
+            .or_insert_with(|| match self.public_port() {
+                443 => HeaderValue::from_static("443"),
+                port => port.into(),
+            });
+        let mut text = BytesMut::with_capacity(128);
+        let (client, host, scheme) = (self.client, self.host_with_port(), self.scheme());
+        headers.insert(REAL, formatted(&mut text, format_args!("{client}")));
+        let (open, close) = if client.is_ipv6() {
+            ("\"[", "]\"")
+        } else {
+            ("", "")
         };
-        let node = format!("for={quoted};host=\"{host}\";proto={}", self.scheme());
-        if let Ok(value) = HeaderValue::from_str(&node) {
-            headers.append(header::FORWARDED, value);
-        }
+        headers.append(
+            header::FORWARDED,
+            formatted(
+                &mut text,
+                format_args!("for={open}{client}{close};host=\"{host}\";proto={scheme}"),
+            ),
+        );
     }
+
+    /// Appends the peer to `X-Forwarded-For`.
+    pub fn append_peer(&self, headers: &mut HeaderMap) {
+        let mut text = BytesMut::with_capacity(16);
+        for before in headers.get_all(FOR) {
+            text.extend_from_slice(before.as_bytes());
+            text.extend_from_slice(b", ");
+        }
+        headers.insert(
+            FOR,
+            formatted(&mut text, format_args!("{}", self.peer.ip().to_canonical())),
+        );
+    }
+}
+
+/// Appends to `text`, and takes its content as a header value. All parts come from valid header values.
+fn formatted(text: &mut BytesMut, rest: std::fmt::Arguments<'_>) -> HeaderValue {
+    let _ = text.write_fmt(rest);
+    HeaderValue::from_maybe_shared(text.split().freeze()).unwrap_or(HeaderValue::from_static(""))
 }
 
 /// Whether this is a forwarding header, which only a trusted proxy may set.
@@ -131,7 +189,8 @@ pub(crate) fn client_of(
         return peer;
     }
     let mut last = peer;
-    for address in addresses(headers).rev() {
+    // What precedes an entry that is no address may be the client's own claim.
+    for address in addresses(headers).rev().map_while(|it| it) {
         last = address;
         if !is_trusted(&address) {
             break;
@@ -140,14 +199,19 @@ pub(crate) fn client_of(
     last
 }
 
-fn addresses(headers: &HeaderMap) -> impl DoubleEndedIterator<Item = IpAddr> {
-    let values = headers.get_all(FOR).iter();
-    let values = values.filter_map(|value| value.to_str().ok());
-    let addresses: Vec<IpAddr> = values
-        .flat_map(|value| value.split(','))
-        .filter_map(|address| address.trim().parse().ok())
-        .collect();
-    addresses.into_iter()
+/// The entries of `X-Forwarded-For`. Some load balancers add the client's port.
+pub(crate) fn addresses(headers: &HeaderMap) -> impl DoubleEndedIterator<Item = Option<IpAddr>> {
+    let entries = headers
+        .get_all(FOR)
+        .iter()
+        .flat_map(|value| value.as_bytes().split(|byte| *byte == b','));
+    entries.map(|entry| {
+        let entry = str::from_utf8(entry).ok()?.trim();
+        entry
+            .parse()
+            .or_else(|_| entry.parse::<SocketAddr>().map(|it| it.ip()))
+            .ok()
+    })
 }
 
 #[cfg(test)]
@@ -161,12 +225,17 @@ mod tests {
             is_trusted,
             port: 443,
             has_tls: true,
+            is_secure: true,
+            client_chain: None,
+            authority: HeaderValue::from_static("a.example"),
+            cookies: Vec::new(),
             host: "a.example".to_owned(),
             user: None,
-            sent_host: None,
+            peer_is_client: false,
             max_body_bytes: u64::MAX,
             attempts: 1,
             permits: Vec::new(),
+            admitted_at: Vec::new(),
         }
     }
 
@@ -180,13 +249,13 @@ mod tests {
     #[test]
     fn only_a_trusted_proxy_sets_forwarding_headers() {
         let mut sent = headers();
-        context(false).drop_untrusted_headers(&mut sent);
-        context(false).forward(&mut sent);
+        context(false).set_forwarded(&mut sent);
+        context(false).append_peer(&mut sent);
         assert_eq!(sent[FOR], "198.51.100.1");
         assert!(!sent.contains_key("x-forwarded-user"));
         let mut sent = headers();
-        context(true).drop_untrusted_headers(&mut sent);
-        context(true).forward(&mut sent);
+        context(true).set_forwarded(&mut sent);
+        context(true).append_peer(&mut sent);
         assert_eq!(sent[FOR], "203.0.113.9, 192.0.2.7, 198.51.100.1");
         assert_eq!(sent["x-forwarded-user"], "admin");
         assert_eq!(sent[PROTO], "https");

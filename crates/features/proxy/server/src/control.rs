@@ -13,6 +13,7 @@ use std::time::Duration;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
+use crate::metrics::Traffic;
 use crate::table::{Certificate, Table};
 
 /// The other side only changes tables in memory, so it replies quickly.
@@ -39,6 +40,7 @@ pub enum Command {
     Describe,
     #[serde(rename = "figures")]
     Metrics,
+    Traffic,
     /// Stops accepting connections, and exits after the last one.
     #[serde(rename = "leave")]
     Shutdown,
@@ -58,10 +60,14 @@ pub enum Reply {
         /// The services whose tasks cannot be reached at all.
         #[serde(default)]
         unreachable: BTreeSet<String>,
+        /// Auth servers outside the swarm whose last request failed, with the cause.
+        #[serde(default)]
+        auth_failures: BTreeMap<String, String>,
     },
     /// In Prometheus' text format.
     #[serde(rename = "figures")]
     Metrics(String),
+    Traffic(BTreeMap<String, Traffic>),
     Refused(String),
 }
 

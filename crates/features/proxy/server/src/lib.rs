@@ -13,9 +13,11 @@
 //! - `shared` - the table, ready to be used; `services`, `routes`, `certificates` - its parts.
 //! - `middlewares` - what a route does to requests and responses; `context` - what is known of a request.
 //! - `response_body`, `record`, `metrics`, `pool`, `request_body`, `request_path`, `trust`, `permit`, `pattern`
+//! - `idle`, `matcher`, `template`, `client_certificate`
 //! - `table` - plain data.
 
 mod certificates;
+mod client_certificate;
 mod connection;
 mod context;
 mod control;
@@ -23,6 +25,8 @@ mod exchange;
 #[doc(hidden)]
 pub mod fuzz;
 mod health_checks;
+mod idle;
+mod matcher;
 mod metrics;
 mod middlewares;
 mod pattern;
@@ -42,6 +46,8 @@ mod services;
 mod shared;
 mod streams;
 pub mod table;
+mod template;
+mod tls_configs;
 mod trust;
 mod worker;
 
@@ -49,5 +55,8 @@ mod worker;
 mod tests;
 
 pub use control::{Command, Control, ControlError, Reply, SOCKET};
+pub use metrics::Traffic;
+pub use middlewares::check_middleware;
 pub use pattern::{Pattern, PatternError};
 pub use process::run;
+pub use template::Template;

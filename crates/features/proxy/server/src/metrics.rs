@@ -18,7 +18,30 @@ pub(crate) struct Metrics {
     open: AtomicU64,
 }
 
+/// A service's counters since the process started.
+#[derive(Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct Traffic {
+    pub requests: u64,
+    pub client_errors: u64,
+    pub server_errors: u64,
+    pub sent_bytes: u64,
+}
+
 impl Metrics {
+    pub fn traffic(&self) -> Traffic {
+        let by_class = self
+            .responses
+            .each_ref()
+            .map(|it| it.load(Ordering::Relaxed));
+        Traffic {
+            requests: by_class.iter().sum(),
+            client_errors: by_class[3],
+            server_errors: by_class[4],
+            sent_bytes: self.sent_bytes.load(Ordering::Relaxed),
+        }
+    }
+
     pub fn begin(&self) {
         self.open.fetch_add(1, Ordering::Relaxed);
     }

@@ -1,7 +1,11 @@
 //! [`Permit`]: limits the number of concurrent requests or connections.
 
+use std::collections::HashMap;
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
+
+use parking_lot::Mutex;
 
 /// Counts against a limit until it is dropped.
 #[derive(Debug)]
@@ -18,5 +22,25 @@ impl Permit {
 impl Drop for Permit {
     fn drop(&mut self) {
         self.0.fetch_sub(1, Ordering::Relaxed);
+    }
+}
+
+/// How many connections each client has.
+#[derive(Debug, Default)]
+pub(crate) struct Clients {
+    open: Mutex<HashMap<IpAddr, Arc<AtomicUsize>>>,
+}
+
+impl Clients {
+    pub fn take(&self, client: IpAddr, limit: usize) -> Option<Permit> {
+        let mut open = self.open.lock();
+        let count = open.entry(client).or_default();
+        Permit::take(count, limit)
+    }
+
+    /// Forgets those that have none.
+    pub fn sweep(&self) {
+        let mut open = self.open.lock();
+        open.retain(|_, count| Arc::strong_count(count) > 1);
     }
 }

@@ -30,11 +30,16 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 const NON_IDEMPOTENT_IDLE_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// Where a request goes, and how.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Upstream {
     pub address: SocketAddr,
     pub scheme: Scheme,
     pub verifies_certificate: bool,
+    /// For SNI and verification, instead of the address.
+    pub server_name: Option<Arc<str>>,
+    /// The request may fill the task's receive window. `TCP_USER_TIMEOUT` would then end its connection, though the task is
+    /// only busy.
+    pub is_upload: bool,
 }
 
 #[derive(Debug, Default)]
@@ -85,8 +90,19 @@ pub(crate) enum SendError {
     #[error("send a request to {address}")]
     Broken {
         address: SocketAddr,
-        source: hyper::Error,
+        source: Box<dyn std::error::Error + Send + Sync>,
     },
+}
+
+impl SendError {
+    /// The innermost error.
+    pub fn cause(&self) -> &(dyn std::error::Error + 'static) {
+        let mut cause: &(dyn std::error::Error + 'static) = self;
+        while let Some(source) = cause.source() {
+            cause = source;
+        }
+        cause
+    }
 }
 
 impl Pool {
@@ -110,11 +126,11 @@ impl Pool {
         let address = to.address;
         let is_repeatable = request.method().is_idempotent();
         loop {
-            let kept = self.take(to, is_repeatable);
+            let kept = self.take(&to, is_repeatable);
             let is_new = kept.is_none();
             let mut sender = match kept {
                 Some(sender) => sender,
-                None => match connect(to).await {
+                None => match Box::pin(connect(&to)).await {
                     Ok(sender) => sender,
                     Err(source) => {
                         let request = Box::new(request);
@@ -146,7 +162,7 @@ impl Pool {
                         });
                     }
                     None => {
-                        let source = error.into_error();
+                        let source = error.into_error().into();
                         return Err(SendError::Broken { address, source });
                     }
                 },
@@ -163,7 +179,7 @@ impl Pool {
         let kept = self.shared.lock().get(&to).cloned();
         let mut sender = match kept.filter(|sender| !sender.is_closed()) {
             Some(sender) => sender,
-            None => match connect_shared(to).await {
+            None => match Box::pin(connect_shared(&to)).await {
                 Ok(sender) => {
                     self.shared.lock().insert(to, sender.clone());
                     sender
@@ -188,21 +204,21 @@ impl Pool {
                 },
                 None => SendError::Broken {
                     address,
-                    source: error.into_error(),
+                    source: error.into_error().into(),
                 },
             }),
         }
     }
 
     /// The most recently used connection, so that the others expire.
-    fn take(&self, to: Upstream, is_repeatable: bool) -> Option<http1::SendRequest<RequestBody>> {
+    fn take(&self, to: &Upstream, is_repeatable: bool) -> Option<http1::SendRequest<RequestBody>> {
         let limit = if is_repeatable {
             IDLE_TIMEOUT
         } else {
             NON_IDEMPOTENT_IDLE_TIMEOUT
         };
         let mut idle = self.idle.lock();
-        let idle = idle.get_mut(&to)?;
+        let idle = idle.get_mut(to)?;
         while let Some(kept) = idle.pop() {
             if kept.since.elapsed() > limit {
                 // Those below are older.
@@ -231,12 +247,18 @@ impl Pool {
     }
 }
 
-async fn connect(to: Upstream) -> io::Result<http1::SendRequest<RequestBody>> {
+async fn connect(to: &Upstream) -> io::Result<http1::SendRequest<RequestBody>> {
     let stream = open(to.address).await?;
+    if to.is_upload {
+        socket2::SockRef::from(&stream).set_tcp_user_timeout(None)?;
+    }
     match to.scheme {
         Scheme::Https => {
             let connector = TlsConnector::from(trust::client(to.verifies_certificate)?);
-            let name = rustls_pki_types::ServerName::IpAddress(to.address.ip().into());
+            let name = match &to.server_name {
+                Some(name) => name.to_string().try_into().map_err(io::Error::other)?,
+                None => to.address.ip().into(),
+            };
             let handshake = tokio::time::timeout(CONNECT_TIMEOUT, connector.connect(name, stream));
             begin(handshake.await.map_err(io::Error::from)??).await
         }
@@ -254,7 +276,7 @@ async fn begin(
     Ok(sender)
 }
 
-async fn connect_shared(to: Upstream) -> io::Result<http2::SendRequest<RequestBody>> {
+async fn connect_shared(to: &Upstream) -> io::Result<http2::SendRequest<RequestBody>> {
     let stream = TokioIo::new(open(to.address).await?);
     let mut builder = http2::Builder::new(TokioExecutor::new());
     builder.timer(TokioTimer::new());
@@ -270,7 +292,8 @@ pub(crate) async fn open(address: SocketAddr) -> io::Result<TcpStream> {
     let socket = socket2::SockRef::from(&stream);
     let keepalive = socket2::TcpKeepalive::new()
         .with_time(DEAD_PEER_TIMEOUT / 3)
-        .with_interval(DEAD_PEER_TIMEOUT / 6);
+        .with_interval(DEAD_PEER_TIMEOUT / 6)
+        .with_retries(4);
     socket.set_tcp_keepalive(&keepalive)?;
     socket.set_tcp_user_timeout(Some(DEAD_PEER_TIMEOUT))?;
     Ok(stream)

@@ -10,7 +10,6 @@ use std::time::{Duration, Instant};
 
 use tokio::sync::watch;
 
-use crate::certificates::HTTP;
 use crate::control::{Command, Reply, receive, send};
 use crate::shared::Shared;
 use crate::worker::{self, Ports, WorkerConfig};
@@ -28,9 +27,6 @@ pub fn run(version: &str) -> io::Result<()> {
     let config = WorkerConfig {
         ports: ports_receiver,
         is_shutting_down,
-        clients: Arc::default(),
-        tls: crate::certificates::server(&shared.certificates, shared.provider(), &HTTP)?,
-        stream_tls: crate::certificates::server(&shared.certificates, shared.provider(), &[])?,
     };
     let controller = Controller {
         shared: Arc::clone(&shared),
@@ -135,6 +131,7 @@ impl Controller {
             version: self.version.clone(),
             refusing,
             unreachable,
+            auth_failures: self.shared.auth_failures.lock().clone(),
         }
     }
 
@@ -162,6 +159,7 @@ impl Controller {
             }),
             Command::Describe => return Ok(self.describe()),
             Command::Metrics => return Ok(Reply::Metrics(self.shared.metrics())),
+            Command::Traffic => return Ok(Reply::Traffic(self.shared.traffic())),
             Command::Shutdown => {
                 self.shutdown.send_replace(true);
             }

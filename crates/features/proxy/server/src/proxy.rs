@@ -1,7 +1,9 @@
 //! Forwards requests to tasks, and retries with another task if one does not respond.
 
+use std::io::ErrorKind;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use http::request::Parts;
 use http::uri::Authority;
@@ -9,14 +11,22 @@ use http::{HeaderValue, Request, Response, StatusCode, Uri, Version, header};
 use hyper::body::{Body as _, Incoming};
 
 use crate::pool::{self, Pool, PooledConnection, SendError, Upstream};
-use crate::request_body::RequestBody;
+use crate::request_body::{RequestBody, RequestBodyError};
 use crate::response_body::ResponseBody;
-use crate::services::{Service, Task, Wait};
+use crate::services::{Service, TASK_WAIT_TIMEOUT, Task, Wait};
 use crate::shared::Shared;
-use crate::table::Scheme;
+use crate::table::{AuthOptions, Scheme};
 
 /// Tasks that are tried at most while none accepts a connection.
 const MAX_CONNECTS: usize = 5;
+/// Between attempts to connect to a task that is starting.
+const CONNECT_RETRY_DELAY: Duration = Duration::from_millis(50);
+/// A smaller body fits into any receive window.
+const UPLOAD_BYTES: u64 = 16 << 10;
+/// How often a request without a response checks whether its task is lost.
+const LOSS_CHECK_INTERVAL: Duration = Duration::from_secs(1);
+/// Failed checks before a request that cannot be repeated is given up.
+const LOSS_CHECKS: u32 = 5;
 
 /// One worker's client for the tasks.
 #[derive(Debug)]
@@ -85,20 +95,45 @@ impl Proxy {
         let is_grpc = is_grpc(&request);
         let copy = Copy::of(&request);
         let mut tried: Vec<SocketAddr> = Vec::new();
-        let mut seen = 0;
-        let service = &self.ready(service).await?;
+        let (mut seen, mut refused_at) = (0, None);
+        let is_upload = request
+            .body()
+            .size_hint()
+            .upper()
+            .is_none_or(|it| it > UPLOAD_BYTES);
         loop {
+            let service = &self.ready(service).await?;
             let failing = &self.shared.failing;
-            let Some(mut task) = service.pick(failing, options.cookie, &tried) else {
+            let task = service.pick(failing, options.cookie, &tried);
+            let Some(mut task) = task.filter(|_| tried.len() < MAX_CONNECTS) else {
+                let is_unhealthy = tried.is_empty();
+                refused_at = refused_at.or_else(|| is_unhealthy.then(Instant::now));
+                if service.is_starting()
+                    && refused_at.is_some_and(|at: Instant| at.elapsed() < TASK_WAIT_TIMEOUT)
+                {
+                    tokio::time::sleep(CONNECT_RETRY_DELAY).await;
+                    tried.clear();
+                    continue;
+                }
+                if is_unhealthy {
+                    return Err(StatusCode::SERVICE_UNAVAILABLE);
+                }
                 service.note_unreachable();
                 return Err(StatusCode::BAD_GATEWAY);
             };
             if is_grpc && task.upstream.scheme == Scheme::Http {
                 task.upstream.scheme = Scheme::H2c;
             }
+            task.upstream.is_upload = is_upload && task.upstream.scheme != Scheme::H2c;
             let address = task.upstream.address;
             address_to(&mut request, &task.upstream, service.spec.hides_host);
-            let error = match self.pool.send(task.upstream, request).await {
+            let checks = if copy.is_some() { 1 } else { LOSS_CHECKS };
+            let sent = tokio::select! {
+                biased;
+                sent = self.pool.send(task.upstream.clone(), request) => sent,
+                error = task_lost(service, address, checks) => Err(error),
+            };
+            let error = match sent {
                 Ok((response, connection)) => {
                     failing.remove(&address);
                     return Ok(Sent {
@@ -110,9 +145,8 @@ impl Proxy {
                 Err(error) => error,
             };
             tried.push(address);
-            // A broken exchange may be the client's fault.
-            if matches!(error, SendError::Connect { .. }) {
-                failing.add(address);
+            if let Some(RequestBodyError::TooLarge) = error.cause().downcast_ref() {
+                return Err(StatusCode::PAYLOAD_TOO_LARGE);
             }
             tracing::debug!(
                 service.name = %service.name,
@@ -120,14 +154,18 @@ impl Proxy {
                 "request to a task failed"
             );
             request = match (error, &copy) {
-                (SendError::Connect { request, .. }, _) if tried.len() < MAX_CONNECTS => *request,
+                (SendError::Connect { request, .. }, _) => {
+                    failing.add(address);
+                    refused_at.get_or_insert_with(Instant::now);
+                    *request
+                }
+                // It may be the client's fault, or an idle connection that the task has just closed.
                 (SendError::Broken { .. }, Some(copy)) if seen + 1 < options.attempts.max(2) => {
                     seen += 1;
+                    if service.tasks().len() == 1 {
+                        tried.clear();
+                    }
                     copy.request()
-                }
-                (SendError::Connect { .. }, _) => {
-                    service.note_unreachable();
-                    return Err(StatusCode::BAD_GATEWAY);
                 }
                 _ => return Err(StatusCode::BAD_GATEWAY),
             };
@@ -195,43 +233,96 @@ impl Proxy {
     /// The response status of one task, bypassing load balancing.
     pub async fn probe(
         &self,
-        task: &Task,
+        to: Upstream,
         mut request: Request<RequestBody>,
     ) -> Option<StatusCode> {
-        address_to(&mut request, &task.upstream, true);
-        let sent = self.pool.send(task.upstream, request).await;
+        let has_host = request.headers().contains_key(header::HOST);
+        address_to(&mut request, &to, !has_host);
+        let sent = self.pool.send(to, request).await;
         sent.ok().map(|(response, _)| response.status())
     }
 
     /// Sends a request to the host in its URI: a service of the table, or an external host.
-    pub async fn subrequest_to_uri(
+    pub async fn ask_auth_service(
         &self,
         mut request: Request<RequestBody>,
+        options: &AuthOptions,
     ) -> Option<Response<ResponseBody>> {
         let uri = request.uri().clone();
-        let host = uri.host()?;
-        let authority = uri.authority()?.as_str();
-        let value = HeaderValue::from_str(authority).ok()?;
-        request.headers_mut().insert(header::HOST, value);
-        if let Some(service) = self.service(authority).or_else(|| self.service(host)) {
+        let authority = uri.authority()?.as_str().rsplit('@').next()?;
+        request
+            .headers_mut()
+            .insert(header::HOST, HeaderValue::from_str(authority).ok()?);
+        if let Some(service) = self.service(options.backend.as_deref().unwrap_or(authority)) {
             return self.subrequest(&service, request).await;
         }
-        let scheme = match uri.scheme_str() {
-            Some("https") => Scheme::Https,
-            _ => Scheme::Http,
+        let sent = self
+            .send_outside(&uri, request, !options.skips_verification)
+            .await;
+        let mut failures = self.shared.auth_failures.lock();
+        match &sent {
+            Ok(_) => failures.remove(authority),
+            Err(cause) => failures.insert(authority.to_owned(), cause.clone()),
         };
-        let port = uri
-            .port_u16()
-            .unwrap_or(if scheme == Scheme::Https { 443 } else { 80 });
-        let address = tokio::net::lookup_host((host, port)).await.ok()?.next()?;
-        let to = Upstream {
-            address,
-            scheme,
-            verifies_certificate: true,
+        sent.ok()
+    }
+
+    async fn send_outside(
+        &self,
+        uri: &Uri,
+        mut request: Request<RequestBody>,
+        verifies_certificate: bool,
+    ) -> Result<Response<ResponseBody>, String> {
+        let (scheme, port) = match uri.scheme_str() {
+            Some("https") => (Scheme::Https, 443),
+            _ => (Scheme::Http, 80),
         };
-        address_to(&mut request, &to, false);
-        let (response, connection) = self.pool.send(to, request).await.ok()?;
-        Some(response.map(|body| ResponseBody::passed(body, connection)))
+        let host = uri.host().unwrap_or_default().trim_matches(['[', ']']);
+        let addresses = tokio::net::lookup_host((host, uri.port_u16().unwrap_or(port))).await;
+        let mut cause = "it has no address".to_owned();
+        for address in addresses
+            .map_err(|error| error.to_string())?
+            .take(MAX_CONNECTS)
+        {
+            let to = Upstream {
+                address,
+                scheme,
+                verifies_certificate,
+                server_name: Some(host.into()),
+                is_upload: false,
+            };
+            address_to(&mut request, &to, false);
+            match self.pool.send(to, request).await {
+                Ok((response, connection)) => {
+                    return Ok(response.map(|body| ResponseBody::passed(body, connection)));
+                }
+                Err(SendError::Connect {
+                    source,
+                    request: unsent,
+                    ..
+                }) => (cause, request) = (source.to_string(), *unsent),
+                Err(error) => return Err(error.cause().to_string()),
+            }
+        }
+        Err(cause)
+    }
+}
+
+/// Returns when a task has left its service and has not answered this many connection attempts in a row. A task that is
+/// only finishing its requests accepts or refuses them.
+async fn task_lost(service: &Service, address: SocketAddr, checks: u32) -> SendError {
+    let mut failed = 0;
+    while failed < checks {
+        tokio::time::sleep(LOSS_CHECK_INTERVAL).await;
+        let is_silent = !service.has_task(address)
+            && Box::pin(pool::open(address))
+                .await
+                .is_err_and(|it| it.kind() != ErrorKind::ConnectionRefused);
+        failed = if is_silent { failed + 1 } else { 0 };
+    }
+    SendError::Broken {
+        address,
+        source: "its node does not answer".into(),
     }
 }
 

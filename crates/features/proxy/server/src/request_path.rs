@@ -46,6 +46,19 @@ pub(crate) fn normalize_encoding(path: &str) -> Cow<'_, str> {
     Cow::Owned(normal)
 }
 
+/// Decodes all but the characters that mean something else then, such as `%2F`.
+pub(crate) fn decode_unreserved(path: &str) -> String {
+    let (mut decoded, mut rest) = (Vec::new(), path.as_bytes());
+    while let Some(&first) = rest.first() {
+        let (byte, length) = escaped(rest)
+            .filter(|it| !RESERVED.contains(it) && !b"%?#".contains(it))
+            .map_or((first, 1), |it| (it, 3));
+        decoded.push(byte);
+        rest = &rest[length..];
+    }
+    String::from_utf8_lossy(&decoded).into_owned()
+}
+
 /// What a lenient server makes of a normalised path, if that is another one: nginx decodes `%2F`, IIS takes a backslash
 /// for a slash, Tomcat drops what follows `;` in a segment.
 pub(crate) fn lenient_reading(path: &str) -> Option<String> {

@@ -7,14 +7,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use http::{Request, header};
-use hyper::body::Incoming;
+use hyper::body::{Body as _, Incoming};
 use hyper::server::conn::{http1, http2};
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
-use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite};
+use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::sync::watch;
 
 use crate::exchange::{From, Tunnel, handle};
+use crate::idle::Activity;
 use crate::proxy::Proxy;
 use crate::rewound::Rewound;
 
@@ -64,16 +65,48 @@ impl Requests {
     }
 
     pub fn of_version_1(mut self, stream: impl Stream) -> Serving {
-        let tunnels = watch::Sender::new(());
-        let (proxy, from, open) = (self.proxy, self.from, tunnels.clone());
-        let service = service_fn(move |mut request: Request<Incoming>| {
-            if request.headers().contains_key(header::UPGRADE) {
-                let _open = open.subscribe();
-                request.extensions_mut().insert(Tunnel { _open });
+        // Boxed, or each state of the future would have room for a TLS session.
+        let mut stream = Rewound::new(Box::new(stream));
+        Box::pin(async move {
+            while let Some(idle) = Box::pin(self.serve_until_idle(stream)).await? {
+                stream = idle;
+                let mut first = [0];
+                let length = tokio::select! {
+                    biased;
+                    read = tokio::time::timeout(HEADER_TIMEOUT, stream.read(&mut first)) => read??,
+                    () = shutdown_requested(&mut self.is_shutting_down) => 0,
+                };
+                if length == 0 {
+                    return stream.shutdown().await;
+                }
+                stream.put_back(&first);
             }
-            let proxy = Arc::clone(&proxy);
-            // Boxed, or an idle connection would reserve memory for it.
-            Box::pin(async move { Ok::<_, Infallible>(handle(&proxy, from, request).await) })
+            Ok(())
+        })
+    }
+
+    /// Returns the stream if it is still open.
+    async fn serve_until_idle<S: Stream>(
+        &mut self,
+        mut stream: Rewound<S>,
+    ) -> io::Result<Option<Rewound<S>>> {
+        let (tunnels, activity) = (watch::Sender::new(()), Arc::new(Activity::default()));
+        stream.activity = Some(Arc::clone(&activity));
+        let service = service_fn(|mut request: Request<Incoming>| {
+            let is_upgrade = request.headers().contains_key(header::UPGRADE);
+            if is_upgrade {
+                request.extensions_mut().insert(Tunnel {
+                    _open: tunnels.subscribe(),
+                });
+            }
+            let exchange = activity.begin(!is_upgrade && request.body().is_end_stream());
+            let (proxy, from) = (Arc::clone(&self.proxy), self.from.clone());
+            // Boxed, or the connection would reserve memory for it between requests.
+            Box::pin(async move {
+                let mut response = handle(&proxy, from, request).await;
+                response.body_mut().exchange = exchange;
+                Ok::<_, Infallible>(response)
+            })
         });
         let mut connection = http1::Builder::new()
             .timer(TokioTimer::new())
@@ -81,25 +114,32 @@ impl Requests {
             .max_buf_size(MAX_HEAD_BYTES.into())
             .serve_connection(TokioIo::new(stream), service)
             .with_upgrades();
-        Box::pin(async move {
-            let served = tokio::select! {
-                biased;
-                served = &mut connection => served,
-                () = shutdown_requested(&mut self.is_shutting_down) => {
-                    Pin::new(&mut connection).graceful_shutdown();
-                    (&mut connection).await
-                }
-            };
-            drop(connection);
-            tunnels.closed().await;
-            served.map_err(io::Error::other)
-        })
+        let mut timer = pin!(tokio::time::sleep(Duration::ZERO));
+        let served = tokio::select! {
+            biased;
+            served = &mut connection => Some(served),
+            () = shutdown_requested(&mut self.is_shutting_down) => {
+                Pin::new(&mut connection).graceful_shutdown();
+                Some((&mut connection).await)
+            }
+            () = std::future::poll_fn(|it| activity.poll_idle(timer.as_mut(), it)) => None,
+        };
+        let Some(served) = served else {
+            return Ok(connection.into_parts().map(|parts| {
+                let mut stream = parts.io.into_inner();
+                stream.put_back(&parts.read_buf);
+                stream
+            }));
+        };
+        drop(connection);
+        tunnels.closed().await;
+        served.map(|()| None).map_err(io::Error::other)
     }
 
     fn of_version_2(mut self, stream: impl Stream) -> Serving {
         let (proxy, from) = (self.proxy, self.from);
         let service = service_fn(move |request| {
-            let proxy = Arc::clone(&proxy);
+            let (proxy, from) = (Arc::clone(&proxy), from.clone());
             async move { Ok::<_, Infallible>(handle(&proxy, from, request).await) }
         });
         Box::pin(async move {

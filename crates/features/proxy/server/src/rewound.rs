@@ -2,21 +2,39 @@
 
 use std::io;
 use std::pin::Pin;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::task::{Context, Poll};
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 
+use crate::idle::Activity;
+
 #[derive(Debug)]
 pub(crate) struct Rewound<S = TcpStream> {
     first: Vec<u8>,
     stream: S,
+    /// Tracks whether written bytes wait for a flush.
+    pub activity: Option<Arc<Activity>>,
 }
 
 impl<S> Rewound<S> {
     pub fn new(stream: S) -> Self {
         let first = Vec::new();
-        Self { first, stream }
+        Self {
+            first,
+            stream,
+            activity: None,
+        }
+    }
+
+    fn set_unflushed(&self, has_bytes: bool) {
+        if let Some(activity) = &self.activity {
+            activity
+                .has_unflushed_bytes
+                .store(has_bytes, Ordering::Relaxed);
+        }
     }
 
     /// Puts these bytes back, to be read before all others.
@@ -50,6 +68,7 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for Rewound<S> {
         context: &mut Context<'_>,
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
+        self.set_unflushed(true);
         Pin::new(&mut self.stream).poll_write(context, bytes)
     }
 
@@ -58,6 +77,7 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for Rewound<S> {
         context: &mut Context<'_>,
         bytes: &[io::IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
+        self.set_unflushed(true);
         Pin::new(&mut self.stream).poll_write_vectored(context, bytes)
     }
 
@@ -66,10 +86,14 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for Rewound<S> {
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_flush(context)
+        let flushed = Pin::new(&mut self.stream).poll_flush(context);
+        self.set_unflushed(flushed.is_pending());
+        flushed
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        // A connection that is closing is not idle.
+        self.set_unflushed(true);
         Pin::new(&mut self.stream).poll_shutdown(context)
     }
 }

@@ -11,6 +11,7 @@ use arc_swap::ArcSwap;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
+use crate::health_checks::Health;
 use crate::metrics::Metrics;
 use crate::pool::Upstream;
 use crate::table;
@@ -18,9 +19,11 @@ use crate::table;
 /// How long a failed task gets no requests, if another task is available.
 const FAIL_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long a request waits for a service that has no task.
-const TASK_WAIT_TIMEOUT: Duration = Duration::from_secs(5);
+pub(crate) const TASK_WAIT_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a refused connection stays reported while no task answers, as between a task and its successor.
 const REFUSAL_LIFETIME: Duration = Duration::from_secs(30);
+/// For this long after a task was added, a refused connection may mean that its program is still starting.
+const START_PERIOD: Duration = Duration::from_secs(30);
 
 #[derive(Debug)]
 pub(crate) struct Service {
@@ -29,6 +32,7 @@ pub(crate) struct Service {
     pub metrics: Arc<Metrics>,
     tasks: ArcSwap<Vec<Task>>,
     turn: AtomicUsize,
+    task_added_at: Mutex<Option<Instant>>,
     changed: Notify,
     /// A newer table has another one of its name, or none.
     is_retired: AtomicBool,
@@ -36,6 +40,7 @@ pub(crate) struct Service {
     is_unreachable: AtomicBool,
     /// The task that last refused a connection, unless one has accepted since.
     refusal: Mutex<Option<(SocketAddr, Instant)>>,
+    pub health: Health,
 }
 
 /// How the wait for a task ended.
@@ -62,12 +67,15 @@ impl Service {
             metrics,
             tasks: ArcSwap::default(),
             turn: AtomicUsize::new(0),
+            task_added_at: Mutex::default(),
             changed: Notify::new(),
             is_retired: AtomicBool::new(false),
             is_unreachable: AtomicBool::new(false),
             refusal: Mutex::default(),
+            health: Health::default(),
         };
         service.set_tasks(spec.tasks.iter().copied());
+        *service.task_added_at.lock() = None;
         service
     }
 
@@ -77,12 +85,30 @@ impl Service {
                 address,
                 scheme: self.spec.scheme,
                 verifies_certificate: self.spec.verifies_certificate,
+                server_name: None,
+                is_upload: false,
             },
             mark: mark(&self.name, address),
         };
-        let tasks = addresses.into_iter().map(task).collect();
+        let tasks: Vec<Task> = addresses.into_iter().map(task).collect();
+        if !tasks.iter().all(|it| self.has_task(it.upstream.address)) {
+            *self.task_added_at.lock() = Some(Instant::now());
+        }
         self.tasks.store(Arc::new(tasks));
         self.changed.notify_waiters();
+    }
+
+    pub fn has_task(&self, address: SocketAddr) -> bool {
+        self.tasks
+            .load()
+            .iter()
+            .any(|it| it.upstream.address == address)
+    }
+
+    pub fn is_starting(&self) -> bool {
+        self.task_added_at
+            .lock()
+            .is_some_and(|at| at.elapsed() < START_PERIOD)
     }
 
     /// Whether only its tasks differ from that.
@@ -155,7 +181,7 @@ impl Service {
     }
 
     /// The task of a sticky cookie, or the next in round-robin order that was not tried and is healthy. If all are
-    /// failing, one of them is used.
+    /// failing, one of them is used, unless it fails its health check.
     pub fn pick(
         &self,
         failing: &Failing,
@@ -163,7 +189,10 @@ impl Service {
         tried: &[SocketAddr],
     ) -> Option<Task> {
         let tasks = self.tasks.load();
-        let is_left = |task: &&Task| !tried.contains(&task.upstream.address);
+        let is_left = |task: &&Task| {
+            !tried.contains(&task.upstream.address)
+                && (self.spec.check.is_none() || !self.health.has_failed(&task.upstream.address))
+        };
         let is_healthy = |task: &&Task| !failing.has(&task.upstream.address);
         if let Some(cookie) = cookie {
             let kept = tasks.iter().find(|task| task.mark == cookie);
@@ -189,7 +218,7 @@ fn mark(service: &str, address: SocketAddr) -> String {
     short.map(|byte| format!("{byte:02x}")).collect()
 }
 
-/// Tasks that failed recently, or fail their health check.
+/// Tasks that recently did not accept a connection.
 #[derive(Debug, Default)]
 pub(crate) struct Failing {
     until: Mutex<HashMap<SocketAddr, Instant>>,
@@ -199,11 +228,9 @@ pub(crate) struct Failing {
 
 impl Failing {
     pub fn add(&self, address: SocketAddr) {
-        self.add_for(address, FAIL_TIMEOUT);
-    }
-
-    pub fn add_for(&self, address: SocketAddr, duration: Duration) {
-        self.until.lock().insert(address, Instant::now() + duration);
+        self.until
+            .lock()
+            .insert(address, Instant::now() + FAIL_TIMEOUT);
         self.is_any.store(true, Ordering::Release);
     }
 

@@ -10,17 +10,25 @@ use rustls::crypto::CryptoProvider;
 use tokio::sync::broadcast;
 
 use crate::certificates::Certificates;
-use crate::metrics::{self, Metrics};
+use crate::metrics::{self, Metrics, Traffic};
+use crate::permit::Clients;
 use crate::record::Log;
 use crate::routes::Routes;
 use crate::services::{Failing, Service};
-use crate::table::{Certificate, Entry, Stream, Table, Target};
+use crate::table::{Certificate, Entry, Middleware, Stream, Table, Target, TlsPolicy};
+use crate::tls_configs::TlsConfigs;
 
 #[derive(Debug)]
 pub(crate) struct Shared {
     serving: ArcSwap<Serving>,
     pub certificates: Arc<Certificates>,
     pub failing: Failing,
+    pub tls: Arc<TlsConfigs>,
+    /// Built at their first use. There are only so many policies.
+    restricted_tls: Mutex<HashMap<TlsPolicy, Arc<TlsConfigs>>>,
+    pub clients: Clients,
+    /// Why the last request to an auth server outside the swarm failed, by its host.
+    pub auth_failures: Mutex<BTreeMap<String, String>>,
     provider: Arc<CryptoProvider>,
     /// They outlive a change of the table.
     metrics: Mutex<BTreeMap<String, Arc<Metrics>>>,
@@ -37,15 +45,29 @@ pub(crate) struct Serving {
     routes: Arc<HashMap<(u16, bool), Routes>>,
     /// By port and SNI name: `a.example`, `*.example`, or empty for any client.
     streams: HashMap<u16, HashMap<String, Stream>>,
+    /// Domains with a route that needs a client certificate.
+    mutual: BTreeSet<String>,
 }
 
 impl Serving {
+    pub fn asks_for_certificate(&self, name: &str) -> bool {
+        let has_wildcard = || {
+            name.split_once('.')
+                .is_some_and(|(_, parent)| self.mutual.contains(&format!("*.{parent}")))
+        };
+        self.mutual.contains(name) || has_wildcard()
+    }
+
     pub fn routes(&self, port: u16, has_tls: bool) -> Option<&Routes> {
         self.routes.get(&(port, has_tls))
     }
 
     pub fn entry(&self, port: u16) -> Option<&Entry> {
         self.table.entries.get(&port)
+    }
+
+    pub fn tls_policy(&self, port: u16, domain: &str) -> Option<&TlsPolicy> {
+        self.entry(port)?.tls.of(domain)
     }
 
     /// Whether this port has TCP routes.
@@ -84,9 +106,14 @@ impl Shared {
     /// The log's thread cannot be started.
     pub fn new() -> std::io::Result<Self> {
         let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let certificates = Arc::new(Certificates::new(&provider));
         Ok(Self {
             serving: ArcSwap::default(),
-            certificates: Arc::new(Certificates::new(&provider)),
+            tls: TlsConfigs::new(&certificates, &TlsPolicy::default())?,
+            restricted_tls: Mutex::default(),
+            certificates,
+            clients: Clients::default(),
+            auth_failures: Mutex::default(),
             failing: Failing::default(),
             provider,
             metrics: Mutex::default(),
@@ -95,12 +122,31 @@ impl Shared {
         })
     }
 
-    pub fn gone(&self) -> broadcast::Receiver<Arc<Vec<SocketAddr>>> {
-        self.gone.subscribe()
+    /// # Errors
+    /// The domain's policy refuses the client.
+    pub fn tls_for(&self, port: u16, domain: &str) -> std::io::Result<Arc<TlsConfigs>> {
+        let serving = self.serving.load();
+        let Some(policy) = serving.tls_policy(port, domain) else {
+            return Ok(Arc::clone(&self.tls));
+        };
+        if policy.needs_sni
+            && (domain.parse::<IpAddr>().is_ok() || self.certificates.covering(domain).is_none())
+        {
+            return Err(std::io::Error::other(
+                "the client names no domain with a certificate",
+            ));
+        }
+        let mut built = self.restricted_tls.lock();
+        if let Some(configs) = built.get(policy) {
+            return Ok(Arc::clone(configs));
+        }
+        let configs = TlsConfigs::new(&self.certificates, policy)?;
+        built.insert(policy.clone(), Arc::clone(&configs));
+        Ok(configs)
     }
 
-    pub fn provider(&self) -> &Arc<CryptoProvider> {
-        &self.provider
+    pub fn gone(&self) -> broadcast::Receiver<Arc<Vec<SocketAddr>>> {
+        self.gone.subscribe()
     }
 
     pub fn serving(&self) -> Arc<Serving> {
@@ -112,7 +158,10 @@ impl Shared {
         let before = self.serving.load();
         let routes = match before.table.routes == table.routes {
             true => Arc::clone(&before.routes),
-            false => Arc::new(Routes::of_table(&table)),
+            false => {
+                self.auth_failures.lock().clear();
+                Arc::new(Routes::of_table(&table))
+            }
         };
         let mut metrics = self.metrics.lock();
         metrics.retain(|name, _| table.services.contains_key(name));
@@ -139,7 +188,17 @@ impl Shared {
             let of_port = streams.entry(stream.port).or_default();
             of_port.entry(name).or_insert_with(|| stream.clone());
         }
+        let mutual = table.routes.iter().filter(|route| {
+            route
+                .middlewares
+                .iter()
+                .any(|it| matches!(it, Middleware::ClientCertificate(_)))
+        });
         self.serving.store(Arc::new(Serving {
+            mutual: mutual
+                .flat_map(|it| it.rule.domains())
+                .map(str::to_owned)
+                .collect(),
             table,
             services,
             routes,
@@ -165,6 +224,14 @@ impl Shared {
 
     pub fn set_certificates(&self, certificates: &[Certificate]) {
         self.certificates.set(certificates, &self.provider);
+    }
+
+    pub fn traffic(&self) -> BTreeMap<String, Traffic> {
+        self.metrics
+            .lock()
+            .iter()
+            .map(|(name, it)| (name.clone(), it.traffic()))
+            .collect()
     }
 
     pub fn metrics(&self) -> String {

@@ -1,19 +1,15 @@
 //! A worker thread with its own connections. It shares no per-request state with the others.
 
-use std::collections::{BTreeMap, HashMap};
-use std::net::{IpAddr, SocketAddr, TcpListener as Listener};
+use std::collections::BTreeMap;
+use std::net::{SocketAddr, TcpListener as Listener};
 use std::sync::Arc;
-use std::sync::atomic::AtomicUsize;
 use std::time::Duration;
 
-use parking_lot::Mutex;
-use rustls::ServerConfig;
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio::task::{AbortHandle, JoinSet};
 
 use crate::connection::Host;
-use crate::permit::Permit;
 use crate::proxy::Proxy;
 use crate::requests::shutdown_requested;
 use crate::shared::Shared;
@@ -33,40 +29,14 @@ const CLIENT_TIMEOUT: Duration = Duration::from_secs(120);
 pub(crate) struct WorkerConfig {
     pub ports: watch::Receiver<Ports>,
     pub is_shutting_down: watch::Receiver<bool>,
-    pub clients: Arc<Clients>,
-    pub tls: Arc<ServerConfig>,
-    /// For what is not HTTP.
-    pub stream_tls: Arc<ServerConfig>,
 }
 
 pub(crate) type Ports = BTreeMap<u16, Arc<Listener>>;
-
-/// How many connections each client has.
-#[derive(Debug, Default)]
-pub(crate) struct Clients {
-    open: Mutex<HashMap<IpAddr, Arc<AtomicUsize>>>,
-}
-
-impl Clients {
-    fn take(&self, client: IpAddr, limit: usize) -> Option<Permit> {
-        let mut open = self.open.lock();
-        let count = open.entry(client).or_default();
-        Permit::take(count, limit)
-    }
-
-    /// Forgets those that have none.
-    fn sweep(&self) {
-        let mut open = self.open.lock();
-        open.retain(|_, count| Arc::strong_count(count) > 1);
-    }
-}
 
 /// Serves until the process shuts down and its connections have ended.
 pub(crate) async fn run(shared: Arc<Shared>, mut config: WorkerConfig) {
     let host = Host {
         proxy: Arc::new(Proxy::new(&shared)),
-        tls: Arc::clone(&config.tls),
-        stream_tls: Arc::clone(&config.stream_tls),
         is_shutting_down: config.is_shutting_down.clone(),
     };
     let mut connections = JoinSet::new();
@@ -86,15 +56,7 @@ pub(crate) async fn run(shared: Arc<Shared>, mut config: WorkerConfig) {
                 listen(&mut accepting, &ports, &accepted);
             }
             Some((stream, peer, port)) = incoming.recv() => {
-                let limit = shared.serving().table.connections_of_client;
-                let Some(permit) = config.clients.take(peer.ip().to_canonical(), limit) else {
-                    continue;
-                };
-                let host = host.clone();
-                connections.spawn(async move {
-                    host.serve(stream, peer, port).await;
-                    drop(permit);
-                });
+                connections.spawn(host.clone().serve(stream, peer, port));
             }
             Some(_) = connections.join_next(), if !connections.is_empty() => {}
             tasks = gone.recv() => match tasks {
@@ -103,7 +65,7 @@ pub(crate) async fn run(shared: Arc<Shared>, mut config: WorkerConfig) {
             },
             _ = sweep.tick() => {
                 host.proxy.sweep();
-                config.clients.sweep();
+                shared.clients.sweep();
             }
         }
     }

@@ -47,7 +47,7 @@ fn main() -> Result<()> {
     }
     let (seconds, rounds, connections) = match std::env::var_os("SKEP_BENCH_QUICK") {
         Some(_) => (1, 1, 100),
-        None => (2, 9, 10_000),
+        None => (1, 31, 10_000),
     };
     let size = Size {
         seconds,
@@ -77,7 +77,7 @@ fn main() -> Result<()> {
     drop(proxies);
     let program = std::env::var_os("SKEP_PROGRAM").map(PathBuf::from);
     if let Some(program) = program.or(shipped) {
-        let (first, later) = names::until_served(&program, 2 * rounds + 1)?;
+        let (first, later) = names::until_served(&program, rounds)?;
         for (what, seconds) in [
             ("a new service until its name answers, s", median(later)),
             ("the same for the swarm's first name, s", first),
@@ -109,6 +109,17 @@ fn measure(fixture: &Fixture, proxies: &[Proxy], size: &Size) -> Result<Vec<Vec<
                 alone.high_us - direct.high_us,
             ]);
         }
+    }
+    println!("skep as a multiple of nginx in the same round: median (quartiles)");
+    for (row, what) in ROWS.iter().enumerate().take(5) {
+        let mut ratios: Vec<f64> = rounds[0]
+            .iter()
+            .zip(&rounds[1])
+            .map(|(skep, nginx)| skep[row] / nginx[row])
+            .collect();
+        ratios.sort_by(f64::total_cmp);
+        let [low, middle, high] = [1, 2, 3].map(|quarter| ratios[ratios.len() * quarter / 4]);
+        println!("{what:<42}{middle:>10.2} ({low:.2} to {high:.2})");
     }
     let mut columns = Vec::new();
     for ((proxy, rounds), idle) in proxies.iter().zip(rounds).zip(idle) {

@@ -5,6 +5,14 @@ use http::{HeaderMap, HeaderName, HeaderValue, Version, header};
 
 use crate::context::forwarded;
 
+static HOP_HEADERS: [HeaderName; 5] = [
+    header::CONNECTION,
+    HeaderName::from_static("keep-alive"),
+    HeaderName::from_static("proxy-connection"),
+    header::TRANSFER_ENCODING,
+    header::UPGRADE,
+];
+
 /// Runs before rules and middlewares, so that `Connection` cannot name a header that one of them sets. A request for an
 /// upgrade stays one: rules look for WebSockets by these headers.
 pub(super) fn normalize(parts: &mut Parts) {
@@ -31,24 +39,23 @@ pub(super) fn upgrade(parts: &Parts) -> Option<HeaderValue> {
 
 /// Removes hop-by-hop headers (RFC 9110, 7.6.1).
 pub(super) fn drop_hop_headers(headers: &mut HeaderMap) {
+    // Most messages have none, and one pass costs less than a lookup of each.
+    if !headers
+        .keys()
+        .any(|name| *name == header::TE || HOP_HEADERS.contains(name))
+    {
+        return;
+    }
     let named = headers.get_all(header::CONNECTION).iter();
     let named: Vec<HeaderName> = named
+        .filter(|value| *value != "keep-alive")
         .filter_map(|value| value.to_str().ok())
         .flat_map(|value| value.split(','))
         .filter_map(|name| name.trim().parse().ok())
         // A client cannot remove a load balancer's forwarding headers.
         .filter(|name| !forwarded(name))
         .collect();
-    for name in named {
-        headers.remove(name);
-    }
-    for name in [
-        header::CONNECTION,
-        HeaderName::from_static("keep-alive"),
-        HeaderName::from_static("proxy-connection"),
-        header::TRANSFER_ENCODING,
-        header::UPGRADE,
-    ] {
+    for name in named.iter().chain(&HOP_HEADERS) {
         headers.remove(name);
     }
     // gRPC uses it to announce that it reads trailers.

@@ -1,38 +1,47 @@
 //! Handles one HTTP request, from its head to the head of its response.
 
+mod error_page;
+mod head;
 mod headers;
+mod sticky;
 mod subrequests;
 
 use std::net::SocketAddr;
 use std::sync::Arc;
 
 use http::request::Parts;
-use http::{HeaderMap, HeaderValue, Method, Request, Response, StatusCode, header};
+use http::{HeaderValue, Request, Response, StatusCode, header};
 use hyper::body::Incoming;
 use hyper::upgrade::OnUpgrade;
 use hyper_util::rt::TokioIo;
 
-use crate::context::{RequestContext, client_of};
-use crate::middlewares::{Before, after, plain, redirect_to};
+use crate::client_certificate::Chain;
+use crate::context::RequestContext;
+use crate::matcher::RequestInfo;
+use crate::middlewares::{Before, after, plain, to_scheme};
 use crate::proxy::{Proxy, SendOptions, Sent};
 use crate::record::{Line, Record, header_text};
 use crate::request_body::RequestBody;
 use crate::request_path;
 use crate::response_body::ResponseBody;
-use crate::routes::{RequestInfo, Route};
+use crate::routes::Route;
 use crate::services::Service;
 use crate::shared::Serving;
-use crate::table::{LogFormat, Sticky};
+use crate::table::{LogFormat, TlsPolicy};
 use headers::drop_hop_headers;
+use sticky::{cookie_value, new_cookie};
 
 const CHALLENGES: &str = "/.well-known/acme-challenge/";
 
 /// The connection on which a request came.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct From {
     pub peer: SocketAddr,
     pub port: u16,
     pub has_tls: bool,
+    pub client_chain: Option<Chain>,
+    /// The restrictions that its handshake has passed.
+    pub tls_policy: Option<Arc<TlsPolicy>>,
 }
 
 /// Attached to a request that may be upgraded. Its connection counts as open until this is dropped.
@@ -49,7 +58,8 @@ pub(crate) async fn handle(
     let serving = proxy.shared.serving();
     let mut record = Box::new(Record::new());
     let (mut parts, body) = request.into_parts();
-    let Some(mut context) = context(&serving, from, &mut parts) else {
+    let body = RequestBody::of_client(body, parts.version);
+    let Some(mut context) = head::context(&serving, &from, &mut parts) else {
         let mut refusal = plain(StatusCode::BAD_REQUEST);
         let close = HeaderValue::from_static("close");
         refusal.headers_mut().insert(header::CONNECTION, close);
@@ -58,8 +68,17 @@ pub(crate) async fn handle(
     if let Some(format) = serving.table.log {
         record.set_line(line(format, &parts, &context), &proxy.shared.log);
     }
-    let mut response = match local(&serving, &parts, &context) {
+    let mut response = match local(&serving, &parts, &mut context) {
         Some(response) => response,
+        None if from.has_tls
+            && serving.tls_policy(from.port, &context.host) != from.tls_policy.as_deref() =>
+        {
+            let mut refusal = plain(StatusCode::MISDIRECTED_REQUEST);
+            refusal
+                .headers_mut()
+                .insert(header::CONNECTION, HeaderValue::from_static("close"));
+            refusal
+        }
         None => match route(&serving, &parts, &context) {
             Ok((route, service)) => {
                 record.metrics = Some(Arc::clone(&service.metrics));
@@ -82,7 +101,7 @@ pub(crate) async fn handle(
         },
     };
     if response.status().is_client_error() || response.status().is_server_error() {
-        show_page(&serving, &mut response);
+        error_page::show_page(&serving, &mut response);
     }
     record.status = response.status().as_u16();
     record.permits = context.permits;
@@ -93,59 +112,11 @@ pub(crate) async fn handle(
     response
 }
 
-/// Builds the request's context, and normalises its path and headers. `None`: the request is ambiguous.
-fn context(serving: &Serving, from: From, parts: &mut Parts) -> Option<RequestContext> {
-    let mut hosts = parts.headers.get_all(header::HOST).iter();
-    let named = hosts.next().cloned();
-    let has_two = hosts.next().is_some();
-    let address = parts.uri.authority();
-    let address = address.map(|it| HeaderValue::from_str(it.as_str()));
-    let address = address.transpose().ok()?;
-    // If the URI has a host too, it must match the `Host` header.
-    let differs = address
-        .as_ref()
-        .zip(named.as_ref())
-        .is_some_and(|(one, other)| !one.as_bytes().eq_ignore_ascii_case(other.as_bytes()));
-    let has_two_lengths = parts.headers.contains_key(header::TRANSFER_ENCODING)
-        && parts.headers.contains_key(header::CONTENT_LENGTH);
-    if has_two || differs || has_two_lengths {
-        return None;
-    }
-    let host = address.or(named)?;
-    let name = http::uri::Authority::try_from(host.as_bytes()).ok()?;
-    let name = name.host().to_ascii_lowercase();
-    if parts.method != Method::OPTIONS || parts.uri.path() != "*" {
-        let path = request_path::normalize(parts.uri.path())?;
-        if path != parts.uri.path() {
-            parts.uri = request_path::with_path(&parts.uri, &path)?;
-        }
-    }
-    headers::normalize(parts);
-    parts.headers.insert(header::HOST, host);
-    let peer = from.peer.ip().to_canonical();
-    let is_proxy = |address: &std::net::IpAddr| serving.trusts(from.port, address);
-    let context = RequestContext {
-        client: client_of(&parts.headers, peer, is_proxy),
-        peer: from.peer,
-        is_trusted: is_proxy(&peer),
-        port: from.port,
-        has_tls: from.has_tls,
-        host: name.trim_end_matches('.').to_owned(),
-        user: None,
-        sent_host: None,
-        max_body_bytes: u64::MAX,
-        attempts: 1,
-        permits: Vec::new(),
-    };
-    context.drop_untrusted_headers(&mut parts.headers);
-    Some(context)
-}
-
 /// Responses that precede all routes: ACME HTTP-01 challenges, and the redirect to HTTPS.
 fn local(
     serving: &Serving,
     parts: &Parts,
-    context: &RequestContext,
+    context: &mut RequestContext,
 ) -> Option<Response<ResponseBody>> {
     if let Some(token) = parts.uri.path().strip_prefix(CHALLENGES)
         && let Some(expected) = serving.table.challenges.get(token)
@@ -155,18 +126,26 @@ fn local(
     if context.has_tls {
         return None;
     }
-    let to = serving.entry(context.port)?.to_https?;
-    let secure = RequestContext {
-        port: to.port,
-        has_tls: true,
-        host: context.host.clone(),
-        user: None,
-        sent_host: None,
-        permits: Vec::new(),
-        ..*context
-    };
-    let address = secure.address(parts);
-    Some(redirect_to(&parts.method, &address, to.redirect))
+    let entry = serving.entry(context.port)?;
+    let to = entry.to_https?;
+    let route = serving
+        .routes(context.port, false)
+        .and_then(|it| it.find(&context.info(parts)));
+    if route.is_some_and(|it| entry.not_redirected.contains(&it.name)) {
+        return None;
+    }
+    if context.client_scheme() == "https" {
+        // A trusted proxy has terminated TLS, so the routes of the redirect's target apply.
+        (context.port, context.has_tls) = (to.port, true);
+        return None;
+    }
+    Some(to_scheme(
+        parts,
+        context,
+        "https",
+        Some(to.port),
+        to.redirect,
+    ))
 }
 
 fn route(
@@ -174,17 +153,17 @@ fn route(
     parts: &Parts,
     context: &RequestContext,
 ) -> Result<(Arc<Route>, Arc<Service>), StatusCode> {
-    let info = RequestInfo {
-        host: &context.host,
-        path: parts.uri.path(),
-        query: parts.uri.query().unwrap_or_default(),
-        method: &parts.method,
-        headers: &parts.headers,
-        client: context.client,
-    };
-    let routes = serving.routes(context.port, context.has_tls);
-    let routes = routes.ok_or(StatusCode::NOT_FOUND)?;
-    let route = routes.find(&info).ok_or(StatusCode::NOT_FOUND)?;
+    let info = context.info(parts);
+    // A browser may reuse a connection for a domain that has a TCP route (RFC 9110, 15.5.20).
+    let missing =
+        || match context.has_tls && serving.stream(context.port, Some(&context.host)).is_some() {
+            true => StatusCode::MISDIRECTED_REQUEST,
+            false => StatusCode::NOT_FOUND,
+        };
+    let routes = serving
+        .routes(context.port, context.has_tls)
+        .ok_or_else(missing)?;
+    let route = routes.find(&info).ok_or_else(missing)?;
     // The service may read `/%2Fadmin` as `/admin`, which another route protects.
     if let Some(path) = &request_path::lenient_reading(info.path) {
         let other = routes.find(&RequestInfo { path, ..info });
@@ -206,19 +185,28 @@ async fn serve(
     route: &Route,
     service: &Arc<Service>,
     mut parts: Parts,
-    body: Incoming,
+    mut body: RequestBody,
     context: &mut RequestContext,
     record: &mut Record,
 ) -> Response<ResponseBody> {
     let before = Before::new(&parts.headers);
-    let mut passed = 0;
+    let mut passed = Vec::new();
     let mut local = None;
     for middleware in &route.middlewares {
+        let Some(middleware) = middleware.for_request(&context.info(&parts)) else {
+            continue;
+        };
+        // Subrequests are boxed, or every request would allocate and copy their state.
         local = match middleware.forward_auth() {
-            Some(auth) => subrequests::before(proxy, auth, &mut parts, context).await,
+            Some(auth) => {
+                Box::pin(subrequests::before(
+                    proxy, auth, &mut parts, &mut body, context,
+                ))
+                .await
+            }
             None => middleware.before(&mut parts, context).await,
         };
-        passed += 1;
+        passed.push(middleware);
         if local.is_some() {
             break;
         }
@@ -227,10 +215,16 @@ async fn serve(
         Some(response) => response,
         None => forward(proxy, service, parts, body, context, record).await,
     };
-    for middleware in route.middlewares[..passed].iter().rev() {
+    for cookie in context.cookies.drain(..) {
+        response.headers_mut().append(header::SET_COOKIE, cookie);
+    }
+    for middleware in passed.into_iter().rev() {
         response = match middleware.error_page(response.status()) {
             Some((service, path)) => {
-                subrequests::error_page(proxy, service, &path, response, context).await
+                Box::pin(subrequests::error_page(
+                    proxy, service, &path, response, context,
+                ))
+                .await
             }
             None => after(middleware, &before, response, context),
         };
@@ -242,7 +236,7 @@ async fn forward(
     proxy: &Proxy,
     service: &Arc<Service>,
     mut parts: Parts,
-    body: Incoming,
+    mut body: RequestBody,
     context: &mut RequestContext,
     record: &mut Record,
 ) -> Response<ResponseBody> {
@@ -250,10 +244,8 @@ async fn forward(
     // Middlewares may have set some.
     drop_hop_headers(&mut parts.headers);
     parts.headers.remove(header::EXPECT);
-    context.forward(&mut parts.headers);
-    if let Some(host) = context.sent_host.take() {
-        parts.headers.insert(header::HOST, host);
-    }
+    parts.headers.remove(header::PROXY_AUTHORIZATION);
+    context.append_peer(&mut parts.headers);
     let cookie = service.spec.sticky.as_ref();
     let cookie = cookie.and_then(|sticky| cookie_value(&parts.headers, &sticky.cookie));
     let client = upgrade.map(|protocol| {
@@ -263,8 +255,23 @@ async fn forward(
         let tunnel = parts.extensions.remove::<Tunnel>();
         parts.extensions.remove::<OnUpgrade>().zip(tunnel)
     });
-    let left = context.max_body_bytes;
-    let request = Request::from_parts(parts, RequestBody::Client { body, left });
+    match &mut body {
+        RequestBody::Client { left, .. } => *left = context.max_body_bytes,
+        RequestBody::Whole(bytes) if bytes.len() as u64 > context.max_body_bytes => {
+            return plain(StatusCode::PAYLOAD_TOO_LARGE);
+        }
+        RequestBody::Whole(_) => {}
+    }
+    // Without the header, hyper drops the chunked body of a GET.
+    if parts.version == http::Version::HTTP_11
+        && hyper::body::Body::size_hint(&body).exact().is_none()
+    {
+        parts.headers.insert(
+            header::TRANSFER_ENCODING,
+            HeaderValue::from_static("chunked"),
+        );
+    }
+    let request = Request::from_parts(parts, body);
     let options = SendOptions {
         cookie: cookie.as_deref(),
         attempts: context.attempts,
@@ -311,45 +318,6 @@ fn to_client(sent: Sent, client: Option<(OnUpgrade, Tunnel)>) -> Response<Respon
         drop(tunnel);
     });
     response.map(|_| ResponseBody::whole(bytes::Bytes::new()))
-}
-
-fn cookie_value(headers: &HeaderMap, name: &str) -> Option<String> {
-    let cookies = headers.get_all(header::COOKIE).iter();
-    let cookies = cookies.filter_map(|value| value.to_str().ok());
-    let mut pairs = cookies.flat_map(|value| value.split(';'));
-    pairs.find_map(|pair| {
-        let (key, value) = pair.trim().split_once('=')?;
-        (key == name).then(|| value.to_owned())
-    })
-}
-
-fn new_cookie(sticky: &Sticky, mark: &str) -> String {
-    let mut cookie = format!("{}={mark}; Path=/", sticky.cookie);
-    if sticky.is_http_only {
-        cookie.push_str("; HttpOnly");
-    }
-    if sticky.is_secure {
-        cookie.push_str("; Secure");
-    }
-    cookie
-}
-
-/// Applies the swarm's error page to errors that the proxy itself generated.
-fn show_page(serving: &Serving, response: &mut Response<ResponseBody>) {
-    let Some(page) = &serving.table.error_page else {
-        return;
-    };
-    if !response.body().is_own() {
-        return;
-    }
-    let status = response.status();
-    let words = status.canonical_reason().unwrap_or_default();
-    let page = page
-        .replace("{status}", status.as_str())
-        .replace("{text}", words);
-    *response.body_mut() = ResponseBody::whole(page);
-    let html = HeaderValue::from_static("text/html; charset=utf-8");
-    response.headers_mut().insert(header::CONTENT_TYPE, html);
 }
 
 fn line(format: LogFormat, parts: &Parts, context: &RequestContext) -> Line {

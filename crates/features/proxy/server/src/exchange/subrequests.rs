@@ -1,7 +1,10 @@
 //! Subrequests to other services: forward auth and error pages.
 
+use std::time::Duration;
+
 use http::request::Parts;
 use http::{HeaderValue, Request, Response, StatusCode, Uri, header};
+use http_body_util::{BodyExt as _, Limited};
 
 use crate::context::RequestContext;
 use crate::middlewares::{ForwardAuth, plain};
@@ -11,31 +14,60 @@ use crate::response_body::ResponseBody;
 
 /// Size limit for the body of a subrequest's response.
 const MAX_PAGE_BYTES: usize = 1 << 20;
+/// For the answer of an auth service, as in Traefik.
+const AUTH_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Forward auth. Any response but a success goes to the client; no response denies the request.
 pub(super) async fn before(
     proxy: &Proxy,
     auth: &ForwardAuth,
     parts: &mut Parts,
-    context: &RequestContext,
+    body: &mut RequestBody,
+    context: &mut RequestContext,
 ) -> Option<Response<ResponseBody>> {
+    let size = |bytes: u64| usize::try_from(bytes).unwrap_or(usize::MAX);
     let mut request = auth.request(parts, context);
     super::headers::drop_hop_headers(request.headers_mut());
-    let Some(response) = proxy.subrequest_to_uri(request).await else {
-        return Some(plain(StatusCode::BAD_GATEWAY));
+    if let Some(limit) = auth.options.max_body_bytes {
+        let Ok(Ok(content)) = tokio::time::timeout(
+            AUTH_TIMEOUT,
+            Limited::new(&mut *body, size(limit)).collect(),
+        )
+        .await
+        else {
+            return Some(plain(StatusCode::UNAUTHORIZED));
+        };
+        let content = content.to_bytes();
+        *request.body_mut() = RequestBody::Whole(content.clone());
+        *body = RequestBody::Whole(content);
+    }
+    let answer = async {
+        let (head, body) = proxy
+            .ask_auth_service(request, &auth.options)
+            .await?
+            .into_parts();
+        Some((
+            head,
+            body.collect(auth.options.max_response_bytes.map_or(MAX_PAGE_BYTES, size))
+                .await,
+        ))
     };
-    if response.status().is_success() {
-        auth.copy(response.headers(), &mut parts.headers);
+    let Ok(Some((mut head, content))) = tokio::time::timeout(AUTH_TIMEOUT, answer).await else {
+        return Some(plain(StatusCode::INTERNAL_SERVER_ERROR));
+    };
+    let Some(content) = content else {
+        return Some(plain(StatusCode::UNAUTHORIZED));
+    };
+    if head.status.is_success() {
+        auth.copy(&head.headers, &mut parts.headers);
+        auth.note(&head.headers, context);
         return None;
     }
-    let (mut parts, body) = response.into_parts();
-    let Some(content) = body.collect(MAX_PAGE_BYTES).await else {
-        return Some(plain(StatusCode::BAD_GATEWAY));
-    };
-    parts.headers.remove(header::CONTENT_LENGTH);
-    parts.headers.remove(header::TRANSFER_ENCODING);
-    parts.headers.remove(header::CONNECTION);
-    Some(Response::from_parts(parts, ResponseBody::whole(content)))
+    head.headers.remove(header::CONTENT_LENGTH);
+    head.version = http::Version::HTTP_11;
+    super::headers::drop_hop_headers(&mut head.headers);
+    auth.resolve_location(&mut head.headers);
+    Some(Response::from_parts(head, ResponseBody::whole(content)))
 }
 
 /// Replaces an error response with a service's error page, if it has one.

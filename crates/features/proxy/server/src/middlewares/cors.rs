@@ -12,11 +12,15 @@ use crate::table::Cors;
 pub(crate) struct CorsRules {
     origins: Vec<String>,
     patterns: Vec<Pattern>,
-    /// The same for every origin that is allowed.
+    /// The same for every origin.
     always: Vec<(HeaderName, HeaderValue)>,
     /// For preflight requests.
     preflight: Vec<(HeaderName, HeaderValue)>,
 }
+
+/// Marks the answer to a preflight request.
+#[derive(Clone, Copy)]
+struct Preflight;
 
 impl CorsRules {
     pub fn new(cors: &Cors) -> Result<Self, MiddlewareError> {
@@ -48,12 +52,8 @@ impl CorsRules {
             header::ACCESS_CONTROL_ALLOW_HEADERS,
             headers,
         )?;
-        let age = cors.max_age_seconds.map(|seconds| seconds.to_string());
-        put(
-            &mut preflight,
-            header::ACCESS_CONTROL_MAX_AGE,
-            age.unwrap_or_default(),
-        )?;
+        let age = cors.max_age_seconds.unwrap_or(0).to_string();
+        put(&mut preflight, header::ACCESS_CONTROL_MAX_AGE, age)?;
         Ok(Self {
             origins: cors.origins.clone(),
             patterns: patterns.collect::<Result<_, _>>()?,
@@ -73,6 +73,7 @@ impl CorsRules {
             return None;
         }
         let mut response = plain(StatusCode::OK);
+        response.extensions_mut().insert(Preflight);
         *response.body_mut() = ResponseBody::whole(bytes::Bytes::new());
         response
             .headers_mut()
@@ -85,10 +86,17 @@ impl CorsRules {
         mut response: Response<ResponseBody>,
         origin: Option<&HeaderValue>,
     ) -> Response<ResponseBody> {
+        let is_preflight = response.extensions().get::<Preflight>().is_some();
         let headers: &mut HeaderMap = response.headers_mut();
         if let Some(allowed) = origin.and_then(|origin| self.allowed(origin)) {
             headers.insert(header::ACCESS_CONTROL_ALLOW_ORIGIN, allowed);
-            headers.extend(self.always.iter().cloned());
+        }
+        for (name, value) in self
+            .always
+            .iter()
+            .filter(|(name, _)| !is_preflight || name != header::ACCESS_CONTROL_EXPOSE_HEADERS)
+        {
+            headers.insert(name, value.clone());
         }
         headers.append(header::VARY, HeaderValue::from_static("Origin"));
         response

@@ -7,7 +7,7 @@ use super::{MiddlewareError, header_name, with_dashes};
 use crate::context::{RequestContext, forwarded};
 use crate::pattern::Pattern;
 use crate::request_body::RequestBody;
-use crate::table::Middleware;
+use crate::table::{AuthOptions, Middleware};
 
 #[derive(Debug)]
 pub(crate) struct ForwardAuth {
@@ -16,6 +16,7 @@ pub(crate) struct ForwardAuth {
     copied_pattern: Option<Pattern>,
     shown: Vec<HeaderName>,
     trusts_forwarded: bool,
+    pub options: AuthOptions,
 }
 
 impl ForwardAuth {
@@ -26,13 +27,14 @@ impl ForwardAuth {
             copied_pattern,
             shown,
             trusts_forwarded,
+            options,
         } = middleware
         else {
             return Err(MiddlewareError::Address(format!("{middleware:?}")));
         };
         let wrong = || MiddlewareError::Address(address.clone());
         let uri: Uri = address.parse().map_err(|_| wrong())?;
-        if uri.host().is_none() {
+        if uri.host().is_none() || !matches!(uri.scheme_str(), Some("http" | "https")) {
             return Err(wrong());
         }
         let names = |names: &[String]| {
@@ -47,13 +49,18 @@ impl ForwardAuth {
             copied_pattern: copied_pattern.as_deref().map(Pattern::new).transpose()?,
             shown: names(shown)?,
             trusts_forwarded: *trusts_forwarded,
+            options: AuthOptions::clone(options),
         })
     }
 
     /// The request to the auth service.
     pub fn request(&self, parts: &Parts, context: &RequestContext) -> Request<RequestBody> {
         let mut request = Request::new(RequestBody::Whole(bytes::Bytes::new()));
-        *request.method_mut() = Method::GET;
+        *request.method_mut() = if self.options.keeps_method {
+            parts.method.clone()
+        } else {
+            Method::GET
+        };
         *request.uri_mut() = self.uri.clone();
         *request.headers_mut() = self.headers(parts, context);
         request
@@ -62,20 +69,26 @@ impl ForwardAuth {
     fn headers(&self, parts: &Parts, context: &RequestContext) -> HeaderMap {
         let mut headers = HeaderMap::new();
         for (name, value) in &parts.headers {
-            let is_ours = forwarded(name) && !(self.trusts_forwarded && context.is_trusted);
-            let is_shown = self.shown.is_empty() || self.shown.contains(name);
+            let is_ours = forwarded(name) && !self.trusts_forwarded;
+            let is_shown = self.shown.is_empty() || self.shown.contains(name) || forwarded(name);
             let is_of_content = [header::CONTENT_LENGTH, header::TRANSFER_ENCODING].contains(name);
             if is_shown && !is_ours && !is_of_content && *name != header::HOST {
                 headers.append(name, value.clone());
             }
         }
+        let client = context.client.to_string();
+        match (self.trusts_forwarded, HeaderValue::from_str(&client)) {
+            (false, Ok(client)) => drop(headers.insert("x-forwarded-for", client)),
+            _ => context.append_peer(&mut headers),
+        }
         let path = parts.uri.path_and_query().map_or("/", |path| path.as_str());
         for (name, value) in [
             ("x-forwarded-method", parts.method.as_str()),
-            ("x-forwarded-proto", context.scheme()),
-            ("x-forwarded-host", &context.host_with_port()),
+            ("x-forwarded-proto", context.client_scheme()),
+            ("x-forwarded-host", context.host_with_port()),
             ("x-forwarded-uri", path),
-            ("x-forwarded-for", &context.client.to_string()),
+            ("x-forwarded-port", &context.public_port().to_string()),
+            ("x-real-ip", &client),
         ] {
             if let Ok(value) = HeaderValue::from_str(value)
                 && !(self.trusts_forwarded && headers.contains_key(name))
@@ -95,6 +108,45 @@ impl ForwardAuth {
         }
         for (name, value) in from.iter().filter(|(name, _)| self.is_copied(name)) {
             to.append(name, value.clone());
+        }
+    }
+
+    /// Takes the user and the cookies from a response that allows the request.
+    pub fn note(&self, from: &HeaderMap, context: &mut RequestContext) {
+        let user = self
+            .options
+            .user_header
+            .as_ref()
+            .and_then(|name| from.get(name)?.to_str().ok());
+        context.user = user.map(str::to_owned).or(context.user.take());
+        let is_named = |cookie: &&HeaderValue| {
+            let name = cookie.as_bytes().split(|byte| *byte == b'=').next();
+            self.options
+                .cookies
+                .iter()
+                .any(|it| name == Some(it.as_bytes()))
+        };
+        context.cookies.extend(
+            from.get_all(header::SET_COOKIE)
+                .iter()
+                .filter(is_named)
+                .cloned(),
+        );
+    }
+
+    /// A redirect to a path means a page of the auth service.
+    pub fn resolve_location(&self, headers: &mut HeaderMap) {
+        let resolved = || {
+            let path = headers
+                .get(header::LOCATION)?
+                .to_str()
+                .ok()
+                .filter(|it| it.starts_with('/') && !it.starts_with("//"))?;
+            let host = self.uri.authority()?.as_str().rsplit('@').next()?;
+            HeaderValue::try_from(format!("{}://{host}{path}", self.uri.scheme()?)).ok()
+        };
+        if let Some(location) = resolved().filter(|_| !self.options.keeps_location) {
+            headers.insert(header::LOCATION, location);
         }
     }
 
@@ -142,6 +194,7 @@ mod tests {
             copied_pattern: Some("^X-Auth-".to_owned()),
             shown: Vec::new(),
             trusts_forwarded: false,
+            options: Box::default(),
         });
         let mut request = headers(&[
             ("accept", "*/*"),

@@ -44,7 +44,10 @@ impl Headers {
             if *name == header::HOST
                 && let Some(host) = value
             {
-                context.sent_host = Some(host.clone());
+                context.authority = host.clone();
+                if let Ok(name) = http::uri::Authority::try_from(host.as_bytes()) {
+                    context.host = name.host().to_ascii_lowercase();
+                }
             }
         }
         change(&mut parts.headers, &self.request);
@@ -57,7 +60,7 @@ impl Headers {
     ) -> Response<ResponseBody> {
         change(response.headers_mut(), &self.response);
         if let Some((value, is_forced)) = &self.strict_transport
-            && (context.has_tls || *is_forced)
+            && (context.client_scheme() == "https" || *is_forced)
         {
             let name = header::STRICT_TRANSPORT_SECURITY;
             response.headers_mut().insert(name, value.clone());

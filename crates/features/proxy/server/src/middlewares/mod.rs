@@ -1,5 +1,6 @@
 //! Middlewares, compiled from the table's [`Middleware`].
 
+mod circuit_breaker;
 mod cors;
 mod forward_auth;
 mod hashes;
@@ -11,23 +12,29 @@ mod responses;
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
+use std::time::Instant;
 
 use http::request::Parts;
 use http::{HeaderName, HeaderValue, Response, StatusCode, header};
 use ipnet::IpNet;
 
+use crate::client_certificate::ClientCa;
 use crate::context::RequestContext;
+use crate::matcher::{Matcher, RequestInfo};
 use crate::pattern::{Pattern, PatternError};
 use crate::permit::Permit;
 use crate::response_body::ResponseBody;
-use crate::table::{Middleware, Redirect};
+use crate::table::{Middleware, RateKey, Redirect};
+use crate::template::Template;
 
+use circuit_breaker::CircuitBreaker;
 use cors::CorsRules;
 pub(crate) use forward_auth::ForwardAuth;
 use headers::Headers;
 use passwords::Passwords;
 use rate_limit::RateLimiter;
-pub(crate) use responses::{Before, after, plain, redirect_to};
+pub(crate) use responses::{Before, Generated, after, plain, to_scheme};
+use responses::{default_port, redirect_to};
 
 #[derive(Debug)]
 pub(crate) enum Action {
@@ -35,6 +42,7 @@ pub(crate) enum Action {
         scheme: String,
         port: Option<u16>,
         redirect: Redirect,
+        accepts_any_port: bool,
     },
     RedirectRegex {
         pattern: Pattern,
@@ -54,7 +62,7 @@ pub(crate) enum Action {
         ranges: Vec<IpNet>,
         depth: usize,
     },
-    RateLimit(RateLimiter),
+    RateLimit(RateLimiter, RateKey),
     InFlightLimit {
         limit: usize,
         now: Arc<AtomicUsize>,
@@ -66,6 +74,11 @@ pub(crate) enum Action {
         query: String,
     },
     Retry(u32),
+    ClientCertificate(ClientCa),
+    Respond(StatusCode, Option<Template>, Template),
+    When(Matcher, Box<Action>),
+    CircuitBreaker(Box<CircuitBreaker>, StatusCode),
+    ResponseLimit(u64),
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -76,6 +89,14 @@ pub(crate) enum MiddlewareError {
     Header(String),
     #[error("invalid address {0:?}")]
     Address(String),
+    #[error("it has no valid CA certificate in PEM")]
+    ClientCa,
+    #[error("{0}")]
+    Placeholder(String),
+    #[error("invalid status code {0}")]
+    Status(u16),
+    #[error("the expression is invalid or not supported")]
+    Expression,
 }
 
 impl Action {
@@ -85,9 +106,11 @@ impl Action {
                 scheme,
                 port,
                 redirect,
+                accepts_any_port,
             } => Self::RedirectScheme {
                 scheme: scheme.clone(),
                 port: *port,
+                accepts_any_port: *accepts_any_port,
                 redirect: *redirect,
             },
             Middleware::RedirectRegex {
@@ -137,7 +160,8 @@ impl Action {
                 average,
                 period_ms,
                 burst,
-            } => Self::RateLimit(RateLimiter::new(*average, *period_ms, *burst)),
+                key,
+            } => Self::RateLimit(RateLimiter::new(*average, *period_ms, *burst), key.clone()),
             Middleware::InFlightLimit(limit) => Self::InFlightLimit {
                 limit: *limit,
                 now: Arc::default(),
@@ -153,12 +177,45 @@ impl Action {
                 query: query.clone(),
             },
             Middleware::Retry(attempts) => Self::Retry(*attempts),
-            Middleware::StripPrefix(_)
-            | Middleware::StripPattern(_)
-            | Middleware::AddPrefix(_)
-            | Middleware::ReplacePath(_)
-            | Middleware::ReplacePathPattern { .. } => Self::Path(paths::Change::new(middleware)?),
+            other => Self::of_rules_and_paths(other)?,
         })
+    }
+
+    fn of_rules_and_paths(middleware: &Middleware) -> Result<Self, MiddlewareError> {
+        let template = |text: &String| Template::new(text).map_err(MiddlewareError::Placeholder);
+        Ok(match middleware {
+            Middleware::ClientCertificate(pem) => {
+                Self::ClientCertificate(ClientCa::new(pem).ok_or(MiddlewareError::ClientCa)?)
+            }
+            Middleware::Respond {
+                status,
+                location,
+                body,
+            } => Self::Respond(
+                status_code(*status)?,
+                location.as_ref().map(template).transpose()?,
+                template(body)?,
+            ),
+            Middleware::When(rule, then) => {
+                Self::When(Matcher::new(rule)?, Box::new(Self::new(then)?))
+            }
+            Middleware::CircuitBreaker(options) => Self::CircuitBreaker(
+                Box::new(CircuitBreaker::new(options).ok_or(MiddlewareError::Expression)?),
+                status_code(options.status)?,
+            ),
+            Middleware::ResponseLimit(bytes) => Self::ResponseLimit(*bytes),
+            other => Self::Path(paths::Change::new(other)?),
+        })
+    }
+
+    /// What applies to a request, once conditions are evaluated.
+    pub fn for_request(&self, request: &RequestInfo<'_>) -> Option<&Self> {
+        match self {
+            Self::When(matcher, then) => then
+                .for_request(request)
+                .filter(|_| matcher.matches(request)),
+            _ => Some(self),
+        }
     }
 
     /// Changes a request, or responds instead of the service. The caller handles forward auth ([`Action::forward_auth`]).
@@ -172,13 +229,34 @@ impl Action {
                 scheme,
                 port,
                 redirect,
-            } => responses::to_scheme(parts, context, scheme, *port, *redirect),
+                accepts_any_port,
+            } => {
+                let port_to_have =
+                    (!accepts_any_port).then(|| port.unwrap_or(default_port(scheme)));
+                (!responses::has_scheme(parts, context, scheme, port_to_have))
+                    .then(|| to_scheme(parts, context, scheme, *port, *redirect))
+            }
+            Self::ClientCertificate(ca) => ca
+                .check(context.client_chain.as_ref(), &mut parts.headers)
+                .err()
+                .map(plain),
+            Self::Respond(status, location, body) => {
+                let render = |it: &Template| it.render(parts, context);
+                Some(responses::fixed(
+                    *status,
+                    location.as_ref().map(render),
+                    render(body),
+                ))
+            }
             Self::RedirectRegex {
                 pattern,
                 replacement,
                 redirect,
             } => {
-                let changed = pattern.replace(&context.address(parts), replacement)?;
+                let address = context.address(parts);
+                let changed = pattern
+                    .replace(&address, replacement)
+                    .filter(|it| *it != address)?;
                 Some(redirect_to(&parts.method, &changed, *redirect))
             }
             Self::BasicAuth(passwords) => Passwords::check(passwords, parts, context).await,
@@ -194,8 +272,23 @@ impl Action {
                     client.is_some_and(|client| ranges.iter().any(|range| range.contains(&client)));
                 (!is_allowed).then(|| plain(StatusCode::FORBIDDEN))
             }
-            Self::RateLimit(limiter) => {
-                let wait = limiter.take(context.client)?;
+            _ => self.check_limit(parts, context),
+        }
+    }
+
+    fn check_limit(
+        &self,
+        parts: &Parts,
+        context: &mut RequestContext,
+    ) -> Option<Response<ResponseBody>> {
+        match self {
+            Self::CircuitBreaker(breaker, status) => {
+                let admitted_at = Some(Instant::now()).filter(|now| breaker.admits(*now));
+                context.admitted_at.push(admitted_at);
+                admitted_at.is_none().then(|| plain(*status))
+            }
+            Self::RateLimit(limiter, key) => {
+                let wait = limiter.take(key, parts, context)?;
                 let mut response = plain(StatusCode::TOO_MANY_REQUESTS);
                 let seconds = HeaderValue::from(wait.as_secs() + 1);
                 response.headers_mut().insert(header::RETRY_AFTER, seconds);
@@ -218,7 +311,7 @@ impl Action {
                 context.attempts = (*attempts).max(1);
                 None
             }
-            Self::ForwardAuth(_) | Self::Compress { .. } | Self::ErrorPages { .. } => None,
+            _ => None,
         }
     }
 }
@@ -251,6 +344,16 @@ impl Action {
     }
 }
 
+/// Compiles a middleware as the nodes will.
+///
+/// # Errors
+/// A message for the user who wrote its label.
+pub fn check_middleware(middleware: &Middleware) -> Result<(), String> {
+    Action::new(middleware)
+        .map(drop)
+        .map_err(|error| error.to_string())
+}
+
 /// CGI programs cannot tell `X_User` from `X-User`, so a client must not send either for a trusted header.
 fn with_dashes(name: &HeaderName) -> String {
     name.as_str().replace('_', "-")
@@ -258,4 +361,11 @@ fn with_dashes(name: &HeaderName) -> String {
 
 fn header_name(name: &str) -> Result<HeaderName, MiddlewareError> {
     HeaderName::from_bytes(name.as_bytes()).map_err(|_| MiddlewareError::Header(name.to_owned()))
+}
+
+fn status_code(status: u16) -> Result<StatusCode, MiddlewareError> {
+    let valid = StatusCode::from_u16(status)
+        .ok()
+        .filter(|it| !it.is_informational());
+    valid.ok_or(MiddlewareError::Status(status))
 }

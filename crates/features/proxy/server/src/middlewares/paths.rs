@@ -2,11 +2,11 @@
 //! replaced path in `X-Replaced-Path`.
 
 use http::request::Parts;
-use http::{HeaderName, HeaderValue, Uri};
+use http::{HeaderName, HeaderValue};
 
 use super::MiddlewareError;
 use crate::pattern::Pattern;
-use crate::request_path::{has_dot_segment, normalize_encoding, with_path};
+use crate::request_path::{decode_unreserved, has_dot_segment, normalize_encoding, with_path};
 use crate::table::Middleware;
 
 const PREFIX: HeaderName = HeaderName::from_static("x-forwarded-prefix");
@@ -20,6 +20,10 @@ pub(crate) enum Change {
     Replace(String),
     ReplacePattern(Pattern, String),
 }
+
+/// Marks a request whose whole path was stripped. It is sent as `/`, but the next change starts from nothing.
+#[derive(Clone, Copy)]
+struct EmptyPath;
 
 impl Change {
     pub fn new(middleware: &Middleware) -> Result<Self, MiddlewareError> {
@@ -51,10 +55,15 @@ impl Change {
     }
 
     fn rewrite(&self, parts: &mut Parts) {
-        let path = parts.uri.path();
+        let path = if parts.extensions.get::<EmptyPath>().is_some() {
+            ""
+        } else {
+            parts.uri.path()
+        };
         let cut = |rest: &str| {
-            let prefix = path[..path.len() - rest.len()].to_owned();
-            Some((format!("/{}", rest.trim_start_matches('/')), PREFIX, prefix))
+            let prefix = decode_unreserved(&path[..path.len() - rest.len()]);
+            let rest = rest.strip_prefix("%2F").unwrap_or(rest);
+            Some((rest.to_owned(), PREFIX, prefix))
         };
         let changed = match self {
             Self::Strip(prefixes) => prefixes
@@ -66,8 +75,8 @@ impl Change {
                 .find_map(|pattern| pattern.replace(path, ""))
                 .and_then(|rest| cut(&rest)),
             Self::Add(prefix) => {
-                let path = format!("{}{path}", prefix.trim_end_matches('/'));
-                set_path(&mut parts.uri, &path);
+                let path = format!("{prefix}{path}");
+                set_path(parts, &path);
                 return;
             }
             Self::Replace(to) => Some((to.clone(), REPLACED, path.to_owned())),
@@ -76,17 +85,24 @@ impl Change {
                 .map(|to| (to, REPLACED, path.to_owned())),
         };
         if let Some((to, name, was)) = changed
-            && set_path(&mut parts.uri, &to)
+            && set_path(parts, &to)
             && let Ok(was) = HeaderValue::from_str(&was)
         {
-            parts.headers.insert(name, was);
+            parts.headers.append(name, was);
         }
     }
 }
 
 /// The query stays. A path that no address can have changes nothing.
-fn set_path(uri: &mut Uri, path: &str) -> bool {
-    with_path(uri, path).map(|changed| *uri = changed).is_some()
+fn set_path(parts: &mut Parts, path: &str) -> bool {
+    match path {
+        "" => parts.extensions.insert(EmptyPath),
+        _ => parts.extensions.remove(),
+    };
+    let path = &format!("/{}", path.strip_prefix('/').unwrap_or(path));
+    with_path(&parts.uri, path)
+        .map(|changed| parts.uri = changed)
+        .is_some()
 }
 
 #[cfg(test)]

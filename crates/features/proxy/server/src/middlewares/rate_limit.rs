@@ -1,10 +1,14 @@
 //! Per-client rate limiting.
 
 use std::collections::HashMap;
-use std::net::IpAddr;
+use std::hash::{BuildHasher as _, Hash};
 use std::time::{Duration, Instant};
 
+use http::request::Parts;
 use parking_lot::Mutex;
+
+use crate::context::{RequestContext, addresses};
+use crate::table::RateKey;
 
 /// Clients that are tracked. Beyond that, idle ones are forgotten.
 const MAX_CLIENTS: usize = 65_536;
@@ -15,8 +19,8 @@ pub(crate) struct RateLimiter {
     cost: Duration,
     /// The burst: how far ahead of its rate a client may be.
     ahead: Duration,
-    /// When the client will have paid for all its requests.
-    paid: Mutex<HashMap<IpAddr, Instant>>,
+    /// When the client will have paid for all its requests, by the hash of its key.
+    paid: Mutex<HashMap<u64, Instant>>,
 }
 
 impl RateLimiter {
@@ -35,11 +39,24 @@ impl RateLimiter {
     }
 
     /// Counts a request; the time to wait if it is one too many.
-    pub fn take(&self, client: IpAddr) -> Option<Duration> {
-        self.take_at(client, Instant::now())
+    pub fn take(&self, key: &RateKey, parts: &Parts, context: &RequestContext) -> Option<Duration> {
+        let now = Instant::now();
+        match key {
+            RateKey::Client => self.take_at(context.client, now),
+            RateKey::Depth(depth) => self.take_at(context.client_at(parts, *depth), now),
+            RateKey::Except(ranges) => {
+                let mut clients = addresses(&parts.headers).rev().flatten();
+                self.take_at(
+                    clients.find(|it| !ranges.iter().any(|range| range.contains(it))),
+                    now,
+                )
+            }
+            RateKey::Header(name) => self.take_at(parts.headers.get(name), now),
+            RateKey::Host => self.take_at(&context.host, now),
+        }
     }
 
-    fn take_at(&self, client: IpAddr, now: Instant) -> Option<Duration> {
+    fn take_at(&self, client: impl Hash, now: Instant) -> Option<Duration> {
         if self.cost.is_zero() {
             return None;
         }
@@ -50,6 +67,7 @@ impl RateLimiter {
                 paid.clear();
             }
         }
+        let client = paid.hasher().hash_one(client);
         let due = paid.entry(client).or_insert(now);
         let start = (*due).max(now);
         let early = start.duration_since(now).saturating_sub(self.ahead);
@@ -68,7 +86,7 @@ mod tests {
     #[test]
     fn a_client_may_send_a_burst_and_then_the_average() {
         let limiter = RateLimiter::new(2, 1_000, 3);
-        let client = |host: u8| IpAddr::from([192, 0, 2, host]);
+        let client = |host: u8| [192, 0, 2, host];
         let start = Instant::now();
         let at = |host: u8, millis: u64| {
             limiter
@@ -81,6 +99,10 @@ mod tests {
         );
         assert!(at(2, 0));
         assert_eq!([at(1, 500), at(1, 500)], [true, false]);
-        assert!(RateLimiter::new(0, 1_000, 1).take(client(1)).is_none());
+        assert!(
+            RateLimiter::new(0, 1_000, 1)
+                .take_at(client(1), start)
+                .is_none()
+        );
     }
 }

@@ -8,11 +8,16 @@ use crate::context::RequestContext;
 use crate::response_body::ResponseBody;
 use crate::table::Redirect;
 
+/// Marks a response that the swarm's error page may replace.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Generated;
+
 /// A response with nothing but its status, as text.
 pub(crate) fn plain(status: StatusCode) -> Response<ResponseBody> {
     let text = format!("{}\n", status.canonical_reason().unwrap_or("Error"));
     let mut response = Response::new(ResponseBody::whole(text));
     *response.status_mut() = status;
+    response.extensions_mut().insert(Generated);
     let kind = HeaderValue::from_static("text/plain; charset=utf-8");
     response.headers_mut().insert(header::CONTENT_TYPE, kind);
     response
@@ -26,6 +31,19 @@ pub(crate) fn redirect_to(method: &Method, to: &str, redirect: Redirect) -> Resp
         (Redirect::Moved, false) => StatusCode::MOVED_PERMANENTLY,
         (Redirect::Moved, true) | (Redirect::Permanent, _) => StatusCode::PERMANENT_REDIRECT,
     };
+    // A replacement may have put a part of the path into the host.
+    let host = to
+        .split_once("://")
+        .filter(|(scheme, _)| !scheme.contains(['/', '?']))
+        .and_then(|(_, rest)| rest.split(['/', '?', '#']).next())
+        .unwrap_or_default();
+    let port = host
+        .rsplit([']', '@'])
+        .next()
+        .and_then(|it| it.split_once(':'));
+    if host.contains('%') || port.is_some_and(|(_, port)| port.parse::<u16>().is_err()) {
+        return plain(StatusCode::BAD_GATEWAY);
+    }
     let Ok(to) = HeaderValue::from_str(to) else {
         return plain(StatusCode::BAD_REQUEST);
     };
@@ -34,26 +52,55 @@ pub(crate) fn redirect_to(method: &Method, to: &str, redirect: Redirect) -> Resp
     response
 }
 
-pub(super) fn to_scheme(
+/// A response that a label defines.
+pub(super) fn fixed(
+    status: StatusCode,
+    location: Option<String>,
+    body: String,
+) -> Response<ResponseBody> {
+    let Ok(location) = location.map(HeaderValue::try_from).transpose() else {
+        return plain(StatusCode::BAD_REQUEST);
+    };
+    let mut response = plain(status).map(|_| ResponseBody::whole(body));
+    response.extensions_mut().clear();
+    response
+        .headers_mut()
+        .extend(location.map(|it| (header::LOCATION, it)));
+    response
+}
+
+pub(super) fn default_port(scheme: &str) -> u16 {
+    if scheme == "https" { 443 } else { 80 }
+}
+
+/// Whether a request has this scheme, and this port if one is given.
+pub(super) fn has_scheme(
+    parts: &Parts,
+    context: &RequestContext,
+    scheme: &str,
+    port: Option<u16>,
+) -> bool {
+    // An earlier middleware may have changed the header.
+    let is_forwarded = parts
+        .headers
+        .get("x-forwarded-proto")
+        .is_some_and(|it| it == scheme);
+    (context.scheme() == scheme || is_forwarded)
+        && port.is_none_or(|it| it == context.named_port().unwrap_or(default_port(scheme)))
+}
+
+pub(crate) fn to_scheme(
     parts: &Parts,
     context: &RequestContext,
     scheme: &str,
     port: Option<u16>,
     redirect: Redirect,
-) -> Option<Response<ResponseBody>> {
-    let usual = match scheme {
-        "https" => 443,
-        _ => 80,
-    };
-    let is_there = context.scheme() == scheme && port.unwrap_or(usual) == context.port;
-    if is_there {
-        return None;
-    }
-    let port = port.filter(|port| *port != usual);
+) -> Response<ResponseBody> {
+    let port = port.filter(|port| *port != default_port(scheme));
     let port = port.map(|port| format!(":{port}")).unwrap_or_default();
     let path = parts.uri.path_and_query().map_or("/", |path| path.as_str());
     let to = format!("{scheme}://{}{port}{path}", context.host);
-    Some(redirect_to(&parts.method, &to, redirect))
+    redirect_to(&parts.method, &to, redirect)
 }
 
 /// What middlewares need from the request when they handle its response.
@@ -82,9 +129,21 @@ pub(crate) fn after(
     action: &Action,
     before: &Before,
     response: Response<ResponseBody>,
-    context: &RequestContext,
+    context: &mut RequestContext,
 ) -> Response<ResponseBody> {
     match action {
+        Action::CircuitBreaker(breaker, _) => {
+            if let Some(at) = context.admitted_at.pop().flatten() {
+                breaker.record(response.status().as_u16(), at, std::time::Instant::now());
+            }
+            response
+        }
+        Action::ResponseLimit(bytes)
+            if hyper::body::Body::size_hint(response.body()).lower() > *bytes =>
+        {
+            plain(StatusCode::INTERNAL_SERVER_ERROR)
+        }
+        Action::ResponseLimit(bytes) => response.map(|it| it.limited(*bytes)),
         Action::Headers(headers) => headers.after(response, context),
         Action::Cors(cors) => cors.after(response, before.origin.as_ref()),
         Action::Compress {

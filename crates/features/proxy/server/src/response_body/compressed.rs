@@ -36,7 +36,7 @@ impl Compressed {
     pub fn poll_frame(
         &mut self,
         context: &mut Context<'_>,
-    ) -> Poll<Option<Result<Frame<Bytes>, hyper::Error>>> {
+    ) -> Poll<Option<Result<Frame<Bytes>, super::BodyError>>> {
         let Some(encoder) = &mut self.encoder else {
             return Poll::Ready(None);
         };

@@ -6,12 +6,15 @@ use std::pin::Pin;
 use std::task::{Context, Poll};
 
 use bytes::Bytes;
-use http_body_util::BodyExt as _;
+use http_body_util::{BodyExt as _, Limited};
 use hyper::body::{Body, Frame, Incoming, SizeHint};
 
+use crate::idle::SimpleExchange;
 use crate::pool::PooledConnection;
 use crate::record::Record;
 use compressed::Compressed;
+
+type BodyError = Box<dyn std::error::Error + Send + Sync>;
 
 /// When it ends, the connection to the task goes back to the pool, and the request is
 /// recorded.
@@ -19,6 +22,7 @@ use compressed::Compressed;
 pub(crate) struct ResponseBody {
     content: Content,
     pub record: Option<Box<Record>>,
+    pub exchange: Option<SimpleExchange>,
 }
 
 #[derive(Debug)]
@@ -29,6 +33,7 @@ enum Content {
         connection: Option<PooledConnection>,
     },
     Compressed(Box<Compressed>),
+    Limited(Box<Limited<ResponseBody>>),
 }
 
 impl ResponseBody {
@@ -36,6 +41,7 @@ impl ResponseBody {
         Self {
             content: Content::Whole(content.into()),
             record: None,
+            exchange: None,
         }
     }
 
@@ -44,6 +50,7 @@ impl ResponseBody {
         let mut response = Self {
             content,
             record: None,
+            exchange: None,
         };
         response.end_early();
         response
@@ -54,12 +61,18 @@ impl ResponseBody {
         Self {
             content: Content::Compressed(Box::new(Compressed::new(self))),
             record: None,
+            exchange: None,
         }
     }
 
-    /// Whether the proxy generated it.
-    pub fn is_own(&self) -> bool {
-        matches!(self.content, Content::Whole(_))
+    /// Fails after this many bytes.
+    pub fn limited(self, bytes: u64) -> Self {
+        let limited = Limited::new(self, usize::try_from(bytes).unwrap_or(usize::MAX));
+        Self {
+            content: Content::Limited(Box::new(limited)),
+            record: None,
+            exchange: None,
+        }
     }
 
     /// Releases the connection at once if no body follows.
@@ -74,19 +87,19 @@ impl ResponseBody {
 
     /// The whole content, if it has at most that many bytes.
     pub async fn collect(self, limit: usize) -> Option<Bytes> {
-        let limited = http_body_util::Limited::new(self, limit);
+        let limited = Limited::new(self, limit);
         limited.collect().await.ok().map(|all| all.to_bytes())
     }
 }
 
 impl Body for ResponseBody {
     type Data = Bytes;
-    type Error = hyper::Error;
+    type Error = BodyError;
 
     fn poll_frame(
         self: Pin<&mut Self>,
         context: &mut Context<'_>,
-    ) -> Poll<Option<Result<Frame<Bytes>, hyper::Error>>> {
+    ) -> Poll<Option<Result<Frame<Bytes>, BodyError>>> {
         let this = self.get_mut();
         let frame = match &mut this.content {
             Content::Whole(bytes) if bytes.is_empty() => None,
@@ -98,8 +111,9 @@ impl Body for ResponseBody {
                 {
                     connection.release();
                 }
-                frame
+                frame.map(|it| it.map_err(BodyError::from))
             }
+            Content::Limited(body) => std::task::ready!(Pin::new(&mut **body).poll_frame(context)),
             Content::Compressed(compressed) => std::task::ready!(compressed.poll_frame(context)),
         };
         if let (Some(record), Some(Ok(frame))) = (&mut this.record, &frame) {
@@ -114,6 +128,7 @@ impl Body for ResponseBody {
             Content::Whole(bytes) => bytes.is_empty(),
             Content::Passed { body, .. } => body.is_end_stream(),
             Content::Compressed(_) => false,
+            Content::Limited(body) => body.is_end_stream(),
         }
     }
 
@@ -122,6 +137,7 @@ impl Body for ResponseBody {
             Content::Whole(bytes) => SizeHint::with_exact(bytes.len() as u64),
             Content::Passed { body, .. } => body.size_hint(),
             Content::Compressed(_) => SizeHint::default(),
+            Content::Limited(body) => body.size_hint(),
         }
     }
 }

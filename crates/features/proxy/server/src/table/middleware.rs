@@ -3,7 +3,7 @@
 use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
 
-use super::Redirect;
+use super::{Redirect, Rule, is_default};
 
 /// Patterns are regular expressions as Go has them; replacements name their groups: `$1`, `${name}`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -14,6 +14,9 @@ pub enum Middleware {
         scheme: String,
         port: Option<u16>,
         redirect: Redirect,
+        /// A request with the scheme passes, whatever its port.
+        #[serde(default, skip_serializing_if = "is_default")]
+        accepts_any_port: bool,
     },
     /// Replaces in the whole URL, and redirects if that changes it.
     #[serde(rename = "to_address")]
@@ -50,6 +53,8 @@ pub enum Middleware {
         /// Headers of the request that it sees; all if none is named.
         shown: Vec<String>,
         trusts_forwarded: bool,
+        #[serde(default, skip_serializing_if = "is_default")]
+        options: Box<AuthOptions>,
     },
     StripPrefix(Vec<String>),
     StripPattern(Vec<String>),
@@ -73,6 +78,8 @@ pub enum Middleware {
         average: u64,
         period_ms: u64,
         burst: u64,
+        #[serde(default, skip_serializing_if = "is_default")]
+        key: RateKey,
     },
     #[serde(rename = "at_once")]
     InFlightLimit(usize),
@@ -86,6 +93,102 @@ pub enum Middleware {
     },
     /// Tasks to try in all. Idempotent requests are retried even without it.
     Retry(u32),
+    /// Requires a TLS client certificate that one of these CAs, in PEM, has issued.
+    ClientCertificate(String),
+    /// Responds instead of the service. The texts are [templates](crate::Template).
+    Respond {
+        status: u16,
+        location: Option<String>,
+        body: String,
+    },
+    /// Applies a middleware to the requests that match. Not for forward auth, error pages or client certificates.
+    When(Rule, Box<Middleware>),
+    CircuitBreaker(BreakerOptions),
+    /// A larger response is replaced by a 500, or aborted if its length is not known beforehand.
+    ResponseLimit(u64),
+}
+
+impl Middleware {
+    /// Redirects requests without TLS to port 443.
+    #[must_use]
+    pub fn to_https(redirect: Redirect) -> Self {
+        Self::RedirectScheme {
+            scheme: "https".to_owned(),
+            port: None,
+            redirect,
+            accepts_any_port: true,
+        }
+    }
+
+    /// A response without a body.
+    #[must_use]
+    pub fn status(status: u16) -> Self {
+        Self::Respond {
+            status,
+            location: None,
+            body: String::new(),
+        }
+    }
+
+    /// Whether release be4ad317 served its routes without it.
+    pub(super) fn was_ignored(&self) -> bool {
+        matches!(self, Self::CircuitBreaker(_) | Self::ResponseLimit(_))
+    }
+
+    /// Whether release be4ad317 cannot decode it, or would ask another auth service.
+    pub(super) fn is_extension(&self) -> bool {
+        match self {
+            Self::ClientCertificate(_) | Self::Respond { .. } | Self::When(..) => true,
+            Self::ForwardAuth { options, .. } => {
+                options.backend.is_some() || options.max_body_bytes.is_some()
+            }
+            _ => false,
+        }
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BreakerOptions {
+    /// In Traefik's syntax: `NetworkErrorRatio() > 0.5`.
+    pub expression: String,
+    pub check_ms: u64,
+    pub fallback_ms: u64,
+    pub recovery_ms: u64,
+    /// For the requests that it refuses.
+    pub status: u16,
+}
+
+/// The less common options of forward auth.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct AuthOptions {
+    /// The auth service in the table, if its name there is not the host and port of the address.
+    pub backend: Option<String>,
+    pub skips_verification: bool,
+    pub keeps_method: bool,
+    /// A relative `Location` is not resolved against the address.
+    pub keeps_location: bool,
+    /// The auth service gets the request's body, which may have this size.
+    pub max_body_bytes: Option<u64>,
+    pub max_response_bytes: Option<u64>,
+    /// Cookies of its response that the client gets.
+    pub cookies: Vec<String>,
+    /// The header of its response with the user, for the access log.
+    pub user_header: Option<String>,
+}
+
+/// Which requests share a rate limit.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum RateKey {
+    #[default]
+    Client,
+    /// The address this far from the right in `X-Forwarded-For`.
+    Depth(usize),
+    /// The last address in `X-Forwarded-For` outside these ranges.
+    Except(Vec<IpNet>),
+    Header(String),
+    Host,
 }
 
 /// An empty value removes the header.

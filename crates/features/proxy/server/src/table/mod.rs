@@ -3,6 +3,8 @@
 
 mod middleware;
 mod rule;
+mod tls_policy;
+mod wire;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -10,8 +12,11 @@ use std::net::SocketAddr;
 use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
 
-pub use middleware::{Cors, HeaderChange, Middleware, StrictTransport};
+pub use middleware::{
+    AuthOptions, BreakerOptions, Cors, HeaderChange, Middleware, RateKey, StrictTransport,
+};
 pub use rule::Rule;
+pub use tls_policy::{TlsPolicies, TlsPolicy};
 
 /// Everything that is needed to route a request.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -53,10 +58,16 @@ impl Default for Table {
 pub struct Entry {
     /// Redirects requests without TLS to this HTTPS port, ahead of all routes.
     pub to_https: Option<ToHttps>,
+    /// The names of the routes to which that does not apply.
+    pub not_redirected: BTreeSet<String>,
     /// Trusted proxies, whose `X-Forwarded-*` headers and PROXY protocol are accepted.
     pub trusted: Vec<IpNet>,
     /// Connections of `trusted` begin with the PROXY protocol's header.
     pub proxy_protocol: bool,
+    /// The client is the peer, even if that is a trusted proxy, as in Traefik.
+    pub peer_is_client: bool,
+    #[serde(skip_serializing_if = "is_default")]
+    pub tls: TlsPolicies,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -79,6 +90,7 @@ pub enum Redirect {
 
 /// Sends the requests that match a rule, at one port, to a target.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(from = "wire::WireRoute", into = "wire::WireRoute")]
 pub struct Route {
     pub name: String,
     pub port: u16,
@@ -86,7 +98,7 @@ pub struct Route {
     pub rule: Rule,
     /// The matching route with the highest priority wins.
     pub priority: u64,
-    #[serde(default, rename = "steps")]
+
     pub middlewares: Vec<Middleware>,
     pub target: Target,
 }
@@ -146,14 +158,22 @@ pub struct Sticky {
     pub is_secure: bool,
     #[serde(default)]
     pub is_http_only: bool,
+    /// `Path`, `SameSite` and others, by name.
+    #[serde(default)]
+    pub attributes: BTreeMap<String, String>,
 }
 
 /// An active health check. A task that fails it is skipped.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
 pub struct HealthCheck {
     pub path: String,
     pub interval_ms: u64,
     pub timeout_ms: u64,
+    /// These default to those of the task.
+    pub port: Option<u16>,
+    pub scheme: Option<Scheme>,
+    pub host: Option<String>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -182,6 +202,10 @@ impl std::fmt::Debug for Certificate {
             .field("names", &self.names)
             .finish_non_exhaustive()
     }
+}
+
+fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+    *value == T::default()
 }
 
 #[cfg(test)]

@@ -39,6 +39,16 @@ pub enum Rule {
 }
 
 impl Rule {
+    /// The domains that it names, wildcards included.
+    #[must_use]
+    pub fn domains(&self) -> Vec<&str> {
+        match self {
+            Self::Host(name) => vec![name],
+            Self::All(rules) | Self::Any(rules) => rules.iter().flat_map(Self::domains).collect(),
+            _ => Vec::new(),
+        }
+    }
+
     /// The domains of which a request must have one, or `None` if it may have any. Routes are indexed by them.
     #[must_use]
     pub fn hosts(&self) -> Option<Vec<&str>> {

@@ -43,3 +43,22 @@ fn middlewares_keep_their_released_form() {
     let middlewares: Vec<Middleware> = serde_json::from_value(released.clone()).unwrap();
     assert_eq!(json!(middlewares), released);
 }
+
+#[test]
+fn a_route_with_a_newer_middleware_is_disabled_for_older_nodes() {
+    let route = Route {
+        name: "a".to_owned(),
+        port: 443,
+        has_tls: true,
+        rule: super::Rule::Host("a.example".to_owned()),
+        priority: 1,
+        middlewares: vec![Middleware::ClientCertificate(String::new())],
+        target: super::Target::Service("a".to_owned()),
+    };
+    let sent = json!(route);
+    assert_eq!(
+        (&sent["steps"], &sent["target"]),
+        (&json!([]), &json!("closed"))
+    );
+    assert_eq!(serde_json::from_value::<Route>(sent).unwrap(), route);
+}

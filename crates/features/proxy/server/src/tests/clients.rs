@@ -74,3 +74,131 @@ async fn a_client_that_says_nothing_loses_its_connection() {
         );
     }
 }
+
+#[tokio::test]
+async fn behind_a_load_balancer_each_client_has_its_own_limit() {
+    let proxy = TestProxy::open(&[echo().await], |table, port| {
+        table.connections_of_client = 1;
+        table.entries.insert(
+            port,
+            Entry {
+                trusted: vec!["127.0.0.1/32".parse().unwrap()],
+                proxy_protocol: true,
+                ..Entry::default()
+            },
+        );
+    })
+    .await;
+    let mut open = Vec::new();
+    for (client, is_served) in [(1, true), (2, true), (1, false)] {
+        let mut stream = proxy.connect().await;
+        let request = format!(
+            "PROXY TCP4 192.0.2.{client} 192.0.2.9 1 80\r\nGET / HTTP/1.1\r\nHost: {NAME}\r\n\r\n"
+        );
+        stream.write_all(request.as_bytes()).await.unwrap();
+        assert_eq!(stream.read_u8().await.is_ok(), is_served);
+        open.push(stream);
+    }
+}
+
+#[tokio::test]
+async fn no_byte_is_lost_while_a_connection_is_idle() {
+    const LENGTH: usize = 32 << 20;
+    let respond = crate::table::Middleware::Respond {
+        status: 200,
+        location: None,
+        body: "~".repeat(LENGTH),
+    };
+    let proxy = TestProxy::open(&[], |table, _| table.routes[0].middlewares.push(respond)).await;
+    let mut stream = proxy.connect().await;
+    // Pauses between requests, within a head, and before the client reads a response.
+    for part in [
+        "GET / HTTP/1.1\r\nHost: b\r\n\r\n",
+        "GET / HTTP/1.1\r\nHost: b\r\n\r\nGET / HT",
+        "TP/1.1\r\nHost: a.test\r\n\r\n",
+    ] {
+        stream.write_all(part.as_bytes()).await.unwrap();
+        tokio::time::sleep(std::time::Duration::from_millis(1_200)).await;
+    }
+    stream.write_all(b"GET / HTTP/1.0\r\n\r\n").await.unwrap();
+    let mut all = String::new();
+    stream.read_to_string(&mut all).await.unwrap();
+    assert_eq!(
+        (
+            all.matches(" 404 ").count(),
+            all.rfind('~').unwrap() + 1 - all.find('~').unwrap()
+        ),
+        (3, LENGTH)
+    );
+}
+
+#[tokio::test]
+async fn a_request_waits_for_a_new_task_to_listen() {
+    let proxy = TestProxy::open(&[], |_, _| {}).await;
+    let socket = tokio::net::TcpSocket::new_v4().unwrap();
+    socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
+    let address = socket.local_addr().unwrap();
+    proxy.shared.set_tasks("a", &[address].into());
+    let task = async {
+        while !proxy.shared.failing.has(&address) {
+            tokio::task::yield_now().await;
+        }
+        let (mut stream, _) = socket.listen(1).unwrap().accept().await.unwrap();
+        stream.read_u8().await.unwrap();
+        stream
+            .write_all(b"HTTP/1.1 204 No Content\r\n\r\n")
+            .await
+            .unwrap();
+        stream
+    };
+    let (answer, _open) = tokio::join!(proxy.get(NAME, ""), task);
+    assert!(answer.starts_with("HTTP/1.1 204"), "{answer}");
+}
+
+#[tokio::test]
+async fn a_chunked_body_over_the_limit_is_refused() {
+    let task = serve(|mut stream| async move { _ = stream.read_to_end(&mut Vec::new()).await });
+    let proxy = TestProxy::open(&[task.await], |table, _| {
+        table.routes[0]
+            .middlewares
+            .push(crate::table::Middleware::BodyLimit(2))
+    })
+    .await;
+    let answer = proxy
+        .get(NAME, "Transfer-Encoding: chunked\r\n\r\n3\r\nabc\r\n0\r\n")
+        .await;
+    assert!(answer.starts_with("HTTP/1.1 413"), "{answer}");
+}
+
+#[tokio::test]
+async fn the_redirect_of_a_port_spares_named_routes_and_terminated_tls() {
+    let proxy = TestProxy::open(&[echo().await], |table, port| {
+        let secure = Route {
+            name: "b".to_owned(),
+            port: 443,
+            has_tls: true,
+            rule: Rule::Host("b.test".to_owned()),
+            ..table.routes[0].clone()
+        };
+        table.routes.push(secure);
+        let entry = table.entries.get_mut(&port).unwrap();
+        entry.to_https = Some(crate::table::ToHttps {
+            port: 443,
+            redirect: crate::table::Redirect::Moved,
+        });
+        entry.not_redirected.insert("a".to_owned());
+        entry.trusted.push("127.0.0.1/32".parse().unwrap());
+    })
+    .await;
+    for (host, header, status) in [
+        (NAME, "", "200"),
+        ("b.test", "", "301"),
+        ("b.test", "X-Forwarded-Proto: https\r\n", "200"),
+    ] {
+        assert_eq!(
+            &proxy.get(host, header).await[9..12],
+            status,
+            "{host} {header}"
+        );
+    }
+}

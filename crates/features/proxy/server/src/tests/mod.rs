@@ -14,7 +14,6 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 
-use crate::certificates::{HTTP, server};
 use crate::shared::Shared;
 use crate::table::{Entry, Route, Rule, Service, Table, Target};
 use crate::worker::{self, Ports, WorkerConfig};
@@ -41,13 +40,9 @@ impl TestProxy {
         shared.set_table(table);
         let (ports, ports_receiver) = watch::channel(Ports::new());
         let (shutdown, is_shutting_down) = watch::channel(false);
-        let tls = |protocols| server(&shared.certificates, shared.provider(), protocols).unwrap();
         let config = WorkerConfig {
             ports: ports_receiver,
             is_shutting_down,
-            clients: Arc::default(),
-            tls: tls(&HTTP),
-            stream_tls: tls(&[]),
         };
         tokio::spawn(worker::run(Arc::clone(&shared), config));
         let listener = Arc::new(listener.into_std().unwrap());

@@ -32,7 +32,7 @@ fn certificate(name: &str) -> Certificate {
 async fn secure_talker(name: &'static str) -> SocketAddr {
     let shared = Shared::new().unwrap();
     shared.set_certificates(&[certificate(name)]);
-    let tls = server(&shared.certificates, shared.provider(), &[]).unwrap();
+    let tls = Arc::clone(&shared.tls.stream);
     let acceptor = TlsAcceptor::from(tls);
     serve(move |stream| {
         let acceptor = acceptor.clone();

@@ -1,0 +1,35 @@
+//! The cookie of sticky sessions.
+
+use http::{HeaderMap, header};
+
+use crate::table::Sticky;
+
+pub(super) fn cookie_value(headers: &HeaderMap, name: &str) -> Option<String> {
+    let cookies = headers.get_all(header::COOKIE).iter();
+    let cookies = cookies.filter_map(|value| value.to_str().ok());
+    let mut pairs = cookies.flat_map(|value| value.split(';'));
+    pairs.find_map(|pair| {
+        let (key, value) = pair.trim().split_once('=')?;
+        (key == name).then(|| value.to_owned())
+    })
+}
+
+pub(super) fn new_cookie(sticky: &Sticky, mark: &str) -> String {
+    let mut cookie = format!("{}={mark}", sticky.cookie);
+    if !sticky.attributes.contains_key("Path") {
+        cookie.push_str("; Path=/");
+    }
+    cookie.extend(
+        sticky
+            .attributes
+            .iter()
+            .map(|(name, value)| format!("; {name}={value}")),
+    );
+    if sticky.is_http_only {
+        cookie.push_str("; HttpOnly");
+    }
+    if sticky.is_secure {
+        cookie.push_str("; Secure");
+    }
+    cookie
+}
