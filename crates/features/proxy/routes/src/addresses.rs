@@ -11,6 +11,8 @@ pub struct Address {
     /// `https://shop.example.com/api`, or `db.example.com:443` for what is not HTTP.
     pub url: String,
     pub host: String,
+    /// The key of its request counters.
+    pub backend: String,
     pub service_ids: BTreeSet<String>,
 }
 
@@ -19,16 +21,26 @@ impl Routing {
     #[must_use]
     pub fn addresses(&self) -> Vec<Address> {
         let services = |target: &Target| match target {
-            Target::Service(name) => Some(self.backends.get(name)?.service_ids.clone()),
+            Target::Service(name) => {
+                Some((name.clone(), self.backends.get(name)?.service_ids.clone()))
+            }
             Target::Disabled => None,
         };
         let mut addresses = BTreeSet::new();
-        for route in &self.table.routes {
+        // A router with TLS and all entry points is on port 80 too, where no client looks for it.
+        for route in self
+            .table
+            .routes
+            .iter()
+            .filter(|it| !it.has_tls || it.port != 80)
+        {
             let is_redirect = route
                 .middlewares
                 .iter()
                 .any(|middleware| matches!(middleware, Middleware::RedirectScheme { .. }));
-            let Some(service_ids) = services(&route.target).filter(|_| !is_redirect) else {
+            let Some((backend, service_ids)) =
+                services(&route.target).filter(|_| route.has_tls || !is_redirect)
+            else {
                 continue;
             };
             let scheme = if route.has_tls { "https" } else { "http" };
@@ -40,15 +52,19 @@ impl Routing {
                 addresses.insert(Address {
                     url: format!("{scheme}://{host}{port}{path}"),
                     host: host.to_owned(),
+                    backend: backend.clone(),
                     service_ids: service_ids.clone(),
                 });
             }
         }
         for stream in &self.table.streams {
-            if let (Some(service_ids), Some(host)) = (services(&stream.target), &stream.host) {
+            if let (Some((backend, service_ids)), Some(host)) =
+                (services(&stream.target), &stream.host)
+            {
                 addresses.insert(Address {
                     url: format!("{host}:{}", stream.port),
                     host: host.clone(),
+                    backend,
                     service_ids,
                 });
             }
@@ -76,7 +92,7 @@ impl Routing {
 }
 
 /// The domains of a rule, each with its first path.
-fn hosts_and_paths(rule: &Rule) -> Vec<(&str, &str)> {
+pub(crate) fn hosts_and_paths(rule: &Rule) -> Vec<(&str, &str)> {
     match rule {
         Rule::Host(name) => vec![(name.as_str(), "")],
         Rule::Any(rules) => rules.iter().flat_map(hosts_and_paths).collect(),

@@ -2,17 +2,27 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use skep_proxy::table::{Entry, Middleware, Route, Rule, Service, Stream, Table, Target, ToHttps};
+use skep_proxy::table::{
+    Entry, Middleware, Route, Rule, Service, Stream, Table, Target, TlsPolicy, ToHttps,
+};
 
 use crate::domains::check_domain;
-use crate::{AcmeAccount, Backend, CertificateRequest, Issuer, Problem, Routing, ServiceInfo};
+use crate::owners::{self, Origin};
+use crate::{Backend, CertificateRequest, Issuer, Problem, Routing, ServiceInfo, Settings};
 
 pub(crate) const HTTP: u16 = 80;
 pub(crate) const HTTPS: u16 = 443;
+/// The target of routes that a middleware answers.
+const NO_BACKEND: &str = "noop@internal";
 
 #[derive(Debug, Default)]
 pub(crate) struct Builder {
-    sites: Routing,
+    pub sites: Routing,
+    pub settings: Settings,
+    /// Whose labels are being read.
+    pub current: Origin,
+    /// By the name of a route.
+    origins: BTreeMap<String, Origin>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -37,6 +47,31 @@ pub(crate) fn hosts_in(text: &str) -> impl Iterator<Item = &str> {
 }
 
 impl Builder {
+    pub fn new(settings: &Settings) -> Self {
+        Self {
+            settings: settings.clone(),
+            ..Self::default()
+        }
+    }
+
+    /// The routes that follow are this service's.
+    pub fn begin(&mut self, service: &ServiceInfo, is_traefik: bool) {
+        self.current = Origin {
+            name: service.name.clone(),
+            id: service.id.clone(),
+            is_traefik,
+        };
+    }
+
+    pub fn no_backend(&mut self) -> String {
+        self.table()
+            .services
+            .entry(NO_BACKEND.to_owned())
+            .or_default()
+            .has_no_port = true;
+        NO_BACKEND.to_owned()
+    }
+
     pub fn problem(&mut self, service: &ServiceInfo, label: &str, text: impl Into<String>) {
         self.problem_of(&service.id, label, text);
     }
@@ -72,6 +107,7 @@ impl Builder {
         middlewares: &[Middleware],
         target: Option<&str>,
     ) {
+        self.origins.insert(name.to_owned(), self.current.clone());
         for listener in listeners {
             self.entry(listener.port);
             self.sites.table.routes.push(Route {
@@ -88,6 +124,8 @@ impl Builder {
 
     /// Adds a TCP route, selected by SNI.
     pub fn stream(&mut self, stream: Stream) {
+        self.origins
+            .insert(stream.name.clone(), self.current.clone());
         self.entry(stream.port);
         self.sites.table.streams.push(stream);
     }
@@ -98,10 +136,6 @@ impl Builder {
             let rule = Rule::Host(host.to_ascii_lowercase());
             self.route(name, listeners, &rule, u64::MAX, &[], None);
         }
-    }
-
-    pub fn account(&mut self) -> &mut AcmeAccount {
-        &mut self.sites.account
     }
 
     /// Requests a certificate, unless others already cover all its domains.
@@ -115,7 +149,53 @@ impl Builder {
         }
     }
 
+    /// The redirect and the default TLS options of Traefik's entry points are for its routers.
+    fn exempt_from_entry_points(&mut self) {
+        let Table {
+            routes,
+            streams,
+            entries,
+            ..
+        } = &mut self.sites.table;
+        let routes = routes
+            .iter()
+            .map(|it| (&it.name, it.port, it.rule.domains()));
+        let streams = streams
+            .iter()
+            .map(|it| (&it.name, it.port, Vec::from_iter(it.host.as_deref())));
+        let (traefik, others): (Vec<_>, Vec<_>) = routes
+            .chain(streams)
+            .partition(|it| self.origins.get(it.0).is_none_or(|it| it.is_traefik));
+        for (name, port, _) in &others {
+            if let Some(entry) = entries.get_mut(port).filter(|it| it.to_https.is_some()) {
+                entry.not_redirected.insert(String::clone(name));
+            }
+        }
+        // Traefik's come first, because they may share a domain with the others.
+        for (routes, is_exempt) in [(traefik, false), (others, true)] {
+            for (_, port, domains) in routes {
+                let Some(entry) = entries
+                    .get_mut(&port)
+                    .filter(|it| it.tls.0.contains_key(""))
+                else {
+                    continue;
+                };
+                for domain in domains {
+                    let policy: TlsPolicy = entry
+                        .tls
+                        .of(domain)
+                        .filter(|_| !is_exempt)
+                        .cloned()
+                        .unwrap_or_default();
+                    entry.tls.0.entry(domain.to_owned()).or_insert(policy);
+                }
+            }
+        }
+    }
+
     pub fn finish(mut self) -> Routing {
+        owners::settle(&mut self.sites, &self.origins, &self.settings.owners);
+
         // Without routes, no port is opened.
         if self.sites.table.routes.is_empty() && self.sites.table.streams.is_empty() {
             self.sites.table.entries.clear();
@@ -129,12 +209,25 @@ impl Builder {
         {
             self.entry(HTTP);
         }
+        self.exempt_from_entry_points();
         let mut covered = BTreeSet::new();
-        self.sites.certificates.retain(|wanted| {
-            let is_new = wanted.names.iter().any(|name| !covered.contains(name));
-            covered.extend(wanted.names.iter().cloned());
+        let mut requests = Vec::from_iter(self.sites.certificates);
+        requests.sort_by_key(|it| (it.from.clone(), std::cmp::Reverse(it.names.len())));
+        requests.retain(|wanted| {
+            let is_new = wanted.names.iter().any(|name| {
+                [Issuer::Acme, wanted.from.clone()]
+                    .into_iter()
+                    .all(|from| !covered.contains(&(name.clone(), from)))
+            });
+            covered.extend(
+                wanted
+                    .names
+                    .iter()
+                    .map(|name| (name.clone(), wanted.from.clone())),
+            );
             is_new
         });
+        self.sites.certificates = requests.into_iter().collect();
         self.sites
     }
 }
@@ -149,6 +242,11 @@ pub(crate) struct EntryPoint {
     pub port: u16,
     pub has_tls: bool,
     pub is_default: bool,
+    /// A Traefik in the swarm defines it. Otherwise its settings are assumed from its name.
+    pub is_defined: bool,
+    pub resolver: Option<String>,
+    /// The domains of its certificates.
+    pub domains: Vec<String>,
     pub to_https: Option<ToHttps>,
     pub middlewares: Vec<String>,
 }

@@ -1,6 +1,6 @@
 //! Chooses each domain's certificate issuer.
 
-pub(crate) use skep_objects::labels::routes::check_domain;
+pub(crate) use skep_objects::labels::routes::{ascii_domain, check_domain};
 
 use crate::Issuer;
 
@@ -18,7 +18,7 @@ const PRIVATE: [&str; 10] = [
     "intranet",
 ];
 
-/// Private domains get a self-signed certificate, since no public CA issues one.
+/// Private domains get a certificate from the swarm's CA, since no public CA issues one.
 pub(crate) fn issuer(name: &str) -> Issuer {
     let is_private = |ending: &str| {
         let before = name.strip_suffix(ending);
@@ -26,7 +26,7 @@ pub(crate) fn issuer(name: &str) -> Issuer {
     };
     let is_address = name.parse::<std::net::IpAddr>().is_ok();
     if is_address || !name.contains('.') || PRIVATE.iter().any(|ending| is_private(ending)) {
-        return Issuer::SelfSigned;
+        return Issuer::Private;
     }
     Issuer::Acme
 }
@@ -39,11 +39,11 @@ mod tests {
     fn private_domains_get_a_self_signed_certificate() {
         for (name, from) in [
             ("shop.example.com", Issuer::Acme),
-            ("shop.localhost", Issuer::SelfSigned),
-            ("shop", Issuer::SelfSigned),
-            ("nas.home.arpa", Issuer::SelfSigned),
+            ("shop.localhost", Issuer::Private),
+            ("shop", Issuer::Private),
+            ("nas.home.arpa", Issuer::Private),
             ("mylocal.org", Issuer::Acme),
-            ("192.0.2.1", Issuer::SelfSigned),
+            ("192.0.2.1", Issuer::Private),
         ] {
             assert_eq!(issuer(name), from, "{name}");
         }

@@ -22,7 +22,14 @@ pub fn sites(bytes: &[u8]) {
         files: vec![text.to_owned()],
         ..Settings::default()
     };
-    let _ = read(&[service], &settings).addresses();
+    let traefik = ServiceInfo {
+        arguments: vec!["--providers.swarm".to_owned()],
+        ..ServiceInfo::default()
+    };
+    let services = [service, traefik];
+    for count in [1, 2] {
+        let _ = read(&services[..count], &settings).addresses();
+    }
 }
 
 /// Valid inputs to begin with.
@@ -34,7 +41,11 @@ pub fn seeds() -> Vec<Vec<u8>> {
          traefik.http.routers.a.middlewares=b,c@file\n\
          traefik.http.middlewares.b.ratelimit.period=1m30s\n\
          traefik.http.services.a.loadbalancer.server.port=80",
+        "skep.http=bücher.example\nskep.http.allow=192.0.2.0/24\nskep.http.rate-limit=5/2m\nskep.http.max-body=1m\nskep.http.redirect=b.example/a=https://c.example\nskep.http.forward-auth=http://a:1/",
+        "caddy=a.example\ncaddy.@m.not.path=/a* *.b\ncaddy.1_redir_0=@m \"/{uri} \\\"\" 301\ncaddy.handle.respond=`a`",
         "traefik.tcp.routers.a.rule=HostSNI(`a.example`)\ntraefik.tcp.routers.a.entrypoints=websecure",
+        "traefik.http.routers.a.middlewares=b\ntraefik.http.middlewares.b.circuitbreaker.expression=NetworkErrorRatio() > 0.5 || LatencyAtQuantileMS(50.0) >= 9",
+        "tls: {options: {default: {minVersion: VersionTLS13, curvePreferences: [CurveP384], sniStrict: true}}}",
         "traefik.frontend.rule=Host:a.example;PathPrefixStrip:/a\ntraefik.port=80",
         "--entrypoints.web.address=:80\n--entrypoints.web.http.redirections.entrypoint.to=websecure",
         "caddy=http://a.example b.example\ncaddy.reverse_proxy={{upstreams http 80}}\ncaddy.handle_path=/a/*",

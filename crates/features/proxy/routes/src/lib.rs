@@ -6,18 +6,24 @@
 //! - [`own`] - `skep.http`; [`streams`] - `skep.tls`, for what is not HTTP.
 //! - [`traefik`] - labels of Traefik's versions 1 to 3, its arguments, and middlewares that are kept in a file.
 //! - [`caddy`] - labels of caddy-docker-proxy.
+//! - `options` - the `skep.http.*` labels; `containers` - routes of containers outside services.
+//! - `owners` - which service keeps a domain; `auth_services` - finds the services of forward auth.
 //! - `settings` - the swarm-wide settings, from the swarm's labels.
 //! - `domains` - validation of domains, and the choice of their issuer.
 //! - `addresses` - the resulting URLs, for display.
 //! - `builder` - puts routes and services of all of them into one table.
 
 mod addresses;
+mod auth_services;
 mod builder;
 mod caddy;
+mod containers;
 mod domains;
 #[doc(hidden)]
 pub mod fuzz;
+mod options;
 mod own;
+mod owners;
 mod settings;
 mod streams;
 mod traefik;
@@ -29,6 +35,10 @@ use skep_proxy::table::Table;
 use builder::Builder;
 
 pub use addresses::Address;
+pub use auth_services::Peer;
+pub use containers::{RoutedContainer, read_containers};
+pub use options::{check_options, secret_names};
+pub use owners::claims_of;
 pub use settings::Settings;
 
 /// The labels of services that are skep's own.
@@ -55,8 +65,18 @@ pub struct ServiceInfo {
     pub files: BTreeMap<String, String>,
     /// Paths in the container whose content is not known: bind mounts, volumes, secrets, configs that are not text.
     pub mounts: BTreeSet<String>,
+    /// The names of its secrets, by their path in the container.
+    pub secrets: BTreeMap<String, String>,
     /// Its published ports, by container port.
     pub published: BTreeMap<u16, u16>,
+}
+
+impl ServiceInfo {
+    fn stack(&self) -> &str {
+        self.labels
+            .get(skep_objects::labels::STACK)
+            .map_or("", String::as_str)
+    }
 }
 
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -68,6 +88,12 @@ pub struct Routing {
     pub certificates: BTreeSet<CertificateRequest>,
     /// The ACME account from a Traefik's arguments.
     pub account: AcmeAccount,
+    /// The accounts of certificates whose router names a resolver, by their domains.
+    pub resolvers: BTreeMap<Vec<String>, AcmeAccount>,
+    /// The id of the service that has each domain and path.
+    pub owners: BTreeMap<String, String>,
+    /// The ports at which forward auth asks services, by their ids.
+    pub auth_ports: BTreeMap<String, BTreeSet<u16>>,
     pub problems: Vec<Problem>,
 }
 
@@ -97,8 +123,10 @@ pub struct CertificateRequest {
 pub enum Issuer {
     /// The swarm's ACME CA.
     Acme,
-    /// Self-signed, so browsers do not trust it.
-    SelfSigned,
+    /// The same if the domain has such a certificate already, else the private CA.
+    RenewalOnly,
+    /// The swarm's private CA.
+    Private,
 }
 
 /// A label that is invalid or not supported.
@@ -112,8 +140,9 @@ pub struct Problem {
 /// Reads all services at once, because names of middlewares and services belong to the whole swarm.
 #[must_use]
 pub fn read(services: &[ServiceInfo], settings: &Settings) -> Routing {
-    let mut builder = Builder::default();
+    let mut builder = Builder::new(settings);
     for service in services {
+        builder.begin(service, false);
         own::read(service, &mut builder);
         streams::read(service, &mut builder);
     }
@@ -122,6 +151,7 @@ pub fn read(services: &[ServiceInfo], settings: &Settings) -> Routing {
     }
     if settings.reads_caddy {
         for service in services {
+            builder.begin(service, false);
             caddy::read(service, &mut builder);
         }
     }

@@ -2,11 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use skep_objects::labels::routes::parse_http as parse;
+use skep_objects::labels::routes::{Domain, parse_http as parse};
 use skep_proxy::table::{Middleware, Redirect, Rule, Service};
 
 use crate::builder::{Builder, HTTP, HTTPS, Listener};
 use crate::domains::issuer;
+use crate::options::{self, Options, PlainHttp};
 use crate::{Backend, ServiceInfo};
 
 pub(crate) const LABEL: &str = skep_objects::HTTP_LABEL;
@@ -41,42 +42,101 @@ pub(crate) fn read(service: &ServiceInfo, builder: &mut Builder) {
         };
         builder.backend(&target(service, port), backend, Service::default());
     }
+    let read = Options::parse(&service.labels)
+        .and_then(|it| Ok((it, Some(options::middlewares(service, builder)?))));
+    let (options, middlewares) = read.unwrap_or_else(|(label, error)| {
+        builder.problem(service, label, format!("{error}: the routes are disabled"));
+        (Options::parse(&service.labels).unwrap_or_default(), None)
+    });
     for domain in &domains {
-        let mut rule = Rule::Host(domain.name.clone());
-        if !domain.path.is_empty() {
-            let below = Rule::PathPrefix(format!("{}/", domain.path));
-            let paths = Rule::Any(vec![Rule::Path(domain.path.clone()), below]);
-            rule = Rule::All(vec![rule, paths]);
+        let target = middlewares.is_some().then(|| target(service, domain.port));
+        let mut middlewares = middlewares.clone().unwrap_or_default();
+        if options.strips_prefix && !domain.path.is_empty() {
+            middlewares.push(Middleware::StripPrefix(vec![domain.path.clone()]));
         }
-        // A longer path wins over a shorter one, and an exact domain over a wildcard.
-        let is_own_name = u64::from(!domain.name.starts_with("*."));
-        let priority = 1_000 * is_own_name + domain.path.len() as u64 + 1;
-        let secure = Listener {
-            port: HTTPS,
-            has_tls: true,
-        };
-        let plain = Listener {
-            port: HTTP,
-            has_tls: false,
-        };
-        let to_https = Middleware::RedirectScheme {
-            scheme: "https".to_owned(),
-            port: None,
+        add(
+            service,
+            domain,
+            options.plain,
+            middlewares,
+            target.as_deref(),
+            builder,
+        );
+    }
+    let scheme = if options.plain == PlainHttp::Only {
+        "http"
+    } else {
+        "https"
+    };
+    let first = domains.first().map(|it| format!("{scheme}://{}", it.name));
+    for (from, to) in &options.redirects {
+        let to = to
+            .as_ref()
+            .or(first.as_ref())
+            .map_or("", |it| it.trim_end_matches('/'));
+        let redirect = Middleware::RedirectRegex {
+            pattern: format!("^https?://[^/]*{}", regex::escape(&from.path)),
+            replacement: to.replace('$', "$$"),
             redirect: Redirect::Moved,
         };
-        let target = target(service, domain.port);
-        let target = Some(target.as_str());
-        builder.route(&service.name, &[secure], &rule, priority, &[], target);
+        let target = target(service, domains.first().and_then(|it| it.port));
+        add(
+            service,
+            from,
+            options.plain,
+            vec![redirect, Middleware::status(404)],
+            Some(&target),
+            builder,
+        );
+    }
+}
+
+fn add(
+    service: &ServiceInfo,
+    domain: &Domain,
+    plain: PlainHttp,
+    mut middlewares: Vec<Middleware>,
+    target: Option<&str>,
+    builder: &mut Builder,
+) {
+    let mut rule = Rule::Host(domain.name.clone());
+    if !domain.path.is_empty() {
+        let below = Rule::PathPrefix(format!("{}/", domain.path));
+        let paths = Rule::Any(vec![Rule::Path(domain.path.clone()), below]);
+        rule = Rule::All(vec![rule, paths]);
+    }
+    // A longer path wins over a shorter one, and an exact domain over a wildcard.
+    let is_own_name = u64::from(!domain.name.starts_with("*."));
+    let priority = 1_000 * is_own_name + domain.path.len() as u64 + 1;
+    if plain != PlainHttp::Only {
         builder.route(
             &service.name,
-            &[plain],
+            &[Listener {
+                port: HTTPS,
+                has_tls: true,
+            }],
             &rule,
             priority,
-            &[to_https],
+            &middlewares,
             target,
         );
         builder.certificate(&[&domain.name], issuer(&domain.name));
     }
+    // The other middlewares stay: a request passes the redirect if a trusted proxy has terminated TLS.
+    if plain == PlainHttp::Redirected {
+        middlewares.insert(0, Middleware::to_https(Redirect::Moved));
+    }
+    builder.route(
+        &service.name,
+        &[Listener {
+            port: HTTP,
+            has_tls: false,
+        }],
+        &rule,
+        priority,
+        &middlewares,
+        target,
+    );
 }
 
 fn target(service: &ServiceInfo, port: Option<u16>) -> String {
@@ -128,7 +188,10 @@ mod tests {
             ("a..b", "invalid domain \"a..b\""),
             ("*", "invalid domain \"*\""),
             ("a.b:0", "invalid port \"0\""),
-            ("a/ä", "invalid path \"/ä\": 'ä' is not allowed in a URL"),
+            (
+                "a/b c",
+                "invalid path \"/b c\": ' ' is not allowed in a URL",
+            ),
         ] {
             assert_eq!(parse(value).unwrap_err(), reason, "{value}");
         }

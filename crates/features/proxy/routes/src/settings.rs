@@ -14,6 +14,14 @@ use skep_proxy::table::{LogFormat, Table};
 pub struct Settings {
     pub reads_traefik: bool,
     pub reads_caddy: bool,
+    /// Those labels are read on containers too.
+    pub reads_containers: bool,
+    /// All services, with routes or without.
+    pub peers: Vec<crate::Peer>,
+    /// The texts of the secrets in [`secret_names`](crate::secret_names).
+    pub secrets: BTreeMap<String, String>,
+    /// The last [`Routing::owners`](crate::Routing::owners).
+    pub owners: BTreeMap<String, String>,
     /// Traefik's files with middlewares (`auth@file`), as YAML.
     pub files: Vec<String>,
     pub log: Option<LogFormat>,
@@ -26,6 +34,16 @@ pub struct Settings {
 }
 
 impl Settings {
+    /// For code that does not know which label syntaxes the swarm reads.
+    #[must_use]
+    pub fn reading_all() -> Self {
+        Self {
+            reads_traefik: true,
+            reads_caddy: true,
+            ..Self::default()
+        }
+    }
+
     /// Reads the swarm's labels. The caller fills in the contents of configs.
     ///
     /// # Errors
@@ -44,7 +62,12 @@ impl Settings {
                         match tool {
                             "traefik" => settings.reads_traefik = true,
                             "caddy" => settings.reads_caddy = true,
-                            _ => return wrong("traefik, caddy or traefik,caddy"),
+                            "containers" => settings.reads_containers = true,
+                            _ => {
+                                return wrong(
+                                    "traefik, caddy or traefik,caddy, optionally with containers",
+                                );
+                            }
                         }
                     }
                 }
@@ -93,6 +116,7 @@ impl Settings {
         }
         for entry in table.entries.values_mut() {
             entry.trusted.extend(&self.trusted);
+            entry.peer_is_client &= self.trusted.is_empty();
             entry.proxy_protocol |= self.has_proxy_protocol;
         }
     }
@@ -128,7 +152,7 @@ mod tests {
             (
                 HTTP_LABELS_LABEL,
                 "nginx",
-                "traefik, caddy or traefik,caddy",
+                "traefik, caddy or traefik,caddy, optionally with containers",
             ),
             (HTTP_LOG_LABEL, "xml", "combined, json or off"),
             (HTTP_CONNECTIONS_LABEL, "0", "a number above 0"),

@@ -1,3 +1,4 @@
+mod combinations;
 mod restrictions;
 
 use skep_proxy::table::{Middleware, Redirect, Rule, Target};

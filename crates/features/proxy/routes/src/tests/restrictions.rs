@@ -202,7 +202,10 @@ fn tls_options_that_ask_for_client_certificates_disable_their_routes() {
         &[80],
         "tls.options.staff.clientauth",
     );
-    let by_default = with_dynamic("", &file.replace("staff", "default"));
+    let by_default = with_dynamic(
+        "--entrypoints.websecure.http.tls",
+        &file.replace("staff", "default"),
+    );
     check(
         &[by_default],
         app(&[]),
@@ -310,10 +313,12 @@ fn a_label_that_may_be_meant_to_restrict_access_is_not_ignored() {
         "defaultRule",
     );
     let repeated = "--entrypoints.web.http.middlewares=office@file --entrypoints.web.http.middlewares=team@file";
-    check(&[traefik(repeated)], app(&[]), &[], "office@file");
+    check(&[traefik(repeated)], app(&[]), &[443], "office@file");
     let version_1 = service("a", &[("traefik.frontend.rule", "Host:a.example")]);
     check(
-        &[traefik("--entrypoints.web.http.middlewares=team@file")],
+        &[traefik(
+            "--entrypoints.http.address=:80 --entrypoints.web.http.middlewares=team@file",
+        )],
         version_1,
         &[],
         "middlewares",

@@ -27,10 +27,6 @@ const ENTRY_POINT: &str = "address allowacmebypass asdefault forwardedheaders ht
 const DYNAMIC: &str = "http.middlewares http.routers http.serverstransports http.services tcp.middlewares tcp.routers \
     tcp.serverstransports tcp.services tls.certificates tls.options tls.stores udp";
 
-/// Below `tls.options.NAME`: they choose how a connection is encrypted, not who may connect.
-const TLS_OPTION: &str = "alpnprotocols ciphersuites curvepreferences disablesessiontickets maxversion minversion \
-    preferserverciphersuites snistrict";
-
 /// Labels that belong to no HTTP router, service or middleware. A TCP router that uses a middleware is disabled.
 const LABELS: &str = "traefik.http.serverstransports traefik.tcp.middlewares traefik.tcp.serverstransports traefik.udp";
 
@@ -59,10 +55,6 @@ pub(super) fn has_entry_point(key: &str, value: &str) -> bool {
     ["http", "http.tls", "tls"].contains(&key)
         || has(ENTRY_POINT, key)
         || has("http.encodedcharacters", key) && allows
-}
-
-pub(super) fn has_tls_option(key: &str, value: &str) -> bool {
-    has(TLS_OPTION, key) || key == "clientauth.clientauthtype" && value == "NoClientCert"
 }
 
 pub(super) fn has_label(label: &str) -> bool {

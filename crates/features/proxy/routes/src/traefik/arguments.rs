@@ -8,11 +8,10 @@ use skep_proxy::table::{Redirect, ToHttps};
 use super::constraints::Constraint;
 use super::restrictions::{Ports, Restrictions, Scope};
 use super::static_file::{dynamic_files, given, has_web_port, is_proxy};
+use super::version3::Version3;
 use super::{allow_list, boolean, list, rule};
-use crate::ServiceInfo;
 use crate::builder::{Builder, EntryPoints, HTTP, HTTPS};
-
-const STACK: &str = "com.docker.stack.namespace";
+use crate::{AcmeAccount, ServiceInfo};
 
 #[derive(Debug)]
 pub(super) struct Arguments {
@@ -23,12 +22,13 @@ pub(super) struct Arguments {
     /// The entry points of Traefik 1's frontends that name none.
     pub default_entry_points: String,
     pub restrictions: Restrictions,
+    pub version3: Option<Version3>,
     /// The TLS options that entry points refer to, with their ports.
     pub tls_options: Vec<(Ports, String)>,
     /// Files with middlewares, and the ids of the services that have them.
     pub files: Vec<(String, String)>,
-    /// Ids of services by name.
-    services: BTreeMap<String, String>,
+    /// Certificate resolvers, by name.
+    pub resolvers: BTreeMap<String, AcmeAccount>,
     /// Trusted proxies, by entry point.
     trusted: BTreeMap<String, Vec<String>>,
     /// Entry points at which connections begin with the PROXY protocol.
@@ -37,16 +37,16 @@ pub(super) struct Arguments {
 
 impl Arguments {
     pub fn read(services: &[ServiceInfo], builder: &mut Builder) -> Self {
-        let names = services.iter().map(|it| (it.name.clone(), it.id.clone()));
         let mut arguments = Self {
             entry_points: EntryPoints::default(),
             exposes_by_default: true,
             has_default_rule: false,
             default_entry_points: "http".to_owned(),
             restrictions: Restrictions::default(),
+            version3: None,
             tls_options: Vec::new(),
             files: Vec::new(),
-            services: names.collect(),
+            resolvers: BTreeMap::new(),
             trusted: BTreeMap::new(),
             proxied: Vec::new(),
         };
@@ -70,12 +70,18 @@ impl Arguments {
             }
         }
         let all_ports: BTreeSet<u16> = outer.iter().flat_map(|it| ports(it)).collect();
+        // Traefik 1 has default entry points, and a file that cannot be read may define any.
+        let mut may_have_more = outer
+            .iter()
+            .flat_map(|it| &it.arguments)
+            .any(|it| super::below(it, "--entrypoints=").is_some());
         for service in outer {
             // Its settings apply on all ports that no other Traefik has.
             let ports = Ports::Except(&all_ports - &ports(service));
             let taken =
                 given(service).and_then(|given| arguments.take(service, &given, &ports, builder));
             if let Err(error) = taken {
+                may_have_more = true;
                 let reason = format!("Traefik service {}: {error}", service.name);
                 arguments
                     .restrictions
@@ -83,6 +89,21 @@ impl Arguments {
                 builder.problem(service, "traefik", error);
             }
         }
+        // Traefik serves no router at an entry point that it does not have.
+        if arguments.entry_points.0.values().any(|it| it.is_defined) && !may_have_more {
+            arguments
+                .entry_points
+                .0
+                .retain(|_, it| it.is_defined || it.port == 0);
+        }
+        let is_staging =
+            |it: &&AcmeAccount| it.server.as_ref().is_some_and(|it| it.contains("staging"));
+        builder.sites.account = arguments
+            .resolvers
+            .values()
+            .min_by_key(is_staging)
+            .cloned()
+            .unwrap_or_default();
         arguments
     }
 
@@ -115,12 +136,13 @@ impl Arguments {
                 (Some("providers"), Some("docker" | "swarm"), rest) | (Some("docker"), rest, _) => {
                     self.provider(rest.unwrap_or_default(), value, ports)
                 }
-                (Some("certificatesresolvers"), _, Some("acme.email")) => {
-                    builder.account().email = Some(value.clone());
-                    true
-                }
-                (Some("certificatesresolvers"), _, Some("acme.caserver")) => {
-                    builder.account().server = Some(value.clone());
+                (Some("certificatesresolvers"), Some(name), key) => {
+                    let account = self.resolvers.entry(name.to_owned()).or_default();
+                    match key {
+                        Some("acme.email") => account.email = Some(value.clone()),
+                        Some("acme.caserver") => account.server = Some(value.clone()),
+                        _ => {}
+                    }
                     true
                 }
                 (Some("defaultentrypoints"), None, _) => {
@@ -137,6 +159,7 @@ impl Arguments {
                     .disable(covered, Scope::Everything, reason);
             }
         }
+        self.version3 = self.version3.take().or_else(|| Version3::new(given));
         self.resolve_redirects(given);
         let files = dynamic_files(service, given)?.into_iter();
         self.files
@@ -174,6 +197,7 @@ impl Arguments {
         value: &str,
     ) -> Result<(), String> {
         let point = self.entry_points.0.entry(name.to_owned()).or_default();
+        point.is_defined = true;
         let redirect = point.to_https.get_or_insert(ToHttps {
             port: 0,
             redirect: Redirect::Moved,
@@ -204,7 +228,16 @@ impl Arguments {
                     self.proxied.push(name.to_owned());
                 }
             }
-            key if key.starts_with("http.tls.") => point.has_tls = true,
+            "http.tls.certresolver" => {
+                (point.has_tls, point.resolver) = (true, Some(value.to_owned()))
+            }
+            key if key.starts_with("http.tls.") || key.starts_with("tls") => {
+                point.has_tls = true;
+                point.domains.extend(super::certificates::domains(
+                    key.trim_start_matches("http."),
+                    value,
+                ));
+            }
             _ => {}
         }
         Ok(())
@@ -234,6 +267,13 @@ impl Arguments {
         }
     }
 
+    /// The stricter checks, if Traefik 3 would read this service.
+    pub fn version3_for(&self, service: &ServiceInfo) -> Option<&Version3> {
+        self.version3
+            .as_ref()
+            .filter(|_| Version3::applies_to(service))
+    }
+
     /// Configures the proxy's ports like Traefik's entry points.
     pub fn open_entries(&self, builder: &mut Builder) {
         for (name, point) in &self.entry_points.0 {
@@ -245,21 +285,10 @@ impl Arguments {
             }
             let entry = builder.entry(point.port);
             entry.to_https = entry.to_https.or(point.to_https);
+            entry.peer_is_client = true;
             entry.trusted.extend(trusted);
             entry.proxy_protocol |= is_proxied;
         }
-    }
-
-    /// Looks a service up by name, first in the stack of `near`, then in the whole swarm.
-    pub fn service_named(&self, near: &ServiceInfo, name: &str) -> Option<&str> {
-        let in_stack = near
-            .labels
-            .get(STACK)
-            .map(|stack| format!("{stack}_{name}"));
-        let in_stack = in_stack.and_then(|name| self.services.get(&name));
-        in_stack
-            .or_else(|| self.services.get(name))
-            .map(String::as_str)
     }
 }
 

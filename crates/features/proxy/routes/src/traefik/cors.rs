@@ -2,7 +2,7 @@
 
 use skep_proxy::table::{Cors, Middleware};
 
-use super::middlewares::Options;
+use super::options::Options;
 
 pub(super) fn read(options: &mut Options<'_>) -> Result<Option<Middleware>, String> {
     options.text("addvaryheader");

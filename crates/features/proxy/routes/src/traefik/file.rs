@@ -47,9 +47,7 @@ fn restrict(file: &Value, entry_points: &EntryPoints, restrictions: &mut Restric
         restrictions.disable(Ports::ALL, Scope::Everything, reason);
     }
     for (name, keys) in members(file, "tls", "options") {
-        let mut keys = keys.into_iter();
-        let unsupported = keys.find(|(key, value)| !allow_list::has_tls_option(key, value));
-        restrictions.define_tls_options(&name, unsupported.map(|(key, _)| key));
+        restrictions.define_tls_options(&name, super::tls_options::read(&keys));
     }
     for protocol in ["http", "tcp"] {
         for (name, keys) in members(file, protocol, "routers") {
@@ -83,7 +81,7 @@ fn scope_of_router(protocol: &str, keys: &Keys) -> Option<Scope> {
 }
 
 /// What a file defines below `section.kind`, by name.
-fn members(file: &Value, section: &str, kind: &str) -> Vec<(String, Keys)> {
+pub(super) fn members(file: &Value, section: &str, kind: &str) -> Vec<(String, Keys)> {
     let defined = get(file, section).and_then(|section| get(section, kind));
     let members = defined.and_then(Value::as_object).into_iter().flatten();
     let member = |(name, value): (&String, &Value)| {

@@ -2,7 +2,7 @@
 
 use skep_proxy::table::{HeaderChange, Middleware, StrictTransport};
 
-use super::middlewares::Options;
+use super::options::Options;
 
 /// Options that are one header with a value of their own.
 const VALUES: [(&str, &str); 7] = [
@@ -58,6 +58,8 @@ pub(super) fn read(options: &mut Options<'_>) -> Result<Option<Middleware>, Stri
         options.text(key);
     }
     options.below("sslproxyheaders");
+    // It matters only for `allowedHosts`, which is not supported.
+    options.text("hostsproxyheaders");
     let strict_transport = (strict_transport.seconds > 0).then_some(strict_transport);
     let is_empty = request.is_empty() && response.is_empty() && strict_transport.is_none();
     Ok((!is_empty).then_some(Middleware::Headers {

@@ -2,33 +2,63 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use skep_proxy::table::{Middleware, Redirect, Rule};
+use skep_proxy::table::{BreakerOptions, Middleware, RateKey, Redirect};
 
+use super::options::Options;
 use super::tree::{Keys, Tree};
-use super::{boolean, cors, duration_ms, headers, list, reference, rule};
+use super::{cors, guards, headers, list, reference, static_file};
 use crate::builder::Builder;
+use crate::{ServiceInfo, auth_services};
 
 /// Nesting limit for chains.
 const MAX_DEPTH: usize = 16;
 
-#[derive(Debug, Default)]
-pub(super) struct Middlewares(BTreeMap<String, Defined>);
+#[derive(Debug)]
+pub(super) struct Middlewares {
+    defined: BTreeMap<String, Defined>,
+    /// The configs and secrets of Traefik's service, by path.
+    files: BTreeMap<String, String>,
+}
 
 #[derive(Debug)]
 struct Defined {
     keys: Keys,
     /// Two services define it differently.
     is_conflicting: bool,
+    /// The stacks that define it.
+    stacks: BTreeSet<String>,
 }
 
 impl Middlewares {
-    pub fn add(&mut self, service_id: &str, tree: &Tree, builder: &mut Builder) {
+    pub fn new(services: &[ServiceInfo], builder: &Builder) -> Self {
+        let mut files = BTreeMap::new();
+        for traefik in services.iter().filter(|it| static_file::is_proxy(it)) {
+            let secrets = traefik
+                .secrets
+                .iter()
+                .filter_map(|(path, name)| Some((path, builder.settings.secrets.get(name)?)));
+            files.extend(
+                secrets
+                    .chain(&traefik.files)
+                    .map(|(path, text)| (static_file::absolute(path), text.clone())),
+            );
+        }
+        Self {
+            defined: BTreeMap::new(),
+            files,
+        }
+    }
+
+    pub fn add(&mut self, service: &ServiceInfo, tree: &Tree, builder: &mut Builder) {
         for (name, keys) in &tree.middlewares {
             if !self.define(name, keys) {
                 let label = format!("traefik.http.middlewares.{name}");
                 let text = "another service defines it differently, so it is disabled";
-                builder.problem_of(service_id, &label, text);
+                builder.problem(service, &label, text);
             }
+            self.defined
+                .entry(name.clone())
+                .and_modify(|it| _ = it.stacks.insert(service.stack().to_owned()));
         }
     }
 
@@ -36,28 +66,40 @@ impl Middlewares {
     pub fn define(&mut self, name: &str, keys: &Keys) -> bool {
         let keys = keys.clone();
         let is_conflicting = false;
-        let defined = self.0.entry(name.to_owned());
+        let defined = self.defined.entry(name.to_owned());
         let defined = defined.or_insert_with(|| Defined {
             keys: keys.clone(),
             is_conflicting,
+            stacks: BTreeSet::new(),
         });
         defined.is_conflicting |= defined.keys != keys;
         !defined.is_conflicting
     }
 
     /// Resolves a router's list of middlewares, in order.
-    pub fn resolve(&self, names: &str) -> Result<Vec<Middleware>, String> {
-        self.nested(names, 0)
+    pub fn resolve(
+        &self,
+        names: &str,
+        stack: &str,
+        builder: &mut Builder,
+    ) -> Result<Vec<Middleware>, String> {
+        self.nested(names, 0, stack, builder)
     }
 
-    fn nested(&self, names: &str, depth: usize) -> Result<Vec<Middleware>, String> {
+    fn nested(
+        &self,
+        names: &str,
+        depth: usize,
+        stack: &str,
+        builder: &mut Builder,
+    ) -> Result<Vec<Middleware>, String> {
         if depth > MAX_DEPTH {
             return Err("middleware chains form a cycle".to_owned());
         }
         let mut middlewares = Vec::new();
         for name in list(names) {
             let name = reference(&name);
-            let Some(defined) = self.0.get(&name) else {
+            let Some(defined) = self.defined.get(&name) else {
                 return Err(format!("middleware {name:?} not found"));
             };
             if defined.is_conflicting {
@@ -66,72 +108,28 @@ impl Middlewares {
             if let Some(chain) = defined.keys.get("chain.middlewares")
                 && defined.keys.len() == 1
             {
-                middlewares.extend(self.nested(chain, depth + 1)?);
+                middlewares.extend(self.nested(chain, depth + 1, stack, builder)?);
                 continue;
             }
-            let read = read(&defined.keys);
+            let stack = defined
+                .stacks
+                .get(stack)
+                .or(defined.stacks.first())
+                .map_or(stack, String::as_str);
+            let read = read(&defined.keys, &self.files).and_then(|mut read| {
+                for middleware in &mut read {
+                    skep_proxy::check_middleware(middleware)?;
+                    auth_services::link(middleware, stack, builder)?;
+                }
+                Ok(read)
+            });
             middlewares.extend(read.map_err(|error| format!("middleware {name:?}: {error}"))?);
         }
         Ok(middlewares)
     }
 }
 
-/// The keys of one middleware, each of which has to be supported.
-pub(super) struct Options<'a> {
-    keys: BTreeMap<&'a str, &'a str>,
-    read: BTreeSet<String>,
-}
-
-impl<'a> Options<'a> {
-    pub fn text(&mut self, key: &str) -> Option<&'a str> {
-        self.read.insert(key.to_owned());
-        self.keys.get(key).copied()
-    }
-
-    pub fn list(&mut self, key: &str) -> Vec<String> {
-        self.text(key).map(list).unwrap_or_default()
-    }
-
-    pub fn is_true(&mut self, key: &str) -> Result<bool, String> {
-        let value = self.text(key).unwrap_or("false");
-        boolean(value).ok_or_else(|| format!("{key}={value} is neither true nor false"))
-    }
-
-    pub fn number(&mut self, key: &str, default: u64) -> Result<u64, String> {
-        let Some(value) = self.text(key) else {
-            return Ok(default);
-        };
-        let number = value.trim().parse();
-        number.map_err(|_| format!("{key}={value} is not a number"))
-    }
-
-    pub fn duration_ms(&mut self, key: &str, default: u64) -> Result<u64, String> {
-        let Some(value) = self.text(key) else {
-            return Ok(default);
-        };
-        duration_ms(value).ok_or_else(|| format!("{key}={value} is not a duration"))
-    }
-
-    /// All keys below one: `customrequestheaders.x-team`.
-    pub fn below(&mut self, key: &str) -> Vec<(String, String)> {
-        let prefix = format!("{key}.");
-        let found = self.keys.iter().filter_map(|(name, value)| {
-            let rest = name.strip_prefix(&prefix)?;
-            Some((rest.to_owned(), (*value).to_owned()))
-        });
-        let found: Vec<_> = found.collect();
-        let read = found.iter().map(|(name, _)| format!("{prefix}{name}"));
-        self.read.extend(read);
-        found
-    }
-
-    /// Keys that have no effect that a client could notice.
-    fn ignore(&mut self, keys: &[&str]) {
-        self.read.extend(keys.iter().map(|key| (*key).to_owned()));
-    }
-}
-
-fn read(keys: &Keys) -> Result<Vec<Middleware>, String> {
+fn read(keys: &Keys, files: &BTreeMap<String, String>) -> Result<Vec<Middleware>, String> {
     let kinds = keys.keys().map(|key| key.split('.').next().unwrap_or(key));
     let kinds: BTreeSet<&str> = kinds.collect();
     let mut kinds = kinds.into_iter();
@@ -145,6 +143,7 @@ fn read(keys: &Keys) -> Result<Vec<Middleware>, String> {
     });
     let mut options = Options {
         keys: own.collect(),
+        files,
         read: BTreeSet::new(),
     };
     let middlewares = of_kind(kind, &mut options)?;
@@ -183,8 +182,17 @@ fn of_kind(kind: &str, options: &mut Options<'_>) -> Result<Vec<Middleware>, Str
             return Ok(middlewares);
         }
         "redirectscheme" | "redirectregex" => redirect(kind, options)?,
-        "basicauth" | "forwardauth" | "ipallowlist" | "ipwhitelist" => guard(kind, options)?,
-        "ratelimit" | "inflightreq" | "buffering" | "retry" => limit(kind, options)?,
+        "basicauth" => guards::basic_auth(options)?,
+        "forwardauth" => guards::forward_auth(options)?,
+        "ipallowlist" | "ipwhitelist" => guards::allow_list(options)?,
+        "ratelimit" | "inflightreq" | "circuitbreaker" | "retry" => limit(kind, options)?,
+        "buffering" => {
+            let response = Some(options.number("maxresponsebodybytes", 0)?).filter(|it| *it != 0);
+            return Ok([limit(kind, options)?]
+                .into_iter()
+                .chain(response.map(Middleware::ResponseLimit))
+                .collect());
+        }
         "compress" => {
             options.ignore(&["encodings", "defaultencoding", "includedcontenttypes"]);
             Middleware::Compress {
@@ -200,15 +208,9 @@ fn of_kind(kind: &str, options: &mut Options<'_>) -> Result<Vec<Middleware>, Str
             ),
             query: options.text("query").unwrap_or("/{status}.html").to_owned(),
         },
-        // The proxy already keeps services' content types, and skips failing tasks.
-        "contenttype" | "circuitbreaker" => {
-            options.ignore(&[
-                "autodetect",
-                "expression",
-                "checkperiod",
-                "fallbackduration",
-            ]);
-            options.ignore(&["recoveryduration", "responsecode"]);
+        // The proxy already keeps services' content types.
+        "contenttype" => {
+            options.ignore(&["autodetect"]);
             return Ok(Vec::new());
         }
         _ => return Err(format!("{kind} is not supported")),
@@ -235,57 +237,37 @@ fn redirect(kind: &str, options: &mut Options<'_>) -> Result<Middleware, String>
     }
     let port = options.text("port").map(str::parse);
     Ok(Middleware::RedirectScheme {
+        accepts_any_port: false,
         scheme: options
             .text("scheme")
-            .unwrap_or("https")
+            .ok_or("redirectscheme.scheme is missing")?
             .to_ascii_lowercase(),
         port: port.transpose().map_err(|_| "port is not a number")?,
         redirect,
     })
 }
 
-fn guard(kind: &str, options: &mut Options<'_>) -> Result<Middleware, String> {
-    Ok(match kind {
-        "basicauth" => {
-            let users = options.list("users");
-            if users.is_empty() {
-                return Err("basicauth.users is missing".to_owned());
-            }
-            Middleware::BasicAuth {
-                // Only stack files unescape `$$`.
-                users: users.iter().map(|user| user.replace("$$", "$")).collect(),
-                realm: options.text("realm").unwrap_or("traefik").to_owned(),
-                is_removed: options.is_true("removeheader")?,
-                user_header: options.text("headerfield").map(str::to_owned),
-            }
-        }
-        "forwardauth" => {
-            options.ignore(&[
-                "tls.insecureskipverify",
-                "maxbodysize",
-                "preserverequestmethod",
-            ]);
-            let address = options
-                .text("address")
-                .ok_or("forwardauth.address is missing")?;
-            Middleware::ForwardAuth {
-                address: address.to_owned(),
-                copied: options.list("authresponseheaders"),
-                copied_pattern: options.text("authresponseheadersregex").map(str::to_owned),
-                shown: options.list("authrequestheaders"),
-                trusts_forwarded: options.is_true("trustforwardheader")?,
-            }
-        }
-        _ => {
-            let ranges = options.list("sourcerange");
-            let ranges = ranges.iter().map(|range| rule::range(range));
-            let depth = options.number("ipstrategy.depth", 0)?;
-            Middleware::IpAllowList {
-                ranges: ranges.collect::<Result<_, _>>()?,
-                depth: usize::try_from(depth).map_err(|_| "ipstrategy.depth is too large")?,
-            }
-        }
-    })
+fn rate_key(options: &mut Options<'_>) -> Result<RateKey, String> {
+    let (depth, except) = (
+        guards::depth(options, "sourcecriterion.ipstrategy.depth")?,
+        guards::ranges(options, "sourcecriterion.ipstrategy.excludedips")?,
+    );
+    let by_address = match (depth, except.is_empty()) {
+        (0, true) => None,
+        (0, false) => Some(RateKey::Except(except)),
+        (depth, _) => Some(RateKey::Depth(depth)),
+    };
+    let by_header = options
+        .text("sourcecriterion.requestheadername")
+        .map(|it| RateKey::Header(it.to_owned()));
+    let by_host = options
+        .is_true("sourcecriterion.requesthost")?
+        .then_some(RateKey::Host);
+    let mut keys = [by_address, by_header, by_host].into_iter().flatten();
+    match (keys.next(), keys.next()) {
+        (key, None) => Ok(key.unwrap_or_default()),
+        _ => Err("sourcecriterion has more than one strategy".to_owned()),
+    }
 }
 
 fn limit(kind: &str, options: &mut Options<'_>) -> Result<Middleware, String> {
@@ -294,6 +276,7 @@ fn limit(kind: &str, options: &mut Options<'_>) -> Result<Middleware, String> {
             average: options.number("average", 0)?,
             period_ms: options.duration_ms("period", 1_000)?,
             burst: options.number("burst", 1)?,
+            key: rate_key(options)?,
         },
         "inflightreq" => {
             let amount = options.number("amount", 0)?;
@@ -301,17 +284,20 @@ fn limit(kind: &str, options: &mut Options<'_>) -> Result<Middleware, String> {
                 usize::try_from(amount).map_err(|_| "inflightreq.amount is too large")?,
             )
         }
+        "circuitbreaker" => Middleware::CircuitBreaker(BreakerOptions {
+            expression: options.text("expression").unwrap_or_default().to_owned(),
+            check_ms: options.duration_ms("checkperiod", 100)?,
+            fallback_ms: options.duration_ms("fallbackduration", 10_000)?,
+            recovery_ms: options.duration_ms("recoveryduration", 10_000)?,
+            status: u16::try_from(options.number("responsecode", 503)?).unwrap_or(0),
+        }),
         "retry" => {
             options.ignore(&["initialinterval"]);
             let attempts = options.number("attempts", 1)?;
             Middleware::Retry(u32::try_from(attempts).map_err(|_| "retry.attempts is too large")?)
         }
         _ => {
-            options.ignore(&[
-                "memrequestbodybytes",
-                "maxresponsebodybytes",
-                "memresponsebodybytes",
-            ]);
+            options.ignore(&["memrequestbodybytes", "memresponsebodybytes"]);
             options.ignore(&["retryexpression"]);
             Middleware::BodyLimit(match options.number("maxrequestbodybytes", 0)? {
                 0 => u64::MAX,
@@ -332,13 +318,4 @@ fn codes(items: &[String]) -> Result<Vec<(u16, u16)>, String> {
         Ok((code(from)?, code(to)?))
     };
     items.iter().map(range).collect()
-}
-
-/// The domains of a rule, for certificates.
-pub(super) fn names(rule: &Rule) -> Vec<&str> {
-    match rule {
-        Rule::Host(name) => vec![name],
-        Rule::All(rules) | Rule::Any(rules) => rules.iter().flat_map(names).collect(),
-        _ => Vec::new(),
-    }
 }

@@ -5,11 +5,14 @@
 
 mod allow_list;
 mod arguments;
+mod certificates;
 mod constraints;
 mod cors;
 mod file;
+mod guards;
 mod headers;
 mod middlewares;
+mod options;
 mod restrictions;
 mod routers;
 mod rule;
@@ -17,10 +20,14 @@ mod services;
 mod static_file;
 mod streams;
 mod templates;
+mod tls_options;
 mod tree;
 mod version1;
+mod version3;
 
 use std::collections::{BTreeMap, BTreeSet};
+
+use skep_proxy::table::TlsPolicy;
 
 use crate::ServiceInfo;
 use crate::builder::{Builder, hosts_in};
@@ -29,7 +36,9 @@ use middlewares::Middlewares;
 use restrictions::{Ports, Scope};
 use services::Services;
 use tree::Tree;
+use version3::Version3;
 
+pub(crate) use guards::htpasswd;
 pub(crate) use rule::range;
 
 pub(crate) fn read(services: &[ServiceInfo], files: &[String], builder: &mut Builder) {
@@ -40,27 +49,39 @@ pub(crate) fn read(services: &[ServiceInfo], files: &[String], builder: &mut Bui
         .filter(|service| is_exposed(service, &arguments, builder))
         .map(|service| (service, Tree::new(&service.labels)))
         .collect();
-    let mut middlewares = Middlewares::default();
+    let mut middlewares = Middlewares::new(services, builder);
     for (service, tree) in &trees {
-        middlewares.add(&service.id, tree, builder);
+        middlewares.add(service, tree, builder);
+        if let Some(version3) = &mut arguments.version3 {
+            version3.add_service(service, tree);
+        }
     }
     let labelled = files.iter().map(|file| ("", file));
     let (points, restrictions) = (&arguments.entry_points, &mut arguments.restrictions);
     for (id, file) in labelled.chain(arguments.files.iter().map(|(id, file)| (&**id, file))) {
         file::read(id, file, points, &mut middlewares, restrictions, builder);
+        if let Some(version3) = &mut arguments.version3 {
+            version3.add_file(file);
+        }
     }
     let default = (Ports::ALL, "default".to_owned());
-    for (ports, options) in arguments.tls_options.drain(..).chain([default]) {
-        if let Err(reason) = restrictions.check_tls_options(&options) {
+    for (ports, options) in arguments.tls_options.iter().cloned().chain([default]) {
+        if let Err(reason) = restrictions.tls_policy(&options) {
             restrictions.disable(ports, Scope::Tls, reason);
         }
     }
     let mut backends = Services::default();
     for (service, tree) in &trees {
-        backends.add(service, tree, builder);
+        backends.add(service, tree, arguments.version3_for(service), builder);
     }
     for (service, tree) in &trees {
-        let unknown = unsupported_label(tree);
+        builder.begin(service, true);
+        let rejected = || {
+            arguments
+                .version3_for(service)
+                .and_then(|_| Version3::check_service(service, tree).err())
+        };
+        let unknown = unsupported_label(tree).or_else(rejected);
         arguments
             .restrictions
             .apply(service, unknown, builder, |builder| {
@@ -71,6 +92,13 @@ pub(crate) fn read(services: &[ServiceInfo], files: &[String], builder: &mut Bui
                     version1::read(service, &arguments, builder);
                 }
             });
+    }
+    if let Ok(policy) = arguments.restrictions.tls_policy("default")
+        && policy != TlsPolicy::default()
+    {
+        for entry in builder.table().entries.values_mut() {
+            entry.tls.0.insert(String::new(), policy.clone());
+        }
     }
 }
 
@@ -115,9 +143,9 @@ pub(crate) fn is_routed(labels: &BTreeMap<String, String>) -> bool {
 pub(crate) fn ports(labels: &BTreeMap<String, String>) -> BTreeSet<u16> {
     let named = labels.iter().filter(|(label, _)| {
         let key = below(label, "traefik.");
-        label
-            .to_ascii_lowercase()
-            .ends_with(".loadbalancer.server.port")
+        [".loadbalancer.server.port", ".healthcheck.port"]
+            .iter()
+            .any(|end| label.to_ascii_lowercase().ends_with(end))
             || key.is_some_and(is_port_of_version1)
     });
     let ports = named.filter_map(|(_, value)| value.trim().parse().ok());
@@ -174,13 +202,13 @@ fn boolean(value: &str) -> Option<bool> {
 }
 
 /// A list with commas.
-fn list(value: &str) -> Vec<String> {
+pub(crate) fn list(value: &str) -> Vec<String> {
     let items = value.split(',').map(str::trim).filter(|it| !it.is_empty());
     items.map(str::to_owned).collect()
 }
 
 /// `10s`, `1m30s`, `500ms`; a bare number is seconds. In milliseconds.
-fn duration_ms(value: &str) -> Option<u64> {
+pub(crate) fn duration_ms(value: &str) -> Option<u64> {
     if let Ok(seconds) = value.trim().parse::<u64>() {
         return seconds.checked_mul(1_000);
     }

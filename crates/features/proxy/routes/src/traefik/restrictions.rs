@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use skep_proxy::table::{Route, Rule, Target};
+use skep_proxy::table::{Route, Rule, Target, TlsPolicy};
 
 use super::constraints::Constraint;
 use crate::ServiceInfo;
@@ -13,8 +13,8 @@ use crate::builder::Builder;
 pub(super) struct Restrictions {
     unsupported: Vec<Unsupported>,
     constraints: Vec<(Ports, Constraint)>,
-    /// By name, each with its first key that is not supported.
-    tls_options: BTreeMap<String, Option<String>>,
+    /// By name. The error is the first key that is not supported.
+    tls_options: BTreeMap<String, Result<TlsPolicy, String>>,
 }
 
 /// A setting that is not implemented, or cannot be read.
@@ -49,7 +49,7 @@ pub(super) enum Scope {
 impl Ports {
     pub const ALL: Self = Self::Except(BTreeSet::new());
 
-    fn contains(&self, port: u16) -> bool {
+    pub fn contains(&self, port: u16) -> bool {
         match self {
             Self::Only(ports) => ports.contains(&port),
             Self::Except(ports) => !ports.contains(&port),
@@ -99,21 +99,23 @@ impl Restrictions {
             .any(|(_, it)| it.matches(&service.labels))
     }
 
-    pub fn define_tls_options(&mut self, name: &str, unsupported_key: Option<String>) {
-        let known = self.tls_options.entry(name.to_owned()).or_default();
-        *known = known.take().or(unsupported_key);
+    pub fn define_tls_options(&mut self, name: &str, options: Result<TlsPolicy, String>) {
+        if options.is_err() || !self.tls_options.contains_key(name) {
+            self.tls_options.insert(name.to_owned(), options);
+        }
     }
 
-    /// Why what refers to these TLS options cannot be served.
-    pub fn check_tls_options(&self, reference: &str) -> Result<(), String> {
+    /// The error says why what refers to these TLS options cannot be served.
+    pub fn tls_policy(&self, reference: &str) -> Result<TlsPolicy, String> {
         let name = reference.trim().to_ascii_lowercase();
         let name = name.strip_suffix("@file").unwrap_or(&name);
         match self.tls_options.get(name) {
-            Some(Some(key)) => Err(format!("tls.options.{name}.{key} is not supported")),
+            Some(Err(key)) => Err(format!("tls.options.{name}.{key} is not supported")),
             None if !["", "default"].contains(&name) => {
                 Err(format!("unknown TLS options {reference:?}"))
             }
-            Some(None) | None => Ok(()),
+            Some(Ok(policy)) => Ok(policy.clone()),
+            None => Ok(TlsPolicy::default()),
         }
     }
 

@@ -1,17 +1,14 @@
 //! Parses Traefik's HTTP routers: which requests go to which service, through which middlewares.
 
-use std::collections::BTreeSet;
-
-use skep_proxy::table::{Middleware, Rule, Service};
+use skep_proxy::table::{Middleware, Rule};
 
 use super::arguments::Arguments;
-use super::middlewares::{Middlewares, names};
+use super::middlewares::Middlewares;
 use super::services::Services;
 use super::tree::{Keys, Tree};
-use super::{allow_list, boolean, list, rule};
+use super::{allow_list, boolean, certificates, list, rule};
+use crate::ServiceInfo;
 use crate::builder::{Builder, HTTPS, Listener, default_listeners};
-use crate::domains::issuer;
-use crate::{Backend, Issuer, ServiceInfo};
 
 pub(super) fn read(
     service: &ServiceInfo,
@@ -78,36 +75,42 @@ impl Router<'_> {
                 return self.problem(builder, "entrypoints", &text);
             }
         };
-        let mut middlewares = Vec::new();
-        let mut target = None;
-        let guarded = self
-            .unknown()
-            .and_then(|()| self.resolve_middlewares(arguments, definitions, &listeners))
-            .map_err(|error| ("middlewares", error))
-            .and_then(|middlewares| self.check_settings(arguments).map(|()| middlewares));
-        let served = guarded.and_then(|read| {
-            middlewares = read;
-            self.target(backends, builder)
-                .map_err(|error| ("service", error))
-        });
-        match served {
-            Ok(found) => target = found,
-            Err((key, error)) => {
-                self.problem(builder, key, &format!("{error}: the route is disabled"))
+        let name = format!("{}@traefik", self.name);
+        let mut errors = std::collections::BTreeSet::new();
+        for listener in &listeners {
+            let served = self
+                .unknown()
+                .and_then(|()| {
+                    self.resolve_middlewares(arguments, definitions, listener.port, builder)
+                })
+                .map_err(|error| ("middlewares", error));
+            let served = served.and_then(|mut middlewares| {
+                self.check_settings(arguments)?;
+                add_error_pages(&middlewares, backends, builder)
+                    .map_err(|error| ("middlewares", error))?;
+                let target = self
+                    .target(backends, &mut middlewares, builder)
+                    .map_err(|error| ("service", error))?;
+                Ok((middlewares, target))
+            });
+            let (middlewares, target) = served
+                .map_err(|error| errors.insert(error))
+                .unwrap_or_default();
+            builder.route(
+                &name,
+                &[*listener],
+                &rule,
+                priority,
+                &middlewares,
+                target.as_deref(),
+            );
+            if listener.has_tls {
+                self.certificates(&rule, arguments, listener.port, builder);
+                self.set_tls_policy(&rule, arguments, listener.port, builder);
             }
         }
-        self.add_helpers(&middlewares, arguments, backends, builder);
-        let name = format!("{}@traefik", self.name);
-        builder.route(
-            &name,
-            &listeners,
-            &rule,
-            priority,
-            &middlewares,
-            target.as_deref(),
-        );
-        if listeners.iter().any(|listener| listener.has_tls) {
-            self.certificates(&rule, builder);
+        for (key, error) in errors {
+            self.problem(builder, key, &format!("{error}: the route is disabled"));
         }
     }
 
@@ -148,9 +151,12 @@ impl Router<'_> {
                 "the provider's defaultRule is not supported".to_owned(),
             ));
         }
+        if let Some(version3) = arguments.version3_for(self.service) {
+            version3.check_router(self.name, self.keys)?;
+        }
         let options = self.keys.get("tls.options").map_or("", String::as_str);
-        let checked = arguments.restrictions.check_tls_options(options);
-        checked.map_err(|error| ("tls.options", error))
+        let checked = arguments.restrictions.tls_policy(options);
+        checked.map(drop).map_err(|error| ("tls.options", error))
     }
 
     fn listeners(&self, arguments: &Arguments) -> Result<Vec<Listener>, String> {
@@ -161,8 +167,8 @@ impl Router<'_> {
         let points = &arguments.entry_points.0;
         let named = self.keys.get("entrypoints").map(|value| list(value));
         let mut listeners = Vec::new();
-        let mut add = |point: &crate::builder::EntryPoint| {
-            let has_tls = wants_tls || point.has_tls || point.port == HTTPS;
+        let add = |point: &crate::builder::EntryPoint| {
+            let has_tls = wants_tls || point.has_tls || point.port == HTTPS && !point.is_defined;
             let port = point.port;
             let listener = Listener { port, has_tls };
             // Clients do not reach every port of Traefik's container.
@@ -172,10 +178,19 @@ impl Router<'_> {
         };
         match named {
             Some(names) => {
-                for name in names {
-                    let point = points.get(&name.to_ascii_lowercase());
-                    add(point.ok_or_else(|| format!("entry point {name:?} not found"))?);
+                let known: Vec<_> = names
+                    .iter()
+                    .filter_map(|it| points.get(&it.to_ascii_lowercase()))
+                    .collect();
+                // Without Traefik's own settings, an unknown name may be that of any port.
+                let is_enough = !known.is_empty() && points.values().any(|it| it.is_defined);
+                if let Some(name) = names
+                    .iter()
+                    .find(|it| !is_enough && !points.contains_key(&it.to_ascii_lowercase()))
+                {
+                    return Err(format!("entry point {name:?} not found"));
                 }
+                known.into_iter().for_each(add);
             }
             None => {
                 let has_default = points.values().any(|point| point.is_default);
@@ -190,23 +205,34 @@ impl Router<'_> {
         &self,
         arguments: &Arguments,
         definitions: &Middlewares,
-        listeners: &[Listener],
+        port: u16,
+        builder: &mut Builder,
     ) -> Result<Vec<Middleware>, String> {
-        let ports: BTreeSet<u16> = listeners.iter().map(|listener| listener.port).collect();
-        let mut middlewares = Vec::new();
-        for point in arguments.entry_points.0.values() {
-            if ports.contains(&point.port) {
-                middlewares.extend(definitions.resolve(&point.middlewares.join(","))?);
-            }
-        }
-        let own = self.keys.get("middlewares").map_or("", String::as_str);
-        middlewares.extend(definitions.resolve(own)?);
-        Ok(middlewares)
+        let points = arguments
+            .entry_points
+            .0
+            .values()
+            .filter(|it| it.port == port);
+        let names: Vec<&str> = points
+            .flat_map(|it| &it.middlewares)
+            .chain(self.keys.get("middlewares"))
+            .map(String::as_str)
+            .collect();
+        definitions.resolve(&names.join(","), self.service.stack(), builder)
     }
 
     /// None: Traefik's own pages, which are not served.
-    fn target(&self, backends: &Services, builder: &mut Builder) -> Result<Option<String>, String> {
+    fn target(
+        &self,
+        backends: &Services,
+        middlewares: &mut Vec<Middleware>,
+        builder: &mut Builder,
+    ) -> Result<Option<String>, String> {
         let name = match self.keys.get("service") {
+            Some(name) if name == "noop@internal" => {
+                middlewares.push(Middleware::status(418));
+                return Ok(Some(builder.no_backend()));
+            }
             Some(name) if name.ends_with("@internal") => return Ok(None),
             Some(name) => name.clone(),
             None => {
@@ -228,61 +254,85 @@ impl Router<'_> {
             .ok_or_else(|| format!("service {name:?} not found"))
     }
 
-    /// Adds the services that middlewares call, which need no router of their own.
-    fn add_helpers(
-        &self,
-        middlewares: &[Middleware],
-        arguments: &Arguments,
-        backends: &Services,
-        builder: &mut Builder,
-    ) {
-        for middleware in middlewares {
-            match middleware {
-                Middleware::ErrorPages { service, .. } => {
-                    let name = service.trim_end_matches("@traefik").to_owned();
-                    if backends.serve(&name, builder).is_none() {
-                        let text = format!("error page service {name:?} not found");
-                        self.problem(builder, "middlewares", &text);
-                    }
-                }
-                Middleware::ForwardAuth { address, .. } => {
-                    let authority = address.split("//").nth(1).unwrap_or_default();
-                    let authority = authority.split('/').next().unwrap_or_default();
-                    let (host, port) = authority.split_once(':').unwrap_or((authority, "80"));
-                    let id = arguments.service_named(self.service, host);
-                    if id.is_none() && !host.contains('.') {
-                        let text = format!(
-                            "forwardAuth host {host:?} is not a service with routing labels, such as skep.http: all \
-                             requests are denied"
-                        );
-                        self.problem(builder, "middlewares", &text);
-                    }
-                    // Any other host is contacted directly.
-                    if let Some(id) = id {
-                        let backend = Backend {
-                            service_ids: BTreeSet::from([id.to_owned()]),
-                            port: port.parse().ok(),
-                        };
-                        builder.backend(authority, backend, Service::default());
-                    }
-                }
-                _ => {}
+    /// Of the routers of a domain, the first one with options of its own decides.
+    fn set_tls_policy(&self, rule: &Rule, arguments: &Arguments, port: u16, builder: &mut Builder) {
+        let mut inherited = arguments
+            .tls_options
+            .iter()
+            .filter(|_| !self.keys.keys().any(|key| key.starts_with("tls")));
+        let inherited = inherited
+            .find(|(ports, _)| ports.contains(port))
+            .map(|(_, name)| name);
+        let name = self
+            .keys
+            .get("tls.options")
+            .or(inherited)
+            .filter(|it| !it.is_empty());
+        let Some(Ok(policy)) = name.map(|it| arguments.restrictions.tls_policy(it)) else {
+            return;
+        };
+        for domain in rule.domains() {
+            if *builder
+                .entry(port)
+                .tls
+                .0
+                .entry(domain.to_owned())
+                .or_insert_with(|| policy.clone())
+                != policy
+            {
+                self.problem(
+                    builder,
+                    "tls.options",
+                    &format!("the options of another router of {domain} apply"),
+                );
             }
         }
     }
 
-    fn certificates(&self, rule: &Rule, builder: &mut Builder) {
-        let domains = self.keys.iter().filter(|(key, _)| {
-            key.starts_with("tls.domains") && (key.ends_with(".main") || key.ends_with(".sans"))
-        });
-        let mut domains: Vec<String> = domains.flat_map(|(_, value)| list(value)).collect();
-        if domains.is_empty() {
-            domains = names(rule).into_iter().map(str::to_owned).collect();
-        }
-        for wanted in [Issuer::Acme, Issuer::SelfSigned] {
-            let names = domains.iter().map(String::as_str);
-            let names: Vec<&str> = names.filter(|name| issuer(name) == wanted).collect();
-            builder.certificate(&names, wanted);
+    /// A router without TLS settings has those of its entry point.
+    fn certificates(&self, rule: &Rule, arguments: &Arguments, port: u16, builder: &mut Builder) {
+        let point = arguments
+            .entry_points
+            .0
+            .values()
+            .find(|it| it.port == port && it.is_defined);
+        let inherited = point.filter(|_| !self.keys.keys().any(|key| key.starts_with("tls")));
+        let mut domains: Vec<String> = self
+            .keys
+            .iter()
+            .flat_map(|(key, value)| certificates::domains(key, value))
+            .collect();
+        domains.extend(inherited.into_iter().flat_map(|it| it.domains.clone()));
+        let resolver = self
+            .keys
+            .get("tls.certresolver")
+            .or(inherited.and_then(|it| it.resolver.as_ref()));
+        let account = resolver.and_then(|it| arguments.resolvers.get(&it.to_ascii_lowercase()));
+        let is_ordered = resolver.is_some() || point.is_none();
+        let domains: Vec<&str> = domains.iter().map(String::as_str).collect();
+        certificates::request(&domains, is_ordered, account, builder);
+        certificates::request(
+            &rule.domains(),
+            is_ordered && domains.is_empty(),
+            account,
+            builder,
+        );
+    }
+}
+
+/// Adds the services with error pages, which need no router of their own.
+fn add_error_pages(
+    middlewares: &[Middleware],
+    backends: &Services,
+    builder: &mut Builder,
+) -> Result<(), String> {
+    for middleware in middlewares {
+        if let Middleware::ErrorPages { service, .. } = middleware {
+            let name = service.trim_end_matches("@traefik");
+            backends
+                .serve(name, builder)
+                .ok_or_else(|| format!("error page service {name:?} not found"))?;
         }
     }
+    Ok(())
 }

@@ -17,6 +17,36 @@ pub(super) fn parse(text: &str) -> Result<Rule, String> {
     parse_with(text, matcher)
 }
 
+/// Checks that a rule uses only the syntax of one version.
+pub(super) fn check_syntax(text: &str, is_version_2: bool) -> Result<(), String> {
+    let only_2: Matcher = |name, values| match version_of(name, values) {
+        Some(3) => Err(format!("{name} is written for the rule syntax v3, not v2")),
+        _ => matcher(name, values),
+    };
+    let only_3: Matcher = |name, values| match version_of(name, values) {
+        Some(2) => Err(format!(
+            "{name} is written for Traefik 2: set the router's ruleSyntax to v2"
+        )),
+        _ => matcher(name, values),
+    };
+    parse_with(text, if is_version_2 { only_2 } else { only_3 }).map(drop)
+}
+
+/// None: the matcher means the same in both.
+fn version_of(name: &str, values: &[String]) -> Option<u8> {
+    let is_template = values
+        .iter()
+        .any(|it| matches!(templates::path(it, true), Ok(Some(_))));
+    match name.to_ascii_lowercase().as_str() {
+        "hostheader" | "headers" | "headersregexp" => Some(2),
+        "header" | "headerregexp" | "pathregexp" | "queryregexp" => Some(3),
+        "query" => Some(if values.first()?.contains('=') { 2 } else { 3 }),
+        _ if is_template || values.len() > 1 => Some(2),
+        "hostregexp" if host(values.first()?).is_err() => Some(3),
+        _ => None,
+    }
+}
+
 pub(super) fn parse_with(text: &str, matcher: Matcher) -> Result<Rule, String> {
     let mut parser = Parser {
         matcher,
@@ -170,6 +200,9 @@ fn matcher(name: &str, values: &[String]) -> Result<Rule, String> {
     match name.to_ascii_lowercase().as_str() {
         "host" | "hostheader" => each(&|value| host(value)),
         "hostregexp" => each(&|value| Ok(Rule::HostPattern(templates::host(value)?))),
+        "path" | "pathprefix" if values.iter().any(|it| !it.starts_with('/')) => {
+            Err(format!("the value of {name} must begin with a slash"))
+        }
         "path" => {
             each(&|value| Ok(templates::path(value, true)?.unwrap_or(Rule::Path(value.clone()))))
         }
@@ -197,7 +230,7 @@ fn query(values: &[String]) -> Result<Rule, String> {
     let one = |text: &str| {
         let (name, value) = match text.split_once('=') {
             Some((name, value)) => (name, Some(value.to_owned())),
-            None => (text, None),
+            None => (text, Some(String::new())),
         };
         let name = name.to_owned();
         Rule::Query { name, value }

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use skep_proxy::table::{HealthCheck, Scheme, Service, Sticky};
 
 use super::tree::{Keys, Tree};
+use super::version3::Version3;
 use super::{boolean, duration_ms, reference};
 use crate::builder::Builder;
 use crate::{Backend, ServiceInfo};
@@ -19,9 +20,15 @@ const CHECK_TIMEOUT_MS: u64 = 5_000;
 pub(super) struct Services(BTreeMap<String, Option<(Backend, Service)>>);
 
 impl Services {
-    pub fn add(&mut self, service: &ServiceInfo, tree: &Tree, builder: &mut Builder) {
+    pub fn add(
+        &mut self,
+        service: &ServiceInfo,
+        tree: &Tree,
+        version3: Option<&Version3>,
+        builder: &mut Builder,
+    ) {
         for (name, keys) in &tree.services {
-            let read = read(keys).map_err(|(key, text)| {
+            let read = read(keys, version3).map_err(|(key, text)| {
                 let label = format!("traefik.http.services.{name}.{key}");
                 builder.problem(service, &label, text);
             });
@@ -85,17 +92,21 @@ pub(super) fn default_cookie() -> Sticky {
         cookie: COOKIE.to_owned(),
         is_secure: false,
         is_http_only: false,
+        attributes: BTreeMap::new(),
     }
 }
 
 /// Parses a service's keys. The error has the invalid key and the reason.
-fn read(keys: &Keys) -> Result<(Option<u16>, Service), (String, String)> {
+fn read(
+    keys: &Keys,
+    version3: Option<&Version3>,
+) -> Result<(Option<u16>, Service), (String, String)> {
     let mut port = None;
     let mut service = Service::default();
     let mut check = HealthCheck {
-        path: String::new(),
         interval_ms: CHECK_INTERVAL_MS,
         timeout_ms: CHECK_TIMEOUT_MS,
+        ..HealthCheck::default()
     };
     let mut sticky = None;
     for (key, value) in keys {
@@ -105,19 +116,30 @@ fn read(keys: &Keys) -> Result<(Option<u16>, Service), (String, String)> {
         let Some(key) = key.strip_prefix("loadbalancer.") else {
             return Err(wrong("belongs to an unsupported type of service"));
         };
+        let as_port = || {
+            value
+                .trim()
+                .parse()
+                .ok()
+                .filter(|port| *port != 0)
+                .ok_or_else(|| wrong("is not a valid port"))
+        };
+        let as_scheme =
+            || scheme(value).ok_or_else(|| wrong("is not a valid scheme: use http, https or h2c"));
         match key {
-            "server.port" => {
-                let number = value.trim().parse().ok().filter(|port| *port != 0);
-                port = Some(number.ok_or_else(|| wrong("is not a valid port"))?);
+            "server.port" => port = Some(as_port()?),
+            "server.scheme"
+                if as_scheme()? == Scheme::Https
+                    && version3.is_some_and(|it| it.verifies_tasks(keys)) =>
+            {
+                return Err(wrong(
+                    "needs a servers transport with insecureSkipVerify: skep cannot verify tasks",
+                ));
             }
-            "server.scheme" => {
-                service.scheme = match value.to_ascii_lowercase().as_str() {
-                    "http" => Scheme::Http,
-                    "https" => Scheme::Https,
-                    "h2c" => Scheme::H2c,
-                    _ => return Err(wrong("is not a valid scheme: use http, https or h2c")),
-                };
+            "server.weight" if value.trim() == "0" => {
+                return Err(wrong("takes the tasks out of service"));
             }
+            "server.scheme" => service.scheme = as_scheme()?,
             "passhostheader" => service.hides_host = !is_true()?,
             // Traefik ignores the first one, but a user who writes it means the cookie.
             "sticky" | "sticky.cookie" => {
@@ -125,26 +147,18 @@ fn read(keys: &Keys) -> Result<(Option<u16>, Service), (String, String)> {
                     sticky.get_or_insert_with(default_cookie);
                 }
             }
-            "sticky.cookie.name" => sticky
-                .get_or_insert_with(default_cookie)
-                .cookie
-                .clone_from(value),
-            "sticky.cookie.secure" => {
-                sticky.get_or_insert_with(default_cookie).is_secure = is_true()?
+            key if key.starts_with("sticky.cookie.") => {
+                cookie_option(sticky.get_or_insert_with(default_cookie), key, value)
+                    .ok_or_else(|| wrong("is not supported"))?
             }
-            "sticky.cookie.httponly" => {
-                sticky.get_or_insert_with(default_cookie).is_http_only = is_true()?
-            }
+            "healthcheck.port" => check.port = Some(as_port()?),
+            "healthcheck.scheme" => check.scheme = Some(as_scheme()?),
+            "healthcheck.hostname" => check.host = Some(value.clone()),
             "healthcheck.path" => check.path.clone_from(value),
             "healthcheck.interval" => check.interval_ms = millis()?,
             "healthcheck.timeout" => check.timeout_ms = millis()?,
             // These do not change what is served, or only how fast.
-            "sticky.cookie.samesite"
-            | "sticky.cookie.path"
-            | "sticky.cookie.maxage"
-            | "healthcheck.scheme"
-            | "healthcheck.followredirects"
-            | "healthcheck.hostname"
+            "healthcheck.followredirects"
             | "responseforwarding.flushinterval"
             | "strategy"
             | "server.weight"
@@ -155,4 +169,40 @@ fn read(keys: &Keys) -> Result<(Option<u16>, Service), (String, String)> {
     service.sticky = sticky;
     service.check = (!check.path.is_empty()).then_some(check);
     Ok((port, service))
+}
+
+fn scheme(name: &str) -> Option<Scheme> {
+    match name.to_ascii_lowercase().as_str() {
+        "http" => Some(Scheme::Http),
+        "https" => Some(Scheme::Https),
+        "h2c" => Some(Scheme::H2c),
+        _ => None,
+    }
+}
+
+/// None: the key or its value is not supported.
+fn cookie_option(sticky: &mut Sticky, key: &str, value: &str) -> Option<()> {
+    let mut set =
+        |name: &str, value: &str| drop(sticky.attributes.insert(name.to_owned(), value.to_owned()));
+    match key.strip_prefix("sticky.cookie.")? {
+        _ if value.contains(';') => return None,
+        "name" => value.clone_into(&mut sticky.cookie),
+        "secure" => sticky.is_secure = boolean(value)?,
+        "httponly" => sticky.is_http_only = boolean(value)?,
+        "path" => set("Path", value),
+        "domain" => set("Domain", value),
+        "maxage" => match value.parse::<i64>().ok()? {
+            0 => {}
+            seconds => set("Max-Age", &seconds.max(0).to_string()),
+        },
+        "samesite" if value.is_empty() => {}
+        "samesite" => set(
+            "SameSite",
+            ["None", "Lax", "Strict"]
+                .into_iter()
+                .find(|it| it.eq_ignore_ascii_case(value))?,
+        ),
+        _ => return None,
+    }
+    Some(())
 }

@@ -12,7 +12,9 @@ const EXTENSIONS: [&str; 3] = ["toml", "yaml", "yml"];
 /// Files beside the dynamic configuration that are not part of it.
 const OTHER_EXTENSIONS: [&str; 7] = ["cer", "crt", "htpasswd", "json", "key", "log", "pem"];
 /// Variables of other sections are harmless or the user's own, as `TRAEFIK_DOMAIN` is.
-const VARIABLES: [&str; 4] = [
+const VARIABLES: [&str; 6] = [
+    "core.defaultrulesyntax",
+    "serverstransport.",
     "certificatesresolvers.",
     "configfile",
     "entrypoints.",
@@ -58,6 +60,21 @@ pub(super) fn given(service: &ServiceInfo) -> Result<Keys, String> {
             );
         }
         flatten(&file, "", &mut given);
+        // The same goes for `tls: {}`.
+        let points = get(&file, "entrypoints")
+            .and_then(|it| it.as_object())
+            .into_iter()
+            .flatten();
+        for (name, _) in
+            points.filter(|(_, it)| get(it, "http").and_then(|it| get(it, "tls")).is_some())
+        {
+            given
+                .entry(format!(
+                    "entrypoints.{}.http.tls",
+                    name.to_ascii_lowercase()
+                ))
+                .or_insert_with(|| "true".to_owned());
+        }
     }
     match given.is_empty() {
         true => Err("its configuration is not in its arguments, variables or configs".to_owned()),
@@ -182,7 +199,7 @@ fn paths(service: &ServiceInfo) -> impl Iterator<Item = String> {
 }
 
 /// The image's working directory is the root.
-fn absolute(path: &str) -> String {
+pub(super) fn absolute(path: &str) -> String {
     let names = path.split('/').filter(|name| !["", "."].contains(name));
     format!("/{}", names.collect::<Vec<_>>().join("/"))
 }

@@ -8,7 +8,6 @@ use super::arguments::Arguments;
 use super::tree::{Keys, Tree};
 use super::{boolean, list, rule};
 use crate::builder::Builder;
-use crate::domains::issuer;
 use crate::{Backend, ServiceInfo};
 
 pub(super) fn read(
@@ -88,7 +87,15 @@ fn router(
         }
     }
     for host in hosts.iter().flatten().filter(|_| !is_passthrough) {
-        builder.certificate(&[host], issuer(host));
+        let resolver = keys.get("tls.certresolver");
+        let is_ordered =
+            resolver.is_some() || !arguments.entry_points.0.values().any(|it| it.is_defined);
+        super::certificates::request(
+            &[host],
+            is_ordered,
+            resolver.and_then(|it| arguments.resolvers.get(&it.to_ascii_lowercase())),
+            builder,
+        );
     }
     Ok(())
 }

@@ -120,7 +120,7 @@ impl Frontend<'_> {
         builder.backend(&name, backend, spec);
         builder.route(&name, &listeners, &rule, priority, &middlewares, target);
         if listeners.iter().any(|listener| listener.has_tls) {
-            for host in super::middlewares::names(&rule) {
+            for host in rule.domains() {
                 builder.certificate(&[host], issuer(host));
             }
         }
@@ -198,6 +198,7 @@ impl Frontend<'_> {
                     let point = arguments.entry_points.0.get(&value.to_ascii_lowercase());
                     let missing = || (key.clone(), format!("entry point {value:?} not found"));
                     middlewares.push(Middleware::RedirectScheme {
+                        accepts_any_port: true,
                         scheme: "https".to_owned(),
                         port: Some(point.ok_or_else(missing)?.port),
                         redirect: Redirect::Found,

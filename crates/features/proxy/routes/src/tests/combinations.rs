@@ -1,0 +1,189 @@
+//! Several services, stacks and label syntaxes in one swarm.
+
+use super::*;
+
+#[test]
+fn a_route_of_skep_does_not_hide_a_router_with_a_longer_path() {
+    let admin = service(
+        "admin",
+        &[(
+            "traefik.http.routers.a.rule",
+            "Host(`a.test`) && PathPrefix(`/admin`)",
+        )],
+    );
+    let sites = sites(&[admin, service("web", &[("skep.http", "a.test")])]);
+    let own = format!("{:?}", sites.table.routes[0].rule);
+    assert!(
+        own.starts_with(r#"All([Host("a.test"), Not(All([Host("a.test"), PathPrefix("/admin")"#),
+        "{own}"
+    );
+    assert_eq!(problems(&sites), [""; 0]);
+}
+
+#[test]
+fn a_domain_stays_with_its_owner_in_any_label_syntax() {
+    let labels = [
+        ("skep.http", "a.test"),
+        ("skep.tls", "a.test"),
+        ("caddy", "a.test"),
+        ("traefik.http.routers.a.rule", "Host(`a.test`)"),
+    ];
+    for (old, new) in labels
+        .iter()
+        .flat_map(|old| labels.iter().map(move |new| (*old, *new)))
+        .take(15)
+    {
+        let settings = Settings {
+            owners: sites(&[service("old", &[old])]).owners,
+            ..Settings::reading_all()
+        };
+        let both = read(&[service("new", &[new]), service("old", &[old])], &settings);
+        assert_eq!(
+            problems(&both),
+            [": a.test is in use by old, which keeps it"],
+            "{old:?} {new:?}"
+        );
+    }
+}
+
+#[test]
+fn each_stack_asks_its_own_auth_service() {
+    let peer = |stack: &str| Peer {
+        id: stack.to_owned(),
+        name: format!("{stack}_auth"),
+        aliases: vec!["auth".to_owned()],
+    };
+    let app = |stack: &str| {
+        service(
+            stack,
+            &[
+                ("skep.http", stack),
+                ("skep.http.forward-auth", "http://auth:9/"),
+                (skep_objects::labels::STACK, stack),
+            ],
+        )
+    };
+    let sites = read(
+        &["a", "b", "c"].map(app),
+        &Settings {
+            peers: vec![peer("a"), peer("b")],
+            ..Settings::default()
+        },
+    );
+    for route in sites.table.routes.iter().filter(|it| it.name != "c") {
+        let Some(Middleware::ForwardAuth { options, .. }) = route.middlewares.last() else {
+            panic!("{route:?}")
+        };
+        assert!(
+            sites.backends[options.backend.as_deref().unwrap_or("auth:9")]
+                .service_ids
+                .contains(&route.name)
+        );
+    }
+    assert!(problems(&sites)[0].contains("auth service \"auth\" not found"));
+}
+
+#[test]
+fn a_router_has_the_ca_of_its_own_resolver_or_none() {
+    let mut proxy = service("proxy", &[]);
+    proxy.arguments = [
+        "--entrypoints.secure.address=:443",
+        "--certificatesresolvers.a.acme.caserver=https://staging.test",
+        "--certificatesresolvers.b.acme.caserver=https://ca.test",
+    ]
+    .map(str::to_owned)
+    .into();
+    for (key, value, from, ca) in [
+        (
+            "tls.certresolver",
+            "a",
+            Issuer::Acme,
+            Some("https://staging.test"),
+        ),
+        (
+            "tls.certresolver",
+            "b",
+            Issuer::Acme,
+            Some("https://ca.test"),
+        ),
+        ("tls", "true", Issuer::RenewalOnly, None),
+    ] {
+        let sites = sites(&[
+            proxy.clone(),
+            service(
+                "a",
+                &[
+                    ("traefik.http.routers.a.rule", "Host(`example.com`)"),
+                    (&format!("traefik.http.routers.a.{key}"), value),
+                ],
+            ),
+        ]);
+        let request = sites.certificates.first().unwrap();
+        assert_eq!(
+            (
+                &request.from,
+                sites
+                    .resolvers
+                    .get(&request.names)
+                    .and_then(|it| it.server.as_deref())
+            ),
+            (&from, ca)
+        );
+        assert_eq!(sites.account.server.as_deref(), Some("https://ca.test"));
+    }
+}
+
+#[test]
+fn a_misspelt_protection_is_refused() {
+    for (label, is_refused) in [
+        ("skep.http.alow", true),
+        ("skep.http.Auth", true),
+        ("skep.http.auht", true),
+        ("skep.http.forwardauth", true),
+        ("skep.http.port", false),
+        ("skep.https", false),
+    ] {
+        assert_eq!(
+            check_options(
+                &service("a", &[("skep.http", "a.test"), (label, "a")]).labels,
+                &BTreeMap::new()
+            )
+            .is_err(),
+            is_refused,
+            "{label}"
+        );
+    }
+}
+
+#[test]
+fn a_second_label_syntax_removes_no_protection_of_a_service() {
+    let router = [
+        ("skep.http", "a.test"),
+        (
+            "traefik.http.middlewares.m.ipallowlist.sourcerange",
+            "192.0.2.1",
+        ),
+    ];
+    for (rule, protection, is_own_first) in [
+        (
+            "Host(`a.test`)",
+            ("traefik.http.routers.a.middlewares", "m"),
+            false,
+        ),
+        (
+            "Host(`a.test`) && Path(`/x`)",
+            ("skep.http.allow", "192.0.2.1"),
+            true,
+        ),
+    ] {
+        let sites = sites(&[service(
+            "a",
+            &[router, [("traefik.http.routers.a.rule", rule), protection]].concat(),
+        )]);
+        assert_eq!(
+            sites.table.routes[0].rule == Rule::Host("a.test".to_owned()),
+            is_own_first,
+            "{rule}"
+        );
+    }
+}
