@@ -270,3 +270,66 @@ fn a_node_that_resolves_a_name_itself_waits_for_a_slow_registry() {
         runs(&cluster, "app", &[]);
     }
 }
+
+#[test]
+fn an_update_to_a_name_that_no_node_resolves_stops_no_task() {
+    let cluster = Cluster::standard()
+        .start(env!("CARGO_BIN_EXE_skep"))
+        .unwrap();
+    let [first, worker] = [0, 3].map(|it| &cluster.hosts[it]);
+    let docker = |line: &str| run(Host::docker, first, line);
+    build(first, "db", 1);
+    let only_here = format!(
+        "--constraint node.hostname=={} -p mode=host,published=5432,target=5432",
+        worker.name
+    );
+    docker(&format!("{CREATE} db --restart-delay 0s {only_here} db"));
+    let before = runs(&cluster, "db", &[1]);
+
+    let specs = || ["Spec", "PreviousSpec", "Endpoint"].map(|it| service(first, "db")[it].take());
+    let stored = specs();
+    let mistyped = format!("db@sha256:{}", "a".repeat(64));
+    for (client, image) in [Host::docker, Host::skep]
+        .into_iter()
+        .flat_map(|it| [(it, "db:2"), (it, &mistyped)])
+    {
+        let update =
+            format!("service update --image {image} --args false --publish-add 8080:80 db");
+        let output = client(first, &update.split(' ').collect::<Vec<_>>());
+        let said = output.stderr;
+        assert!(
+            said.contains("the service keeps db:latest@sha256:"),
+            "{said}"
+        );
+        assert_eq!(output.code, 1, "{said}");
+        assert_eq!(service(first, "db")["UpdateStatus"]["State"], "paused");
+        assert_eq!(specs(), stored);
+        assert_eq!(runs(&cluster, "db", &[1]), before);
+    }
+    worker.docker(&["rm", "-f", before[0].as_str().unwrap()]);
+    assert_ne!(runs(&cluster, "db", &[1]), before);
+    build(first, "db:2", 2);
+    docker("service update -d --image db:2 db");
+    runs(&cluster, "db", &[2]);
+
+    // A digest that neither this manager nor the service's node has.
+    build(&cluster.hosts[1], "db:4", 4);
+    let found = cluster.hosts[1]
+        .api("GET", "/distribution/db:4/json", None)
+        .unwrap()
+        .json();
+    docker(&format!(
+        "service update -d --image db@{} db",
+        found["Descriptor"]["digest"].as_str().unwrap()
+    ));
+    runs(&cluster, "db", &[4]);
+
+    // Only the service's node reaches this registry.
+    let registry = Registry::start(&worker.namespace, "127.0.0.1", cluster.dir()).unwrap();
+    let name = format!("{}/db:3", registry.name);
+    build(worker, &name, 3);
+    run(Host::docker, worker, &format!("push {name}"));
+    run(Host::docker, worker, &format!("rmi {name}"));
+    docker(&format!("service update -d --image {name} db"));
+    runs(&cluster, "db", &[3]);
+}

@@ -249,6 +249,7 @@ fn store(
         is_from_registry: found.is_from_registry,
         // A node whose clock is ahead must not block later builds.
         unix_nanos: since.max(found.tag_nanos.min(resolve::now_nanos())),
+        has_failed: false,
     });
 }
 

@@ -162,6 +162,7 @@ async fn create(mut call: Call) -> Result<Response> {
     let mut warnings = pin::pin(&call, &mut spec, None).await;
     warnings.extend(without_effect(&spec));
     warnings.extend(label_warnings);
+    warnings.extend(super::proxy::domains_in_use(&call, &spec));
     let request = proto::CreateServiceRequest { spec: Some(spec) };
     let created = ask!(manager, create_service, request)?
         .service
@@ -203,6 +204,7 @@ async fn update(mut call: Call, id: &str) -> Result<Response> {
     }
     if rollback == Rollback::None {
         warnings = pin::pin(&call, &mut spec, current.spec.as_ref()).await;
+        warnings.extend(super::unresolved::keep_current_image(&call, &mut spec, &current).await);
     }
     // A slow registry must not make the update fail because the service's status has changed meanwhile.
     let version_of = |it: &proto::Service| it.meta.as_ref().and_then(|it| Some(it.version?.index));
@@ -212,6 +214,7 @@ async fn update(mut call: Call, id: &str) -> Result<Response> {
     let index = version_of(&now).filter(|_| is_current).unwrap_or(index);
     warnings.extend(without_effect(&spec));
     warnings.extend(label_warnings);
+    warnings.extend(super::proxy::domains_in_use(&call, &spec));
     let request = proto::UpdateServiceRequest {
         service_id: current.id,
         service_version: Some(proto::Version { index }),

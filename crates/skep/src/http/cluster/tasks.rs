@@ -10,9 +10,7 @@ use skep_objects::convert::task;
 pub async fn route(call: Call, path: &[&str]) -> Result<Response> {
     match (call.method().as_str(), path) {
         ("GET", ["tasks"]) => list(&call).await,
-        ("GET", ["tasks", id]) => call::ok(&task::from_task(
-            &lookup::task(&call.api.manager()?, id).await?,
-        )),
+        ("GET", ["tasks", id]) => call::ok(&shown(lookup::task(&call.api.manager()?, id).await?)),
         ("GET", ["tasks", id, "logs"]) => logs::of_task(&call, id).await,
         _ => Err(ApiError::no_route()),
     }
@@ -36,5 +34,19 @@ async fn list(call: &Call) -> Result<Response> {
         filters: Some(filters),
     };
     let tasks = ask!(manager, list_tasks, request)?.tasks;
-    call::list(&tasks.iter().map(task::from_task).collect::<Vec<_>>())
+    call::list(&tasks.into_iter().map(shown).collect::<Vec<_>>())
+}
+
+/// Leaves out an ingress address that only the reverse proxy uses. Traefik would choose it, and not reach it.
+fn shown(mut task: proto::Task) -> skep_objects::api::task::Task {
+    let mut ports = task.endpoint.iter().flat_map(|it| &it.ports);
+    if !ports.any(|it| it.publish_mode() == proto::port_config::PublishMode::Ingress) {
+        task.networks.retain(|it| {
+            !it.network
+                .as_ref()
+                .and_then(|it| it.spec.as_ref())
+                .is_some_and(|it| it.ingress)
+        });
+    }
+    task::from_task(&task)
 }

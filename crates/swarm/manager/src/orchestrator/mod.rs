@@ -217,7 +217,9 @@ impl Stage for Orchestrator {
                 }
             }
             _ => {
-                if let Some(service) = rebalance::RebalanceRequest::name_in(event) {
+                if let Some(service) = rebalance::RebalanceRequest::name_in(event)
+                    .or(crate::named::AuthPorts::service_in(event))
+                {
                     self.mark(service, false);
                 }
             }

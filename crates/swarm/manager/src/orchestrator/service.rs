@@ -10,7 +10,7 @@ use skep_store::View;
 
 use super::slot::SlotKey;
 use crate::clock::Moment;
-use crate::named::{is_routed_by_domain, readers};
+use crate::named::is_proxied;
 use crate::scheduler::constraint::Constraint;
 use crate::scheduler::filter::has_platform;
 
@@ -202,7 +202,7 @@ fn is_reached_by_name(view: &View, service: &Service, task: &Task) -> bool {
         spec.is_some_and(|spec| spec.ingress)
     };
     task.observed_state() < TaskState::Pending
-        || !is_routed_by_domain(service, &readers(view))
+        || !is_proxied(service, view)
         || task.networks.iter().any(is_mesh)
 }
 

@@ -27,6 +27,8 @@ pub fn update(tx: &mut Tx, request: UpdateServiceRequest) -> Answer<UpdateServic
     let mut service = Service::clone(&stored);
     if rollback {
         roll_back(&mut service, tx.now())?;
+    } else if let Some(image) = unresolved_image(&spec) {
+        show_as_paused(&mut service, image, tx.now());
     } else {
         replace_spec(&mut service, spec);
     }
@@ -71,6 +73,32 @@ fn replace_spec(service: &mut Service, spec: ServiceSpec) {
     service.previous_spec_version = service.spec_version.take();
     service.spec_version = service.meta.as_ref().and_then(|meta| meta.version);
     service.update_status = None;
+}
+
+fn unresolved_image(spec: &ServiceSpec) -> Option<&str> {
+    let container = spec.task.as_ref()?.container_spec()?;
+    container
+        .image_resolution
+        .as_ref()?
+        .has_failed
+        .then_some(container.image.as_str())
+}
+
+/// Tells clients that watch the update that it has failed. An earlier update that is in progress continues.
+fn show_as_paused(service: &mut Service, image: &str, now: Timestamp) {
+    let state = service.update_status.as_ref().map(UpdateStatus::state);
+    if matches!(
+        state,
+        Some(UpdateState::Updating | UpdateState::RollbackStarted)
+    ) {
+        return;
+    }
+    service.update_status = Some(UpdateStatus {
+        state: UpdateState::Paused.into(),
+        started_at: Some(now),
+        completed_at: None,
+        message: format!("update not applied, because image {image} cannot be resolved"),
+    });
 }
 
 fn roll_back(service: &mut Service, now: Timestamp) -> Answer<()> {
