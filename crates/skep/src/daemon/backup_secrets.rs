@@ -6,14 +6,14 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use skep_lease::replica_set::mounts;
 use skep_lease::{ReplicaSet, VolumeRecord as _};
-use skep_manager::support::LeaderPart;
+use skep_manager::support::{LeaderPart, newest_secret};
 use skep_manager::volumes::replicated::volume_mounts;
 use skep_manager::{LeaderService, Sessions, Term};
 use skep_objects::BACKUP_SECRET_LABEL;
 use skep_objects::problems::{Level, Problem, Subject};
-use skep_objects::swarmkit::{NodeRole, Secret};
+use skep_objects::swarmkit::NodeRole;
 use skep_rpc::skep_v1::backup_secrets_server::{self, BackupSecretsServer};
-use skep_store::{Store, StoreObject as _, View};
+use skep_store::{Store, View};
 use skep_supervisor::{ServiceError, StatusHandle};
 use tonic::service::RoutesBuilder;
 use tonic::{Request, Response, Status};
@@ -53,7 +53,7 @@ impl LeaderService for BackupSecrets {
     /// A node finds that a secret is missing only when a backup is due.
     fn problems(&self, view: &View) -> Vec<Problem> {
         let mut wanted = wanted_secrets(view);
-        wanted.retain(|_, name| secret_named(view, name).is_none());
+        wanted.retain(|_, name| newest_secret(view, name).is_none());
         let problem = |(volume, secret): (&str, &str)| Problem {
             level: Level::Bad,
             check: "volumes".to_owned(),
@@ -84,10 +84,6 @@ fn wanted_secrets(view: &View) -> BTreeMap<&str, &str> {
     .collect()
 }
 
-fn secret_named<'a>(view: &'a View, name: &str) -> Option<&'a Arc<Secret>> {
-    view.by_name::<Secret>(name).find(|it| it.name() == name)
-}
-
 #[async_trait]
 impl backup_secrets_server::BackupSecrets for BackupSecrets {
     async fn get(&self, request: Request<String>) -> Result<Response<Vec<u8>>, Status> {
@@ -97,7 +93,7 @@ impl backup_secrets_server::BackupSecrets for BackupSecrets {
                 "this node gets it only for a replicated volume, or one that a task here mounts with that label",
             ));
         }
-        match secret_named(&view, name).and_then(|it| it.spec.as_ref()) {
+        match newest_secret(&view, name).and_then(|it| it.spec.as_ref()) {
             None => Err(Status::not_found("the swarm has no such secret")),
             Some(spec) if spec.driver.is_some() => Err(Status::invalid_argument(
                 "it comes from a plugin, which provides it to tasks only",

@@ -29,10 +29,19 @@ fn import(host: &Host) {
 
 fn deploy(manager: &Host, place: &str) {
     let file = CREDENTIALS.map(|(name, value)| format!("{name}={value}\n"));
-    let secret = ["secret", "create", "backup-keys", "-"];
     manager
-        .docker_with_input(&secret, file.concat().as_bytes())
+        .docker_with_input(
+            &["secret", "create", "backup-keys", "-"],
+            b"RESTIC_PASSWORD=old",
+        )
         .ok();
+    let path = manager.data_root().with_file_name("backup.env");
+    fs::write(&path, file.concat()).unwrap();
+    skep(
+        manager,
+        &format!("secret update backup-keys {}", path.display()),
+    )
+    .ok();
     let labels = format!(
         "{{skep.backup: '@every 8760h', skep.backup.to: '{place}', skep.backup.secret: backup-keys}}"
     );
@@ -85,7 +94,7 @@ fn a_swarm_is_rebuilt_from_the_bucket_and_the_password() {
     let refused = skep(&cluster.hosts[4], &format!("volume backup own {place}")).refused();
     assert!(refused.contains("this node gets it only for"), "{refused}");
 
-    skep(manager, "secret rm backup-keys").ok();
+    skep(manager, "secret rm backup-keys.v2").ok();
     eventually("the doctor misses the secret", || {
         let doctor = skep(manager, "swarm doctor").stdout;
         let has = |it: &&str| doctor.contains(&format!("The volume {it} cannot be backed up"));

@@ -36,6 +36,7 @@ pub mod registries;
 mod resource;
 mod retry;
 mod scheduler;
+mod secret_versions;
 mod service;
 mod transitions;
 mod unlock;
@@ -62,9 +63,10 @@ pub mod support {
     pub use crate::endpoints::exposed_port;
     pub use crate::engines::Engines;
     pub use crate::leader_part::LeaderPart;
-    pub use crate::named::{is_routed_by_domain, labels, labels_of_swarm, readers};
+    pub use crate::named::{AuthPorts, is_routed_by_domain, labels, labels_of_swarm, readers};
     pub use crate::node_change::affects_tasks;
     pub use crate::orchestrator::service::{availability, meets_constraints};
+    pub use crate::secret_versions::newest_secret;
 }
 
 /// Parts of a manager, for tests and benches that run them by themselves.
