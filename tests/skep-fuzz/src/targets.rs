@@ -109,6 +109,11 @@ pub const TARGETS: &[Target] = &[
     ),
     target("sites", skep_routes::fuzz::sites, skep_routes::fuzz::seeds),
     target(
+        "proxy-credentials",
+        skep_proxy_leader::fuzz::credentials,
+        skep_proxy_leader::fuzz::seeds,
+    ),
+    target(
         "backup",
         skep_restic::fuzz::repository,
         skep_restic::fuzz::seeds,

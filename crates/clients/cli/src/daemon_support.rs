@@ -16,7 +16,15 @@ use crate::root_flags::open_context;
 const PING_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Groups of commands for swarms.
-const SWARM_GROUPS: [&str; 6] = ["config", "node", "secret", "service", "stack", "swarm"];
+const SWARM_GROUPS: [&str; 7] = [
+    "certificate",
+    "config",
+    "node",
+    "secret",
+    "service",
+    "stack",
+    "swarm",
+];
 
 /// API versions from which daemons know a command, or a group of them.
 const SINCE: [(&str, &str); 15] = [

@@ -180,9 +180,8 @@ async fn route(call: Call, path: &str) -> error::Result<Response> {
         "volumes" => volumes::route(call, &path).await,
         "networks" => networks::route(call, &path).await,
         "images" | "distribution" => images::route(call, &path).await,
-        "swarm" | "nodes" | "services" | "tasks" | "secrets" | "configs" | "dashboard" => {
-            cluster::route(call, &path).await
-        }
+        "swarm" | "nodes" | "services" | "tasks" | "secrets" | "configs" | "dashboard"
+        | "certificates" | "routes" => cluster::route(call, &path).await,
         "events" => events::route(call, &path).await,
         "_ping" | "version" | "info" | "system" | "auth" => system::route(call, &path).await,
         "build" | "session" | "grpc" => build::route(call, &path).await,

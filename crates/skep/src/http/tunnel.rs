@@ -1,6 +1,9 @@
 //! Connections to the engines of other nodes, by way of the leader.
 
-use skep_node::SwarmError;
+use http::{StatusCode, header};
+use http_body_util::{BodyExt as _, Limited};
+use hyper_util::rt::TokioIo;
+use skep_node::{SwarmError, SwarmNode};
 use skep_objects::skep_v1::TunnelPart;
 use skep_rpc::{
     BootstrapError, LocalDialer, kind_of, rpc_text, skep_v1::engines_client::EnginesClient,
@@ -14,6 +17,7 @@ use super::error::{ApiError, Result};
 
 /// The most bytes in one part.
 const MAX_PART_BYTES: usize = 32 << 10;
+const MAX_ANSWER_BYTES: usize = 1 << 20;
 
 fn connect(dialer: &LocalDialer) -> Result<EnginesClient<Channel>> {
     let channel = skep_rpc::connect_local(dialer);
@@ -69,4 +73,34 @@ pub(super) async fn open(dialer: &LocalDialer, node: &str) -> Result<DuplexStrea
         }
     });
     Ok(ours)
+}
+
+/// Sends a request without a body to a node's API, and reads its JSON answer. The caller sets the deadline.
+pub(super) async fn ask(
+    swarm: &SwarmNode,
+    node: &str,
+    request: http::request::Builder,
+) -> Result<(StatusCode, serde_json::Value), String> {
+    let dialer = swarm.local_dialer().map_err(|it| it.to_string())?;
+    let io = open(&dialer, node).await.map_err(|it| it.message)?;
+    let handshake = hyper::client::conn::http1::handshake(TokioIo::new(io));
+    let (mut sender, connection) = handshake.await.map_err(|it| it.to_string())?;
+    tokio::spawn(connection);
+    let request = request
+        .header(header::HOST, "node")
+        .body(String::new())
+        .map_err(|it| it.to_string())?;
+    let answer = sender
+        .send_request(request)
+        .await
+        .map_err(|it| it.to_string())?;
+    let status = answer.status();
+    let body = Limited::new(answer.into_body(), MAX_ANSWER_BYTES)
+        .collect()
+        .await;
+    let body = body.map_err(|it| it.to_string())?.to_bytes();
+    Ok((
+        status,
+        serde_json::from_slice(&body).map_err(|it| it.to_string())?,
+    ))
 }

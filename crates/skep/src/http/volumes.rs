@@ -16,20 +16,7 @@ pub async fn route(mut call: Call, path: &[&str]) -> Result<Response> {
     let volumes = engine.volumes();
     let method = call.method();
     match (method.as_str(), path) {
-        ("GET", ["volumes"]) => {
-            let filters = call.query.filters()?;
-            let mut all = volumes.list(&filters).await?;
-            let mut of_swarm = cluster::volumes::list(&call, &filters).await?;
-            for volume in all.volumes.iter_mut().flatten() {
-                let same = of_swarm.iter().position(|it| it.name == volume.name);
-                if let Some(at) = same.filter(|_| is_part_of_swarms(volume)) {
-                    volume.status = of_swarm.remove(at).status;
-                }
-                call.api.backups.describe(volume).await;
-            }
-            all.volumes.get_or_insert_default().extend(of_swarm);
-            call::ok(&all)
-        }
+        ("GET", ["volumes"]) => list(&call).await,
         ("POST", ["volumes", "create"]) => {
             let mut request: VolumeCreate = call.json_or_default().await?;
             let label_warnings = label_warnings::of(Kind::Volume, &request);
@@ -92,6 +79,27 @@ pub async fn route(mut call: Call, path: &[&str]) -> Result<Response> {
         ("POST", ["volumes", name, "restore"]) => backups::restore(call, name).await,
         _ => Err(ApiError::no_route()),
     }
+}
+
+async fn list(call: &Call) -> Result<Response> {
+    let filters = call.query.filters()?;
+    let mut all = call.api.engine.volumes().list(&filters).await?;
+    // As in Docker, a manager without a quorum still lists its own volumes.
+    let mut of_swarm = cluster::volumes::list(call, &filters)
+        .await
+        .unwrap_or_else(|error| {
+            all.warnings.get_or_insert_default().push(error.message);
+            Vec::new()
+        });
+    for volume in all.volumes.iter_mut().flatten() {
+        let same = of_swarm.iter().position(|it| it.name == volume.name);
+        if let Some(at) = same.filter(|_| is_part_of_swarms(volume)) {
+            volume.status = of_swarm.remove(at).status;
+        }
+        call.api.backups.describe(volume).await;
+    }
+    all.volumes.get_or_insert_default().extend(of_swarm);
+    call::ok(&all)
 }
 
 /// Whether a volume of this host is its part of a replicated volume.

@@ -62,6 +62,7 @@ fn check_service(spec: &Value) -> Result<(), String> {
     let container = labels_of(&spec["TaskTemplate"]["ContainerSpec"]);
     Extras::read(&container, Some(&labels)).map_err(|error| error.to_string())?;
     Autoscale::read(&labels).map_err(|error| error.to_string())?;
+    skep_routes::check_options(&labels, &container)?;
     let mut set = labels.iter().filter(|(_, value)| !value.is_empty());
     set.try_for_each(|(name, value)| {
         let checked = match name.as_str() {

@@ -37,6 +37,12 @@ pub(super) async fn fetch(
         .client
         .get(&url(path, &[("filters", &query)]))
         .await?;
+    for warning in answer["Warnings"].as_array().into_iter().flatten() {
+        context.warn(&format!(
+            "WARNING: {}",
+            warning.as_str().unwrap_or_default()
+        ));
+    }
     let all = if field.is_empty() {
         &answer
     } else {

@@ -2,6 +2,7 @@
 
 mod backup;
 mod build;
+mod certificate;
 mod checkpoint;
 mod completion;
 mod container;
@@ -34,6 +35,7 @@ use crate::grammar::Command;
 /// Groups of commands, with the text that help has for them.
 pub(crate) const GROUPS: &[(&str, &str)] = &[
     ("builder", "Manage builds"),
+    ("certificate", "Manage the reverse proxy's certificates"),
     ("checkpoint", "Manage checkpoints"),
     (
         "completion",
@@ -69,6 +71,7 @@ pub(crate) fn commands() -> Vec<Command> {
         more.as_slice(),
         backup::COMMANDS,
         build::COMMANDS,
+        certificate::COMMANDS,
         checkpoint::COMMANDS,
         completion::COMMANDS,
         container::COMMANDS,

@@ -4,8 +4,6 @@
 use serde::{Deserialize, Serialize};
 use skep_store::records::{Json, Record};
 use skep_store::{Store, View};
-use time::OffsetDateTime;
-use time::format_description::well_known::Rfc3339;
 
 use super::stored;
 
@@ -14,6 +12,8 @@ const FIRST_PAUSE_SECONDS: i64 = 60;
 const LONGEST_PAUSE_SECONDS: i64 = 6 * 60 * 60;
 /// The minimum delay after a CA's rate limit was hit.
 const LIMITED_PAUSE_SECONDS: i64 = 60 * 60;
+/// The longest of Let's Encrypt's limits lasts a week.
+const MAX_RETRY_AFTER_SECONDS: i64 = 7 * 24 * 60 * 60;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Attempt {
@@ -23,6 +23,12 @@ pub(super) struct Attempt {
     pub failures: u32,
     /// In seconds since 1970.
     pub next_try: i64,
+    /// The fingerprint of the settings that it had. A change ends the delay.
+    #[serde(default)]
+    pub settings: String,
+    /// The directory of the CA that has asked for the delay. Only a change of CA ends that.
+    #[serde(default)]
+    pub limited_by: String,
 }
 
 impl Record for Attempt {
@@ -51,6 +57,7 @@ impl Attempt {
             cause: cause.unwrap_or_default(),
             failures,
             next_try: now + doubled.min(LONGEST_PAUSE_SECONDS).max(least),
+            ..Self::default()
         }
     }
 
@@ -62,18 +69,34 @@ impl Attempt {
             cause: failed.map_or(cause, |failed| failed.cause.clone()),
             failures: failed.map_or(0, |failed| failed.failures),
             next_try: until,
+            ..Self::default()
         }
+    }
+
+    /// Applies the CA's `Retry-After` or rate limit to an order that has failed.
+    pub fn obey(&mut self, directory: &str, retry_at: Option<i64>, now: i64) {
+        if self.cause.is_empty() || retry_at.is_none() && !self.cause.contains("rateLimited") {
+            return;
+        }
+        directory.clone_into(&mut self.limited_by);
+        self.next_try = retry_at.map_or(self.next_try, |at| {
+            at.clamp(now + FIRST_PAUSE_SECONDS, now + MAX_RETRY_AFTER_SECONDS)
+        });
+    }
+
+    /// Whether its delay and its count of failures apply to an order with these settings.
+    pub fn applies_to(&self, settings: &str, directory: Option<&str>) -> bool {
+        ["", settings].contains(&self.settings.as_str())
+            || Some(self.limited_by.as_str()) == directory
     }
 
     /// The message for users.
     pub fn explain(&self) -> String {
-        let at = OffsetDateTime::from_unix_timestamp(self.next_try);
-        let at = at.ok().and_then(|at| at.format(&Rfc3339).ok());
         format!(
-            "no certificate for {}: {}; next try at {}",
+            "no new certificate for {}: {}; next try at {}",
             self.names.join(", "),
             self.cause,
-            at.unwrap_or_default()
+            stored::format_time(self.next_try)
         )
     }
 }
@@ -151,7 +174,7 @@ mod tests {
         let said = second.explain();
         assert_eq!(
             said,
-            "no certificate for a.example.com: refused; next try at 1970-01-01T00:18:40Z"
+            "no new certificate for a.example.com: refused; next try at 1970-01-01T00:18:40Z"
         );
     }
 }

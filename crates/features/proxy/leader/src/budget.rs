@@ -3,8 +3,8 @@
 
 use instant_acme::LetsEncrypt;
 use serde::{Deserialize, Serialize};
-use skep_store::Store;
 use skep_store::records::{Json, Record};
+use skep_store::{Store, Tx, TxError};
 
 use super::stored;
 
@@ -91,13 +91,17 @@ impl Record for Budget {
 }
 
 impl Budget {
-    fn load(store: &Store) -> Result<Self, String> {
-        let stored = Self::get(&store.view(), NAME).map_err(|error| error.to_string())?;
-        Ok(stored.unwrap_or_default())
-    }
-
-    async fn save(self, store: &Store) -> Result<(), String> {
-        stored::put(store, NAME, self).await
+    /// One transaction, because orders run at the same time.
+    async fn change<T: Send>(
+        store: &Store,
+        change: impl FnOnce(&mut Self) -> T + Send,
+    ) -> Result<T, String> {
+        let write = |tx: &mut Tx| -> Result<T, TxError> {
+            let mut budget = Self::get(tx, NAME)?.unwrap_or_default();
+            let result = change(&mut budget);
+            budget.put_as(tx, NAME).map(|()| result)
+        };
+        store.update(write).await.map_err(|error| error.to_string())
     }
 
     /// Counts an order, or returns when it will be allowed.
@@ -133,9 +137,8 @@ impl Permit {
         now: i64,
     ) -> Result<Self, Refusal> {
         let order = Order::new(directory, names, now);
-        let mut budget = Budget::load(store).map_err(Refusal::Store)?;
-        budget.spend(&order).map_err(Refusal::Exhausted)?;
-        budget.save(store).await.map_err(Refusal::Store)?;
+        let spent = Budget::change(store, |it| it.spend(&order)).await;
+        spent.map_err(Refusal::Store)?.map_err(Refusal::Exhausted)?;
         Ok(Self(order))
     }
 
@@ -144,13 +147,11 @@ impl Permit {
         if !self.0.is_duplicate {
             return;
         }
-        let saved = async {
-            let mut budget = Budget::load(store)?;
+        let saved = Budget::change(store, |budget| {
             if let Some(order) = budget.orders.iter_mut().find(|it| **it == self.0) {
                 order.is_duplicate = false;
             }
-            budget.save(store).await
-        };
+        });
         if let Err(error) = saved.await {
             tracing::warn!(error, "a failed ACME order counts as an issued certificate");
         }

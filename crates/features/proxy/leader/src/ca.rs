@@ -3,18 +3,31 @@
 use base64::Engine as _;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 use instant_acme::LetsEncrypt;
+use skep_acme_dns::Provider;
 use skep_manager::support::labels_of_swarm;
-use skep_objects::{ACME_DNS_LABEL, ACME_EMAIL_LABEL, ACME_KEY_ID_LABEL, ACME_SERVER_LABEL};
+use skep_objects::problems::Problem;
+use skep_objects::{
+    ACME_DNS_LABEL, ACME_EMAIL_LABEL, ACME_KEY_ID_LABEL, ACME_PROFILE_LABEL, ACME_SERVER_LABEL,
+};
 use skep_routes::AcmeAccount;
 use skep_store::View;
 
+use crate::web::Web;
+use crate::{secrets, stored};
+
+const NO_SECRET: &str = "the secret that --acme-dns names does not exist";
+
+#[derive(Clone)]
 pub(super) struct CaConfig {
-    /// URL of the ACME directory. Without one, domains get self-signed certificates.
+    /// URL of the ACME directory. Without one, domains get certificates from the private CA.
     pub directory: Option<String>,
     /// The contact address for the CA.
     pub contact: Option<String>,
     /// The DNS provider that sets challenge records.
     pub dns: Option<String>,
+    /// The id and the text of the provider's secret.
+    dns_secret: Option<(String, String)>,
+    pub profile: Option<String>,
     /// The id and key of the external account binding (EAB).
     pub account_key: Option<(String, Vec<u8>)>,
 }
@@ -31,8 +44,41 @@ impl CaConfig {
             directory: Some(directory).filter(|directory| directory != "off"),
             contact: email.map(|email| format!("mailto:{email}")),
             dns: label(ACME_DNS_LABEL),
+            dns_secret: label(ACME_DNS_LABEL)
+                .and_then(|it| secrets::text(view, it.split_once(':')?.1))
+                .map(|(id, text)| (id.to_owned(), text)),
+            profile: label(ACME_PROFILE_LABEL),
             account_key: account_key(view),
         }
+    }
+
+    pub fn dns_provider(&self, web: &Web) -> Option<Result<Provider, String>> {
+        let dns = self.dns.as_ref()?;
+        let Some((name, _)) = dns.split_once(':').filter(|_| !dns.contains('/')) else {
+            return Some(Ok(Provider::hook(dns, web.client.clone())));
+        };
+        // What follows the colon may be a token that was mistaken for a name.
+        let secret = self.dns_secret.as_ref().ok_or_else(|| NO_SECRET.to_owned());
+        Some(secret.and_then(|(_, text)| {
+            Provider::new(name, text, web.client.clone()).map_err(|error| error.to_string())
+        }))
+    }
+
+    /// Differs if an order that has failed may now succeed.
+    pub fn fingerprint(&self, ports: impl std::fmt::Debug) -> String {
+        let secret = self.dns_secret.as_ref().map(|(id, _)| id);
+        stored::key(&[format!(
+            "{:?}",
+            (
+                &self.directory,
+                &self.contact,
+                &self.dns,
+                secret,
+                &self.profile,
+                &self.account_key,
+                ports
+            )
+        )])
     }
 }
 
@@ -49,5 +95,16 @@ fn account_key(view: &View) -> Option<(String, Vec<u8>)> {
         let key = URL_SAFE_NO_PAD.decode(text_without_padding);
         let key = key.or_else(|_| STANDARD.decode(text));
         Some((id.clone(), key.unwrap_or_else(|_| text.to_vec())))
+    })
+}
+
+/// A missing secret would otherwise show only at the next renewal.
+pub(super) fn problem(view: &View) -> Option<Problem> {
+    let ca = CaConfig::of(view, &AcmeAccount::default());
+    (!ca.dns?.contains('/') && ca.dns_secret.is_none()).then(|| Problem {
+        check: "certificates".to_owned(),
+        text: "The DNS provider cannot be used".to_owned(),
+        why: NO_SECRET.to_owned(),
+        ..Problem::default()
     })
 }

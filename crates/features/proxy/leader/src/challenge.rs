@@ -1,35 +1,54 @@
 //! Solves ACME challenges: HTTP-01 and TLS-ALPN-01 on every node, or DNS-01 with a DNS record.
 
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use instant_acme::{
     AuthorizationState, AuthorizationStatus, ChallengeType, Identifier, Order, OrderStatus,
     RetryPolicy,
 };
 use rcgen::{CertificateParams, CustomExtension, KeyPair};
+use sha2::{Digest as _, Sha256};
+use skep_acme_dns::{Provider, Records};
 use skep_objects::skep_v1::FrontCertificate;
 
-use super::dns::Records;
 use super::server::{Challenges, FrontStates};
+
+/// For validation and issuance, which take some CAs more than a minute.
+pub(super) const POLLING: RetryPolicy = RetryPolicy::new()
+    .backoff(1.3)
+    .timeout(Duration::from_secs(180));
 
 pub(super) struct ChallengeSolver<'a> {
     states: &'a FrontStates,
-    records: Option<Records>,
+    /// An error if the DNS provider is configured wrongly.
+    records: Option<Result<Records, String>>,
     failures: u32,
+    taken_ports: &'a BTreeSet<u16>,
     shown: Challenges,
 }
 
 impl<'a> ChallengeSolver<'a> {
-    /// `dns` is the DNS provider, if one is configured.
-    pub fn new(states: &'a FrontStates, dns: Option<&str>, failures: u32) -> Self {
+    pub fn new(
+        states: &'a FrontStates,
+        dns: Option<Result<Provider, String>>,
+        failures: u32,
+        taken_ports: &'a BTreeSet<u16>,
+    ) -> Self {
         Self {
             states,
-            records: dns.map(Records::new),
+            records: dns.map(|it| it.map(Records::new)),
             failures,
+            taken_ports,
             shown: Challenges::default(),
         }
     }
 
     /// Publishes the challenge responses, and waits until the CA has validated them.
-    pub async fn solve(&mut self, order: &mut Order) -> Result<(), String> {
+    pub async fn solve(&mut self, order: &mut Order, thumbprint: &str) -> Result<(), String> {
+        let mut dns_error = String::new();
         let failed = |error: instant_acme::Error| error.to_string();
         let mut authorizations = order.authorizations();
         while let Some(authorization) = authorizations.next().await {
@@ -38,68 +57,99 @@ impl<'a> ChallengeSolver<'a> {
                 continue;
             }
             let name = name_of(&authorization);
-            let way = self.way(&authorization, &name)?;
+            let mut ways = self.ways(&authorization, &name)?.into_iter();
+            let mut way = ways.next();
+            if way == Some(ChallengeType::Dns01)
+                && let Err(error) = self.set_record(&authorization, &name, thumbprint).await
+            {
+                // The provider may not have this domain's zone.
+                way = Some(ways.next().ok_or_else(|| error.clone())?);
+                dns_error = format!("; DNS-01: {error}");
+            }
+            let way =
+                way.ok_or_else(|| format!("the CA offers no supported challenge for {name}"))?;
             let challenge = authorization.challenge(way.clone());
             let mut challenge = challenge.ok_or("the ACME challenge is no longer offered")?;
             let expected = challenge.key_authorization();
+            let before = self.shown.clone();
             match way {
-                ChallengeType::Dns01 => {
-                    let records = self
-                        .records
-                        .as_mut()
-                        .ok_or("no DNS provider is configured")?;
-                    records.set(&name, &expected.dns_value()).await?;
-                }
-                ChallengeType::TlsAlpn01 => {
-                    let certificate = certificate(&name, expected.digest().as_ref())?;
-                    self.shown.certificates.all.push(certificate);
-                }
-                _ => {
-                    let token = challenge.token.clone();
-                    let text = expected.as_str().to_owned();
-                    self.shown.texts.insert(token, text);
-                }
+                ChallengeType::Dns01 => {}
+                ChallengeType::TlsAlpn01 => self
+                    .shown
+                    .certificates
+                    .all
+                    .push(certificate(&name, expected.digest().as_ref())?),
+                _ => drop(
+                    self.shown
+                        .texts
+                        .insert(challenge.token.clone(), expected.as_str().to_owned()),
+                ),
             }
-            self.states.set_challenges(self.shown.clone());
+            self.states.replace_challenges(&before, &self.shown);
             self.states.wait_for_acks().await;
             challenge.set_ready().await.map_err(failed)?;
         }
-        match order
-            .poll_ready(&RetryPolicy::default())
-            .await
-            .map_err(failed)?
-        {
-            OrderStatus::Ready => Ok(()),
-            _ => Err(refusal(order).await),
+        match order.poll_ready(&POLLING).await {
+            Ok(OrderStatus::Ready) => Ok(()),
+            Ok(_) => Err(refusal(order).await + &dns_error),
+            Err(error) => Err(failed(error) + &dns_error),
         }
     }
 
-    /// The challenge type to use. After a failure it is another one: port 80 may be closed, or belong to
-    /// another program.
-    fn way(&self, asked: &AuthorizationState, name: &str) -> Result<ChallengeType, String> {
-        let mut ways = vec![ChallengeType::Http01, ChallengeType::TlsAlpn01];
-        if asked.wildcard {
-            ways.clear();
-        }
-        if self.records.is_some() {
-            ways.push(ChallengeType::Dns01);
-        }
+    /// `thumbprint` is that of the account's key (RFC 8555, 8.4).
+    async fn set_record(
+        &mut self,
+        asked: &AuthorizationState,
+        name: &str,
+        thumbprint: &str,
+    ) -> Result<(), String> {
+        let challenge = asked
+            .challenges
+            .iter()
+            .find(|it| it.r#type == ChallengeType::Dns01);
+        let (records, challenge) = self
+            .records
+            .as_mut()
+            .zip(challenge)
+            .ok_or("DNS-01 is not available")?;
+        let value =
+            URL_SAFE_NO_PAD.encode(Sha256::digest(format!("{}.{thumbprint}", challenge.token)));
+        records
+            .as_mut()
+            .map_err(|error| error.clone())?
+            .set(name, &value)
+            .await
+            .map_err(|error| error.to_string())
+    }
+
+    /// The challenge types that can be used. After a failure another one is the first: a firewall may block port 80.
+    fn ways(&self, asked: &AuthorizationState, name: &str) -> Result<Vec<ChallengeType>, String> {
+        let by_port = [(80, ChallengeType::Http01), (443, ChallengeType::TlsAlpn01)]
+            .into_iter()
+            .filter(|(port, _)| !asked.wildcard && !self.taken_ports.contains(port));
+        let ways: Vec<ChallengeType> = self
+            .records
+            .iter()
+            .map(|_| ChallengeType::Dns01)
+            .chain(by_port.map(|(_, way)| way))
+            .collect();
         if ways.is_empty() {
             return Err(format!(
                 "*.{name} needs a DNS-01 challenge: configure a DNS provider with skep swarm update --acme-dns"
             ));
         }
         let is_offered = |way: &ChallengeType| asked.challenges.iter().any(|it| it.r#type == *way);
-        let offered: Vec<ChallengeType> = ways.into_iter().filter(is_offered).collect();
+        let mut offered: Vec<ChallengeType> = ways.into_iter().filter(is_offered).collect();
         let turn = usize::try_from(self.failures).unwrap_or(0) % offered.len().max(1);
-        let way = offered.into_iter().nth(turn);
-        way.ok_or_else(|| format!("the CA offers no supported challenge for {name}"))
+        offered.rotate_left(turn);
+        Ok(offered)
     }
 
     /// Withdraws the challenge responses.
     pub async fn clean_up(self) {
-        self.states.set_challenges(Challenges::default());
-        if let Some(records) = self.records {
+        self.states
+            .replace_challenges(&self.shown, &Challenges::default());
+        if let Some(Ok(records)) = self.records {
             records.clear().await;
         }
     }
@@ -140,7 +190,7 @@ fn certificate(name: &str, digest: &[u8]) -> Result<FrontCertificate, String> {
         names: vec![name.to_owned()],
         chain: params.self_signed(&key).map_err(failed)?.pem(),
         key: key.serialize_pem(),
-        expires: 0,
         is_challenge: true,
+        ..FrontCertificate::default()
     })
 }

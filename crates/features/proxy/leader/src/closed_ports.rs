@@ -1,9 +1,11 @@
 //! Ports that nodes cannot listen on, since another program has them. They are in the store, so that every manager can say
 //! so beside the services that want them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
+use skep_objects::swarmkit::port_config::{Protocol, PublishMode};
+use skep_objects::swarmkit::service_spec::Mode;
 use skep_store::records::{Json, NamedRecord, Record};
 use skep_store::{Store, Tx, TxError, View};
 
@@ -88,4 +90,27 @@ pub(super) fn explain(view: &View) -> BTreeMap<u16, String> {
         (port, format!("port {port} is in use on {hosts}{more}"))
     };
     hosts.into_iter().map(text).collect()
+}
+
+/// Of 80 and 443, those at which a CA would not reach the proxy: every node reports a conflict, or the routing mesh leads
+/// to a service, or a Traefik runs there.
+pub(super) fn taken(view: &View) -> BTreeSet<u16> {
+    let is_published = |port: u16| {
+        view.services().any(|service| {
+let mut ports = service.endpoint.iter().flat_map(|it| &it.ports).filter(|it| it.published_port == u32::from(port) && it.protocol() == Protocol::Tcp);
+let is_stopped = matches!(service.spec.as_ref().and_then(|it| it.mode.as_ref()), Some(Mode::Replicated(it)) if it.replicas == 0);
+!is_stopped && ports.any(|it| it.publish_mode() == PublishMode::Ingress || crate::inputs::traefik(service).is_some())
+})
+    };
+    let is_closed = |port: u16| {
+        ClosedPorts::all(view)
+            .flatten()
+            .filter(|it| it.ports.contains(&port))
+            .count()
+            >= view.nodes().count().max(1)
+    };
+    [80, 443]
+        .into_iter()
+        .filter(|port| is_published(*port) || is_closed(*port))
+        .collect()
 }

@@ -4,13 +4,14 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
+use skep_manager::metrics::{MetricFamily, gauge_by};
 use skep_objects::problems::{Problem, Subject};
 use skep_store::{Store, StoreObject as _, View};
 use time::OffsetDateTime;
 
+use crate::inputs;
+use crate::inventory::{Class, Inventory};
 use crate::leaf::Leaf;
-use crate::report::certificate_for;
-use crate::{routing, secrets, stored};
 
 const WARNING_SECONDS: i64 = 14 * 24 * 60 * 60;
 
@@ -41,20 +42,23 @@ impl ExpiryWarnings {
 
 /// A problem for each routed domain whose certificate needs attention.
 pub(crate) fn problems(view: &View) -> Vec<Problem> {
-    let (certificates, given) = (stored::all(view).all, secrets::certificates(view));
-    let now = OffsetDateTime::now_utc().unix_timestamp();
-    if certificates
+    let inventory = Inventory::of(view);
+    let now = inventory.now;
+    if inventory
+        .all
         .iter()
-        .all(|it| it.expires - now > WARNING_SECONDS)
+        .all(|it| it.certificate.expires - now > WARNING_SECONDS)
     {
         return Vec::new();
     }
-    let mut addresses = routing::sites(view).0.addresses();
+    let mut addresses = inputs::sites(view).addresses();
     addresses.retain(|address| !address.url.starts_with("http://"));
     let problem = |address: skep_routes::Address| {
-        let certificate = certificate_for(&certificates, &address.host)?;
-        let leaf = Leaf::read(&certificate.chain)?;
-        let secret = given.iter().find(|(_, it)| it == certificate);
+        let known = inventory.best(&address.host)?;
+        let (leaf, secret) = (
+            &known.leaf,
+            (known.class == Class::Secret).then_some(&known.name),
+        );
         let services = address.service_ids.iter().filter_map(|id| view.service(id));
         let tense = if leaf.end > now {
             "expires"
@@ -62,15 +66,14 @@ pub(crate) fn problems(view: &View) -> Vec<Problem> {
             "has expired"
         };
         let date = OffsetDateTime::from_unix_timestamp(leaf.end).ok()?.date();
-        is_expiring(&leaf, secret.is_some(), now).then(|| Problem {
+        is_expiring(leaf, secret.is_some(), now).then(|| Problem {
             check: "certificates".to_owned(),
             text: format!("The certificate for {} {tense} on {date}", address.host),
             why: match secret {
-                Some((name, _)) => format!(
+                Some(name) => format!(
                     "it is from the secret {name}, which skep does not renew: add a new one"
                 ),
-                None => "it should have been renewed by now: see `skep service inspect --pretty`"
-                    .to_owned(),
+                None => "it should have been renewed by now: see `skep certificate ls`".to_owned(),
             },
             about: services
                 .map(|it| Subject::new("services", &it.id, it.name()))
@@ -85,7 +88,32 @@ pub(crate) fn problems(view: &View) -> Vec<Problem> {
     found
 }
 
-/// A CA may issue certificates for less than 14 days. They are renewed with a third of their life left.
+/// When the certificate of each domain that needs one expires.
+#[must_use]
+#[allow(clippy::cast_precision_loss)] // seconds since 1970
+pub fn metrics(view: &View) -> MetricFamily {
+    let (inventory, sites) = (Inventory::of(view), inputs::sites(view));
+    let domains = sites
+        .all()
+        .flat_map(|it| &it.certificates)
+        .flat_map(|it| &it.names);
+    let ends: BTreeMap<&str, f64> = domains
+        .map(|it| {
+            (
+                it.as_str(),
+                inventory.best(it).map_or(0, |it| it.leaf.end) as f64,
+            )
+        })
+        .collect();
+    gauge_by(
+        "skep_certificate_expiry_timestamp_seconds",
+        "When the domain's certificate expires; 0 if it has none",
+        "domain",
+        ends,
+    )
+}
+
+/// A CA may issue certificates for less than 14 days. They are renewed with more than a quarter of their life left.
 fn is_expiring(leaf: &Leaf, is_given: bool, now: i64) -> bool {
     let left = leaf.end - now;
     left <= WARNING_SECONDS && (is_given || left < (leaf.end - leaf.begin) / 4)
@@ -111,7 +139,7 @@ mod tests {
                 names: Vec::new(),
                 begin: 0,
                 end: days * DAY,
-                issuer: String::new(),
+                ..Leaf::default()
             };
             assert_eq!(
                 is_expiring(&leaf, is_given, (days - left) * DAY),

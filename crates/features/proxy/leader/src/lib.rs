@@ -6,8 +6,11 @@
 //! - `certify`: the loop that obtains certificates; `service`: plugs it into the manager.
 //! - `wanted`: which domains need a certificate; `attempts`: orders that failed; `budget`: limits on orders.
 //! - `stored`: certificates in the store; `unreadable`: those that cannot be decoded; `leaf`: parses a certificate.
-//! - `ca`: the CA's settings; `acme`: orders certificates; `challenge`, `dns`: solve challenges; `web`: the HTTP
+//! - `ca`: the CA's settings; `acme`: orders certificates; `challenge`: solves challenges; `web`: the HTTP
 //!   client.
+//! - `inputs`, `containers`: what routes are read from; `derived`: the records that follow from them.
+//! - `inventory`: which certificate is served; `private_ca`: the swarm's own CA; `renewal_info`: ARI.
+//! - `commands`, `listing`, `import`: `skep certificate`.
 //! - `server`: streams the state to the nodes; `closed_ports`: ports that they cannot open.
 
 mod acme;
@@ -17,10 +20,20 @@ mod ca;
 mod certify;
 mod challenge;
 mod closed_ports;
-mod dns;
+mod commands;
+mod containers;
+mod derived;
 mod expiry;
+#[doc(hidden)]
+pub mod fuzz;
+mod import;
+mod inputs;
+mod inventory;
 mod leaf;
+mod listing;
+mod private_ca;
 mod removed_traefik;
+mod renewal_info;
 mod report;
 mod routing;
 mod secrets;
@@ -31,5 +44,9 @@ mod unreadable;
 mod wanted;
 mod web;
 
-pub use report::{ServiceAddress, ServiceNames};
+pub use commands::CertificateCommand;
+pub use derived::domains_in_use;
+pub use expiry::metrics;
+pub use leaf::check_certificate;
+pub use report::{RouteInfo, ServiceAddress, ServiceNames, routes};
 pub use service::ProxyLeader;

@@ -16,6 +16,8 @@ pub struct RemovedTraefik {
     environment: Vec<String>,
     files: BTreeMap<String, String>,
     mounts: BTreeSet<String>,
+    #[serde(default)]
+    secrets: BTreeMap<String, String>,
     published: BTreeMap<u16, u16>,
 }
 
@@ -41,6 +43,7 @@ impl RemovedTraefik {
             environment: traefik.environment,
             files: traefik.files,
             mounts: traefik.mounts,
+            secrets: traefik.secrets,
             published: traefik.published,
         };
         kept.put(tx)
@@ -80,6 +83,7 @@ impl RemovedTraefik {
             environment: self.environment,
             files: self.files,
             mounts: self.mounts,
+            secrets: self.secrets,
             published: self.published,
             ..ServiceInfo::default()
         }

@@ -3,13 +3,10 @@
 use std::collections::BTreeMap;
 
 use serde::Serialize;
-use skep_objects::skep_v1::FrontCertificate;
-use skep_store::View;
-use time::OffsetDateTime;
-use time::format_description::well_known::Rfc3339;
+use skep_store::{StoreObject as _, View};
 
-use super::leaf::Leaf;
-use super::{routing, stored};
+use crate::inventory::Inventory;
+use crate::{inputs, listing, routing, stored};
 
 /// The names of one service. Its fields are written as the Engine API writes them.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
@@ -26,7 +23,7 @@ pub struct ServiceNames {
 pub struct ServiceAddress {
     /// `https://shop.example.com`
     pub address: String,
-    /// The domain's issuer: empty until a certificate is issued, `skep` for a self-signed one.
+    /// The domain's issuer: empty until a certificate is issued, `skep` for the swarm's own.
     pub certificate: String,
     /// When the certificate expires; empty if it never does.
     pub expires: String,
@@ -36,21 +33,18 @@ impl ServiceNames {
     /// The names of the service with this id.
     #[must_use]
     pub fn of(view: &View, service: &str) -> Self {
-        let (sites, _) = routing::sites(view);
-        let certificates = stored::all(view).all;
-        let addresses = sites.addresses().into_iter();
-        let own = addresses.filter(|address| address.service_ids.contains(service));
+        let inventory = Inventory::of(view);
+        let mut addresses = inputs::sites(view).addresses();
+        addresses.retain(|address| address.service_ids.contains(service));
+        addresses.dedup_by(|one, other| one.url == other.url);
         let place = |address: skep_routes::Address| {
-            let known = certificate_for(&certificates, &address.host);
+            let known = inventory.best(&address.host);
             let is_plain = address.url.starts_with("http://");
             let (certificate, expires) = match known.filter(|_| !is_plain) {
-                Some(known) if known.expires == i64::MAX => ("skep".to_owned(), String::new()),
-                Some(known) => {
-                    let issuer = Leaf::read(&known.chain).map(|leaf| leaf.issuer);
-                    let ends = OffsetDateTime::from_unix_timestamp(known.expires).ok();
-                    let ends = ends.and_then(|ends| ends.format(&Rfc3339).ok());
-                    (issuer.unwrap_or_default(), ends.unwrap_or_default())
-                }
+                Some(known) => (
+                    known.leaf.issuer.clone(),
+                    stored::format_time(known.certificate.expires),
+                ),
                 None => Default::default(),
             };
             ServiceAddress {
@@ -60,22 +54,69 @@ impl ServiceNames {
             }
         };
         Self {
-            places: own.map(place).collect(),
+            places: addresses.into_iter().map(place).collect(),
             trouble: problems(view).remove(service).unwrap_or_default(),
         }
     }
 }
 
-/// The certificate that nodes serve for a domain, among [`stored::all`].
-pub(crate) fn certificate_for<'a>(
-    all: &'a [FrontCertificate],
-    domain: &str,
-) -> Option<&'a FrontCertificate> {
-    let wildcard = domain
-        .split_once('.')
-        .map(|(_, parent)| format!("*.{parent}"));
-    let covers = |name: &String| name == domain || Some(name) == wildcard.as_ref();
-    all.iter().rev().find(|it| it.names.iter().any(covers))
+/// A row of `GET /routes`.
+#[derive(Debug, Default, Serialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct RouteInfo {
+    address: String,
+    domain: String,
+    /// Empty for a container.
+    #[serde(rename = "ServiceID")]
+    service_id: String,
+    service_name: String,
+    backend: String,
+    #[serde(rename = "CertificateID")]
+    certificate_id: String,
+    error: String,
+}
+
+/// All routes, and a row without an address for each service whose routes are all disabled.
+#[must_use]
+pub fn routes(view: &View) -> Vec<RouteInfo> {
+    let (addresses, inventory, problems) = (
+        inputs::sites(view).addresses(),
+        Inventory::of(view),
+        problems(view),
+    );
+    let row = |id: &String| RouteInfo {
+        service_id: view.service(id).map(|it| it.id.clone()).unwrap_or_default(),
+        service_name: view
+            .service(id)
+            .map_or(id.as_str(), |it| it.name())
+            .to_owned(),
+        error: problems.get(id).cloned().unwrap_or_default(),
+        ..RouteInfo::default()
+    };
+    let mut rows = Vec::new();
+    for address in &addresses {
+        let certificate = inventory
+            .best(&address.host)
+            .filter(|_| !address.url.starts_with("http://"));
+        rows.extend(address.service_ids.iter().map(|id| {
+            RouteInfo {
+                address: address.url.clone(),
+                domain: address.host.clone(),
+                backend: address.backend.clone(),
+                certificate_id: certificate
+                    .map(|it| listing::id(&it.name))
+                    .unwrap_or_default(),
+                ..row(id)
+            }
+        }));
+    }
+    rows.extend(
+        problems
+            .keys()
+            .filter(|id| !addresses.iter().any(|it| it.service_ids.contains(*id)))
+            .map(row),
+    );
+    rows
 }
 
 /// Routing problems, by the services' ids.

@@ -3,27 +3,28 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use skep_manager::support::exposed_port;
-use skep_manager::support::ingress_network;
-use skep_manager::support::{is_routed_by_domain, labels, labels_of_swarm, readers};
+use skep_manager::support::{exposed_port, ingress_network, is_routed_by_domain};
 use skep_objects::skep_v1::{FrontBackend, FrontSites};
-use skep_objects::swarmkit::{
-    Config, ConfigReference, ContainerSpec, Service, TaskState, config_reference, mount,
-    port_config, secret_reference, task_spec::Runtime,
-};
-use skep_objects::{HTTP_PAGE_LABEL, MIDDLEWARES_LABEL};
+use skep_objects::swarmkit::{Service, TaskState};
 use skep_routes::{
     AcmeAccount, CertificateRequest, Problem, ROUTE_LABELS, Routing, ServiceInfo, Settings,
 };
 use skep_store::records::Record as _;
-use skep_store::{Event, Object, Store, StoreObject as _, Tx, TxError, View};
+use skep_store::{Event, Object, Store, View};
+use skep_supervisor::StatusHandle;
 use tokio_util::sync::CancellationToken;
 
-use super::closed_ports::{self, ClosedPorts};
-use super::removed_traefik::RemovedTraefik;
-use super::server::FrontStates;
-use super::unreadable::Unreadable;
-use super::{attempts, stored};
+use crate::ca::CaConfig;
+use crate::closed_ports::{self, ClosedPorts};
+use crate::containers::NodeContainers;
+use crate::inputs::{self, Sites};
+use crate::inventory::Inventory;
+use crate::server::FrontStates;
+use crate::unreadable::Unreadable;
+use crate::{attempts, derived, stored, wanted};
+
+pub(super) const BLOCKED: &str =
+    "another program has ports 80 and 443, and it is ordered as soon as they are free";
 
 #[derive(Debug, Default)]
 pub(super) struct RouteState {
@@ -35,10 +36,55 @@ pub(super) struct RouteState {
     pub problems: BTreeMap<String, String>,
     /// Services whose tasks have not reported their port yet.
     portless: BTreeSet<String>,
+    /// Instead of `sites`, for the nodes whose containers have routes.
+    pub node_sites: BTreeMap<String, Arc<FrontSites>>,
+    pub taken_ports: BTreeSet<u16>,
+    resolvers: BTreeMap<Vec<String>, AcmeAccount>,
+    owners: BTreeMap<String, String>,
+    auth_ports: BTreeMap<String, BTreeSet<u16>>,
+    has_forward_auth: bool,
+}
+
+impl RouteState {
+    /// Each certificate that is needed, with its CA.
+    pub fn requests(
+        &self,
+        view: &View,
+        inventory: &Inventory,
+    ) -> Vec<(&CertificateRequest, CaConfig)> {
+        let default = CaConfig::of(view, &self.account);
+        let requests = self.certificates.iter().map(|request| {
+            let account = self
+                .resolvers
+                .get(&request.names)
+                .filter(|it| **it != self.account);
+            let mut ca = account.map_or_else(|| default.clone(), |it| CaConfig::of(view, it));
+            // A resolver's own CA goes before the swarm's: its domains may not be meant for a public one.
+            let own = self
+                .resolvers
+                .get(&request.names)
+                .and_then(|it| it.server.clone());
+            ca.directory = ca.directory.map(|it| own.unwrap_or(it));
+            ca.directory
+                .take_if(|_| !wanted::is_for_acme(inventory, request));
+            (request, ca)
+        });
+        requests.collect()
+    }
+
+    /// Whether no challenge of this CA can succeed.
+    pub fn is_blocked(&self, ca: &CaConfig) -> bool {
+        ca.directory.is_some() && ca.dns.is_none() && self.taken_ports.len() == 2
+    }
 }
 
 /// Publishes the routes from services' labels, until `stop` is cancelled.
-pub async fn run(store: Store, states: Arc<FrontStates>, stop: CancellationToken) {
+pub async fn run(
+    store: Store,
+    states: Arc<FrontStates>,
+    status: &StatusHandle,
+    stop: CancellationToken,
+) {
     let (_, mut watch) = store.watch();
     let mut logged = BTreeMap::new();
     loop {
@@ -53,13 +99,24 @@ pub async fn run(store: Store, states: Arc<FrontStates>, stop: CancellationToken
             }
         }
         logged.clone_from(&names.problems);
-        let portless = names.portless.clone();
+        let (portless, has_auth) = (names.portless.clone(), names.has_forward_auth);
+        let saved = derived::save(&store, names.owners.clone(), names.auth_ports.clone());
         states.set_names(names);
+        let failure = stop
+            .run_until_cancelled(saved)
+            .await
+            .and_then(Result::err)
+            .map(|error| {
+                tracing::warn!(error, "storing the owners of domains failed");
+                status.degrade(format!("storing the owners of domains failed: {error}"))
+            });
+        let retry_at = tokio::time::Instant::now() + stored::RETRY_DELAY;
         loop {
             tokio::select! {
+                () = tokio::time::sleep_until(retry_at), if failure.is_some() => break,
                 () = stop.cancelled() => return,
                 event = watch.recv() => match event {
-                    Some(event) if concerns(&event, &portless) => break,
+                    Some(event) if concerns(&event, &portless, has_auth) => break,
                     Some(_) => {}
                     None => return,
                 },
@@ -71,15 +128,12 @@ pub async fn run(store: Store, states: Arc<FrontStates>, stop: CancellationToken
 }
 
 /// Whether an event can change what is served.
-fn concerns(event: &Event, portless: &BTreeSet<String>) -> bool {
-    let all = Settings {
-        reads_traefik: true,
-        reads_caddy: true,
-        ..Settings::default()
-    };
+fn concerns(event: &Event, portless: &BTreeSet<String>, has_forward_auth: bool) -> bool {
     let is_meant = |service: &Service| {
-        is_routed_by_domain(service, &all)
-            || container(service).is_some_and(|it| skep_routes::is_traefik(&it.image, &it.args))
+        let mut ports = service.endpoint.iter().flat_map(|it| &it.ports);
+        is_routed_by_domain(service, &Settings::reading_all())
+            || inputs::traefik(service).is_some()
+            || ports.any(|it| [80, 443].contains(&it.published_port))
     };
     match event {
         // Its port conflicts no longer matter.
@@ -105,12 +159,13 @@ fn concerns(event: &Event, portless: &BTreeSet<String>) -> bool {
         }
         Event::Created(object) | Event::Removed(object) | Event::Updated { new: object, .. } => {
             match object {
-                Object::Service(service) => is_meant(service),
-                Object::Config(_) | Object::Cluster(_) => true,
+                Object::Service(service) => has_forward_auth || is_meant(service),
+                Object::Config(_) | Object::Secret(_) | Object::Cluster(_) => true,
                 Object::Network(network) => network.spec.as_ref().is_some_and(|spec| spec.ingress),
                 _ => attempts::Attempt::name_in(event)
                     .or(stored::StoredCertificate::name_in(event))
                     .or(ClosedPorts::name_in(event))
+                    .or(NodeContainers::name_in(event))
                     .is_some(),
             }
         }
@@ -120,7 +175,8 @@ fn concerns(event: &Event, portless: &BTreeSet<String>) -> bool {
 
 /// What all services' labels ask for.
 pub(super) fn read(view: &View) -> RouteState {
-    let (mut sites, services) = sites(view);
+    let mut all = inputs::sites(view);
+    let (sites, services) = (&mut all.swarm, &all.services);
     let mut portless = BTreeSet::new();
     for (name, backend) in &sites.backends {
         if backend.port.is_some() {
@@ -140,6 +196,58 @@ pub(super) fn read(view: &View) -> RouteState {
             }
         }
     }
+    let of_containers = all.nodes.iter().flat_map(|(node, it)| {
+        it.owners
+            .iter()
+            .map(move |(claim, owner)| (format!("{node} {claim}"), owner.clone()))
+    });
+    let node_sites = all.nodes.iter().map(|(node, own)| {
+        (
+            node.clone(),
+            Arc::new(encode(view, &merged(&all.swarm, own), services)),
+        )
+    });
+    let mut state = RouteState {
+        sites: encode(view, &all.swarm, services),
+        node_sites: node_sites.collect(),
+        certificates: all.all().flat_map(|it| it.certificates.clone()).collect(),
+        resolvers: all.all().flat_map(|it| it.resolvers.clone()).collect(),
+        account: all.swarm.account.clone(),
+        taken_ports: closed_ports::taken(view),
+        owners: of_containers.chain(all.swarm.owners.clone()).collect(),
+        auth_ports: all.swarm.auth_ports.clone(),
+        has_forward_auth: all.has_forward_auth,
+        problems: BTreeMap::new(),
+        portless,
+    };
+    state.problems = problems(view, &all, &state);
+    state
+}
+
+/// The table and backends of the swarm, with those of a node's containers.
+fn merged(swarm: &Routing, containers: &Routing) -> Routing {
+    let (mut merged, swarm) = (containers.clone(), swarm.clone());
+    merged.backends.extend(swarm.backends);
+    for (port, mut entry) in swarm.table.entries {
+        entry.not_redirected.extend(
+            containers
+                .table
+                .routes
+                .iter()
+                .filter(|it| !it.name.contains("@traefik"))
+                .map(|it| it.name.clone()),
+        );
+        let own = merged.table.entries.remove(&port).unwrap_or_default().tls.0;
+        entry.tls.0 = own.into_iter().chain(entry.tls.0).collect();
+        merged.table.entries.insert(port, entry);
+    }
+    merged.table.services.extend(swarm.table.services);
+    merged.table.routes.extend(swarm.table.routes);
+    merged.table.streams.extend(swarm.table.streams);
+    merged
+}
+
+fn encode(view: &View, sites: &Routing, services: &BTreeMap<String, ServiceInfo>) -> FrontSites {
     let backends = sites.backends.iter().map(|(name, backend)| {
         let ids = &backend.service_ids;
         let published = ids
@@ -152,20 +260,13 @@ pub(super) fn read(view: &View) -> RouteState {
         };
         (name.clone(), told)
     });
-    let encoded = FrontSites {
+    FrontSites {
         // Plain data, which can always be written.
         table: serde_json::to_string(&sites.table).unwrap_or_default(),
         backends: backends.collect(),
         network_id: ingress_network(view)
             .map(|it| it.id.clone())
             .unwrap_or_default(),
-    };
-    RouteState {
-        sites: encoded,
-        problems: problems(view, &sites, &services),
-        certificates: sites.certificates,
-        account: sites.account,
-        portless,
     }
 }
 
@@ -187,46 +288,10 @@ fn no_port(service_id: &str, labels: Option<&BTreeMap<String, String>>) -> Probl
     }
 }
 
-/// The services that affect routing, with their relevant fields.
-pub(super) fn sites(view: &View) -> (Routing, BTreeMap<String, ServiceInfo>) {
-    let mut settings = settings(view);
-    let services = view.services().filter_map(|service| {
-        let spec = container(service);
-        let is_traefik = settings.reads_traefik
-            && spec.is_some_and(|spec| skep_routes::is_traefik(&spec.image, &spec.args));
-        let is_meant = is_traefik || is_routed_by_domain(service, &settings);
-        is_meant.then(|| labelled(view, service, spec.filter(|_| is_traefik)))
-    });
-    let mut services: Vec<ServiceInfo> = services.collect();
-    match RemovedTraefik::in_force(view, &services) {
-        Ok(removed) => services.extend(removed),
-        // It is unknown which routes it restricts. `swarm doctor` names the record.
-        Err(_) => settings.reads_traefik = false,
-    }
-    let sites = skep_routes::read(&services, &settings);
-    let by_id = services
-        .into_iter()
-        .map(|service| (service.id.clone(), service));
-    (sites, by_id.collect())
-}
-
-/// Call it in the transaction that removes a service, so that no route is unprotected even briefly.
-pub fn keep_traefik_settings(tx: &mut Tx, service: &Service) -> Result<(), TxError> {
-    let traefik = container(service).filter(|it| skep_routes::is_traefik(&it.image, &it.args));
-    if traefik.is_none() || !readers(tx).reads_traefik {
-        return Ok(());
-    }
-    let traefik = labelled(tx, service, traefik);
-    RemovedTraefik::keep(tx, traefik)
-}
-
 /// Labels that are wrong, certificates that are missing and ports that are in use, in one line for each service.
-fn problems(
-    view: &View,
-    sites: &Routing,
-    services: &BTreeMap<String, ServiceInfo>,
-) -> BTreeMap<String, String> {
-    let removed = services
+fn problems(view: &View, sites: &Sites, state: &RouteState) -> BTreeMap<String, String> {
+    let removed = sites
+        .services
         .values()
         .filter(|it| view.service(&it.id).is_none());
     let removed = removed
@@ -234,8 +299,11 @@ fn problems(
         .collect::<Vec<_>>()
         .join(", ");
     let mut problems: BTreeMap<String, Vec<String>> = BTreeMap::new();
-    for problem in &sites.problems {
-        let mut text = format!("label {}: {}", problem.label, problem.text);
+    for problem in sites.all().flat_map(|it| &it.problems) {
+        let mut text = match problem.label.as_str() {
+            "" => problem.text.clone(),
+            label => format!("label {label}: {}", problem.text),
+        };
         if problem.label == "traefik" && !removed.is_empty() {
             text = format!(
                 "{text} (the settings of the removed service {removed} stay in force until --http-labels is set without traefik)"
@@ -254,8 +322,24 @@ fn problems(
             problems.entry(id).or_default().push(attempt.explain());
         }
     }
+    if !state.taken_ports.is_empty() {
+        let inventory = Inventory::of(view);
+        let mut blocked = state.requests(view, &inventory);
+        blocked.retain(|(it, ca)| {
+            state.is_blocked(ca)
+                && wanted::is_missing(&inventory, &it.names, ca.directory.as_deref())
+        });
+        for (request, _) in blocked {
+            for id in services_of(sites, &request.names) {
+                problems.entry(id).or_default().push(format!(
+                    "no new certificate for {}: {BLOCKED}",
+                    request.names.join(", ")
+                ));
+            }
+        }
+    }
     let unreadable = Unreadable::of(view);
-    for wanted in &sites.certificates {
+    for wanted in &state.certificates {
         let Some(record) = unreadable.about(&wanted.names) else {
             continue;
         };
@@ -268,7 +352,7 @@ fn problems(
         }
     }
     for (port, text) in closed_ports::explain(view) {
-        for id in sites.services_at(port) {
+        for id in sites.swarm.services_at(port) {
             problems.entry(id).or_default().push(text.clone());
         }
     }
@@ -279,112 +363,16 @@ fn problems(
 }
 
 /// Ids of the services that are routed by one of these domains.
-fn services_of(sites: &Routing, names: &[String]) -> BTreeSet<String> {
+fn services_of(sites: &Sites, names: &[String]) -> BTreeSet<String> {
     let routes = sites.addresses().into_iter();
-    let routes = routes.filter(|address| names.contains(&address.host));
+    let routes = routes.filter(|it| {
+        names.contains(&it.host)
+            || it
+                .host
+                .split_once('.')
+                .is_some_and(|(_, parent)| names.contains(&format!("*.{parent}")))
+    });
     routes.flat_map(|address| address.service_ids).collect()
-}
-
-fn container(service: &Service) -> Option<&ContainerSpec> {
-    match service.spec.as_ref()?.task.as_ref()?.runtime.as_ref()? {
-        Runtime::Container(container) => Some(container),
-        Runtime::Attachment(_) | Runtime::Generic(_) => None,
-    }
-}
-
-/// `traefik` is set where the service is one, because its arguments and files count too.
-fn labelled(view: &View, service: &Service, traefik: Option<&ContainerSpec>) -> ServiceInfo {
-    let endpoint = service
-        .spec
-        .as_ref()
-        .and_then(|spec| spec.endpoint.as_ref());
-    let given = endpoint.map_or(&[][..], |endpoint| &endpoint.ports);
-    let allocated = service.endpoint.as_ref().map_or(&[][..], |it| &it.ports);
-    let ports = allocated.iter().chain(given);
-    let ports = ports.filter(|port| port.protocol() == port_config::Protocol::Tcp);
-    let published = ports.filter_map(|port| {
-        let outer = u16::try_from(port.published_port)
-            .ok()
-            .filter(|port| *port != 0)?;
-        Some((u16::try_from(port.target_port).ok()?, outer))
-    });
-    let mut labelled = ServiceInfo {
-        id: service.id.clone(),
-        name: service.name().to_owned(),
-        labels: labels(service).cloned().unwrap_or_default(),
-        published: published.collect(),
-        ..ServiceInfo::default()
-    };
-    if let Some(traefik) = traefik {
-        labelled.image.clone_from(&traefik.image);
-        labelled.arguments = traefik
-            .command
-            .iter()
-            .chain(&traefik.args)
-            .cloned()
-            .collect();
-        labelled.environment.clone_from(&traefik.env);
-        let file = |config: &ConfigReference| {
-            let Some(config_reference::Target::File(file)) = &config.target else {
-                return None;
-            };
-            let text = view.config(&config.config_id).and_then(|it| text(it));
-            Some((file.name.clone(), text))
-        };
-        labelled.mounts = mounts(traefik);
-        for (path, text) in traefik.configs.iter().filter_map(file) {
-            match text {
-                Some(text) => drop(labelled.files.insert(path, text)),
-                None => drop(labelled.mounts.insert(path)),
-            }
-        }
-    }
-    labelled
-}
-
-/// Where a container has files that are neither of its image nor configs.
-fn mounts(container: &ContainerSpec) -> BTreeSet<String> {
-    let mounts = container.mounts.iter();
-    let mounts = mounts.filter(|it| it.r#type() != mount::Type::Tmpfs);
-    let secrets = container.secrets.iter().filter_map(|secret| {
-        let secret_reference::Target::File(file) = secret.target.as_ref()?;
-        let path = std::path::Path::new("/run/secrets").join(&file.name);
-        Some(path.to_string_lossy().into_owned())
-    });
-    mounts.map(|it| it.target.clone()).chain(secrets).collect()
-}
-
-/// The swarm's settings, with the texts of the configs that they name.
-fn settings(view: &View) -> Settings {
-    let cluster = view.the_cluster();
-    let labels = cluster.and_then(|cluster| labels_of_swarm(cluster));
-    // Wrong ones were refused.
-    let settings = labels.and_then(|labels| Settings::of(labels).ok());
-    let mut settings = settings.unwrap_or_default();
-    let is_file = |config: &&Arc<Config>| {
-        let annotations = config
-            .spec
-            .as_ref()
-            .and_then(|spec| spec.annotations.as_ref());
-        annotations.is_some_and(|it| it.labels.contains_key(MIDDLEWARES_LABEL))
-    };
-    if settings.reads_traefik {
-        let files = view.configs().filter(is_file);
-        // One that is not text has to fail where it is read, and not be missing.
-        let specs = files.filter_map(|config| config.spec.as_ref());
-        settings.files = specs
-            .map(|it| String::from_utf8_lossy(&it.data).into_owned())
-            .collect();
-    }
-    let page = labels.and_then(|labels| labels.get(HTTP_PAGE_LABEL));
-    let page = page.and_then(|name| view.configs().find(|config| config.name() == name));
-    settings.error_page = page.and_then(|config| text(config));
-    settings
-}
-
-fn text(config: &Config) -> Option<String> {
-    let spec = config.spec.as_ref()?;
-    String::from_utf8(spec.data.clone()).ok()
 }
 
 /// Whether its tasks run and have said that their image exposes no port.

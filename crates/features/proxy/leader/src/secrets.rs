@@ -1,8 +1,6 @@
-//! Certificates that users supply as secrets. skep does not renew them.
+//! Reads secrets: credentials, and certificates that users supply. skep does not renew those.
 
-use rustls::pki_types::pem::PemObject as _;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer};
-use rustls::sign::CertifiedKey;
+use skep_manager::support::newest_secret;
 use skep_objects::CERTIFICATE_LABEL;
 use skep_objects::problems::{Problem, Subject};
 use skep_objects::skep_v1::FrontCertificate;
@@ -34,7 +32,7 @@ pub(super) fn certificates(view: &View) -> Vec<(String, FrontCertificate)> {
             chain: text.to_owned(),
             key: text.to_owned(),
             expires: leaf.end,
-            is_challenge: false,
+            ..FrontCertificate::default()
         };
         (name.to_owned(), certificate)
     };
@@ -59,18 +57,19 @@ pub(super) fn problems(view: &View) -> impl Iterator<Item = Problem> {
     })
 }
 
-/// Checks a secret as the nodes' proxies would.
 fn read(secret: &Secret) -> Result<(Leaf, &str), &'static str> {
-    const NO_CERTIFICATE: &str = "it has no PEM certificate";
-    let data = secret.spec.as_ref().map_or(&[][..], |spec| &spec.data);
-    let text = str::from_utf8(data).map_err(|_| NO_CERTIFICATE)?;
-    let leaf = Leaf::read(text).ok_or(NO_CERTIFICATE)?;
-    let chain: Result<_, _> = CertificateDer::pem_slice_iter(data).collect();
-    let key = PrivateKeyDer::from_pem_slice(data).map_err(|_| "it has no unencrypted PEM key")?;
-    let provider = rustls::crypto::ring::default_provider();
-    CertifiedKey::from_der(chain.map_err(|_| NO_CERTIFICATE)?, key, &provider)
-        .map_err(|_| "its key is not supported, or does not match its first certificate")?;
-    Ok((leaf, text))
+    Leaf::with_key(secret.spec.as_ref().map_or(&[][..], |spec| &spec.data))
+}
+
+/// The id and the text of a secret's newest version.
+pub(super) fn text<'a>(view: &'a View, name: &str) -> Option<(&'a str, String)> {
+    let newest = newest_secret(view, name)?;
+    Some((
+        &newest.id,
+        skep_objects::encoding::decode(&newest.spec.as_ref()?.data)
+            .ok()?
+            .into_owned(),
+    ))
 }
 
 #[cfg(test)]

@@ -7,17 +7,18 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use futures::{Stream, StreamExt as _};
 use parking_lot::Mutex;
-use skep_manager::{Sessions, support::LeaderPart};
+use skep_manager::{Sessions, is_dockerd, support::LeaderPart};
 use skep_objects::skep_v1::{FrontAck, FrontCertificates, FrontSites, FrontState};
+use skep_objects::swarmkit::{Node, node_status::State};
 use skep_rpc::{caller_of, skep_v1::front_server};
 use skep_store::Store;
 use tokio::sync::watch;
 use tokio_stream::wrappers::WatchStream;
 use tonic::{Request, Response, Status, Streaming};
 
-use super::closed_ports;
 use super::expiry::ExpiryWarnings;
 use super::routing::RouteState;
+use super::{closed_ports, containers};
 
 /// An unreachable node delays an order by at most this long.
 const ACK_TIMEOUT: Duration = Duration::from_secs(5);
@@ -25,7 +26,9 @@ const ACK_TIMEOUT: Duration = Duration::from_secs(5);
 /// What the reverse proxies are to serve.
 #[derive(Debug)]
 pub struct FrontStates {
-    store: Store,
+    pub(crate) store: Store,
+    /// Held while an ACME account may be opened.
+    pub(crate) accounts: tokio::sync::Mutex<()>,
     published: watch::Sender<Published>,
     names: watch::Sender<Option<Arc<RouteState>>>,
     /// The version that each node serves.
@@ -39,6 +42,8 @@ pub struct FrontStates {
 struct Published {
     version: u64,
     sites: Arc<FrontSites>,
+    /// Instead of `sites`, for the nodes whose containers have routes.
+    node_sites: Arc<BTreeMap<String, Arc<FrontSites>>>,
     certificates: Arc<FrontCertificates>,
     challenges: Arc<Challenges>,
 }
@@ -90,6 +95,7 @@ impl FrontStates {
             }),
             names: watch::Sender::default(),
             nodes: Mutex::default(),
+            accounts: tokio::sync::Mutex::default(),
             acknowledged: watch::Sender::default(),
             expiring: ExpiryWarnings::default(),
         })
@@ -108,8 +114,10 @@ impl FrontStates {
 
     pub(super) fn set_names(&self, names: RouteState) {
         self.change(|published| {
-            let differs = *published.sites != names.sites;
-            if differs {
+            let differs =
+                *published.sites != names.sites || *published.node_sites != names.node_sites;
+            published.node_sites = Arc::new(names.node_sites.clone());
+            if *published.sites != names.sites {
                 published.sites = Arc::new(names.sites.clone());
             }
             differs
@@ -127,9 +135,22 @@ impl FrontStates {
         });
     }
 
-    /// Has every node serve these challenge responses.
-    pub(super) fn set_challenges(&self, challenges: Challenges) {
+    /// Has every node serve an order's `new` challenge responses instead of its `old` ones.
+    pub(super) fn replace_challenges(&self, old: &Challenges, new: &Challenges) {
         self.change(|published| {
+            let mut challenges = Challenges::clone(&published.challenges);
+            challenges
+                .texts
+                .retain(|token, _| !old.texts.contains_key(token));
+            challenges.texts.extend(new.texts.clone());
+            challenges
+                .certificates
+                .all
+                .retain(|it| !old.certificates.all.contains(it));
+            challenges
+                .certificates
+                .all
+                .extend(new.certificates.all.clone());
             let differs = *published.challenges != challenges;
             if differs {
                 published.challenges = Arc::new(challenges);
@@ -143,7 +164,19 @@ impl FrontStates {
         let version = self.published.borrow().version;
         let mut acknowledged = self.acknowledged.subscribe();
         let all = async {
-            while self.nodes.lock().values().any(|known| *known < version) {
+            // After an election, some nodes do not watch yet.
+            let view = self.store.view();
+            let is_behind = |node: &Node| match self.nodes.lock().get(&node.id) {
+                Some(known) => *known < version,
+                None => {
+                    !is_dockerd(node)
+                        && node
+                            .status
+                            .as_ref()
+                            .is_some_and(|it| matches!(it.state(), State::Ready | State::Unknown))
+                }
+            };
+            while view.nodes().any(|it| is_behind(it)) {
                 if acknowledged.changed().await.is_err() {
                     return;
                 }
@@ -198,13 +231,18 @@ impl front_server::Front for FrontServer {
         let mut acks = request.into_inner();
         let first = acks.message().await?;
         let first = first.ok_or_else(|| Status::invalid_argument("session id missing"))?;
-        let ended = self.sessions.check(&node, &first.session_id)?;
+        let ended = self.sessions.check(&node, &first.session_id)?.child_token();
+        let failed = ended.clone();
         // Until the labels are read the routes are unknown, so reverse proxies keep their current state.
         let mut names = states.names();
         let read = names.wait_for(Option::is_some).await.map(drop);
         read.map_err(|_| Status::aborted("this manager is no longer the leader"))?;
         let news = WatchStream::new(states.published.subscribe());
-        let news = news.scan(None::<Published>, |before, published| {
+        let id = node.clone();
+        let news = news.scan(None::<Published>, move |before, mut published| {
+            if let Some(own) = published.node_sites.get(&id) {
+                published.sites = Arc::clone(own);
+            }
             let state = published.since(before.as_ref());
             *before = Some(published);
             std::future::ready(Some(Ok(state)))
@@ -216,6 +254,11 @@ impl front_server::Front for FrontServer {
             while let Ok(Some(ack)) = acks.message().await {
                 watcher.states.note(&watcher.node, Some(ack.version));
                 closed_ports::note(&watcher.states.store, &watcher.node, &ack.closed_ports).await;
+                if !containers::note(&watcher.states.store, &watcher.node, &ack.containers).await {
+                    // The node sends its report again on its next stream.
+                    tokio::time::sleep(crate::stored::RETRY_DELAY).await;
+                    failed.cancel();
+                }
             }
         };
         tokio::spawn(ended.clone().run_until_cancelled_owned(reader));
@@ -255,19 +298,25 @@ mod tests {
         let first = states.published.borrow().clone();
         let heard = first.since(None);
         assert!(heard.sites.is_some() && heard.certificates.is_some());
-        states.set_challenges(Challenges {
-            texts: BTreeMap::from([("token".to_owned(), "text".to_owned())]),
-            ..Challenges::default()
-        });
+        states.replace_challenges(
+            &Challenges::default(),
+            &Challenges {
+                texts: BTreeMap::from([("token".to_owned(), "text".to_owned())]),
+                ..Challenges::default()
+            },
+        );
         let second = states.published.borrow().clone();
         let heard = second.since(Some(&first));
         assert!(heard.sites.is_none() && heard.certificates.is_none());
         assert_eq!(heard.version, first.version + 1);
         assert_eq!(heard.challenges.len(), 1);
-        states.set_challenges(Challenges {
-            certificates: certificates("b"),
-            ..Challenges::default()
-        });
+        states.replace_challenges(
+            &Challenges::default(),
+            &Challenges {
+                certificates: certificates("b"),
+                ..Challenges::default()
+            },
+        );
         let third = states.published.borrow().clone();
         let heard = third.since(Some(&second));
         assert_eq!(heard.certificates.map(|it| it.all.len()), Some(2));

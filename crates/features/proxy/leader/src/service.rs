@@ -2,10 +2,11 @@
 
 use async_trait::async_trait;
 use skep_manager::support::LeaderPart;
-use skep_manager::support::readers;
+use skep_manager::support::{AuthPorts, readers};
 use skep_manager::{LeaderService, Sessions, Term};
 use skep_objects::problems::{Problem, Subject};
 use skep_objects::swarmkit::{Service, Task};
+use skep_rpc::skep_v1::certificates_server::CertificatesServer;
 use skep_rpc::skep_v1::front_server::FrontServer as FrontGrpc;
 use skep_store::records::{Record as _, UnreadableRecord};
 use skep_store::{Store, StoreObject as _, Tx, TxError, View};
@@ -16,10 +17,14 @@ use crate::acme::StoredAccount;
 use crate::attempts::Attempt;
 use crate::budget::Budget;
 use crate::closed_ports::ClosedPorts;
+use crate::commands::CertificateServer;
+use crate::containers::NodeContainers;
+use crate::derived::DomainOwner;
+use crate::private_ca::PrivateCa;
 use crate::removed_traefik::RemovedTraefik;
 use crate::server::{FrontServer, FrontStates};
 use crate::stored::StoredCertificate;
-use crate::{certify, expiry, report, routing, secrets};
+use crate::{certify, expiry, inputs, report, secrets};
 
 /// Builds the route table from labels, obtains certificates, and sends both to the nodes.
 #[derive(Debug)]
@@ -38,6 +43,11 @@ impl LeaderService for ProxyLeader {
     }
 
     fn add_routes(&self, routes: &mut RoutesBuilder, sessions: &Sessions) {
+        // An acme.json has some 10 kB for each certificate.
+        routes.add_service(
+            CertificatesServer::new(CertificateServer(self.0.clone()))
+                .max_decoding_message_size(32 << 20),
+        );
         routes.add_service(FrontGrpc::new(FrontServer::new(
             self.0.clone(),
             sessions.clone(),
@@ -58,7 +68,7 @@ impl LeaderService for ProxyLeader {
     }
 
     fn on_service_removal(&self, tx: &mut Tx, service: &Service) -> Result<(), TxError> {
-        routing::keep_traefik_settings(tx, service)
+        inputs::keep_traefik_settings(tx, service)
     }
 
     fn on_swarm_update(&self, tx: &mut Tx) -> Result<(), TxError> {
@@ -74,6 +84,15 @@ impl LeaderService for ProxyLeader {
 
     fn problems(&self, view: &View) -> Vec<Problem> {
         let problem = |(id, why): (String, String)| {
+            if id.starts_with(skep_routes::RoutedContainer::ID_PREFIX) {
+                return Some(Problem {
+                    check: "services".to_owned(),
+                    text: format!("The {id} is not routed as its labels specify"),
+                    source: id,
+                    why,
+                    ..Problem::default()
+                });
+            }
             let name = view.service(&id)?.name();
             Some(Problem {
                 check: "services".to_owned(),
@@ -90,6 +109,7 @@ impl LeaderService for ProxyLeader {
             .filter_map(problem)
             .chain(expiry::problems(view))
             .chain(secrets::problems(view))
+            .chain(crate::ca::problem(view))
             .collect()
     }
 
@@ -101,6 +121,10 @@ impl LeaderService for ProxyLeader {
             Budget::unreadable(view),
             ClosedPorts::unreadable(view),
             RemovedTraefik::unreadable(view),
+            AuthPorts::unreadable(view),
+            DomainOwner::unreadable(view),
+            NodeContainers::unreadable(view),
+            PrivateCa::unreadable(view),
         ]
         .concat()
     }

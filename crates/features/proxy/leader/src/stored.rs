@@ -5,16 +5,17 @@ use std::collections::BTreeSet;
 use prost::Message as _;
 use sha2::{Digest as _, Sha256};
 use skep_objects::ids::new_id;
-use skep_objects::skep_v1::{FrontCertificate, FrontCertificates};
+use skep_objects::skep_v1::FrontCertificate;
 use skep_store::records::{Content, Encoding, Record};
-use skep_store::{Store, Tx, View};
+use skep_store::{Store, Tx, TxError, View};
 use time::OffsetDateTime;
 
-use super::secrets;
+/// After a write that the store has refused.
+pub(super) const RETRY_DELAY: std::time::Duration = std::time::Duration::from_secs(5);
 
 /// A certificate with its key, as protobuf.
 #[derive(Debug)]
-pub(super) struct StoredCertificate(FrontCertificate);
+pub(super) struct StoredCertificate(pub FrontCertificate);
 
 impl Record for StoredCertificate {
     const KIND: &str = "skep.certificate";
@@ -39,17 +40,22 @@ impl Encoding<Self> for StoredCertificate {
     }
 }
 
-/// The certificates that nodes serve; for the same names, a later one takes precedence. First expired ones, then
-/// self-signed, then ACME certificates by expiry, and last those that users supplied.
-pub(super) fn all(view: &View) -> FrontCertificates {
-    let now = OffsetDateTime::now_utc().unix_timestamp();
-    let mut ordered: Vec<_> = named(view).into_iter().map(|(_, it)| it).collect();
-    ordered.sort_by_key(|it| (it.expires > now, it.expires != i64::MAX, it.expires));
-    ordered.extend(secrets::certificates(view).into_iter().map(|(_, it)| it));
-    FrontCertificates { all: ordered }
+/// In seconds since 1970.
+pub(super) fn now() -> i64 {
+    OffsetDateTime::now_utc().unix_timestamp()
 }
 
-/// Certificates that were ordered or self-signed, with the names of their records.
+/// RFC 3339. Empty for a time that never comes.
+pub(super) fn format_time(seconds: i64) -> String {
+    let time = OffsetDateTime::from_unix_timestamp(seconds).ok();
+    time.and_then(|it| {
+        it.format(&time::format_description::well_known::Rfc3339)
+            .ok()
+    })
+    .unwrap_or_default()
+}
+
+/// Certificates that were issued or imported, with the names of their records.
 pub(super) fn named(view: &View) -> Vec<(String, FrontCertificate)> {
     let readable = StoredCertificate::with_prefix(view, "").flatten();
     readable.map(|(name, stored)| (name, stored.0)).collect()
@@ -71,26 +77,64 @@ pub(super) fn is_same_set(one: &[String], other: &[String]) -> bool {
 
 /// Removes records, by their names.
 pub(super) async fn remove<T: Record>(store: &Store, names: &[String]) -> Result<(), String> {
-    if names.is_empty() {
-        return Ok(());
+    // A transaction has a limited number of changes.
+    for names in names.chunks(100) {
+        let remove = |tx: &mut Tx| names.iter().try_for_each(|name| T::remove_named(tx, name));
+        store
+            .update(remove)
+            .await
+            .map_err(|error| error.to_string())?;
     }
-    let remove = |tx: &mut Tx| names.iter().try_for_each(|name| T::remove_named(tx, name));
-    store
-        .update(remove)
-        .await
-        .map_err(|error| error.to_string())
+    Ok(())
 }
 
 /// Stores a certificate in the place of the one that has the same names, whatever its record is called: earlier
-/// versions used the first name.
-pub(super) async fn keep(store: &Store, certificate: FrontCertificate) -> Result<(), String> {
+/// versions used the first name. One that browsers do not trust never replaces one that they may. Returns the record's name.
+pub(super) async fn keep(
+    store: &Store,
+    mut certificate: FrontCertificate,
+) -> Result<String, String> {
+    let kind = |it: &FrontCertificate| match (it.is_private, is_staging(&it.directory)) {
+        (true, _) => "private certificate",
+        (_, true) => "staging certificate",
+        _ => "certificate",
+    };
+    certificate.stored_at =
+        i64::try_from(OffsetDateTime::now_utc().unix_timestamp_nanos() / 1_000_000).unwrap_or(0);
     let mut known = named(&store.view()).into_iter();
-    let known = known.find(|(_, known)| is_same_set(&known.names, &certificate.names));
+    let known = known.find(|(_, known)| {
+        is_same_set(&known.names, &certificate.names) && kind(known) == kind(&certificate)
+    });
     let name = known.map_or_else(
-        || format!("certificate {}", key(&certificate.names)),
+        || format!("{} {}", kind(&certificate), key(&certificate.names)),
         |it| it.0,
     );
-    put(store, &name, StoredCertificate(certificate)).await
+    put(store, &name, StoredCertificate(certificate))
+        .await
+        .map(|()| name)
+}
+
+/// Whether the URL or the name of a CA is that of a test environment.
+pub(super) fn is_staging(ca: &str) -> bool {
+    ca.to_ascii_lowercase().contains("staging")
+}
+
+/// Changes a stored certificate, unless it no longer has this `chain`.
+pub(super) async fn change(
+    store: &Store,
+    name: &str,
+    chain: &str,
+    change: impl FnOnce(&mut FrontCertificate) + Send,
+) -> Result<(), String> {
+    let write = |tx: &mut Tx| -> Result<(), TxError> {
+        let Some(mut stored) = StoredCertificate::get(tx, name)?.filter(|it| it.0.chain == chain)
+        else {
+            return Ok(());
+        };
+        change(&mut stored.0);
+        stored.put_as(tx, name)
+    };
+    store.update(write).await.map_err(|error| error.to_string())
 }
 
 pub(super) async fn put<T: Record>(store: &Store, name: &str, record: T) -> Result<(), String> {

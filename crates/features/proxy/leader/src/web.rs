@@ -2,17 +2,27 @@
 
 use std::pin::Pin;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
 use http_body_util::BodyExt as _;
 use instant_acme::{BodyWrapper, BytesResponse, Error, HttpClient};
+use time::OffsetDateTime;
+use time::format_description::well_known::Rfc2822;
+
+use crate::stored::now;
 
 /// CAs answer within seconds.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The CA's server certificate is verified against the system's roots.
-pub(super) struct Web(reqwest::Client);
+#[derive(Clone)]
+pub(super) struct Web {
+    pub client: reqwest::Client,
+    /// The time that the last refusal has named in `Retry-After`, or 0.
+    retry_at: Arc<AtomicI64>,
+}
 
 impl Web {
     pub fn new() -> Result<Self, String> {
@@ -30,23 +40,33 @@ impl Web {
             .tls_backend_preconfigured(tls)
             .timeout(REQUEST_TIMEOUT)
             .build();
-        client.map(Self).map_err(|error| error.to_string())
+        client
+            .map(|client| Self {
+                client,
+                retry_at: Arc::default(),
+            })
+            .map_err(|error| error.to_string())
     }
-}
 
-impl Web {
-    /// Posts JSON to this URL.
-    pub async fn tell(&self, address: &str, body: &serde_json::Value) -> Result<(), String> {
-        let request = self.0.post(address);
-        let request = request.header("content-type", "application/json");
-        let answer = request.body(body.to_string()).send().await;
-        let status = answer
-            .map_err(|error| error.without_url().to_string())?
-            .status();
-        match status.is_success() {
-            true => Ok(()),
-            false => Err(format!("it answers {status}")),
-        }
+    pub fn retry_at(&self) -> Option<i64> {
+        Some(self.retry_at.load(Ordering::Relaxed)).filter(|it| *it != 0)
+    }
+
+    /// The JSON at a URL, and the time in its `Retry-After`.
+    pub async fn get(&self, url: &str) -> Result<(serde_json::Value, Option<i64>), String> {
+        let answer = self
+            .client
+            .get(url)
+            .send()
+            .await
+            .and_then(reqwest::Response::error_for_status)
+            .map_err(|error| cause(&error))?;
+        let retry_at = retry_at(answer.headers());
+        let content = answer.bytes().await.map_err(|error| cause(&error))?;
+        Ok((
+            serde_json::from_slice(&content).map_err(|error| error.to_string())?,
+            retry_at,
+        ))
     }
 }
 
@@ -55,9 +75,12 @@ impl HttpClient for Web {
         &self,
         request: http::Request<BodyWrapper<Bytes>>,
     ) -> Pin<Box<dyn Future<Output = Result<BytesResponse, Error>> + Send>> {
-        let client = self.0.clone();
+        let Self {
+            client,
+            retry_at: noted,
+        } = self.clone();
         Box::pin(async move {
-            let other = |error: reqwest::Error| Error::Other(Box::new(error));
+            let other = |error: reqwest::Error| Error::Other(cause(&error).into());
             let (parts, body) = request.into_parts();
             let Ok(content) = body.collect().await;
             let asked = client
@@ -65,6 +88,9 @@ impl HttpClient for Web {
                 .headers(parts.headers)
                 .body(content.to_bytes());
             let answer = asked.send().await.map_err(other)?;
+            if let (429 | 503, Some(at)) = (answer.status().as_u16(), retry_at(answer.headers())) {
+                noted.store(at, Ordering::Relaxed);
+            }
             let mut response = http::Response::new(());
             *response.status_mut() = answer.status();
             *response.headers_mut() = answer.headers().clone();
@@ -75,4 +101,25 @@ impl HttpClient for Web {
             })
         })
     }
+}
+
+/// The outer errors only say that a request has failed.
+fn cause(error: &reqwest::Error) -> String {
+    let causes = std::iter::successors(Some(error as &dyn std::error::Error), |it| it.source());
+    causes.last().map(ToString::to_string).unwrap_or_default()
+}
+
+/// `Retry-After` is a number of seconds or a date (RFC 9110, 10.2.3).
+fn retry_at(headers: &http::HeaderMap) -> Option<i64> {
+    let value = headers.get(http::header::RETRY_AFTER)?.to_str().ok()?;
+    let date = || {
+        OffsetDateTime::parse(value, &Rfc2822)
+            .ok()
+            .map(OffsetDateTime::unix_timestamp)
+    };
+    value
+        .parse::<u32>()
+        .ok()
+        .map(|seconds| now() + i64::from(seconds))
+        .or_else(date)
 }

@@ -22,12 +22,13 @@ impl FailedRoutes {
         self.reported.clear();
     }
 
-    /// Takes the backends that refuse connections on a port, and those that do not answer.
+    /// Takes the backends that refuse connections on a port, those that do not answer, and failing auth servers.
     pub fn set(
         &mut self,
         status: &StatusHandle,
         refusing: &BTreeMap<String, u16>,
         unreachable: &BTreeSet<String>,
+        auth_failures: &BTreeMap<String, String>,
     ) {
         let refusing = refusing.iter().map(|(backend, port)| {
             (
@@ -41,8 +42,15 @@ impl FailedRoutes {
             let cause = format!("requests do not reach the tasks of {name}: run `skep swarm doctor`, which tests the overlay network");
             (backend, UNREACHABLE_GRACE, cause)
         });
+        let auth = auth_failures.iter().map(|(host, cause)| {
+            (
+                host,
+                Duration::ZERO,
+                format!("the last forward auth at {host} failed: {cause}"),
+            )
+        });
         let mut before = std::mem::take(&mut self.reported);
-        for (backend, delay, cause) in refusing.chain(unreachable) {
+        for (backend, delay, cause) in refusing.chain(unreachable).chain(auth) {
             let report = before.remove(&cause).unwrap_or_else(|| {
                 let ids = self.services.get(backend).into_iter().flatten();
                 ids.fold(status.degrade_after(delay, &cause), |it, id| {

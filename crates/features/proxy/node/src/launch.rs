@@ -33,6 +33,10 @@ pub(super) fn start(socket: &Path) -> io::Result<()> {
         // Shows in the process list which daemon it belongs to; a lab finds it by that.
         .arg(socket)
         .env_clear()
+        .envs(
+            std::env::vars_os()
+                .filter(|(name, _)| name == "SSL_CERT_FILE" || name == "SSL_CERT_DIR"),
+        )
         .current_dir("/")
         .stdin(Stdio::from(OwnedFd::from(listener)))
         .stdout(Stdio::null())

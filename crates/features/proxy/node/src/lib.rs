@@ -2,12 +2,13 @@
 //!
 //! The managers send routes and certificates; the endpoint tables say where tasks are.
 //!
-//! - `tables`: merges both into the routing table.
+//! - `tables`: merges both into the routing table; `containers`: those outside services that have routes.
 //! - `process`: a thread that starts, updates and stops the proxy process; `launch`: how it is started;
 //!   `access_log`: the file that it writes; `previous`: the one that it replaces in an upgrade.
 //! - `listeners`, `failed_routes`: report routes that do not work, before and after a request fails.
 
 mod access_log;
+mod containers;
 mod failed_routes;
 mod launch;
 mod listeners;
@@ -16,7 +17,7 @@ mod process;
 mod tables;
 
 use std::convert::Infallible;
-use std::sync::{Arc, mpsc};
+use std::sync::{Arc, Weak, mpsc};
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -29,6 +30,7 @@ use tokio::sync::{Mutex, watch};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Status;
 
+use containers::Containers;
 use listeners::ListenerChecks;
 use process::{Served, Update};
 use tables::Tables;
@@ -45,6 +47,10 @@ struct ReverseProxy {
     /// None if its thread could not be started.
     updates: Option<Arc<mpsc::Sender<Update>>>,
     served: watch::Receiver<Served>,
+    /// Nothing is reported before the first listing, or the leader would remove their routes.
+    containers: watch::Receiver<Option<Containers>>,
+    /// Ends the watch of the containers.
+    _alive: watch::Receiver<()>,
     executor: Arc<dyn Executor>,
     status: StatusHandle,
 }
@@ -61,14 +67,47 @@ pub fn start(context: &ServiceContext<'_>, status: StatusHandle) -> Arc<dyn Node
     let config = context.engine.config();
     let log = config.data_root.join("front/access.log");
     let (serves, served) = watch::channel(Served::default());
-    Arc::new(ReverseProxy {
+    let (publisher, containers) = watch::channel(None);
+    let (alive, _alive) = watch::channel(());
+    let proxy = Arc::new(ReverseProxy {
+        containers,
+        _alive,
         tables: Mutex::default(),
         listeners: Some(ListenerChecks::new(context.engine.clone(), status.clone()).into()),
         updates: process::spawn(config.exec_root.clone(), Some(log), serves, status.clone()),
         served,
         executor: Arc::clone(context.executor),
         status,
-    })
+    });
+    let (engine, weak) = (context.engine.clone(), Arc::downgrade(&proxy));
+    tokio::spawn(async move {
+        tokio::select! {
+            () = apply_containers(weak, publisher.subscribe()) => {}
+            () = containers::run(&engine, &publisher) => {}
+            () = alive.closed() => {}
+        }
+    });
+    proxy
+}
+
+/// Needs no manager: a stopped container's address may be another's a moment later.
+async fn apply_containers(
+    proxy: Weak<ReverseProxy>,
+    mut containers: watch::Receiver<Option<Containers>>,
+) {
+    while containers.changed().await.is_ok()
+        && let Some(proxy) = proxy.upgrade()
+    {
+        let mut tables = proxy.tables.lock().await;
+        tables.set_containers(
+            containers
+                .borrow_and_update()
+                .as_ref()
+                .map(Containers::addresses)
+                .unwrap_or_default(),
+        );
+        proxy.tell(&mut tables);
+    }
 }
 
 #[async_trait]
@@ -139,18 +178,28 @@ impl ReverseProxy {
             acks,
         } = subscription;
         let mut undecodable = self.take(first, None).await;
-        let mut served = self.served.clone();
+        let (mut served, mut containers) = (self.served.clone(), self.containers.clone());
+        containers.mark_changed();
         loop {
-            tokio::select! {
+            let report = tokio::select! {
                 state = states.message() => {
                     undecodable = self.take(state?.ok_or_else(closed)?, undecodable).await;
+                    continue;
                 }
-                Ok(()) = served.changed() => {
-                    let Served { version, closed_ports, .. } = served.borrow_and_update().clone();
-                    let ack = FrontAck { session_id: String::new(), version, closed_ports };
-                    acks.send(ack).await.map_err(|_| closed())?;
-                }
-            }
+                Ok(()) = served.changed() => None,
+                Ok(()) = containers.changed() => containers.borrow().as_ref().map(Containers::report),
+            };
+            let Served {
+                version,
+                closed_ports,
+            } = served.borrow_and_update().clone();
+            let ack = FrontAck {
+                session_id: String::new(),
+                version,
+                closed_ports,
+                containers: report.unwrap_or_default(),
+            };
+            acks.send(ack).await.map_err(|_| closed())?;
         }
     }
 
@@ -237,6 +286,8 @@ mod tests {
         let proxy = Arc::new(ReverseProxy {
             tables: Mutex::default(),
             listeners: None,
+            containers: watch::channel(None).1,
+            _alive: watch::channel(()).1,
             updates: None,
             served: watch::channel(Served::default()).1,
             executor: Arc::new(FakeExecutor::default()),

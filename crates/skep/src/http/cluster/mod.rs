@@ -13,11 +13,13 @@ pub mod lookup;
 pub mod networks;
 mod nodes;
 mod pin;
+mod proxy;
 mod rebalance;
 mod secrets;
 mod services;
 mod swarm;
 mod tasks;
+mod unresolved;
 pub mod volume_names;
 pub mod volume_nodes;
 pub mod volume_promotion;
@@ -54,6 +56,7 @@ pub async fn route(call: Call, path: &[&str]) -> Result<Response> {
         "nodes" => nodes::route(call, path).await,
         "services" => services::route(call, path).await,
         "tasks" => tasks::route(call, path).await,
+        "certificates" | "routes" => proxy::route(call, path).await,
         "secrets" => secrets::route(call, path).await,
         "configs" | "dashboard" => configs::route(call, path).await,
         _ => Err(ApiError::no_route()),

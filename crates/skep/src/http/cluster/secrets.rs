@@ -39,6 +39,10 @@ async fn create(mut call: Call) -> Result<Response> {
     let request = proto::CreateSecretRequest {
         spec: Some(secret::to_secret_spec(spec)),
     };
+    request
+        .spec
+        .iter()
+        .try_for_each(super::proxy::check_secret)?;
     let created = ask!(manager, create_secret, request)?
         .secret
         .unwrap_or_default();

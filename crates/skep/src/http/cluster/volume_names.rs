@@ -4,9 +4,7 @@
 use std::time::Duration;
 
 use futures::{StreamExt as _, TryStreamExt as _};
-use http::{Request, StatusCode, header};
-use http_body_util::{BodyExt as _, Limited};
-use hyper_util::rt::TokioIo;
+use http::{Request, StatusCode};
 use skep_lease::conversion::{FROM_OPTION, LABELS_OPTION, SOURCES_OPTION};
 use skep_lease::replica_set::{
     asks_for_replication, driver_of, is_replicated, mounts, replicating_drivers,
@@ -25,7 +23,6 @@ use crate::http::tunnel;
 /// How long a node may take to answer. After an election it first has to find the new leader.
 pub(super) const NODE_TIMEOUT: Duration = Duration::from_secs(10);
 pub(super) const CONCURRENT_NODES: usize = 32;
-const MAX_ANSWER_BYTES: usize = 1 << 20;
 
 pub(super) fn name_of(volume: &proto::Volume) -> &str {
     let annotations = volume.spec.as_ref().and_then(|it| it.annotations.as_ref());
@@ -208,24 +205,9 @@ pub(super) async fn inspect(
     node: &str,
     name: &str,
 ) -> Result<Option<serde_json::Value>, String> {
-    let dialer = call.api.swarm.local_dialer().map_err(|it| it.to_string())?;
-    let io = tunnel::open(&dialer, node).await.map_err(|it| it.message)?;
-    let handshake = hyper::client::conn::http1::handshake(TokioIo::new(io));
-    let (mut sender, connection) = handshake.await.map_err(|it| it.to_string())?;
-    tokio::spawn(connection);
     // This version of the API has no cluster volumes.
-    let request = Request::get(format!("/v1.41/volumes/{name}")).header(header::HOST, "node");
-    let request = request.body(String::new()).map_err(|it| it.to_string())?;
-    let answer = sender
-        .send_request(request)
-        .await
-        .map_err(|it| it.to_string())?;
-    let status = answer.status();
-    let body = Limited::new(answer.into_body(), MAX_ANSWER_BYTES)
-        .collect()
-        .await;
-    let body = body.map_err(|it| it.to_string())?.to_bytes();
-    let body: serde_json::Value = serde_json::from_slice(&body).map_err(|it| it.to_string())?;
+    let request = Request::get(format!("/v1.41/volumes/{name}"));
+    let (status, body) = tunnel::ask(&call.api.swarm, node, request).await?;
     match status {
         StatusCode::OK => Ok(Some(body)),
         StatusCode::NOT_FOUND => Ok(None),

@@ -160,6 +160,7 @@ async fn swarm(node: &SwarmNode) -> Vec<MetricFamily> {
     ];
     all.extend(problems.as_deref().map(problem_counts));
     all.extend(node.metrics());
+    all.extend(node.view().map(|it| skep_proxy_leader::metrics(&it)));
     all
 }
 

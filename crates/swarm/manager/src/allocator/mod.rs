@@ -268,7 +268,10 @@ impl Stage for Allocator {
             Some(Object::Service(service)) => self.observe_service(&service.id, view),
             Some(Object::Task(task)) => self.observe_task(task, view),
             Some(Object::Node(node)) => self.observe_node(event, &node.id, view),
-            Some(Object::Resource(_)) => self.observe_record(event, view),
+            Some(Object::Resource(_)) => match crate::named::AuthPorts::service_in(event) {
+                Some(service) => self.observe_service(service, view),
+                None => self.observe_record(event, view),
+            },
             Some(Object::Cluster(_)) => {
                 self.configure(view);
                 if changes_readers(event) {

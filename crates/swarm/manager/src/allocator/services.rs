@@ -5,7 +5,7 @@ use skep_objects::swarmkit::{
 };
 use skep_store::{StoreObject as _, TxError, View};
 
-use crate::named::{is_routed_by_domain, readers};
+use crate::named::is_proxied;
 
 use super::{Allocator, NetworkAddress, attachment_configs, ingress_network, networks, ports};
 use crate::pass::Pass;
@@ -176,7 +176,7 @@ fn vip_networks(
     view: &View,
 ) -> Result<Vec<String>, AllocateError> {
     let mut wanted = Vec::new();
-    if ports.iter().any(ports::is_ingress) || is_routed_by_domain(service, &readers(view)) {
+    if ports.iter().any(ports::is_ingress) || is_proxied(service, view) {
         let ingress = ingress_network(view).ok_or(AllocateError::NoIngress)?;
         wanted.push(ingress.id.clone());
     }

@@ -7,7 +7,7 @@ use skep_store::{TxError, View};
 use super::networks::NetworkError;
 use super::services::AllocateError;
 use super::{Allocator, NetworkAddress, attachment_configs, ingress_network, networks, ports};
-use crate::named::{is_routed_by_domain, readers};
+use crate::named::is_proxied;
 use crate::pass::Pass;
 use crate::transitions::{self, Owner};
 
@@ -137,7 +137,7 @@ impl Allocator {
         }
         let mut attachments = Vec::new();
         let published = task.endpoint.iter().flat_map(|endpoint| &endpoint.ports);
-        let is_named = service.is_some_and(|it| is_routed_by_domain(it, &readers(view)));
+        let is_named = service.is_some_and(|it| is_proxied(it, view));
         if is_named || published.clone().any(ports::is_ingress) {
             let ingress = ingress_network(view).ok_or(AllocateError::NoIngress)?;
             attachments.push((NetworkAttachment::default(), ingress, &[][..]));

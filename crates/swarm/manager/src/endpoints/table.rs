@@ -13,7 +13,7 @@ use skep_objects::{
 use skep_store::{StoreObject, View};
 use skep_template::task::{TaskContext, task_name};
 
-use crate::named::readers;
+use crate::named::proxied_ports;
 
 pub use skep_objects::{DATA_PATH_LABEL, WIREGUARD_LABEL};
 /// The prefix of the service labels that nodes receive.
@@ -155,8 +155,7 @@ pub fn service_endpoint(view: &View, service: &Service, network: &str) -> Option
     let ports = ports
         .iter()
         .filter(|port| port.publish_mode() == PublishMode::Ingress);
-    let named = spec.annotations.as_ref().filter(|_| is_ingress);
-    let named = named.map(|it| skep_routes::ports(&it.labels, &readers(view)));
+    let named = is_ingress.then(|| proxied_ports(service, view));
     let ports = ports
         .cloned()
         .chain(named.into_iter().flatten().map(named_port));

@@ -2,8 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use skep_objects::swarmkit::node_spec::Availability;
 use skep_objects::swarmkit::raft_member_status::Reachability;
-use skep_objects::swarmkit::{Node, Task, node_status};
+use skep_objects::swarmkit::{Node, Task, TaskState, node_status};
 use skep_objects::timestamp::unix_nanos;
 
 use super::finding::Finding;
@@ -24,6 +25,7 @@ pub(super) fn name(node: &Node) -> String {
 pub(super) fn examine(nodes: &[Node], tasks: &[Task], examined: &BTreeSet<&str>) -> Vec<Finding> {
     let mut found = Vec::new();
     found.extend(nodes.iter().map(state));
+    found.extend(nodes.iter().filter_map(paused_for_migration));
     found.extend(managers(nodes));
     found.extend(versions(nodes));
     let others = nodes.iter().filter(|n| !examined.contains(n.id.as_str()));
@@ -51,6 +53,24 @@ fn state(node: &Node) -> Finding {
              to other nodes where they can. If the host is permanently lost: docker node rm --force NODE",
         ),
     }
+}
+
+fn paused_for_migration(node: &Node) -> Option<Finding> {
+    let spec = node
+        .spec
+        .as_ref()
+        .filter(|it| it.availability() != Availability::Active)?;
+    spec.annotations
+        .as_ref()?
+        .labels
+        .get(skep_objects::ADOPT_DRAINED_LABEL)?;
+    Some(Finding::warning(
+        "nodes",
+        &name(node),
+        "gets no tasks, because a migration has not finished".to_owned(),
+        "if `skep adopt` was interrupted, run it again. Otherwise, once tasks with local data are back on their nodes: \
+         docker node update --label-rm skep.adopt.drained --availability active NODE",
+    ))
 }
 
 fn managers(nodes: &[Node]) -> Vec<Finding> {
@@ -142,6 +162,10 @@ fn clocks(nodes: &[&Node], tasks: &[Task]) -> Vec<Finding> {
     let mut latest: BTreeMap<&str, (i128, i128)> = BTreeMap::new();
     for task in tasks {
         let Some(status) = &task.status else { continue };
+        // A manager may have written the time of these states, long after the node's last report.
+        if matches!(status.state(), TaskState::Rejected | TaskState::Orphaned) {
+            continue;
+        }
         let (Some(said), Some(taken)) = (&status.timestamp, &status.applied_at) else {
             continue;
         };
@@ -212,6 +236,50 @@ mod tests {
         let one = one.unwrap_or_else(|| panic!("{check} {node}: {found:?}"));
         assert!(one.level == level && one.text.contains(part), "{one:?}");
         assert_eq!(one.level == Level::Ok, one.advice.is_empty(), "{one:?}");
+    }
+
+    #[test]
+    fn a_node_is_named_only_if_a_migration_has_paused_it() {
+        let mut node = node("a", true, None, "");
+        node.spec
+            .get_or_insert_default()
+            .set_availability(Availability::Pause);
+        assert!(paused_for_migration(&node).is_none());
+        let annotations = node
+            .spec
+            .get_or_insert_default()
+            .annotations
+            .get_or_insert_default();
+        annotations
+            .labels
+            .insert(skep_objects::ADOPT_DRAINED_LABEL.into(), "id-b".into());
+        assert!(
+            examine(&[node], &[], &BTreeSet::new())
+                .iter()
+                .any(|it| it.text.contains("a migration has not finished"))
+        );
+    }
+
+    #[test]
+    fn a_task_that_a_manager_has_rejected_says_nothing_about_clocks() {
+        for (state, findings) in [(TaskState::Running, 1), (TaskState::Rejected, 0)] {
+            let time = Some(std::time::UNIX_EPOCH.into());
+            let status = TaskStatus {
+                state: state.into(),
+                timestamp: time,
+                applied_at: time,
+                ..Default::default()
+            };
+            let task = Task {
+                node_id: "id-a".into(),
+                status: Some(status),
+                ..Default::default()
+            };
+            assert_eq!(
+                clocks(&[&node("a", true, None, "")], &[task]).len(),
+                findings
+            );
+        }
     }
 
     #[test]

@@ -24,6 +24,7 @@ use crate::program::name_as_called;
 const SPEC_FLAGS: &str = "
 --acme-dns string
 --acme-email string
+--acme-profile string
 --acme-server string
 --autolock
 --cert-expiry duration=2160h0m0s

@@ -20,14 +20,7 @@ pub(super) fn convert(parts: &Parts<'_>, key: &str, service: &Value) -> Result<V
         .cloned()
         .unwrap_or_default();
     labels.insert(IMAGE_LABEL.to_owned(), image.into());
-    // Other tools pass over a key that begins so.
-    let names = match &service["x-http"] {
-        Value::String(name) => vec![name.clone()],
-        names => strings(names),
-    };
-    if !names.is_empty() {
-        labels.insert(HTTP_LABEL.to_owned(), names.join(",").into());
-    }
+    labels.extend(route_labels(key, service)?);
     labels.extend(parts.namespace.clone());
     let mut template = json!({
         "ContainerSpec": container(parts, service)?,
@@ -157,4 +150,56 @@ pub(super) fn sorted(map: Map<String, Value>) -> Map<String, Value> {
         .collect::<BTreeMap<_, _>>()
         .into_iter()
         .collect()
+}
+
+/// The labels of the `x-http*` keys, which other tools ignore. A misspelt one is an error: it may be meant to restrict access.
+fn route_labels(name: &str, service: &Value) -> Result<Vec<(String, Value)>, CliError> {
+    let text = |value: &Value| {
+        value
+            .as_str()
+            .map_or_else(|| value.to_string(), str::to_owned)
+    };
+    if let Some((key, _)) = service["deploy"]
+        .as_object()
+        .into_iter()
+        .flatten()
+        .find(|(key, _)| key.starts_with("x-http"))
+    {
+        return Err(CliError::new(format!(
+            "services.{name}.deploy.{key} must be a key of the service, beside deploy"
+        )));
+    }
+    let mut labels = Vec::new();
+    for (key, value) in service
+        .as_object()
+        .into_iter()
+        .flatten()
+        .filter(|(key, _)| key.starts_with("x-http"))
+    {
+        let known = || skep_objects::labels::all().filter(|it| it.stack_key.starts_with("x-http"));
+        let Some(label) = known().find(|it| it.stack_key == key) else {
+            match skep_objects::similar_word::nearest(key, known().map(|it| it.stack_key)) {
+                Some(meant) => {
+                    return Err(CliError::new(format!(
+                        "services.{name}: unknown key {key}; did you mean {meant}?"
+                    )));
+                }
+                None => continue,
+            }
+        };
+        let value = match value {
+            Value::Object(_) => {
+                return Err(CliError::new(format!(
+                    "services.{name}.{key} must be a string or a list"
+                )));
+            }
+            Value::Array(items) => items.iter().map(text).collect::<Vec<_>>().join(","),
+            Value::Null => String::new(),
+            scalar => text(scalar),
+        };
+        if !value.is_empty() || label.name != HTTP_LABEL {
+            labels.push((label.name.to_owned(), value.into()));
+        }
+    }
+    Ok(labels)
 }

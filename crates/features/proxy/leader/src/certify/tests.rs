@@ -3,11 +3,15 @@
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use prost::Message as _;
+use skep_objects::skep_v1::FrontCertificate;
 use skep_objects::swarmkit::{Annotations, Extension, Resource};
+use skep_routes::Issuer;
 use skep_store::StoreObject as _;
+use time::OffsetDateTime;
 
 use super::*;
 use crate::budget;
+use crate::inventory::Known;
 
 struct Leader {
     store: Store,
@@ -60,9 +64,11 @@ impl Leader {
 
     /// Runs a new leader's loop until it pauses. Returns how often the CA was called so far.
     async fn settle(&self) -> usize {
-        let states = FrontStates::new(self.store.clone());
+        let mut certifier =
+            Certifier::new(self.store.clone(), FrontStates::new(self.store.clone()));
         for _ in 0..10 {
-            if !next(&self.store, &states, &self.asked).await.is_zero() {
+            certifier.start_jobs(&self.asked).await;
+            if certifier.finish_jobs().await.is_none() {
                 return self.connections.load(Ordering::SeqCst);
             }
         }
@@ -109,7 +115,7 @@ impl Leader {
 
 #[tokio::test]
 async fn certificates_with_the_same_first_name_do_not_replace_each_other() {
-    let leader = Leader::wanting(&["a.test,b.test", "a.test,c.test"], &Issuer::SelfSigned).await;
+    let leader = Leader::wanting(&["a.test,b.test", "a.test,c.test"], &Issuer::Private).await;
     leader.settle().await;
     assert_eq!(leader.records(StoredCertificate::KIND).len(), 2);
 }
@@ -161,8 +167,13 @@ async fn records_stored_under_their_first_name_stay_valid_and_are_replaced_in_pl
     assert_eq!(leader.settle().await, 0);
     let renewed = issued("b.example.com,a.example.com", 90);
     stored::keep(&leader.store, renewed.clone()).await.unwrap();
-    let expected = ("a.example.com".to_owned(), renewed.encode_to_vec());
-    assert_eq!(leader.records(StoredCertificate::KIND), [expected]);
+    let stored = stored::named(&leader.store.view())
+        .into_iter()
+        .map(|(name, it)| (name, it.chain));
+    assert_eq!(
+        stored.collect::<Vec<_>>(),
+        [("a.example.com".to_owned(), renewed.chain)]
+    );
 }
 
 #[tokio::test]
@@ -173,16 +184,108 @@ async fn the_newest_certificate_of_a_name_is_served_and_superseded_ones_go_when_
         issued("a.example.com", 10),
     );
     let ended = issued("a.example.com,c.example.com", -1);
-    let local = self_signed(&names("b.example.com")).unwrap();
-    for certificate in [&newest, &older, &ended, &local] {
+    let local = FrontCertificate {
+        expires: i64::MAX,
+        ..issued("b.example.com", 90)
+    };
+    for certificate in [&older, &newest, &ended, &local] {
         stored::keep(&leader.store, certificate.clone())
             .await
             .unwrap();
     }
-    let served = || stored::all(&leader.store.view()).all;
-    assert_eq!(served(), [ended, local, older.clone(), newest.clone()]);
+    let served = Inventory::of(&leader.store.view())
+        .served()
+        .all
+        .into_iter()
+        .map(|it| (it.names, it.chain));
+    assert_eq!(
+        served.collect::<BTreeMap<_, _>>(),
+        [
+            (newest.names, newest.chain.clone()),
+            (names("c.example.com"), ended.chain)
+        ]
+        .into()
+    );
     assert_eq!(leader.settle().await, 0);
-    assert_eq!(served(), [older, newest]);
+    let kept = stored::named(&leader.store.view())
+        .into_iter()
+        .map(|(_, it)| it.chain);
+    assert_eq!(
+        kept.collect::<BTreeSet<_>>(),
+        [older.chain, newest.chain].into()
+    );
+}
+
+#[tokio::test]
+async fn a_valid_wildcard_wins_over_an_expired_certificate_of_the_domain() {
+    let store = Store::in_memory();
+    for certificate in [issued("*.example.com", 80), issued("a.example.com", -1)] {
+        stored::keep(&store, certificate).await.unwrap();
+    }
+    let served = Inventory::of(&store.view())
+        .served()
+        .all
+        .into_iter()
+        .flat_map(|it| it.names);
+    assert_eq!(served.collect::<Vec<_>>(), ["*.example.com"]);
+}
+
+#[test]
+fn the_renewal_follows_from_the_lifetime_unless_the_ca_suggests_a_time() {
+    const DAY: i64 = 24 * 60 * 60;
+    for (days, suggested, expected) in [
+        (90, 0, 60),
+        (6, 0, 3),
+        (90, 5, 5),
+        (90, 70, 70),
+        (90, 200, 81),
+    ] {
+        let certificate = FrontCertificate {
+            expires: days * DAY,
+            renew_at: suggested * DAY,
+            ..FrontCertificate::default()
+        };
+        assert_eq!(
+            Known::new(String::new(), certificate, false).renewal(),
+            expected * DAY
+        );
+    }
+}
+
+#[tokio::test]
+async fn a_change_of_ca_orders_again_unless_it_is_to_a_staging_environment() {
+    for (path, orders) in [("other", 1), ("staging", 0)] {
+        let mut leader = Leader::wanting(&["a.example.com"], &Issuer::Acme).await;
+        leader
+            .put(
+                StoredCertificate::KIND,
+                "a.example.com",
+                issued("a.example.com", 80).encode_to_vec(),
+            )
+            .await;
+        assert_eq!(leader.settle().await, 0);
+        leader.asked.account.server.as_mut().unwrap().push_str(path);
+        assert_eq!(leader.settle().await, orders, "{path}");
+    }
+}
+
+#[tokio::test]
+async fn nothing_is_ordered_while_another_program_has_the_ports() {
+    let mut leader = Leader::wanting(&["a.example.com"], &Issuer::Acme).await;
+    for (taken, orders) in [(&[80, 443][..], 0), (&[80], 1), (&[80], 1), (&[], 2)] {
+        leader.asked.taken_ports = taken.iter().copied().collect();
+        assert_eq!(leader.settle().await, orders, "{taken:?}");
+    }
+}
+
+#[tokio::test]
+async fn a_router_without_a_resolver_has_only_an_existing_certificate_renewed() {
+    let leader = Leader::wanting(&["a.example.com"], &Issuer::RenewalOnly).await;
+    assert_eq!(leader.settle().await, 0);
+    stored::keep(&leader.store, issued("a.example.com", 5))
+        .await
+        .unwrap();
+    assert_eq!(leader.settle().await, 1);
 }
 
 #[tokio::test]

@@ -312,13 +312,14 @@ impl ProxyProcess {
             ports,
             refusing,
             unreachable,
+            auth_failures,
             ..
         } = control.send(&Command::Describe)?
         else {
             return Ok(());
         };
         self.failed_routes
-            .set(&self.status, &refusing, &unreachable);
+            .set(&self.status, &refusing, &unreachable, &auth_failures);
         let entries = self.table.iter().flat_map(|table| table.entries.keys());
         let wanted: BTreeSet<u16> = entries.copied().collect();
         for port in ports.difference(&wanted) {

@@ -20,6 +20,8 @@ pub(super) struct Tables {
     /// Services that have routes. Others are ignored.
     services: BTreeSet<String>,
     tasks: BTreeMap<String, TaskEndpoint>,
+    /// The addresses of this node's containers outside services.
+    containers: BTreeMap<String, BTreeSet<IpAddr>>,
     changed: Changed,
 }
 
@@ -46,6 +48,16 @@ impl Tables {
         self.tasks
             .retain(|_, task| services.contains(&task.service_id));
         Ok(has_new.then(|| self.mesh.clone()))
+    }
+
+    pub fn set_containers(&mut self, containers: BTreeMap<String, BTreeSet<IpAddr>>) {
+        let changed = self
+            .containers
+            .keys()
+            .chain(containers.keys())
+            .filter(|id| self.containers.get(*id) != containers.get(*id));
+        self.changed.tasks.extend(changed.cloned());
+        self.containers = containers;
     }
 
     /// Applies a message of the endpoint tables.
@@ -133,7 +145,17 @@ impl Tables {
             let address: IpAddr = task.addresses.first()?.parse().ok()?;
             Some(SocketAddr::new(address, port))
         });
-        addresses.collect()
+        let containers = backend
+            .service_ids
+            .iter()
+            .filter_map(|id| self.containers.get(id))
+            .flatten();
+        addresses
+            .chain(
+                containers
+                    .filter_map(|it| Some(SocketAddr::new(*it, u16::try_from(backend.port).ok()?))),
+            )
+            .collect()
     }
 
     fn routed(&self, backend: &FrontBackend) -> impl Iterator<Item = (&TaskEndpoint, u16)> {

@@ -75,6 +75,9 @@ fn validate_extras(spec: &ServiceSpec) -> Validation {
             checked.or_else(|error| refuse(format!("label {label}: {error}")))?;
         }
     }
+    if let (Some(labels), Some(Runtime::Container(container))) = (labels, runtime) {
+        skep_routes::check_options(labels, &container.labels).or_else(refuse)?;
+    }
     validate_autoscale(spec)?;
     validate_strategy(labels)
 }
