@@ -16,6 +16,14 @@ const FILES: [&str; 5] = ["license", "licence", "copying", "copyright", "notice"
 pub fn collect(machine: Machine) -> Result<String> {
     let metadata = metadata(machine)?;
     let mut texts: BTreeMap<String, Vec<String>> = BTreeMap::new();
+    // The dashboard bundles it. Its licence is the file's first comment.
+    let lexer = std::fs::read_to_string(
+        crate::source().join("../crates/clients/dashboard/assets/yaml-lexer.js"),
+    )?;
+    let (licence, _) = lexer
+        .split_once("*/")
+        .context("the licence of yaml-lexer.js")?;
+    texts.insert(licence.to_owned(), vec!["yaml of npm (ISC)".to_owned()]);
     for package in linked(&metadata)? {
         let word = |key: &str| package[key].as_str().unwrap_or_default();
         let crate_name = format!("{} {} ({})", word("name"), word("version"), word("license"));

@@ -7,9 +7,10 @@ import { get, openStream, splitJsonLines } from "./api.js";
 import { redraw } from "./redraw.js";
 
 /**
+ * `placeholder` is what a view shows while there is no `data`. `withErrors` shows the `error`.
  * @typedef {{ path: string, types: string[], engine: string, data: any, error: string,
- *   isLoading: boolean, isStale: boolean, used: number,
- *   loaded: number }} CachedResponse
+ *   placeholder: string, isLoading: boolean, isStale: boolean, used: number, loaded: number,
+ *   poll?: ReturnType<typeof setTimeout> }} CachedResponse
  */
 
 /** @type {Map<string, CachedResponse>} */
@@ -19,6 +20,14 @@ const answers = new Map();
  * @type {Map<string, () => void>}
  */
 const nodeEvents = new Map();
+/** @type {Set<CachedResponse>} */
+const usedByView = new Set();
+
+/** @param {() => Child} view */
+export function responsesUsedBy(view) {
+  usedByView.clear();
+  return { result: view(), responses: [...usedByView] };
+}
 
 /**
  * The cached response to a GET, reloaded on events of these types. It is dropped when no view uses it.
@@ -28,10 +37,24 @@ export function cachedGet(path, types = [], engine = "") {
   const key = engine + path;
   let answer = answers.get(key);
   if (!answer) {
-    answer = { path, types, engine, data: undefined, error: "", isLoading: false, isStale: true, used: 0, loaded: 0 };
+    answer = {
+      path,
+      types,
+      engine,
+      data: undefined,
+      error: "",
+      placeholder: "…",
+      isLoading: false,
+      isStale: true,
+      used: 0,
+      loaded: 0,
+    };
     answers.set(key, answer);
   }
+  // Another view may have polled the same path, without following events.
+  if (types.length && !answer.types.length) Object.assign(answer, { types, isStale: true });
   answer.used = Date.now();
+  usedByView.add(answer);
   if (answer.isStale && !answer.isLoading) loadResponse(answer);
   if (engine && types.length && !nodeEvents.has(engine)) {
     const onBytes = splitJsonLines((event) => markStale(event, engine));
@@ -49,7 +72,11 @@ export function cachedGet(path, types = [], engine = "") {
  */
 export function recentGet(path, engine, seconds) {
   const answer = cachedGet(path, [], engine);
-  if (!answer.isLoading && Date.now() - answer.loaded > seconds * 1000) loadResponse(answer);
+  if (answer.isLoading) return answer;
+  const left = answer.loaded + seconds * 1000 - Date.now();
+  clearTimeout(answer.poll);
+  if (left > 0) answer.poll = setTimeout(redraw, left);
+  else loadResponse(answer);
   return answer;
 }
 
@@ -59,9 +86,12 @@ async function loadResponse(answer) {
   answer.isStale = false;
   try {
     answer.data = await get(answer.engine + answer.path);
-    answer.error = "";
-  } catch (error) {
-    answer.error = error instanceof Error ? error.message : String(error);
+    Object.assign(answer, { error: "", placeholder: "" });
+  } catch (/** @type {any} */ error) {
+    // There is no such object, or the engine is a dockerd without this route.
+    const isAbsent = !answer.data && [404, 501].includes(error.status);
+    if (isAbsent) Object.assign(answer, { error: "", placeholder: error.message });
+    else Object.assign(answer, { error: error.message, placeholder: "Not available." });
   }
   answer.isLoading = false;
   answer.loaded = Date.now();

@@ -3,14 +3,14 @@
  * @module
  */
 
-import { post, registryHeaders, request, splitJsonLines } from "./api.js";
+import { post, registryHeaders } from "./api.js";
 import { invalidate } from "./cache.js";
 import { openDialog } from "./dialog.js";
 import { h } from "./dom.js";
 import { entriesOf, entryList } from "./entry-rows.js";
 import { nonEmptyLines, parsePorts, splitShellWords } from "./form-values.js";
 import { shellQuote } from "./format.js";
-import { redraw } from "./redraw.js";
+import { postWithProgress } from "./requests.js";
 import { FLAGS, VARIABLES } from "./service-lists.js";
 import { formField, setUi, ui } from "./ui.js";
 
@@ -105,19 +105,9 @@ export async function pullImage(engine, image) {
   const [name, digest] = image.split("@");
   const at = name.lastIndexOf(":") > name.lastIndexOf("/") ? name.lastIndexOf(":") : name.length;
   const tag = digest ?? (name.slice(at + 1) || "latest");
-  const answer = await request(
-    "POST",
-    `/api${engine}/images/create?fromImage=${encodeURIComponent(name.slice(0, at))}&tag=${encodeURIComponent(tag)}`,
+  await postWithProgress(
+    `${engine}/images/create?fromImage=${encodeURIComponent(name.slice(0, at))}&tag=${encodeURIComponent(tag)}`,
     undefined,
     registryHeaders(image),
   );
-  let failed = "";
-  const onBytes = splitJsonLines((line) => {
-    if (line.error) failed = line.error;
-    if (line.status) setUi({ progress: [line.status, line.id, line.progress].filter(Boolean).join(" ") });
-  });
-  const reader = answer.body?.getReader();
-  for (let part = await reader?.read(); part && !part.done; part = await reader?.read()) onBytes(part.value);
-  if (failed) throw new Error(failed);
-  redraw();
 }

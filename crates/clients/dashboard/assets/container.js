@@ -41,13 +41,12 @@ export function containerView(place, id, part) {
     node && swarm.nodes.has(node)
       ? link(`#/nodes/${node}/containers`, hostNameById(node))
       : link("#/containers", "Containers");
-  const { data, error } = cachedGet(`/containers/${id}/json`, ["container"], engine);
+  const { data, placeholder, loaded } = cachedGet(`/containers/${id}/json`, ["container"], engine);
   if (!data) {
-    const why = error
-      ? canReach(node)
-        ? error
-        : `${hostNameById(node)} runs an engine that cannot be reached through this node.`
-      : "…";
+    const why =
+      canReach(node) || !loaded
+        ? placeholder
+        : `${hostNameById(node)} runs an engine that cannot be reached through this node.`;
     return [h("header", { class: "title" }, h("h1", null, "Container")), emptyMessage(why, back)];
   }
   const name = containerName(data);

@@ -5,6 +5,7 @@
 
 import { announce, h, render } from "./dom.js";
 import { onRedraw, redraw } from "./redraw.js";
+import { withErrors } from "./requests.js";
 import { button } from "./ui.js";
 
 /**
@@ -87,7 +88,7 @@ function drawDialog() {
       "form",
       { onsubmit: submit },
       h("h2", { id: "dialog-title" }, options.title),
-      h("div", { class: "dialog-content" }, options.content()),
+      h("div", { class: "dialog-content" }, withErrors(options.content)),
       command && h("details", { class: "command" }, h("summary", null, "Equivalent command"), copyable(command)),
       error && h("p", { class: "error", role: "alert" }, error),
       h(

@@ -40,19 +40,20 @@ export function eventsView() {
         { name: "Time", width: "8rem", by: (event) => event.timeNano, cell: (event) => timeElement(event.time * 1000) },
         {
           name: "Event",
-          width: "minmax(9rem, 1fr)",
+          width: "1fr",
           by: (event) => `${event.Type} ${event.Action}`,
           cell: (event) => `${event.Type} ${event.Action}`,
         },
         {
           name: "Name",
-          width: "minmax(8rem, 1fr)",
+          width: "1fr",
           by: (event) => event.Actor?.Attributes?.name ?? "",
-          cell: (event) => event.Actor?.Attributes?.name || shortId(event.Actor?.ID ?? ""),
+          cell: (event) =>
+            event.Actor?.Attributes?.name?.replace(/^sha256:.*/, shortId) || shortId(event.Actor?.ID ?? ""),
         },
         {
           name: "Details",
-          width: "minmax(8rem, 2fr)",
+          width: "2fr",
           wide: true,
           cell: (event) => h("span", { class: "why quiet" }, eventDetails(event)),
         },

@@ -36,6 +36,7 @@ export function lastFailure(service) {
       timeElement(task.at),
       count > 1 && (waiting.length ? `, and ${plural(count - 1, "other task")}` : `, the last of ${count} failures`),
     ),
+    written.get(task.id)?.error && h("p", { class: "quiet" }, `No log lines: ${written.get(task.id)?.error}`),
     lines.length > 0 && [
       h("h3", null, "Last log lines"),
       h("pre", { class: "said", tabindex: 0, "aria-label": "Last log lines" }, lines.join("\n")),
@@ -45,7 +46,7 @@ export function lastFailure(service) {
 
 /**
  * The last log lines of the tasks that were shown.
- * @type {Map<string, { lines: string[], asked: number }>}
+ * @type {Map<string, { lines: string[], asked: number, error?: string }>}
  */
 const written = new Map();
 
@@ -70,7 +71,10 @@ function lastLines(task, isPlain) {
       if (lines.length) linesOfService.set(task.service, lines);
       redraw();
     },
-    () => {}, // Its container is gone, and its lines with it.
+    (error) => {
+      written.set(task.id, { lines: [], asked: Date.now(), error: error.message });
+      redraw();
+    },
   );
   return before;
 }

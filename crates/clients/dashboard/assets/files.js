@@ -159,7 +159,7 @@ function filesTable(container, rows) {
     columns: [
       {
         name: "Name",
-        width: "minmax(10rem, 3fr)",
+        width: "3fr",
         by: (row) => (row.kind === "d" ? " " : "") + row.name,
         cell: (row) =>
           h(
@@ -180,7 +180,6 @@ function filesTable(container, rows) {
       {
         name: "",
         width: "7rem",
-        right: true,
         cell: (row) =>
           button("Download", download(container, row.to || pathInFolder(row.name)), { kind: "small plain" }),
       },

@@ -1,127 +1,133 @@
 /**
- * The images of all nodes.
+ * The images of one node or of all, each once, with what uses them.
  * @module
  */
 
-import { effects } from "./actions.js";
+import { effects, prune } from "./actions.js";
 import { remove } from "./api.js";
-import { invalidate, recentGet } from "./cache.js";
-import { imagesTable } from "./containers.js";
+import { containerName } from "./containers.js";
 import { openDialog } from "./dialog.js";
 import { h } from "./dom.js";
-import { byteSize, shortId } from "./format.js";
-import { canReach, enginePath, ownNodeId, swarm } from "./live.js";
+import { byteSize, plural, shellQuote, shortId } from "./format.js";
+import { enginePath, reachableNodes, swarm } from "./live.js";
 import { pageTitle } from "./objects.js";
-import { hostNameById } from "./swarm.js";
+import { emptyText, fromNodes, nodeName, onNodes } from "./requests.js";
+import { serviceName } from "./swarm.js";
 import { table } from "./table.js";
-import { emptyMessage, matchesSearch, operatorButton, setUi, timeElement, ui } from "./ui.js";
+import { emptyMessage, link, matchesSearch, operatorButton, setUi, timeElement, ui } from "./ui.js";
 
 /**
- * An image by one of its names. Without a tag its name would mean another image: then it has an `id`.
- * @typedef {{ key: string, name: string, id: string, size: number, created: number, nodes: string[] }} SharedImage
+ * `tags` are by node. `users` are the names of services and containers, by the link to their page.
+ * @typedef {{ id: string, size: number, created: number, tags: Map<string, string[]>, digests: string[],
+ *   users: Map<string, string> }} Image
  */
 
-/** The minimum refresh interval of a node. With many nodes, one is refreshed per second. */
-const MIN_AGE_SECONDS = 10;
+const POLL_SECONDS = 10;
 
-/**
- * A row for each name; where a name means several images, one for each of them.
- * @param {string[]} nodes
- */
-function sharedImages(nodes) {
-  /** @type {Map<string, SharedImage>} */
+/** @param {Image} image */
+const tagsOf = (image) => [...new Set([...image.tags.values()].flat())].sort();
+/** @param {Image} image */
+const nameOf = (image) => tagsOf(image).join(", ") || `${image.digests[0]?.split("@")[0] ?? ""} (untagged)`.trim();
+/** @param {Image} image */
+const nodesOf = (image) => [...image.tags.keys()].map(nodeName).sort().join(", ");
+
+/** @param {string[]} nodes */
+function imagesOf(nodes) {
+  /** @type {Map<string, Image>} */
   const images = new Map();
-  const silent = [];
-  for (const node of nodes) {
-    const age = Math.max(MIN_AGE_SECONDS, nodes.length);
-    const { data, error } = recentGet("/images/json", enginePath(node), age);
-    if (error) silent.push(`${hostNameById(node)}: ${error}`);
-    for (const image of data ?? []) {
-      const names = image.RepoTags?.length
-        ? image.RepoTags
-        : [image.RepoDigests?.[0]?.split("@")[0] ?? shortId(image.Id)];
-      for (const name of names) {
-        const key = `${name} ${image.Id}`;
-        /** @type {SharedImage} */
-        const known = images.get(key) ?? {
-          key,
-          name,
-          id: image.RepoTags?.length ? "" : image.Id,
-          size: image.Size,
-          created: image.Created,
-          nodes: [],
-        };
-        known.nodes.push(node);
-        images.set(key, known);
-      }
+  const answers = fromNodes("/images/json", POLL_SECONDS, nodes);
+  for (const { node, data } of answers) {
+    for (const { Id: id, Size: size, Created: created, RepoTags, RepoDigests } of data ?? []) {
+      /** @type {Image} */
+      const image = images.get(id) ?? { id, size, created, tags: new Map(), digests: [], users: new Map() };
+      image.tags.set(
+        node,
+        (RepoTags ?? []).filter((/** @type {string} */ tag) => tag !== "<none>:<none>"),
+      );
+      image.digests.push(...(RepoDigests ?? []));
+      images.set(id, image);
     }
   }
-  return { images: [...images.values()], silent };
+  addUsers(images, nodes);
+  return { answers, images: [...images.values()] };
 }
 
-/** @param {SharedImage} image */
-function removeEverywhere(image) {
-  const target = image.id || image.name;
-  const path = `/images/${encodeURIComponent(target)}`;
+/** @param {Map<string, Image>} images @param {string[]} nodes */
+function addUsers(images, nodes) {
+  /** @type {(image: Image | undefined, service: any) => unknown} */
+  const addService = (image, service) => image?.users.set(`#/services/${service.ID}`, serviceName(service));
+  for (const { node, data } of fromNodes("/containers/json?all=1", POLL_SECONDS, nodes)) {
+    for (const container of data ?? []) {
+      const image = images.get(container.ImageID);
+      const service = swarm.services.get(container.Labels?.["com.docker.swarm.service.id"]);
+      if (service) addService(image, service);
+      else image?.users.set(`#/containers/${node || "-"}/${container.Id}`, containerName(container));
+    }
+  }
+  // A service without containers needs its image too.
+  const byReference = new Map();
+  for (const image of images.values()) {
+    for (const name of [image.id, ...tagsOf(image), ...image.digests]) byReference.set(name.split("@").pop(), image);
+  }
+  for (const service of swarm.services.values()) {
+    const reference = service.ImageDigest || service.Spec.TaskTemplate.ContainerSpec?.Image?.split("@").pop();
+    addService(byReference.get(reference), service);
+  }
+}
+
+/** @param {Image} image */
+function removeImage(image) {
+  // The engine refuses the ID of an image with several tags.
+  const references = (/** @type {string[]} */ tags = []) => (tags.length ? tags : [image.id]);
   openDialog({
-    title: `Remove image ${image.name}`,
+    title: `Remove image ${nameOf(image)}`,
     verb: "Remove",
     kind: "bad",
     content: () =>
       effects(
-        `The image is removed from ${image.nodes.map(hostNameById).join(", ")}.`,
-        "Nodes where a container uses it keep it and report an error.",
+        `The image and its tags are removed from ${nodesOf(image)}.`,
+        "Nodes where a container uses it keep it under its last tag, and report an error.",
       ),
-    command: () => `skep image rm --swarm ${target}`,
+    command: () =>
+      `skep image rm ${image.tags.size > 1 ? "--swarm " : ""}${references(tagsOf(image)).map(shellQuote).join(" ")}`,
     act: async () => {
-      const removed = await Promise.allSettled(image.nodes.map((node) => remove(enginePath(node) + path)));
-      invalidate("/images/json");
-      const refused = removed.flatMap((result, i) =>
-        result.status === "rejected" ? [`${hostNameById(image.nodes[i])}: ${result.reason.message}`] : [],
-      );
-      if (refused.length) throw new Error(refused.join("\n"));
-      return `${image.name} removed.`;
+      await onNodes([...image.tags.keys()], async (engine, node) => {
+        for (const name of references(image.tags.get(node)))
+          await remove(`${engine}/images/${encodeURIComponent(name)}`);
+      });
+      return `${nameOf(image)} removed.`;
     },
   });
 }
 
-/** @param {string[]} nodes @param {string} chosen */
-const placeSelect = (nodes, chosen) =>
-  h(
-    "select",
-    { "aria-label": "Node", onchange: (/** @type {any} */ event) => setUi({ node: event.target.value }) },
-    h("option", { key: "", value: "", selected: !chosen }, "All nodes"),
-    nodes.map((node) => h("option", { key: node, value: node, selected: node === chosen }, hostNameById(node))),
-  );
-
-export function imagesView() {
-  const ready = [...swarm.nodes.values()].filter((node) => canReach(node.ID) && node.Status.State === "ready");
-  const nodes = ready.map((node) => node.ID);
-  const chosen = ui.node ?? "";
-  if (nodes.length < 2) return [pageTitle("Images", "images"), imagesTable(ownNodeId())];
-  const title = pageTitle("Images", "images", placeSelect(nodes, chosen));
-  if (chosen) return [title, imagesTable(chosen)];
-  const { images, silent } = sharedImages(nodes);
+/** @param {string[]} nodes */
+export function imagesTable(nodes) {
+  const { answers, images } = imagesOf(nodes);
+  const rows = images.filter((row) => matchesSearch(nameOf(row), shortId(row.id), nodesOf(row), ...row.users.values()));
+  const total = rows.reduce((sum, row) => sum + row.size, 0);
+  const users = (/** @type {Image} */ row) =>
+    [...row.users].map(([href, name], i) => [i > 0 && ", ", link(href, name)]);
+  const places = (/** @type {Image} */ row) =>
+    nodes.length > 1 && row.tags.size === nodes.length ? "all" : nodesOf(row);
   return [
-    title,
-    silent.map((text) => h("p", { key: text, class: "quiet" }, text)),
+    h(
+      "div",
+      { key: "bar", class: "bar" },
+      h("p", { class: "way" }, `${plural(rows.length, "image")}, ${byteSize(total)}`),
+      nodes.length === 1 &&
+        operatorButton("Remove unused", () => prune(enginePath(nodes[0]), "images"), { kind: "small" }),
+    ),
     table({
       name: "images",
-      rows: images.filter((image) => matchesSearch(image.name, ...image.nodes.map(hostNameById))),
-      id: (row) => row.key,
-      none: emptyMessage("No images."),
+      rows,
+      id: (row) => row.id,
+      none: emptyMessage(emptyText(answers, "No images.")),
       columns: [
-        { name: "Image", width: "minmax(9rem, 3fr)", by: (row) => row.name, cell: (row) => h("code", null, row.name) },
-        { name: "Size", width: "6rem", by: (row) => row.size, cell: (row) => byteSize(row.size) },
-        {
-          name: "Nodes",
-          width: "minmax(8rem, 2fr)",
-          by: (row) => row.nodes.length,
-          cell: (row) => {
-            const names = row.nodes.map(hostNameById).join(", ");
-            return h("span", { title: names }, row.nodes.length === nodes.length ? "all" : names);
-          },
-        },
+        { name: "Image", width: "3fr", by: nameOf, cell: (row) => h("code", null, nameOf(row)) },
+        { name: "ID", width: "6.5rem", wide: true, cell: (row) => h("code", null, shortId(row.id)) },
+        { name: "Used by", width: "2.5fr", by: (row) => row.users.size, cell: users },
+        { name: "Nodes", width: "1.5fr", wide: true, by: (row) => row.tags.size, cell: places },
+        { name: "Size", width: "5rem", by: (row) => row.size, cell: (row) => byteSize(row.size) },
         {
           name: "Created",
           width: "8rem",
@@ -131,11 +137,21 @@ export function imagesView() {
         },
         {
           name: "",
-          width: "6rem",
-          right: true,
-          cell: (row) => operatorButton("Remove", () => removeEverywhere(row), { kind: "small plain" }),
+          width: "5.5rem",
+          cell: (row) => operatorButton("Remove", () => removeImage(row), { kind: "small plain" }),
         },
       ],
     }),
   ];
+}
+
+export function imagesView() {
+  const nodes = reachableNodes();
+  const select = h(
+    "select",
+    { "aria-label": "Node", onchange: (/** @type {any} */ event) => setUi({ node: event.target.value }) },
+    h("option", { value: "", selected: !ui.node }, "All nodes"),
+    nodes.map((node) => h("option", { key: node, value: node, selected: node === ui.node }, nodeName(node))),
+  );
+  return [pageTitle("Images", "images", nodes.length > 1 && select), imagesTable(ui.node ? [ui.node] : nodes)];
 }

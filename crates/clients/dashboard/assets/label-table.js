@@ -20,6 +20,16 @@ export const AUTOSCALE_MEMORY_LABEL = "skep.autoscale.memory";
 export const AUTOSCALE_CONNECTIONS_LABEL = "skep.autoscale.connections";
 export const AUTOSCALE_COOLDOWN_LABEL = "skep.autoscale.cooldown";
 export const HTTP_LABEL = "skep.http";
+export const HTTP_AUTH_LABEL = "skep.http.auth";
+export const HTTP_FORWARD_AUTH_LABEL = "skep.http.forward-auth";
+export const HTTP_FORWARD_AUTH_HEADERS_LABEL = "skep.http.forward-auth-headers";
+export const HTTP_ALLOW_LABEL = "skep.http.allow";
+export const HTTP_CLIENT_CA_LABEL = "skep.http.client-ca";
+export const HTTP_REDIRECT_LABEL = "skep.http.redirect";
+export const HTTP_PLAIN_LABEL = "skep.http.plain";
+export const HTTP_STRIP_PREFIX_LABEL = "skep.http.strip-prefix";
+export const HTTP_MAX_BODY_LABEL = "skep.http.max-body";
+export const HTTP_RATE_LIMIT_LABEL = "skep.http.rate-limit";
 export const TLS_LABEL = "skep.tls";
 export const TLS_PASSTHROUGH_LABEL = "skep.tls-passthrough";
 export const CERTIFICATE_LABEL = "skep.certificate";
@@ -28,6 +38,7 @@ export const HTTP_MIDDLEWARES_LABEL = "skep.http.middlewares";
 export const ACME_EMAIL_LABEL = "skep.acme.email";
 export const ACME_SERVER_LABEL = "skep.acme.server";
 export const ACME_DNS_LABEL = "skep.acme.dns";
+export const ACME_PROFILE_LABEL = "skep.acme.profile";
 export const HTTP_LABELS_LABEL = "skep.http.labels";
 export const HTTP_LOG_LABEL = "skep.http.log";
 export const HTTP_TRUST_LABEL = "skep.http.trust";
@@ -79,12 +90,17 @@ export const PROXY_SETTINGS = [
   {
     label: "skep.acme.dns",
     flag: "acme-dns",
-    help: "URL, or path of a program on the managers, that sets DNS-01 records. Wildcard domains need it",
+    help: "What sets DNS-01 records: PROVIDER:SECRET, a URL, or the path of a program on the managers. Wildcard domains need it",
+  },
+  {
+    label: "skep.acme.profile",
+    flag: "acme-profile",
+    help: "The CA's certificate profile, such as shortlived",
   },
   {
     label: "skep.http.labels",
     flag: "http-labels",
-    help: "Also route by the labels of traefik, caddy or traefik,caddy",
+    help: "Also route by the labels of traefik or caddy, and with containers by those of containers too; several with commas",
   },
   {
     label: "skep.http.log",

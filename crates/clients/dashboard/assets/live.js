@@ -85,6 +85,13 @@ export function enginePath(node) {
  */
 export const canReach = (node) => enginePath(node) === "" || swarm.canReachOthers;
 
+/** @returns {string[]} The IDs of the nodes whose engines can be asked, this one first. */
+export function reachableNodes() {
+  const ready = [...swarm.nodes.values()].filter((node) => node.Status.State === "ready" && canReach(node.ID));
+  ready.sort((a, b) => a.Description?.Hostname?.localeCompare(b.Description?.Hostname));
+  return [...new Set([ownNodeId(), ...ready.map((node) => node.ID)])];
+}
+
 /** @param {Task} task */
 export const isActive = (task) => ACTIVE_STATES.has(task.state) && task.desired !== "remove";
 /**

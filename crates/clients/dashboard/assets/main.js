@@ -3,23 +3,29 @@
  * @module
  */
 
+import { alertsView } from "./alerts.js";
 import { onLoggedOut, requestJson, setUnreachableText, unreachableText } from "./api.js";
+import { backupsView, volumeBackupsView } from "./backups.js";
 import { dropUnusedResponses } from "./cache.js";
 import { containerView } from "./container.js";
 import { containersView } from "./containers.js";
-import { closeDialog, notificationList } from "./dialog.js";
+import { closeDialog, notificationList, notify } from "./dialog.js";
 import { announce, h, render } from "./dom.js";
+import { domainsView } from "./domains.js";
 import { eventsView } from "./events.js";
 import { plural } from "./format.js";
+import { iconFor } from "./icons.js";
 import { imagesView } from "./images.js";
 import { isManager, swarm } from "./live.js";
 import { networksView, networkView } from "./networks.js";
 import { lostMessage, noManagerView } from "./no-manager.js";
 import { hostView, nodesView, nodeView } from "./nodes.js";
 import { overview } from "./overview.js";
+import { pluginsView } from "./plugins.js";
 import { onRedraw, redraw } from "./redraw.js";
 import { hasRegistries, registriesView } from "./registries.js";
-import { route, VIEWS } from "./route.js";
+import { withErrors } from "./requests.js";
+import { isUnsupported, route, VIEWS } from "./route.js";
 import { openSearch } from "./search.js";
 import { secretsOrConfigsView } from "./secrets.js";
 import { createService } from "./service-forms.js";
@@ -40,6 +46,7 @@ function view() {
   const [viewName, id = "", part = "", more = ""] = route();
   const known = VIEWS.find(([name]) => name === viewName);
   if (!isManager() && viewName && known?.[2]) return noManagerView(known[1]);
+  if (isUnsupported(viewName)) return emptyMessage("This page needs skep, and this engine is Docker.");
   switch (viewName) {
     case "services":
       return id && id !== "new" ? serviceView(id, part) : servicesView();
@@ -53,6 +60,14 @@ function view() {
       return id ? networkView(id) : networksView();
     case "volumes":
       return volumesView(part);
+    case "backups":
+      return id ? volumeBackupsView(id, part) : backupsView();
+    case "domains":
+      return domainsView(id);
+    case "alerts":
+      return alertsView();
+    case "plugins":
+      return pluginsView();
     case "images":
       return imagesView();
     case "secrets":
@@ -75,7 +90,7 @@ function view() {
 /** An error in a view must not break the navigation. */
 function shownView() {
   try {
-    return view();
+    return withErrors(view);
   } catch (error) {
     console.error(error);
     return emptyMessage(`Failed to show this view: ${error instanceof Error ? error.message : error}`);
@@ -85,7 +100,10 @@ function shownView() {
 function draw() {
   if (!session?.role) return render(page, loginPage(session, loadSession));
   const [place] = route();
-  const shown = VIEWS.filter(([, , isSwarms]) => isManager() || !isSwarms);
+  const shown = VIEWS.filter(
+    ([name, , isSwarms]) =>
+      (isManager() || !isSwarms) && !isUnsupported(name) && (name !== "plugins" || isAllowed("administers")),
+  );
   if (!isManager()) shown.unshift(["", "Host", false]);
   if (hasRegistries()) shown.push(["registries", "Registries", true]);
   if (session.role === "administers" && isManager() && session.team) shown.push(["people", "Users", true]);
@@ -128,6 +146,7 @@ function draw() {
         h(
           "a",
           { key: name + text, href: `#/${name}`, "aria-current": place === name ? "page" : undefined },
+          iconFor(text),
           text,
           name === "" && wrong > 0 && h("span", { class: "wrong-count", title: plural(wrong, "problem") }, wrong),
         ),
@@ -157,6 +176,7 @@ let isNewView = false;
 /** Moves the focus to the top of a new view. */
 function focusView() {
   isNewView = false;
+  document.querySelector(".views [aria-current]")?.scrollIntoView({ block: "nearest", inline: "center" });
   if (document.querySelector("dialog[open]")) return;
   const content = document.getElementById("content");
   const heading = content?.querySelector("h1");
@@ -251,6 +271,7 @@ addEventListener("keydown", (event) => {
   event.preventDefault();
   openSearch();
 });
+addEventListener("unhandledrejection", ({ reason }) => notify(reason?.message ?? String(reason), "bad"));
 onLoggedOut(() => session?.role && loadSession());
 onRedraw(draw);
 const theme = localStorage.getItem("theme");

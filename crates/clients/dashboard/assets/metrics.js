@@ -95,7 +95,7 @@ function lines(engines, query) {
     recentGet(`/system/figures?${query}${isDay ? "&day=1" : ""}`, engine, period),
   );
   // A dockerd keeps none.
-  if (answers.every((answer) => answer.error)) return null;
+  if (answers.every((answer) => !answer.data && answer.loaded && !answer.error)) return null;
   const metrics = addUp(
     answers.map((answer) => answer.data).filter((data) => data?.at?.length),
     period * 1000,

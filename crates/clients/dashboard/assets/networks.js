@@ -17,8 +17,8 @@ import { table } from "./table.js";
 import { badge, card, emptyMessage, facts, formField, link, matchesSearch, operatorButton, setUi, ui } from "./ui.js";
 
 export function networksView() {
-  const { data, error } = cachedGet("/networks", ["network"]);
-  if (!data) return [pageTitle("Networks", "networks"), emptyMessage(error || "…")];
+  const { data, placeholder } = cachedGet("/networks", ["network"]);
+  if (!data) return [pageTitle("Networks", "networks"), emptyMessage(placeholder)];
   const rows = data.filter((/** @type {any} */ item) => matchesSearch(item.Name, item.Driver));
   return [
     pageTitle("Networks", "networks", operatorButton("New network", createNetwork, { kind: "main" })),
@@ -31,7 +31,7 @@ export function networksView() {
       columns: [
         {
           name: "Name",
-          width: "minmax(9rem, 2fr)",
+          width: "2fr",
           by: (row) => row.Name,
           cell: (row) => link(`#/networks/${row.Id}`, row.Name),
         },
@@ -45,7 +45,7 @@ export function networksView() {
         },
         {
           name: "Subnets",
-          width: "minmax(8rem, 1fr)",
+          width: "1fr",
           wide: true,
           cell: subnetsText,
         },
@@ -124,9 +124,9 @@ const containersOn = (network) =>
 
 /** @param {string} id */
 export function networkView(id) {
-  const { data: network, error } = cachedGet(`/networks/${id}`, ["network"]);
+  const { data: network, placeholder } = cachedGet(`/networks/${id}`, ["network"]);
   const back = link("#/networks", "Networks");
-  if (!network) return [h("header", { class: "title" }, h("h1", null, "Network")), emptyMessage(error || "…", back)];
+  if (!network) return [h("header", { class: "title" }, h("h1", null, "Network")), emptyMessage(placeholder, back)];
   const isOfSwarm = network.Scope === "swarm";
   const isFixed = ["bridge", "host", "none"].includes(network.Name) || network.Ingress;
   const remove = () => removeObject("network", network.Name, `/networks/${network.Id}`, "#/networks");
@@ -180,14 +180,14 @@ const endpointsTable = (network, tasks) =>
     columns: [
       {
         name: "Name",
-        width: "minmax(8rem, 2fr)",
+        width: "2fr",
         by: (row) => row.name,
         cell: (row) => (row.link ? link(row.link, row.name) : row.name),
       },
-      { name: "Address", width: "minmax(9rem, 1fr)", cell: (row) => h("code", null, row.addresses.join(", ")) },
+      { name: "Address", width: "1fr", cell: (row) => h("code", null, row.addresses.join(", ")) },
       {
         name: "Node",
-        width: "minmax(6rem, 1fr)",
+        width: "1fr",
         wide: true,
         by: (row) => hostNameById(row.node),
         cell: (row) => hostNameById(row.node),

@@ -4,6 +4,7 @@
  */
 
 import { requestJson } from "./api.js";
+import { notify } from "./dialog.js";
 import { h } from "./dom.js";
 import { redraw } from "./redraw.js";
 import { updateImage } from "./service-actions.js";
@@ -24,7 +25,9 @@ export function hasNewerImage(service) {
   if (!digests.has(name)) {
     digests.set(name, null);
     lastRequest = lastRequest.then(async () => {
-      const answer = await requestJson("GET", `/newest/${name}`).catch(() => null);
+      const answer = await requestJson("GET", `/newest/${name}`).catch((error) =>
+        notify(`Could not check ${name} for updates: ${error.message}`, "bad"),
+      );
       digests.set(name, answer?.digest ?? null);
       if (answer?.digest) redraw();
     });

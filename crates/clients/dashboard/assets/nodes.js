@@ -5,10 +5,11 @@
 
 import { get } from "./api.js";
 import { runContainer } from "./container-form.js";
-import { containersTable, imagesTable } from "./containers.js";
+import { containersTable } from "./containers.js";
 import { attempt, copyable, openDialog } from "./dialog.js";
 import { h } from "./dom.js";
 import { byteSize, parseTime, plural } from "./format.js";
+import { imagesTable } from "./images.js";
 import { canReach, enginePath, isActive, isManager, ownNodeId, swarm } from "./live.js";
 import { hostCharts } from "./metrics.js";
 import { changeRole, editLabels, removeNode, setAvailability } from "./node-actions.js";
@@ -63,7 +64,7 @@ export function nodesView() {
       columns: [
         {
           name: "Name",
-          width: "minmax(8rem, 2fr)",
+          width: "2fr",
           by: hostName,
           cell: (node) => [
             link(`#/nodes/${node.ID}`, hostName(node)),
@@ -75,14 +76,14 @@ export function nodesView() {
         { name: "Tasks", width: "5rem", wide: true, by: count, cell: count },
         {
           name: "Address",
-          width: "minmax(7rem, 1fr)",
+          width: "1fr",
           wide: true,
           by: (node) => node.Status.Addr ?? "",
           cell: (node) => h("code", null, node.Status.Addr),
         },
         {
           name: "Engine",
-          width: "minmax(5rem, 1fr)",
+          width: "1fr",
           wide: true,
           by: (node) => node.Description?.Engine?.EngineVersion ?? "",
           cell: (node) => node.Description?.Engine?.EngineVersion,
@@ -137,7 +138,7 @@ export function nodeView(id, part) {
   const parts = /** @type {{ [part: string]: () => Child }} */ ({
     "": () => tasksTable([...(swarm.tasksByNode.get(node.ID) ?? [])].filter(isActive), `node-${node.ID}`, false),
     containers: () => (canReach(node.ID) ? containersTable(node.ID) : unreachable()),
-    images: () => (canReach(node.ID) ? imagesTable(node.ID) : unreachable()),
+    images: () => (canReach(node.ID) ? imagesTable([node.ID]) : unreachable()),
     host: () => hostDetails(node),
   });
   return [

@@ -16,6 +16,13 @@ export function servicesUsing(pick, is) {
   return [...swarm.services.values()].filter((service) => (pick(service.Spec.TaskTemplate) ?? []).some(is));
 }
 
+/** @param {string} volume */
+export const servicesMounting = (volume) =>
+  servicesUsing(
+    (template) => template.ContainerSpec?.Mounts,
+    (mount) => mount.Source === volume,
+  );
+
 /** @param {string} title @param {string} what @param {...Child} more */
 export const pageTitle = (title, what, ...more) =>
   h("header", { class: "title" }, h("h1", null, title), searchField(what), more);

@@ -7,10 +7,9 @@ import { h } from "./dom.js";
 import { byteSize, listText, plural } from "./format.js";
 import { isActive, swarm } from "./live.js";
 import { problemList } from "./problems.js";
-import { editProxySettings } from "./proxy-form.js";
 import { redraw } from "./redraw.js";
 import { unreservedResources } from "./service-actions.js";
-import { runDoctor, setWebhook } from "./swarm-forms.js";
+import { runDoctor } from "./swarm-forms.js";
 import {
   hostName,
   isUpdating,
@@ -22,7 +21,7 @@ import {
   taskReason,
   taskTone,
 } from "./swarm.js";
-import { adminButton, button, emptyMessage, isAllowed, meter, serviceColour, serviceDot } from "./ui.js";
+import { button, emptyMessage, isAllowed, meter, serviceColour, serviceDot } from "./ui.js";
 
 /** The service that the pointer is on. */
 let highlighted = "";
@@ -75,8 +74,6 @@ export function overview() {
           plural(running, "running task"),
         ]),
       ),
-      swarm.hasTaskStream && adminButton("Domains", editProxySettings),
-      swarm.hasTaskStream && adminButton("Alerts", setWebhook),
       button("Run diagnostics", runDoctor),
     ),
     h(

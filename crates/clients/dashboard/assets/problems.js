@@ -40,7 +40,7 @@ export function problemsOf(id) {
 }
 
 /** @param {Problem} problem */
-function problemLine({ level, text, why, advice, about, check, source }) {
+export function problemLine({ level, text, why, advice, about, check, source }) {
   const said = [h("b", null, withCode(text)), why && h("span", null, withCode(why))];
   // A service's page shows more than the command in its advice.
   if (advice && check !== "services") said.push(h("span", null, withCode(advice)));

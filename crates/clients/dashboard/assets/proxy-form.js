@@ -18,7 +18,8 @@ const FIELDS = Object.keys(LABELS);
 const TITLES = {
   "acme-email": "ACME email",
   "acme-server": "ACME server",
-  "acme-dns": "DNS-01 hook",
+  "acme-dns": "DNS-01 provider or hook",
+  "acme-profile": "Certificate profile",
   "http-labels": "Other proxies' labels",
   "http-log": "Access log",
   "http-trust": "Trusted proxies",
@@ -37,6 +38,9 @@ const OPTIONS = {
     ["traefik", "Traefik"],
     ["caddy", "Caddy"],
     ["traefik,caddy", "Traefik and Caddy"],
+    ["traefik,containers", "Traefik, on containers too"],
+    ["caddy,containers", "Caddy, on containers too"],
+    ["traefik,caddy,containers", "both, on containers too"],
   ],
   "http-log": [
     ["", "off"],

@@ -92,8 +92,8 @@ export function registriesView() {
   const title = (/** @type {Child[]} */ ...more) =>
     h("header", { class: "title" }, h("h1", null, "Registries"), ...more);
   if (!isAllowed("administers")) return [title(), refusal("registry credentials", "administers")];
-  const { data, error } = cachedGet("/secrets", ["secret"]);
-  if (!data) return [title(), emptyMessage(error || "…")];
+  const { data, placeholder } = cachedGet("/secrets", ["secret"]);
+  if (!data) return [title(), emptyMessage(placeholder)];
   const known = data.filter((/** @type {any} */ secret) => secret.Spec.Labels?.[REGISTRY_LABEL]);
   return [
     title(button("New registry", () => editRegistry(known), { kind: "main" })),
@@ -110,13 +110,13 @@ export function registriesView() {
       columns: [
         {
           name: "Address",
-          width: "minmax(9rem, 2fr)",
+          width: "2fr",
           by: (row) => row.Spec.Labels[REGISTRY_LABEL],
           cell: (row) => row.Spec.Labels[REGISTRY_LABEL],
         },
         {
           name: "User",
-          width: "minmax(6rem, 1fr)",
+          width: "1fr",
           by: (row) => row.Spec.Labels[REGISTRY_USER_LABEL] ?? "",
           cell: (row) => row.Spec.Labels[REGISTRY_USER_LABEL],
         },
@@ -130,7 +130,6 @@ export function registriesView() {
         {
           name: "",
           width: "10rem",
-          right: true,
           cell: (row) => [
             button("Edit", () => editRegistry(known, row), { kind: "small plain" }),
             button("Remove", () => removeRegistry(row.Spec.Labels[REGISTRY_LABEL], known), { kind: "small plain" }),

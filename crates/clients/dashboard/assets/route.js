@@ -3,6 +3,8 @@
  * @module
  */
 
+import { cachedGet } from "./cache.js";
+
 /**
  * Views by the first word of their link, and whether they are the swarm's.
  * @type {[string, string, boolean][]}
@@ -11,14 +13,27 @@ export const VIEWS = [
   ["", "Swarm", true],
   ["services", "Services", true],
   ["stacks", "Stacks", true],
+  ["domains", "Domains", true],
   ["nodes", "Nodes", true],
   ["containers", "Containers", false],
   ["networks", "Networks", false],
   ["volumes", "Volumes", false],
+  ["backups", "Backups", false],
   ["images", "Images", false],
   ["secrets", "Secrets", true],
   ["configs", "Configs", true],
+  ["alerts", "Alerts", true],
   ["events", "Events", false],
+  ["plugins", "Plugins", false],
 ];
+
+/**
+ * Whether a view needs skep, and the engine is a dockerd.
+ * @param {string} view
+ */
+export function isUnsupported(view) {
+  const { data } = cachedGet("/version");
+  return Boolean(data) && data.Platform?.Name !== "skep" && ["domains", "backups", "alerts"].includes(view);
+}
 
 export const route = () => location.hash.replace(/^#\/?/, "").split("/").map(decodeURIComponent);

@@ -20,8 +20,8 @@ import { button, emptyMessage, formField, matchesSearch, operatorButton, setUi, 
  */
 export function secretsOrConfigsView(kind) {
   const many = kind === "secret" ? "Secrets" : "Configs";
-  const { data, error } = cachedGet(`/${kind}s`, [kind]);
-  if (!data) return [pageTitle(many, `${kind}s`), emptyMessage(error || "…")];
+  const { data, placeholder } = cachedGet(`/${kind}s`, [kind]);
+  if (!data) return [pageTitle(many, `${kind}s`), emptyMessage(placeholder)];
   const rows = data.filter(
     (/** @type {any} */ item) =>
       matchesSearch(item.Spec.Name) &&
@@ -47,14 +47,14 @@ export function secretsOrConfigsView(kind) {
       columns: [
         {
           name: "Name",
-          width: "minmax(9rem, 2fr)",
+          width: "2fr",
           by: (row) => row.Spec.Name,
           cell: (row) =>
             kind === "config"
               ? h("button", { type: "button", class: "link", onclick: () => showConfig(row) }, row.Spec.Name)
               : row.Spec.Name,
         },
-        { name: "Services", width: "minmax(7rem, 2fr)", cell: (row) => serviceLinks(of(row)) },
+        { name: "Services", width: "2fr", cell: (row) => serviceLinks(of(row)) },
         {
           name: "Updated",
           width: "8rem",
@@ -65,7 +65,6 @@ export function secretsOrConfigsView(kind) {
         {
           name: "",
           width: "6rem",
-          right: true,
           cell: (row) =>
             operatorButton("Remove", () => removeObject(kind, row.Spec.Name, `/${kind}s/${row.ID}`, ""), {
               kind: "small plain",

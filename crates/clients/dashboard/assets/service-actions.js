@@ -175,7 +175,8 @@ export async function pinImage(name) {
   const late = new Promise((done) => setTimeout(done, REGISTRY_TIMEOUT_MS));
   const path = `/api/distribution/${encodeURIComponent(name)}/json`;
   const found = request("GET", path, undefined, registryHeaders(name)).then((answer) => answer.json());
-  const digest = (await Promise.race([found.catch(() => null), late]))?.Descriptor?.digest;
+  const answer = found.catch((error) => void notify(`${name} cannot be resolved: ${error.message}`, "odd"));
+  const digest = (await Promise.race([answer, late]))?.Descriptor?.digest;
   setUi({ asked: "" });
   return digest ? `${name}@${digest}` : name;
 }

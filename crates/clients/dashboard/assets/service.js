@@ -30,6 +30,7 @@ import {
 } from "./swarm.js";
 import { tasksTable } from "./tasks.js";
 import { card, emptyMessage, link, operatorButton, serviceColour, serviceDot, tabs, timeElement } from "./ui.js";
+import { serviceVolumes } from "./volumes.js";
 
 /** @param {string} id @param {string} part */
 export function serviceView(id, part) {
@@ -93,6 +94,7 @@ export function serviceView(id, part) {
     lastFailure(service),
     newerImage(service),
     serviceDomains(service),
+    serviceVolumes(service),
     tabs(base, part, [
       ["", "Tasks"],
       ["logs", "Logs"],

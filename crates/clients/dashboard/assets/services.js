@@ -53,14 +53,14 @@ export function servicesTable(rows, name, none) {
     columns: [
       {
         name: "Name",
-        width: "minmax(9rem, 2fr)",
+        width: "2fr",
         by: serviceName,
         cell: (service) => [serviceDot(serviceName(service)), link(`#/services/${service.ID}`, serviceName(service))],
       },
       { name: "Tasks", width: "7.5rem", by: (service) => taskCounts(service).running, cell: taskCountBadge },
       {
         name: "Image",
-        width: "minmax(9rem, 3fr)",
+        width: "3fr",
         wide: true,
         by: (service) => imageName(service.Spec.TaskTemplate.ContainerSpec?.Image),
         cell: (service) => [
@@ -69,7 +69,7 @@ export function servicesTable(rows, name, none) {
         ],
       },
       ...loadColumns(serviceLoad),
-      { name: "Ports", width: "minmax(5rem, 1fr)", wide: true, cell: publishedPorts },
+      { name: "Ports", width: "1fr", wide: true, cell: publishedPorts },
       { name: "Updated", width: "8rem", wide: true, by: changedAt, cell: (service) => timeElement(changedAt(service)) },
     ],
   });

@@ -9,6 +9,7 @@ import { filtersQuery, get, request, requestJson, splitJsonLines } from "./api.j
 import { invalidate } from "./cache.js";
 import { notify } from "./dialog.js";
 import { h } from "./dom.js";
+import { highlighted } from "./highlight.js";
 import { redraw } from "./redraw.js";
 import { errorLine, errorText, nameError } from "./stack-errors.js";
 import { changesOf, planPicture } from "./stack-plan.js";
@@ -133,15 +134,11 @@ export function stackEditor(name) {
           "This stack was not deployed from the dashboard, so its file is not stored. Paste it to update the stack.",
         ),
       fileField(editor),
-      h(
-        "p",
-        { id: "mistake", class: editor.mistake ? "error" : "quiet", role: "status" },
-        editor.mistake || (editor.plan ? "The file is valid." : ""),
-      ),
       warnings.map((warning, i) => h("p", { key: i, class: "hint" }, warning)),
       variablesField(editor),
     ),
     planPanel(editor),
+    deployBar(editor),
   );
 }
 
@@ -179,9 +176,9 @@ function nameField(editor) {
 function fileField(editor) {
   const count = editor.file.split("\n").length;
   const wrong = editor.mistake ? errorLine(editor.file, editor.mistake) : 0;
-  const scrollNumbers = (/** @type {any} */ event) => {
-    const numbers = event.target.previousElementSibling;
-    if (numbers) numbers.scrollTop = event.target.scrollTop;
+  const scrollLayers = (/** @type {any} */ { target }) => {
+    for (const layer of target.parentElement.querySelectorAll("pre"))
+      layer.scrollTo(target.scrollLeft, target.scrollTop);
   };
   return h(
     "div",
@@ -193,6 +190,7 @@ function fileField(editor) {
         h("span", { key: i, class: i + 1 === wrong ? "is-wrong" : "" }, `${i + 1}\n`),
       ),
     ),
+    highlighted(editor.file),
     h("textarea", {
       "aria-label": "Stack file",
       "aria-invalid": editor.mistake ? "true" : undefined,
@@ -203,7 +201,7 @@ function fileField(editor) {
       rows: Math.min(Math.max(count + 1, 14), 34),
       value: editor.file,
       oninput: (/** @type {any} */ event) => change(editor, { file: event.target.value }),
-      onscroll: scrollNumbers,
+      onscroll: scrollLayers,
       onkeydown: indent,
     }),
   );
@@ -231,11 +229,22 @@ const variablesField = (editor) =>
     h("p", { class: "hint" }, "Same format as an .env file. Refer to them as ${TAG}. They are stored with the stack."),
   );
 
+/** @param {Editor} editor */
+const planPanel = ({ plan, stack, mistake }) =>
+  h(
+    "div",
+    { class: "editor-plan" },
+    h("h2", null, "Planned changes"),
+    plan
+      ? h("div", { class: mistake ? "is-old" : "" }, planPicture(plan, stack || "new"))
+      : h("p", { class: "quiet" }, "…"),
+  );
+
 /**
- * What the file would do, and the button that does it.
+ * Stays at the bottom of the window, however long the file and its plan are.
  * @param {Editor} editor
  */
-function planPanel(editor) {
+function deployBar(editor) {
   const { plan, stack, mistake, isDeploying } = editor;
   const changes = changesOf(plan);
   const isChanging = changes.some((change) => change.verb !== "keep");
@@ -247,11 +256,14 @@ function planPanel(editor) {
   };
   return h(
     "div",
-    { class: "editor-plan" },
-    h("h2", null, "Planned changes"),
-    plan
-      ? h("div", { class: mistake ? "is-old" : "" }, planPicture(plan, stack || "new"))
-      : h("p", { class: "quiet" }, "…"),
+    { class: "deploy-bar" },
+    editor.output.length > 0 && h("pre", { class: "said", role: "log", tabindex: 0 }, editor.output.join("\n")),
+    editor.refusal && h("p", { class: "error", role: "alert" }, editor.refusal),
+    h(
+      "p",
+      { id: "mistake", class: mistake ? "error" : "quiet", role: "status" },
+      mistake || (plan && "The file is valid."),
+    ),
     h(
       "label",
       { class: "check-line" },
@@ -262,8 +274,6 @@ function planPanel(editor) {
       }),
       "Prune objects that are not in the file",
     ),
-    editor.output.length > 0 && h("pre", { class: "said", role: "log" }, editor.output.join("\n")),
-    editor.refusal && h("p", { class: "error", role: "alert" }, editor.refusal),
     h(
       "div",
       { class: "buttons" },

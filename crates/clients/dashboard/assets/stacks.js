@@ -8,6 +8,7 @@ import { cachedGet, invalidate } from "./cache.js";
 import { openDialog } from "./dialog.js";
 import { h } from "./dom.js";
 import { plural, shellQuote } from "./format.js";
+import { iconFor } from "./icons.js";
 import { servicesTable } from "./services.js";
 import { stackEditor } from "./stack-editor.js";
 import { isStopped, stackSwitch } from "./stack-switch.js";
@@ -47,7 +48,8 @@ function stackState(services) {
   return short ? badge("bad", `${short} degraded`) : badge("good", "running");
 }
 
-const newStack = () => isAllowed("operates") && h("a", { class: "button main", href: "#/stacks/-/file" }, "New stack");
+const newStack = () =>
+  isAllowed("operates") && h("a", { class: "button main", href: "#/stacks/-/file" }, "New stack", iconFor("New"));
 
 export function stacksView() {
   const rows = [...allStacks()]
@@ -66,7 +68,7 @@ export function stacksView() {
       columns: [
         {
           name: "Name",
-          width: "minmax(9rem, 1fr)",
+          width: "1fr",
           by: (row) => row.name,
           cell: (row) => link(`#/stacks/${encodeURIComponent(row.name)}`, row.name),
         },
@@ -78,7 +80,7 @@ export function stacksView() {
         },
         {
           name: "Services",
-          width: "minmax(9rem, 3fr)",
+          width: "3fr",
           wide: true,
           by: (row) => row.services.length,
           cell: (row) =>

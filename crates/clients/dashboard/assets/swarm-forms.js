@@ -6,6 +6,7 @@
 import { WEBHOOK_LABEL } from "./label-table.js";
 import { effects } from "./actions.js";
 import { get, post } from "./api.js";
+import { invalidate } from "./cache.js";
 import { attempt, openDialog } from "./dialog.js";
 import { h } from "./dom.js";
 import { shellQuote } from "./format.js";
@@ -36,7 +37,7 @@ export const setWebhook = () =>
     setUi({ webhook: spec.Labels?.[WEBHOOK_LABEL] ?? "" });
     const address = () => ui.webhook.trim();
     openDialog({
-      title: "Alerts",
+      title: "Webhook",
       verb: "Save",
       content: () => [
         effects(
@@ -56,6 +57,7 @@ export const setWebhook = () =>
         const { [WEBHOOK_LABEL]: _, ...labels } = spec.Labels ?? {};
         if (address()) labels[WEBHOOK_LABEL] = address();
         await post(`/swarm/update?version=${version.Index}`, { ...spec, Labels: labels });
+        invalidate("/swarm");
         return address() ? "Alerts enabled." : "Alerts disabled.";
       },
     });

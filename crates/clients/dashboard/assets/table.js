@@ -15,7 +15,7 @@ import { emptyMessage } from "./ui.js";
  */
 const tableStates = new Map();
 
-/** On a phone a row has two lines. */
+/** On a phone, a row of a long table has two lines. */
 const phone = matchMedia("(max-width: 48rem)");
 phone.addEventListener("change", redraw);
 const rowHeight = () => (phone.matches ? 64 : 44);
@@ -46,18 +46,20 @@ export function table(of) {
         "aria-rowindex": first + i + 2,
         onclick: open && ((/** @type {MouseEvent} */ event) => openRow(event, open(item))),
       },
-      columns.map((column, i) => h("div", { key: i, role: "cell", class: cellClass(column) }, column.cell(item))),
+      columns.map((column, i) =>
+        h("div", { key: i, role: "cell", class: cellClass(column), "data-name": column.name }, column.cell(item)),
+      ),
     );
   const watchScrolling = (/** @type {HTMLElement} */ element) => followScrolling(element, state);
   return h(
     "div",
     {
       key: name,
-      class: "table",
+      class: `table ${isLong ? "is-long" : "is-short"}`,
       role: "table",
       "aria-rowcount": rows.length + 1,
       style: {
-        "--columns": columns.map((column) => column.width ?? "1fr").join(" "),
+        "--columns": columns.map(track).join(" "),
         "--row": `${height}px`,
         "--below": secondLine(columns),
       },
@@ -101,12 +103,18 @@ function sortRows(rows, columns, state) {
  * @param {Column<any>[]} columns
  */
 function secondLine(columns) {
-  const below = columns.slice(1).filter((column) => !column.right);
+  const below = columns.slice(1).filter((column) => column.name);
   return below.map((column) => (column.wide ? "minmax(0, auto)" : "fit-content(9rem)")).join(" ") || "auto";
 }
 
 /** @param {Column<any>} column */
-const cellClass = (column) => (column.right ? "right" : "");
+const cellClass = (column) => (!column.name ? "actions" : column.right ? "right" : "");
+
+/**
+ * The grid track of a column. Buttons keep their width, and the other columns shrink until the table fits.
+ * @param {Column<any>} column @param {number} i
+ */
+const track = ({ name, width = "1fr" }, i) => (name ? `minmax(${i ? "3rem" : "7rem"}, ${width})` : width);
 
 /**
  * The name of a column. A click on it sorts by the column, and another one turns the order round.

@@ -18,7 +18,7 @@ const containerLink = (task) =>
 export function tasksTable(rows, name, withNode = true) {
   const where = {
     name: "Node",
-    width: "minmax(6rem, 1fr)",
+    width: "1fr",
     by: (/** @type {Task} */ task) => hostNameById(task.node),
     cell: (/** @type {Task} */ task) =>
       task.node ? link(`#/nodes/${task.node}`, hostNameById(task.node)) : h("span", { class: "quiet" }, "none yet"),
@@ -33,13 +33,13 @@ export function tasksTable(rows, name, withNode = true) {
     columns: [
       {
         name: "Task",
-        width: "minmax(8rem, 1.5fr)",
+        width: "1.5fr",
         by: taskName,
         cell: (task) => (containerLink(task) ? link(containerLink(task), taskName(task)) : taskName(task)),
       },
       {
         name: "State",
-        width: "minmax(8.5rem, 1.3fr)",
+        width: "1.3fr",
         by: (task) => task.state,
         cell: (task) => badge(taskTone(task), stateText(task.state)),
       },
@@ -47,7 +47,7 @@ export function tasksTable(rows, name, withNode = true) {
       { name: "Since", width: "8rem", wide: true, by: (task) => task.at, cell: (task) => timeElement(task.at) },
       {
         name: "Reason",
-        width: "minmax(8rem, 3fr)",
+        width: "3fr",
         wide: true,
         cell: (task) =>
           h(

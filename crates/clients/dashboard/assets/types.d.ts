@@ -48,6 +48,7 @@ interface Problem {
 }
 
 interface Column<T> {
+  /** Empty for the column of buttons. */
   name: string;
   /** What the column is sorted by. */
   by?: (row: T) => string | number;

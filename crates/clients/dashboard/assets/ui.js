@@ -5,6 +5,7 @@
 
 import { h } from "./dom.js";
 import { dateText, timeAgo } from "./format.js";
+import { iconFor } from "./icons.js";
 import { hue } from "./live.js";
 import { redraw } from "./redraw.js";
 
@@ -39,7 +40,8 @@ export const link = (href, ...children) => h("a", { href }, ...children);
  */
 export function button(text, onclick, more = {}) {
   const { kind = "", ...rest } = more;
-  return h("button", { type: "button", class: `button ${kind}`, onclick, ...rest }, text);
+  const icon = typeof text === "string" && !kind.includes("small") && iconFor(text);
+  return h("button", { type: "button", class: `button ${kind}`, onclick, ...rest }, text, icon);
 }
 
 /**
@@ -142,6 +144,19 @@ export function card(title, ...content) {
 export const emptyMessage = (text, ...more) => h("div", { class: "empty" }, h("p", null, text), ...more);
 
 /**
+ * The errors of a table's rows, in full and each once.
+ * @param {[string, string | undefined][]} errors by the name of the object
+ */
+export function errorLines(errors) {
+  const texts = new Set(errors.filter(([, error]) => error).map((pair) => pair.join(": ")));
+  return h(
+    "div",
+    { key: "row-errors", class: "wrong" },
+    [...texts].map((text) => h("p", { class: "problem bad" }, text)),
+  );
+}
+
+/**
  * The message in place of content that the user's role does not allow.
  * @param {string} what @param {"operates" | "administers"} needed
  */
@@ -213,7 +228,7 @@ export function formField(label, name, more = {}, hint) {
   );
   return h(
     "div",
-    { class: `field ${rest.type === "checkbox" ? "check" : ""}` },
+    { key: `field-${name}`, class: `field ${rest.type === "checkbox" ? "check" : ""}` },
     h("label", { for: `field-${name}` }, label),
     input,
     hint && h("p", { class: "hint" }, hint),

@@ -148,7 +148,7 @@ export function usersView(session) {
       columns: [
         {
           name: "Name",
-          width: "minmax(9rem, 2fr)",
+          width: "2fr",
           by: (row) => row.name,
           cell: (row) => [row.name, row.name === session.name && h("span", { class: "quiet" }, " (you)")],
         },
@@ -162,7 +162,6 @@ export function usersView(session) {
         {
           name: "",
           width: "10rem",
-          right: true,
           cell: (row) => [
             button("Edit", () => editUser(row), { kind: "small plain" }),
             button("Remove", () => removeUser(row), { kind: "small plain" }),

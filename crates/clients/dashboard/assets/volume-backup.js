@@ -1,105 +1,108 @@
 /**
- * Backups of a volume: the time of the last one, and dialogs to back up and restore.
+ * The backup status of a volume, and dialogs to back up and restore.
  * @module
  */
 
-import { get, request, splitJsonLines } from "./api.js";
+import { effects } from "./actions.js";
 import { invalidate } from "./cache.js";
 import { openDialog } from "./dialog.js";
 import { h } from "./dom.js";
 import { dateText, parseTime, shellQuote } from "./format.js";
-import { formField, operatorButton, setUi, timeElement, ui } from "./ui.js";
+import { BACKUP_KEEP_LABEL, BACKUP_LABEL, BACKUP_TO_LABEL } from "./label-table.js";
+import { enginePath, isActive, tasksOf } from "./live.js";
+import { serviceLinks, servicesMounting } from "./objects.js";
+import { postWithProgress, progressLine } from "./requests.js";
+import { badge, formField, setUi, timeElement, ui } from "./ui.js";
+import { isReplicated } from "./volume-replicas.js";
 
-/** @param {any} volume */
-const statusOf = (volume) => volume.Status?.Backup;
+/**
+ * `Status.Backup`, or the labels for a volume that has none yet.
+ * @param {any} volume
+ */
+export const backupStatus = ({ Status, Labels }) => ({
+  Schedule: Labels?.[BACKUP_LABEL],
+  To: Labels?.[BACKUP_TO_LABEL],
+  Keep: Labels?.[BACKUP_KEEP_LABEL],
+  ...(Status?.Backup && { Schedule: undefined, Keep: undefined, ...Status.Backup }),
+});
 
-/** @param {any} volume */
-export const lastBackup = (volume) => statusOf(volume)?.Last?.Time ?? "";
+/** @param {any} volume @param {string} node */
+export const backupsHref = (volume, node) =>
+  `#/backups/${encodeURIComponent(volume.Name)}/${isReplicated(volume) ? "" : node}`;
 
 /**
  * The age of the last backup, or why there is none.
  * @param {any} volume
  */
 export function backupState(volume) {
-  const status = statusOf(volume);
-  const last = lastBackup(volume);
-  if (status?.Error) return h("span", { class: "badge bad", title: status.Error }, "failed");
-  return last ? timeElement(parseTime(last)) : h("span", { class: "quiet" }, status ? "none yet" : "none");
+  const status = backupStatus(volume);
+  if (status.RunningSince) return badge("soon", "running");
+  if (status.Error) return badge("bad", "failed");
+  return status.Last ? badge("good", timeElement(parseTime(status.Last.Time))) : badge("past", "never");
 }
 
 /**
- * Sends a request whose answer comes in lines, and shows how far it is.
- * @param {string} path
+ * A manager forwards requests for a replicated volume to its current primary.
+ * @param {any} volume @param {string} action
  */
-async function follow(path) {
-  const answer = await request("POST", `/api${path}`);
-  let failed = "";
-  const onBytes = splitJsonLines((line) => {
-    if (line.error) failed = line.error;
-    if (line.status) setUi({ progress: [line.status, line.progress].filter(Boolean).join(" ") });
-  });
-  const reader = answer.body?.getReader();
-  for (let part = await reader?.read(); part && !part.done; part = await reader?.read()) onBytes(part.value);
-  invalidate("/volumes");
-  if (failed) throw new Error(failed);
+function send(volume, action) {
+  const engine = isReplicated(volume) ? "" : enginePath(volume.node);
+  return postWithProgress(`${engine}/volumes/${encodeURIComponent(volume.Name)}/${action}`).finally(() =>
+    invalidate("/volumes"),
+  );
 }
 
-const progress = () => ui.progress && h("p", { class: "quiet", role: "status" }, ui.progress);
-
-/** @param {any} volume @param {string} engine */
-function openBackup(volume, engine) {
-  setUi({ progress: "" });
+/** @param {any} volume with its `node` */
+export function openBackup(volume) {
   openDialog({
     title: `Back up ${volume.Name}`,
     verb: "Back up",
-    content: () => [h("p", {}, `The backup is stored in ${statusOf(volume).To}. The volume stays in use.`), progress()],
-    command: () => `skep volume backup ${volume.Name}`,
+    content: () => [
+      effects(
+        `The backup is stored in ${backupStatus(volume).To ?? "the node's default destination"}.`,
+        "The volume stays in use.",
+        volume.Driver !== "skep" && "There is no snapshot, so the backup of a running database can be corrupt.",
+      ),
+      progressLine(),
+    ],
+    command: () => `skep volume backup ${shellQuote(volume.Name)}`,
     act: async () => {
-      await follow(`${engine}/volumes/${encodeURIComponent(volume.Name)}/backup`);
+      await send(volume, "backup");
       return `${volume.Name} backed up.`;
     },
   });
 }
 
-/** @param {any} volume @param {string} engine */
-async function openRestore(volume, engine) {
-  const repository = encodeURIComponent(statusOf(volume).To);
-  /** @type {any[]} */
-  const all = await get(`${engine}/backups?from=${repository}`);
-  const own = all.filter((backup) => backup.Volume === volume.Name).reverse();
-  const options = own.map((backup) => [backup.ID, `${dateText(parseTime(backup.Time))} on ${backup.Host}`]);
-  setUi({ progress: "", path: "", moment: own[0]?.ID ?? "" });
-  const query = () => `from=${repository}&moment=${ui.moment}&path=${encodeURIComponent(ui.path)}`;
+/** @param {any} volume with its `node` @param {any} backup */
+export function openRestore(volume, backup) {
+  setUi({ path: "" });
+  const running = () =>
+    servicesMounting(volume.Name).filter((service) =>
+      tasksOf(service.ID).some((task) => task.node === volume.node && (isActive(task) || task.state === "running")),
+    );
   openDialog({
     title: `Restore ${volume.Name}`,
     verb: "Restore",
     kind: "bad",
-    isReady: () => Boolean(ui.moment),
+    isReady: () => !running().length,
     content: () => [
-      h("p", {}, "The data is replaced with the backup. Changes made since then are lost."),
-      formField("Backup", "moment", { tag: "select", options }),
+      effects(
+        `The data is replaced with the backup of ${dateText(parseTime(backup.Time))} from ${backup.Host}.`,
+        "Changes made since then are lost.",
+        backup.Incomplete && "This backup is incomplete. The files that it lacks are removed.",
+      ),
+      running().length > 0 &&
+        h("p", { class: "error" }, "The volume is in use. Scale ", serviceLinks(running()), " to 0 first."),
       formField("File or folder", "path", { placeholder: "all" }),
-      progress(),
+      progressLine(),
     ],
     command: () => {
-      const part = ui.path ? ` --path ${shellQuote(ui.path)}` : "";
-      return `skep volume restore --at ${ui.moment.slice(0, 8)}${part} ${volume.Name}`;
+      const words = ["--at", backup.ID.slice(0, 8), ...(ui.path ? ["--path", ui.path] : []), volume.Name];
+      return `skep volume restore ${words.map(shellQuote).join(" ")}`;
     },
     act: async () => {
-      await follow(`${engine}/volumes/${encodeURIComponent(volume.Name)}/restore?${query()}`);
+      await send(volume, `restore?${new URLSearchParams({ moment: backup.ID, path: ui.path })}`);
       return `${volume.Name} restored.`;
     },
   });
-}
-
-/**
- * What can be done if the daemon has a backup destination.
- * @param {any} volume @param {string} engine
- */
-export function backupButtons(volume, engine) {
-  if (!statusOf(volume)?.To) return "";
-  return [
-    operatorButton("Back up", () => openBackup(volume, engine), { kind: "small plain" }),
-    lastBackup(volume) && operatorButton("Restore", () => openRestore(volume, engine), { kind: "small plain" }),
-  ];
 }

@@ -1,13 +1,19 @@
 /**
- * The form for a new volume, with its replication and its backups.
+ * The form for a new volume, with its replication and its backups, and the form that changes its backups.
  * @module
  */
 
+import { effects } from "./actions.js";
 import { get, post, remove } from "./api.js";
-import { invalidate } from "./cache.js";
+import { cachedGet, invalidate } from "./cache.js";
 import { openDialog } from "./dialog.js";
-import { shellQuote } from "./format.js";
+import { h } from "./dom.js";
+import { listText, shellQuote } from "./format.js";
 import * as names from "./label-table.js";
+import { isManager } from "./live.js";
+import { servicesMounting } from "./objects.js";
+import { updateService } from "./service-actions.js";
+import { serviceName, STACK_LABEL } from "./swarm.js";
 import { formField, setUi, ui } from "./ui.js";
 
 const { BACKUP_LABEL, BACKUP_SETTINGS } = names;
@@ -16,11 +22,13 @@ const COPIES = [
   ["2", "on 2 nodes"],
   ["3", "on 3 nodes"],
 ];
+const SCHEDULES = ["@hourly", "@every 6h", "@daily", "@weekly", "@monthly"];
 const LABELS = BACKUP_SETTINGS.map(({ label }) => label);
 /** @type {{ [label: string]: string | undefined }} */
 const TITLES = {
   [names.BACKUP_LABEL]: "Backup schedule",
   [names.BACKUP_TO_LABEL]: "Backup destination",
+  [names.BACKUP_SECRET_LABEL]: "Credentials",
   [names.BACKUP_KEEP_LABEL]: "Retention",
   [names.BACKUP_BEFORE_LABEL]: "Before hook",
   [names.BACKUP_AFTER_LABEL]: "After hook",
@@ -46,10 +54,34 @@ const content = () => [
   ),
   ui.copies &&
     formField("Maximum lag", "every", { placeholder: "10s" }, "A failover loses the writes of up to this time"),
-  BACKUP_SETTINGS.filter(({ label }) => label === BACKUP_LABEL || hasSchedule()).map(({ label, help }) =>
-    formField(TITLES[label] ?? label, label, {}, help),
-  ),
+  backupFields(),
 ];
+
+function backupFields() {
+  /** @type {any[]} */
+  const secrets = (isManager() && cachedGet("/secrets", ["secret"]).data) || [];
+  const usable = secrets
+    .filter(({ Spec }) => !Spec.Labels?.[names.REGISTRY_LABEL])
+    .map(({ Spec }) => Spec.Labels?.[names.VERSION_OF_LABEL] || Spec.Name);
+  const choices = [...new Set(["", ...usable, ui[names.BACKUP_SECRET_LABEL]])];
+  /** @type {{ [label: string]: object | undefined }} */
+  const inputs = {
+    [BACKUP_LABEL]: { list: "schedules", placeholder: "none" },
+    [names.BACKUP_TO_LABEL]: { placeholder: "s3://BUCKET/PATH" },
+    [names.BACKUP_SECRET_LABEL]: { tag: "select", options: choices.map((name) => [name, name || "from daemon.json"]) },
+    [names.BACKUP_KEEP_LABEL]: { placeholder: "all, or such as 7d,4w,12m" },
+  };
+  return [
+    BACKUP_SETTINGS.filter(({ label }) => label === BACKUP_LABEL || hasSchedule()).map(({ label, help }) =>
+      formField(TITLES[label] ?? label, label, inputs[label], help),
+    ),
+    h(
+      "datalist",
+      { id: "schedules" },
+      SCHEDULES.map((value) => h("option", { value })),
+    ),
+  ];
+}
 
 /** @param {string} flag @param {[string, string][]} pairs */
 const flags = (flag, pairs) => pairs.map((pair) => `${flag} ${shellQuote(pair.join("="))}`);
@@ -66,7 +98,8 @@ export function openNewVolume(engine) {
   openDialog({
     title: "New volume",
     verb: "Create",
-    content,
+    wide: true,
+    content: () => h("div", { class: "fields in-pairs" }, content()),
     command,
     act: async () => {
       // A replicated volume belongs to the swarm, and the chosen node may be a worker.
@@ -88,6 +121,42 @@ export function openNewVolume(engine) {
       invalidate("/volumes");
       if (made.Warnings) throw new Error(made.Warnings.join("; "));
       return `${made.Name} created.`;
+    },
+  });
+}
+
+/**
+ * The labels of a volume cannot be changed, but those of its mounts override them.
+ * @param {any} volume
+ */
+export function openSchedule(volume) {
+  const services = servicesMounting(volume.Name);
+  /** @type {(spec: any) => any[]} */
+  const mountsIn = (spec) =>
+    spec.TaskTemplate.ContainerSpec.Mounts.filter((/** @type {any} */ it) => it.Source === volume.Name);
+  const before = { ...volume.Labels, ...mountsIn(services[0].Spec)[0].VolumeOptions?.Labels };
+  setUi(Object.fromEntries(LABELS.map((label) => [label, before[label] ?? ""])));
+  const changed = () => LABELS.filter((label) => ui[label].trim() !== (before[label] ?? ""));
+  const setLabels = (/** @type {any} */ mount) => {
+    const labels = ((mount.VolumeOptions ??= {}).Labels ??= {});
+    for (const label of changed()) labels[label] = ui[label].trim() || (label === BACKUP_LABEL ? "none" : "");
+  };
+  openDialog({
+    title: `Backup schedule of ${volume.Name}`,
+    verb: "Save",
+    wide: true,
+    content: () => [
+      h("div", { class: "fields in-pairs" }, backupFields()),
+      effects(
+        `The settings are stored with the mount, so the tasks of ${listText(services.map(serviceName))} restart.`,
+        services.some(({ Spec }) => Spec.Labels?.[STACK_LABEL]) &&
+          "The next deployment of the stack replaces them with those in its file.",
+      ),
+    ],
+    isReady: () => changed().length > 0,
+    act: async () => {
+      for (const service of services) await updateService(service, (spec) => mountsIn(spec).forEach(setLabels));
+      return "Schedule saved.";
     },
   });
 }

@@ -8,6 +8,10 @@ import { h } from "./dom.js";
 /** @param {any} volume */
 export const isReplicated = (volume) => volume.Driver === "skep" && volume.Scope === "global";
 
+/** @param {any} volume @returns {string | undefined} */
+export const primaryOf = (volume) =>
+  volume.Status?.Copies?.find((/** @type {any} */ it) => it.State === "writes")?.NodeID;
+
 /** @type {{ [state: string]: string }} */
 const STATE_TEXTS = { writes: "primary", "can take over": "ready for failover" };
 

@@ -1,5 +1,5 @@
 /**
- * Volumes of one node.
+ * The volumes of one node, and the replicated volumes of a service.
  * @module
  */
 
@@ -7,14 +7,18 @@ import { removeObject } from "./actions.js";
 import { cachedGet, recentGet } from "./cache.js";
 import { h } from "./dom.js";
 import { parseTime, shortId } from "./format.js";
+import { iconFor } from "./icons.js";
 import { canReach, enginePath, ownNodeId, swarm } from "./live.js";
-import { pageTitle, serviceLinks, servicesUsing } from "./objects.js";
+import { pageTitle, serviceLinks, servicesMounting } from "./objects.js";
+import { isUnsupported } from "./route.js";
 import { hostNameById } from "./swarm.js";
 import { table } from "./table.js";
-import { emptyMessage, matchesSearch, operatorButton, setUi, timeElement, ui } from "./ui.js";
-import { backupButtons, backupState, lastBackup } from "./volume-backup.js";
+import { emptyMessage, link, matchesSearch, operatorButton, setUi, timeElement, ui } from "./ui.js";
+import { backupsHref } from "./volume-backup.js";
 import { openNewVolume } from "./volume-form.js";
 import { replicasState, isReplicated } from "./volume-replicas.js";
+
+const POLL_SECONDS = 3;
 
 /**
  * Chooses the node whose own objects are shown, if several are reachable.
@@ -39,11 +43,11 @@ function nodeSelect(chosen) {
 export function volumesView(node) {
   const chosen = ui.node ?? (node || ownNodeId());
   const engine = enginePath(chosen);
-  const { data, error } = cachedGet("/volumes", ["volume"], engine);
-  if (!data) return [pageTitle("Volumes", "volumes"), emptyMessage(error || "…")];
+  const { data, placeholder } = cachedGet("/volumes", ["volume"], engine);
+  if (!data) return [pageTitle("Volumes", "volumes"), emptyMessage(placeholder)];
   const anyReplicated = (data.Volumes ?? []).some(isReplicated);
   // No event reports the progress of replication.
-  if (anyReplicated) recentGet("/volumes", engine, 2);
+  if (anyReplicated) recentGet("/volumes", engine, POLL_SECONDS);
   const rows = (data.Volumes ?? []).filter((/** @type {any} */ volume) => matchesSearch(volume.Name));
   const name = (/** @type {any} */ item) => (item.Name.length === 64 ? shortId(item.Name) : item.Name);
   const create = () => openNewVolume(engine);
@@ -63,22 +67,16 @@ export function volumesView(node) {
       columns: [
         {
           name: "Name",
-          width: "minmax(9rem, 2fr)",
+          width: "2fr",
           by: (row) => row.Name,
           cell: (row) => h("span", { title: row.Name }, name(row)),
         },
         { name: "Driver", width: "6rem", wide: true, by: (row) => row.Driver, cell: (row) => row.Driver },
         {
           name: "Services",
-          width: "minmax(7rem, 1fr)",
+          width: "1fr",
           wide: true,
-          cell: (row) =>
-            serviceLinks(
-              servicesUsing(
-                (template) => template.ContainerSpec?.Mounts,
-                (mount) => mount.Source === row.Name,
-              ),
-            ),
+          cell: (row) => serviceLinks(servicesMounting(row.Name)),
         },
         {
           name: "Created",
@@ -86,14 +84,13 @@ export function volumesView(node) {
           by: (row) => row.CreatedAt ?? "",
           cell: (row) => timeElement(parseTime(row.CreatedAt)),
         },
-        ...(anyReplicated ? [{ name: "Replicas", width: "minmax(23rem, 3fr)", cell: replicasState }] : []),
-        { name: "Backup", width: "8rem", by: lastBackup, cell: backupState },
+        ...(anyReplicated ? [{ name: "Replicas", width: "3fr", cell: replicasState }] : []),
         {
           name: "",
-          width: "14rem",
-          right: true,
+          width: "10.5rem",
           cell: (row) => [
-            backupButtons(row, engine),
+            !isUnsupported("backups") &&
+              h("a", { class: "button small plain", href: backupsHref(row, chosen) }, "Backups"),
             operatorButton(
               "Remove",
               () =>
@@ -111,4 +108,29 @@ export function volumesView(node) {
       ],
     }),
   ];
+}
+
+/** @param {any} service */
+export function serviceVolumes(service) {
+  /** @type {any[]} */
+  const mounts = service.Spec.TaskTemplate.ContainerSpec?.Mounts ?? [];
+  if (!mounts.some((mount) => mount.Type === "volume")) return null;
+  /** @type {any[]} */
+  const all = recentGet("/volumes", "", POLL_SECONDS).data?.Volumes ?? [];
+  const lines = all
+    .filter((volume) => isReplicated(volume) && mounts.some((mount) => mount.Source === volume.Name))
+    .map((volume) => [
+      h(
+        "p",
+        null,
+        iconFor("Volumes"),
+        `${volume.Name} `,
+        replicasState(volume),
+        link(backupsHref(volume, ""), "Backups"),
+      ),
+      volume.Status?.NoFailover && h("p", { class: "hint" }, volume.Status.NoFailover),
+    ]);
+  return (
+    lines.length > 0 && h("section", { key: "volumes", class: "names", "aria-label": "Replicated volumes" }, lines)
+  );
 }

@@ -5,6 +5,7 @@
 
 import { get, openStream, Refusal, request, requestJson, splitJsonLines } from "./api.js";
 import { invalidate, markStale } from "./cache.js";
+import { notify } from "./dialog.js";
 import { parseTime } from "./format.js";
 import { dropTask, forgetFound, isActive, isManager, ownNodeId, setTask, swarm } from "./live.js";
 import { redraw } from "./redraw.js";
@@ -70,7 +71,8 @@ async function loadSwarm() {
   if (otherNode) {
     request("GET", `/api/nodes/${otherNode.ID}/engine/_ping`).then(
       () => ((swarm.canReachOthers = true), redraw()),
-      () => (swarm.canReachOthers = false),
+      // With 503, only that node is out of reach.
+      (error) => ((swarm.canReachOthers = error.status === 503), redraw()),
     );
   }
 }
@@ -180,6 +182,7 @@ async function reload(what) {
     if (now?.ID && now.Version.Index >= (all.get(id)?.Version.Index ?? 0)) all.set(id, now);
   } catch (error) {
     if (error instanceof Refusal && error.status === 404) all.delete(id);
+    else if (!isConnectionLost) notify(`Could not load /${what}: ${/** @type {Error} */ (error).message}`, "bad");
   }
   // Not before: while the answer was awaited, the old one may have been drawn again.
   forgetFound(id);

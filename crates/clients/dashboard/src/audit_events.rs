@@ -15,6 +15,7 @@ const KINDS: &[(&str, &str)] = &[
     ("configs", "config"),
     ("images", "image"),
     ("nodes", "node"),
+    ("certificates", "certificate"),
 ];
 
 /// Last words of paths, and what was done to the object before them.
@@ -32,6 +33,9 @@ const VERBS: &[(&str, &str)] = &[
     ("connect", "connected a container to"),
     ("disconnect", "disconnected a container from"),
     ("rebalance", "rebalanced"),
+    ("renew", "requested renewal of"),
+    ("backup", "backed up"),
+    ("restore", "restored"),
     ("push", "pushed"),
     ("tag", "tagged"),
     ("update", "changed"),
@@ -99,6 +103,7 @@ pub(crate) fn describe(
             format!("created the {noun} {name}").trim_end().to_owned()
         }
         ["prune"] => format!("pruned unused {noun}s"),
+        ["import"] => format!("imported {noun}s"),
         ["load"] => "loaded images".to_owned(),
         [_, "update"] if *kind == "services" => {
             service_change(&name_of(before, rest), &before["Spec"], body, query)
@@ -135,7 +140,7 @@ fn other(method: &Method, path: &str) -> String {
 
 /// The name of an object, or what the path has for it.
 fn name_of(object: &Value, rest: &[&str]) -> String {
-    let places = ["/Spec/Name", "/Description/Hostname", "/Name"];
+    let places = ["/Spec/Name", "/Description/Hostname", "/Name", "/Domains/0"];
     let mut names = places
         .iter()
         .filter_map(|place| object.pointer(place)?.as_str())
@@ -144,7 +149,10 @@ fn name_of(object: &Value, rest: &[&str]) -> String {
         Some(name) => name.trim_start_matches('/').to_owned(),
         // Names of images have slashes.
         None => match rest {
-            [name @ .., "push" | "tag" | "update"] if !name.is_empty() => name.join("/"),
+            [
+                name @ ..,
+                "push" | "tag" | "update" | "renew" | "backup" | "restore",
+            ] if !name.is_empty() => name.join("/"),
             _ => rest.join("/"),
         },
     }
@@ -282,6 +290,11 @@ mod tests {
                 "pulled the image a/b:1",
             ),
             ("containers/prune", Value::Null, "pruned unused containers"),
+            (
+                "certificates/import",
+                json!({"Data": "key"}),
+                "imported certificates",
+            ),
             ("swarm/init", Value::Null, "created a swarm"),
             ("somewhere/new", Value::Null, "requested POST somewhere/new"),
         ] {

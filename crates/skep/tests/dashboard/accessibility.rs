@@ -105,6 +105,11 @@ pub fn long_content(browser: &Browser) {
     let fits = "
         return String(document.querySelectorAll('.numbers span').length > 800 && document.querySelector('.code').clientHeight < innerHeight)";
     browser.until("the file scrolls within the page", fits, "true");
+    let is_usable = "
+        const text = document.querySelector('.code textarea').value;
+        const isHighlighted = document.querySelector('.highlighted').textContent.trim() === text.trim() && document.querySelectorAll('.yaml-comment').length === 800;
+        return isHighlighted && document.querySelector('.deploy-bar .main').getBoundingClientRect().bottom <= innerHeight";
+    browser.until("it is highlighted, with Deploy in view", is_usable, "true");
 
     browser.resize((1400, 420));
     browser.click("Services");
@@ -146,6 +151,27 @@ pub fn on_a_phone(browser: &Browser) {
     browser.resize(WINDOW);
 }
 
+/// No cell or button of these views' tables is cut off, on a laptop or a phone.
+pub fn tables_fit(browser: &Browser, views: &[&str]) {
+    let cut_off = "
+        const table = document.querySelector('.table:not([data-checked])');
+        if (!table) return 'no table';
+        const sticksOut = (one) => {
+            const [inner, outer] = [one, one.parentElement].map((it) => it.getBoundingClientRect());
+            return inner.width > 0 && (inner.left < outer.left - 0.5 || inner.right > outer.right + 0.5) };
+        const cut = [table, ...table.querySelectorAll('.row > *, .row .button')].filter(sticksOut);
+        if (!cut.length) table.dataset.checked = '';
+        return cut.map((one) => one.outerHTML).join()";
+    for size in [(1280, 720), PHONE] {
+        browser.resize(size);
+        for &view in views {
+            browser.run("location.hash = '/' + arguments[0]", &[view]);
+            browser.until(&format!("{view} fits into {size:?}"), cut_off, "");
+        }
+    }
+    browser.resize(WINDOW);
+}
+
 /// The addresses of the page's views.
 fn views(manager: &Host) -> Vec<String> {
     let id = |path: &str, field: &str| {
@@ -162,6 +188,11 @@ fn views(manager: &Host) -> Vec<String> {
         "networks",
         "volumes",
         "images",
+        "domains",
+        "domains/certificates",
+        "backups",
+        "alerts",
+        "plugins",
     ];
     let mut views = lists.map(str::to_owned).to_vec();
     views.extend(["secrets", "configs", "events", "stacks/shop/file"].map(str::to_owned));

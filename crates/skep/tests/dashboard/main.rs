@@ -11,6 +11,7 @@ mod forms;
 mod logs;
 mod problems;
 mod stacks;
+mod stateful;
 mod team;
 
 use std::io::{BufRead as _, BufReader};

@@ -36,11 +36,13 @@ pub fn services_that_fail(browser: &Browser, site: &Site) {
     let _receiver = ChildGuard(receiver.unwrap());
     let future = "return import('/format.js').then((it) => it.timeAgo(Date.now() + 50 * 3600e3))";
     assert_eq!(browser.run(future, &[]), "in 2 days");
-    browser.click("Swarm");
     browser.click("Alerts");
+    browser.click("Edit webhook");
     browser.fill("webhook", &format!("http://{}:9000/", manager.address));
     browser.click("Save");
     browser.see("Alerts enabled.");
+    browser.see("Alerts are sent to");
+    browser.click("Swarm");
 
     // Its load is looked at later.
     create(site, "web", &[], "sleep 1000");

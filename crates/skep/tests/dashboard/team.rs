@@ -29,6 +29,15 @@ pub fn add_user(manager: &Host, name: &str, role: &str) {
     assert!(add.wait().unwrap().success());
 }
 
+/// Waits until a manager serves its dashboard, which it does once a user exists.
+pub fn served_address(manager: &Host) -> String {
+    eventually("the dashboard is served", || {
+        let log = std::fs::read_to_string(manager.dir.join("daemon.log")).unwrap();
+        log.contains("dashboard is served").then_some(()).ok_or(log)
+    });
+    format!("https://{}:8443/", manager.address)
+}
+
 pub fn log_in(browser: &Browser, name: &str, password: &str) {
     browser.fill("name", name);
     browser.fill("password", password);
@@ -54,11 +63,7 @@ pub fn a_team(browser: &Browser, site: &Site) {
         users.contains("viewer") && users.contains("operator"),
         "{users}"
     );
-    let address = format!("https://{}:8443/", manager.address);
-    eventually("the dashboard is served", || {
-        let log = std::fs::read_to_string(manager.dir.join("daemon.log")).unwrap();
-        log.contains("dashboard is served").then_some(()).ok_or(log)
-    });
+    let address = served_address(manager);
     // HTTP is redirected to HTTPS.
     browser.open(&address.replace("https", "http"));
     browser.see("Password");
@@ -115,6 +120,10 @@ fn as_a_viewer(browser: &Browser) {
         "{message}"
     );
     // Links of others lead to refusals, not to empty pages.
+    go(browser, "#/plugins");
+    browser.see("Access to plugins requires the admin role.");
+    go(browser, "#/alerts");
+    browser.see("Only admins can see and change the webhook.");
     go(browser, "#/people");
     browser.see("Access to users requires the admin role.");
     browser.click("Containers");
