@@ -13,7 +13,7 @@ use anyhow::{Context, Result};
 use crate::run;
 
 /// What is installed; a change of a version reinstalls.
-const PACKAGES: [&str; 9] = [
+const PACKAGES: [&str; 11] = [
     "docker==7.1.0",
     // docker-py attaches by websocket with it.
     "websocket-client==1.8.0",
@@ -23,6 +23,8 @@ const PACKAGES: [&str; 9] = [
     // Servers and clients behind and in front of the reverse proxy.
     "grpcio==1.85.1",
     "websockets==17.4",
+    "django==5.2.20",
+    "gunicorn==27.0.1",
     // Ansible's modules for stacks import it.
     "jsondiff==2.2.1",
     "oxfmt==0.74.0",

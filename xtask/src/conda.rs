@@ -8,11 +8,12 @@ use anyhow::{Result, ensure};
 use crate::{packages, run};
 
 /// A program, and the package that brings it.
-const NEEDED: [(&str, &str); 4] = [
+const NEEDED: [(&str, &str); 5] = [
     ("docker-compose", "docker-compose=5.5"),
     ("rclone", "rclone=1.73"),
     ("minio", "minio-server"),
-    ("traefik", "traefik>=3.6"),
+    ("traefik", "traefik=3.7"),
+    ("caddy", "caddy=2.11"),
 ];
 
 pub fn install() -> Result<()> {

@@ -8,7 +8,7 @@ use anyhow::{Result, bail};
 use crate::run;
 
 /// A program that tests start, and the package that brings it.
-const NEEDED: [(&str, &str); 30] = [
+const NEEDED: [(&str, &str); 31] = [
     ("ip", "iproute2"),
     ("nft", "nftables"),
     ("curl", "curl"),
@@ -35,6 +35,8 @@ const NEEDED: [(&str, &str); 30] = [
     ("../lib/openssh/sftp-server", "openssh-sftp-server"),
     ("pg_ctlcluster", "postgresql"),
     ("openssl", "openssl"),
+    // A name server that accepts RFC 2136 updates.
+    ("knotd", "knot"),
     // For the soak test: an ACME CA, and a volume plugin.
     ("pebble", "pebble"),
     ("rclone", "rclone"),

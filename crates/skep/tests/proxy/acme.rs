@@ -7,6 +7,8 @@ use std::time::Duration;
 
 use skep_testkit::{ChildGuard, Cluster, Host, eventually, eventually_within};
 
+use crate::certificates::field;
+use crate::setup::{await_error, is_refused, skep};
 use crate::{import_nginx, task_error};
 
 /// As in `acme_server.py`.
@@ -115,7 +117,7 @@ fn an_acme_ca_validates_the_swarms_domains() {
     assert!(names.contains("https://shop.example.com"), "{names}");
     assert!(names.contains("Test Authority"), "{names}");
 
-    // For this domain the CA offers only TLS-ALPN-01, and its first certificate is soon due for renewal.
+    // For this domain the CA offers only TLS-ALPN-01, and soon asks for its first certificate to be renewed.
     create(&hosts[0], "brief", "brief.example.com");
     let first = eventually("a name is proven over TLS", || {
         ca.get(&hosts[3], "brief.example.com")
@@ -144,5 +146,46 @@ fn an_acme_ca_validates_the_swarms_domains() {
             let shown = ca.get(host, "brief.example.com")?;
             (shown != first).then_some(()).ok_or(shown)
         });
+    }
+    settings_and_limits_reach_the_ca(&hosts[0], &ca);
+    drop(ca);
+    // A CA that was set up again knows no account.
+    let ca = AcmeServer::start(hosts, 0, &cluster.dir().join("second"));
+    skep(&hosts[0], "certificate renew shop.example.com");
+    eventually("the new certificate is served", || {
+        ca.get(&hosts[3], "shop.example.com")
+    });
+}
+
+fn settings_and_limits_reach_the_ca(host: &Host, ca: &AcmeServer) {
+    let requests = || std::fs::read_to_string(ca.root.with_file_name("requests")).unwrap();
+    assert!(requests().contains("\"replaces\""), "{}", requests());
+    create(host, "limited", "limited.example.com");
+    await_error(host, "limited", "rateLimited");
+    skep(
+        host,
+        "swarm update --acme-dns= --acme-profile none --acme-email you@example.com",
+    );
+    is_refused(
+        host,
+        "certificate renew limited.example.com",
+        "the CA has asked to wait",
+    );
+    let serial = field(host, "shop.example.com", "Serial");
+    is_refused(
+        host,
+        "certificate renew shop.example.com",
+        "has no profile \"none\"",
+    );
+    assert_eq!(field(host, "shop.example.com", "Serial"), serial);
+    skep(host, "swarm update --acme-profile shortlived");
+    eventually("the order is repeated", || {
+        (field(host, "shop.example.com", "Serial") != serial)
+            .then_some(())
+            .ok_or_else(|| task_error(host, "shop"))
+    });
+    assert!(requests().contains(r#""profile":"shortlived""#));
+    for sent in ["\"limited.example.com\"", "mailto:you@example.com"] {
+        assert_eq!(requests().matches(sent).count(), 1, "{sent}");
     }
 }

@@ -3,11 +3,14 @@ there.
 
 Arguments: a folder, the address to serve on, and the addresses that all domains resolve to, with commas.
 
-Domains that begin with "brief." get only TLS-ALPN-01. Their first certificate has a third of its life left after a few seconds.
+Domains that begin with "brief." get only TLS-ALPN-01. The CA asks by ARI for their first certificate to be renewed after a few
+seconds. Orders for "limited." are refused with Retry-After. The file `requests` has the payloads of all requests.
 """
 
+import base64
 import datetime
 import http.server
+import io
 import json
 import os
 import socket
@@ -99,6 +102,7 @@ eab_handler_module: acme2certifier.eabhandlers.json_handler
 key_file: {folder}/customers.json
 [Order]
 tnauthlist_support: False
+profiles: {{"shortlived": "For a few days"}}
 """
 
 make_root()
@@ -113,19 +117,32 @@ from acme2certifier.share.acme2certifier_wsgi import application, get_handler_cl
 sign, briefs = x509.CertificateBuilder.sign, []
 
 
-def sign_briefly(builder, *arguments, **named):
-    """acme2certifier counts in days, and from now on."""
+def note_brief(builder, *arguments, **named):
+    """Remembers the serial number of the first brief certificate."""
     if not briefs and any("brief." in str(extension.value) for extension in builder._extensions):
-        briefs.append(builder)
-        renewal = datetime.datetime.now(datetime.timezone.utc) + datetime.timedelta(seconds=15)
-        builder._not_valid_before = builder._not_valid_after = None
-        hour = datetime.timedelta(hours=1)
-        builder = builder.not_valid_before(renewal - 2 * hour).not_valid_after(renewal + hour)
+        briefs.append(builder._serial_number)
     return sign(builder, *arguments, **named)
 
 
+def decode(text: str) -> bytes:
+    return base64.urlsafe_b64decode(text + "==")
+
+
 def with_one_way(request, begin):
-    """Offers no other challenge for a brief domain."""
+    """Answers for brief and limited domains as described above."""
+    path, content = request["PATH_INFO"], request["wsgi.input"].read(int(request.get("CONTENT_LENGTH") or 0))
+    request["wsgi.input"] = io.BytesIO(content)
+    payload = decode(json.loads(content)["payload"]) if content else b""
+    with open(f"{folder}/requests", "ab") as file:
+        file.write(payload + b"\n")
+    if b'"limited.' in payload:
+        begin("429 Too Many Requests", [("Retry-After", "7200")])
+        return [b'{"type": "urn:ietf:params:acme:error:rateLimited", "status": 429}']
+    if "renewal-info" in path and int.from_bytes(decode(path.rsplit(".", 1)[1]), "big") in briefs:
+        now = datetime.datetime.now(datetime.timezone.utc)
+        start, end = ((now + datetime.timedelta(seconds=it)).isoformat() for it in (15, 16))
+        begin("200 OK", [])
+        return [json.dumps({"suggestedWindow": {"start": start, "end": end}}).encode()]
     head = []
     body = b"".join(application(request, lambda *said: head.extend(said)))
     if b'"challenges"' in body and b'"brief.' in body:
@@ -136,7 +153,7 @@ def with_one_way(request, begin):
     return [body]
 
 
-x509.CertificateBuilder.sign = sign_briefly
+x509.CertificateBuilder.sign = note_brief
 threading.Thread(target=serve_names, daemon=True).start()
 hook = http.server.ThreadingHTTPServer((own, 8053), Hook)
 threading.Thread(target=hook.serve_forever, daemon=True).start()

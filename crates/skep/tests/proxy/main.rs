@@ -7,8 +7,15 @@ mod acme;
 #[allow(dead_code)] // the dashboard's tests use the rest
 #[path = "../dashboard/browser.rs"]
 mod browser;
+mod certificates;
+mod containers;
+mod differential;
+mod django;
 mod failures;
+mod labels;
 mod protocols;
+mod requests;
+mod setup;
 mod stacks;
 
 use std::io::{BufRead as _, BufReader};

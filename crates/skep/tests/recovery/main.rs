@@ -117,6 +117,12 @@ fn a_lost_quorum_is_reported(first: &Host, lost: [Ipv4Addr; 2]) -> String {
     let create = first.docker(&words("service create -d --name late bb:1 sleep 1000"));
     let refused = create.stderr;
     assert!(refused.contains("The swarm does not have a leader. It's possible that too few managers are online. Make sure more than half of the managers are online."), "{refused}");
+    let volumes = first.skep(&words("volume ls"));
+    assert!(
+        volumes.code == 0 && volumes.stderr.contains("does not have a leader"),
+        "{}",
+        volumes.stderr
+    );
     for (name, address) in ["host2", "host3"].iter().zip(lost) {
         assert!(
             told.contains(&format!("{name} ({address}:2377) since 20")),
