@@ -140,6 +140,9 @@ fn passwords_come_from_a_secret(manager: &Host, node: &Host, dir: &Path) {
     );
     with("bob:secret").until(node, 200);
     assert_eq!(with("ann:secret").send(node).status, 401);
+    secret(manager, "users", HTPASSWD);
+    with("ann:secret").until(node, 200);
+    assert_eq!(with("bob:secret").send(node).status, 401);
 }
 
 fn client_certificates_are_verified(manager: &Host, node: &Host, dir: &Path) {

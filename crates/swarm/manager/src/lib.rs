@@ -36,11 +36,11 @@ pub mod registries;
 mod resource;
 mod retry;
 mod scheduler;
-mod secret_versions;
 mod service;
 mod transitions;
 mod unlock;
 mod usage;
+mod versions;
 pub mod volumes;
 
 pub use allocator::{hidden_subnet, is_overlay};
@@ -66,7 +66,7 @@ pub mod support {
     pub use crate::named::{AuthPorts, is_routed_by_domain, labels, labels_of_swarm, readers};
     pub use crate::node_change::affects_tasks;
     pub use crate::orchestrator::service::{availability, meets_constraints};
-    pub use crate::secret_versions::newest_secret;
+    pub use crate::versions::{newest_config, newest_secret};
 }
 
 /// Parts of a manager, for tests and benches that run them by themselves.

@@ -3,12 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use skep_manager::support::{is_routed_by_domain, labels, labels_of_swarm, readers};
+use skep_manager::support::{is_routed_by_domain, labels, labels_of_swarm, newest_config, readers};
 use skep_objects::swarmkit::{
     Config, ConfigReference, ContainerSpec, Service, config_reference, mount, port_config,
     secret_reference, task_spec::Runtime,
 };
-use skep_objects::{HTTP_PAGE_LABEL, MIDDLEWARES_LABEL};
+use skep_objects::{HTTP_PAGE_LABEL, MIDDLEWARES_LABEL, VERSION_OF_LABEL};
 use skep_routes::{Address, Peer, Routing, ServiceInfo, Settings};
 use skep_store::records::Record as _;
 use skep_store::{StoreObject as _, Tx, TxError, View};
@@ -215,7 +215,7 @@ fn secrets(container: &ContainerSpec) -> BTreeMap<String, String> {
 }
 
 /// The swarm's settings, with the texts of the configs that they name.
-fn settings(view: &View) -> Settings {
+pub(super) fn settings(view: &View) -> Settings {
     let cluster = view.the_cluster();
     let labels = cluster.and_then(|cluster| labels_of_swarm(cluster));
     // Wrong ones were refused.
@@ -226,7 +226,12 @@ fn settings(view: &View) -> Settings {
             .spec
             .as_ref()
             .and_then(|spec| spec.annotations.as_ref());
-        annotations.is_some_and(|it| it.labels.contains_key(MIDDLEWARES_LABEL))
+        annotations.is_some_and(|it| {
+            // A superseded version stays while a service can roll back to it.
+            let name = it.labels.get(VERSION_OF_LABEL).unwrap_or(&it.name);
+            it.labels.contains_key(MIDDLEWARES_LABEL)
+                && newest_config(view, name).is_some_and(|it| it.id == config.id)
+        })
     };
     if settings.reads_traefik {
         let files = view.configs().filter(is_file);
@@ -237,8 +242,8 @@ fn settings(view: &View) -> Settings {
             .collect();
     }
     let page = labels.and_then(|labels| labels.get(HTTP_PAGE_LABEL));
-    let page = page.and_then(|name| view.configs().find(|config| config.name() == name));
-    settings.error_page = page.and_then(|config| text(config));
+    let page = page.and_then(|name| newest_config(view, name));
+    settings.error_page = page.and_then(text);
     settings
 }
 

@@ -40,6 +40,8 @@ mod secrets;
 mod server;
 mod service;
 mod stored;
+#[cfg(test)]
+mod tests;
 mod unreadable;
 mod wanted;
 mod web;

@@ -39,7 +39,7 @@ pub(super) struct RouteState {
     /// Instead of `sites`, for the nodes whose containers have routes.
     pub node_sites: BTreeMap<String, Arc<FrontSites>>,
     pub taken_ports: BTreeSet<u16>,
-    resolvers: BTreeMap<Vec<String>, AcmeAccount>,
+    pub resolvers: BTreeMap<Vec<String>, AcmeAccount>,
     owners: BTreeMap<String, String>,
     auth_ports: BTreeMap<String, BTreeSet<u16>>,
     has_forward_auth: bool,

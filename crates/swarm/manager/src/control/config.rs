@@ -22,13 +22,17 @@ const MAX_CONFIG_BYTES: usize = 1000 * 1024;
 type Answer<T> = Result<T, ControlError>;
 
 pub fn create(tx: &mut Tx, request: CreateConfigRequest) -> Answer<CreateConfigResponse> {
-    let spec = request.spec.ok_or_else(ControlError::missing_argument)?;
+    let mut spec = request.spec.ok_or_else(ControlError::missing_argument)?;
     validate_object_name(spec.annotations.as_ref())?;
     if spec.data.is_empty() || spec.data.len() >= MAX_CONFIG_BYTES {
         return Err(ControlError::Invalid(format!(
             "config data must be larger than 0 and less than {MAX_CONFIG_BYTES} bytes"
         )));
     }
+    let existing = tx
+        .configs()
+        .filter_map(|it| it.spec.as_ref()?.annotations.as_ref());
+    crate::versions::supersede(spec.annotations.as_mut(), existing);
     match tx.create_config(Config {
         id: new_id(),
         spec: Some(spec),
@@ -93,7 +97,7 @@ pub fn update(tx: &mut Tx, request: UpdateConfigRequest) -> Answer<UpdateConfigR
     let mut changed = Config::clone(&config);
     changed.meta.get_or_insert_default().version = Some(version);
     changed.spec = Some(ConfigSpec {
-        annotations: spec.annotations,
+        annotations: crate::versions::keeping_number(spec.annotations, stored.annotations.as_ref()),
         ..stored
     });
     let config = tx.update_config(changed)?;

@@ -24,8 +24,12 @@ const MAX_SECRET_BYTES: usize = 500 * 1024;
 type Answer<T> = Result<T, ControlError>;
 
 pub fn create(tx: &mut Tx, request: CreateSecretRequest) -> Answer<CreateSecretResponse> {
-    let spec = request.spec.ok_or_else(ControlError::missing_argument)?;
+    let mut spec = request.spec.ok_or_else(ControlError::missing_argument)?;
     validate(&spec)?;
+    let existing = tx
+        .secrets()
+        .filter_map(|it| it.spec.as_ref()?.annotations.as_ref());
+    crate::versions::supersede(spec.annotations.as_mut(), existing);
     let secret = Secret {
         id: new_id(),
         spec: Some(spec),
@@ -100,7 +104,7 @@ pub fn update(tx: &mut Tx, request: UpdateSecretRequest) -> Answer<UpdateSecretR
     let mut changed = Secret::clone(&secret);
     changed.meta.get_or_insert_default().version = Some(version);
     changed.spec = Some(SecretSpec {
-        annotations: spec.annotations,
+        annotations: crate::versions::keeping_number(spec.annotations, stored.annotations.as_ref()),
         ..stored
     });
     let secret = tx.update_secret(changed)?;

@@ -1,0 +1,66 @@
+//! Versions of secrets and configs: `skep secret update` and `skep config update` replace `app` with `app.v2`.
+
+use std::sync::Arc;
+
+use skep_objects::swarmkit::{Annotations, Config, Secret};
+use skep_objects::{VERSION_LABEL, VERSION_OF_LABEL};
+use skep_store::View;
+
+pub fn newest_secret<'a>(view: &'a View, name: &str) -> Option<&'a Secret> {
+    newest(view.secrets(), name, |it| {
+        it.spec.as_ref()?.annotations.as_ref()
+    })
+}
+
+pub fn newest_config<'a>(view: &'a View, name: &str) -> Option<&'a Config> {
+    newest(view.configs(), name, |it| {
+        it.spec.as_ref()?.annotations.as_ref()
+    })
+}
+
+/// Makes an object that is created under the name of existing versions the newest of them. Docker's clients do not know
+/// that the name is taken.
+pub(crate) fn supersede<'a>(
+    new: Option<&mut Annotations>,
+    existing: impl Iterator<Item = &'a Annotations>,
+) {
+    let Some(new) = new else {
+        return;
+    };
+    let versions = existing.filter(|it| it.labels.get(VERSION_OF_LABEL) == Some(&new.name));
+    if let Some(last) = versions.filter_map(number).max() {
+        new.labels
+            .insert(VERSION_LABEL.to_owned(), last.saturating_add(1).to_string());
+    }
+}
+
+/// Keeps the version number, which `docker stack deploy` does not send.
+pub(crate) fn keeping_number(
+    new: Option<Annotations>,
+    old: Option<&Annotations>,
+) -> Option<Annotations> {
+    let mut new = new?;
+    if let Some(number) = old.and_then(number) {
+        new.labels
+            .entry(VERSION_LABEL.to_owned())
+            .or_insert_with(|| number.to_string());
+    }
+    Some(new)
+}
+
+fn number(object: &Annotations) -> Option<u64> {
+    object.labels.get(VERSION_LABEL)?.parse().ok()
+}
+
+fn newest<'a, T>(
+    all: impl Iterator<Item = &'a Arc<T>>,
+    name: &str,
+    annotations: fn(&T) -> Option<&Annotations>,
+) -> Option<&'a T> {
+    let is_version = |it: &Annotations| {
+        it.name == name || it.labels.get(VERSION_OF_LABEL).is_some_and(|of| of == name)
+    };
+    all.map(Arc::as_ref)
+        .filter(|it| annotations(it).is_some_and(is_version))
+        .max_by_key(|it| number(annotations(it)?))
+}
