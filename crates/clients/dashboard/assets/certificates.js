@@ -25,26 +25,41 @@ import {
 
 /**
  * @typedef {{ ID: string, Domains: string[], Source: keyof SOURCES, Issuer: string, NotBefore: string,
- *   NotAfter: string, RenewAt: string, Status: string, InUse: boolean, Secret: string, Error: string }} Certificate
+ *   NotAfter: string, RenewAt: string, Status: string, InUse: boolean, Secret: string, Error: string,
+ *   Renewing: boolean }} Certificate
  */
 
 const SOURCES = { acme: "ACME", swarm: "swarm CA", secret: "secret", imported: "imported" };
 /** The last part of a certificate's lifetime, in which its expiry is shown as a warning. */
 const WARNING_SHARE = 1 / 6;
+const RENEWAL_POLL_MS = 1000;
+let isPollScheduled = false;
 
 /** @param {Certificate} certificate */
 const nameOf = (certificate) => certificate.Domains.join(", ") || certificate.ID;
 
 /** @param {Certificate} certificate */
-export function expiryBadge({ Status, NotBefore, NotAfter, Error: error }) {
+export function expiryBadge({ Status, NotBefore, NotAfter, Error: error, Renewing }) {
+  if (Renewing && !error) return badge("soon", "renewing");
   if (Status !== "valid") return badge(Status === "pending" ? "soon" : "bad", Status);
   const end = parseTime(NotAfter);
   const isSoon = end - Date.now() < (end - parseTime(NotBefore)) * WARNING_SHARE;
   return badge(isSoon || error ? "soon" : "good", h("span", null, "expires ", timeElement(end)));
 }
 
+/** The API has no event for the end of an order. */
+function schedulePoll() {
+  if (isPollScheduled) return;
+  isPollScheduled = true;
+  setTimeout(() => {
+    isPollScheduled = false;
+    invalidate("/certificates");
+  }, RENEWAL_POLL_MS);
+}
+
 /** @param {Certificate[]} certificates */
 export function certificatesTab(certificates) {
+  if (certificates.some((row) => row.Renewing && !row.Error)) schedulePoll();
   const rows = certificates.filter((row) => matchesSearch(nameOf(row), row.Issuer));
   const source = (/** @type {Certificate} */ row) => [SOURCES[row.Source], row.Secret].filter(Boolean).join(" ");
   return [

@@ -175,28 +175,37 @@ async fn renew(context: &Context, name: &str, is_detached: bool) -> Result<(), C
         .client
         .post(&format!("{PATH}/{}/renew", escape(name)), &json!({}))
         .await?;
-    let deadline = Instant::now() + RENEW_TIMEOUT;
-    while let Some(renewing) = context
-        .client
-        .get(PATH)
-        .await?
-        .as_array()
-        .into_iter()
-        .flatten()
-        .find(|it| !is_detached && it["ID"] == old["ID"] && it["Renewing"] == true)
-    {
-        match text(renewing, "/Error") {
-            "" if Instant::now() < deadline => tokio::time::sleep(POLL_INTERVAL).await,
-            "" => {
-                return Err(CliError::new(format!(
-                    "renew {name}: the order is still running"
-                )));
-            }
-            error => return Err(CliError::new(format!("renew {name}: {error}"))),
-        }
+    if !is_detached {
+        await_renewal(context, &old["ID"])
+            .await
+            .map_err(|error| CliError::new(format!("renew {name}: {error}")))?;
     }
     println!("{name}");
     Ok(())
+}
+
+async fn await_renewal(context: &Context, id: &Value) -> Result<(), String> {
+    let deadline = Instant::now() + RENEW_TIMEOUT;
+    loop {
+        let state = match context.client.get(PATH).await {
+            // The next leader continues the renewal.
+            Err(error) if error.status >= Some(500) => error.message,
+            Err(error) => return Err(error.message),
+            Ok(all) => {
+                let mut all = all.as_array().into_iter().flatten();
+                let renewing = all.find(|it| it["ID"] == *id && it["Renewing"] == true);
+                match renewing.map(|it| text(it, "/Error")) {
+                    None => return Ok(()),
+                    Some("") => "the order is still running".to_owned(),
+                    Some(error) => return Err(error.to_owned()),
+                }
+            }
+        };
+        if Instant::now() >= deadline {
+            return Err(state);
+        }
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
 }
 
 async fn remove(context: &Context, matches: &Matches) -> Result<(), CliError> {
