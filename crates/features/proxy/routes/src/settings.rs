@@ -118,6 +118,12 @@ impl Settings {
             entry.trusted.extend(&self.trusted);
             entry.peer_is_client &= self.trusted.is_empty();
             entry.proxy_protocol |= self.has_proxy_protocol;
+            if let Some(trust) = &mut entry.separate_trust {
+                trust.forwarded_headers.extend(&self.trusted);
+                trust
+                    .required_proxy_protocol
+                    .extend(self.trusted.iter().filter(|_| self.has_proxy_protocol));
+            }
         }
     }
 }

@@ -62,8 +62,9 @@ impl Host {
                 .is_some_and(|entry| entry.to_https.is_some());
         let has_streams = serving.has_streams(port);
         let entry = serving.entry(port);
-        let has_header = entry.is_some_and(|entry| entry.proxy_protocol)
-            && serving.trusts(port, &peer.ip().to_canonical());
+        let address = peer.ip().to_canonical();
+        let accepts_header = entry.is_some_and(|it| it.accepts_proxy_header_of(&address));
+        let needs_header = entry.is_some_and(|it| it.requires_proxy_header_of(&address));
         drop(serving);
         let mut from = From {
             peer,
@@ -73,11 +74,10 @@ impl Host {
             tls_policy: None,
         };
         let mut stream = Rewound::new(stream);
-        if has_header {
-            let hello = tokio::time::timeout(HANDSHAKE_TIMEOUT, client_behind(stream));
-            let (client, rest) = hello.await??;
-            from.peer = client.unwrap_or(peer);
-            stream = rest;
+        if accepts_header {
+            from.peer = client_behind(&mut stream, needs_header)
+                .await?
+                .unwrap_or(peer);
         }
         *permit = self.admit(&from)?;
         if has_streams
@@ -217,22 +217,28 @@ async fn terminate_tls(
 }
 
 /// Reads the client's address from the PROXY protocol header.
-async fn client_behind(mut stream: Rewound) -> io::Result<(Option<SocketAddr>, Rewound)> {
+async fn client_behind(stream: &mut Rewound, is_required: bool) -> io::Result<Option<SocketAddr>> {
+    let deadline = tokio::time::Instant::now() + HANDSHAKE_TIMEOUT;
     let mut bytes = Vec::new();
-    loop {
+    let (length, client) = loop {
         match read(&bytes) {
-            Header::Whole(length, client) => {
-                stream.put_back(&bytes[length..]);
-                return Ok((client, stream));
-            }
-            Header::Wrong => {
+            Header::Whole(length, client) => break (length, client),
+            Header::Absent if !is_required => break (0, None),
+            Header::Absent | Header::Wrong => {
                 let wrong = "invalid PROXY protocol header";
                 return Err(io::Error::new(io::ErrorKind::InvalidData, wrong));
             }
-            Header::Partial if stream.read_buf(&mut bytes).await? == 0 => {
-                return Err(io::ErrorKind::UnexpectedEof.into());
-            }
             Header::Partial => {}
         }
-    }
+        let length = tokio::time::timeout_at(deadline, stream.read_buf(&mut bytes)).await;
+        // The client may wait for the service to speak first.
+        if length.is_err() && bytes.is_empty() && !is_required {
+            break (0, None);
+        }
+        if length?? == 0 {
+            return Err(io::ErrorKind::UnexpectedEof.into());
+        }
+    };
+    stream.put_back(&bytes[length..]);
+    Ok(client)
 }

@@ -1,5 +1,6 @@
 //! Evaluates a rule for a request.
 
+use std::borrow::Cow;
 use std::net::IpAddr;
 
 use http::{HeaderMap, Method};
@@ -76,7 +77,7 @@ impl Matcher {
                     || request.path.contains('%') && pattern.matches(&decoded())
             }
             Self::HeaderPattern(name, pattern) => {
-                values(request, name).any(|value| pattern.matches(value))
+                values(request, name).any(|value| pattern.matches(&value))
             }
             Self::QueryPattern(name, pattern) => {
                 parameters(request, name).any(|value| pattern.matches(&value))
@@ -92,7 +93,7 @@ fn matches_plain(rule: &Rule, request: &RequestInfo<'_>) -> bool {
         Rule::Path(path) => request.path == path,
         Rule::PathPrefix(prefix) => request.path.starts_with(prefix.as_str()),
         Rule::Method(method) => request.method.as_str().eq_ignore_ascii_case(method),
-        Rule::Header { name, value } => values(request, name).any(|has| has == value),
+        Rule::Header { name, value } => values(request, name).any(|has| has == *value),
         Rule::Query { name, value } => {
             parameters(request, name).any(|has| value.as_ref().is_none_or(|value| has == *value))
         }
@@ -108,9 +109,9 @@ fn matches_plain(rule: &Rule, request: &RequestInfo<'_>) -> bool {
     }
 }
 
-fn values<'a>(request: &RequestInfo<'a>, name: &str) -> impl Iterator<Item = &'a str> {
+fn values<'a>(request: &RequestInfo<'a>, name: &str) -> impl Iterator<Item = Cow<'a, str>> {
     let values = request.headers.get_all(name).iter();
-    values.filter_map(|value| value.to_str().ok())
+    values.map(|value| String::from_utf8_lossy(value.as_bytes()))
 }
 
 fn parameters<'a>(request: &RequestInfo<'a>, name: &str) -> impl Iterator<Item = String> {

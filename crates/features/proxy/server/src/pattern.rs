@@ -18,8 +18,8 @@ impl Pattern {
                 .size_limit(1 << 20)
                 .build()
         };
-        // Classes of Unicode (`\pL`) are refused without it.
-        let built = build(false).or_else(|_| build(true));
+        // A long repetition may fit the size limit only as one of bytes.
+        let built = build(true).or_else(|_| build(false));
         built.map(Self).map_err(|source| PatternError {
             pattern: pattern.to_owned(),
             source,
@@ -64,7 +64,7 @@ fn translate(pattern: &str) -> String {
         }
         if char == '\\' {
             let escaped = after.chars().next().map_or(0, char::len_utf8);
-            out.push_str(&rest[..1 + escaped]);
+            out.push_str(ascii_only(&rest[..1 + escaped]));
             rest = &after[escaped..];
             continue;
         }
@@ -102,6 +102,20 @@ fn translate(pattern: &str) -> String {
     out
 }
 
+fn ascii_only(escape: &str) -> &str {
+    match escape {
+        r"\d" => "[0-9]",
+        r"\D" => "[^0-9]",
+        r"\w" => "[[:word:]]",
+        r"\W" => "[[:^word:]]",
+        r"\s" => r"[\t\n\f\r ]",
+        r"\S" => r"[^\t\n\f\r ]",
+        r"\b" => r"(?-u:\b)",
+        r"\B" => r"(?-u:\B)",
+        other => other,
+    }
+}
+
 /// Whether a brace begins `{2}`, `{2,}` or `{2,5}`.
 fn repeats(after: &str) -> bool {
     let Some((counts, _)) = after.split_once('}') else {
@@ -129,6 +143,9 @@ mod tests {
     #[test]
     fn expressions_mean_what_they_mean_in_go() {
         check(r"^\d+$", &["12"], &["١٢", "a"]);
+        check("(?i)^bü.$", &["BÜß"], &["büab"]);
+        check(r"^[\w-]+\b\W[^\d\s]$", &["a-böß"], &["öbö!", "aö1"]);
+        check(r"^[\w-.]+$", &["a-b.c"], &["a/"]);
         check("^[[a]+$", &["[a"], &["b"]);
         check("^[a&&b]+$", &["a&b"], &["c"]);
         check("^[]a]+$", &["]a"], &["b"]);

@@ -14,6 +14,8 @@ pub(crate) enum Header {
     Partial,
     /// Its length, and the client unless the connection is the balancer's own.
     Whole(usize, Option<SocketAddr>),
+    /// The bytes are of another protocol.
+    Absent,
     Wrong,
 }
 
@@ -26,7 +28,7 @@ pub(crate) fn read(bytes: &[u8]) -> Header {
         return binary(bytes).unwrap_or(Header::Partial);
     }
     if !begins(b"PROXY ") {
-        return Header::Wrong;
+        return Header::Absent;
     }
     let Some(end) = bytes.iter().position(|byte| *byte == b'\n') else {
         return match bytes.len() < MAX_LINE {
@@ -110,9 +112,9 @@ mod tests {
         let long = [b"PROXY TCP4 ".as_slice(), &[b'1'; 120]].concat();
         let mut old = SIGNATURE.to_vec();
         old.extend([0x11, 0x11, 0, 0]);
+        assert_eq!(read(b"PROPFIND / HTTP/1.1\r\n"), Header::Absent);
         for bytes in [
-            b"GET / HTTP/1.1\r\n".as_slice(),
-            b"PROXY TCP4 a b 1 2\r\n",
+            b"PROXY TCP4 a b 1 2\r\n".as_slice(),
             b"PROXY TCP4 192.0.2.7\r\n",
             b"PROXY SCTP 192.0.2.7 192.0.2.1 1 2\r\n",
             &long,

@@ -59,9 +59,15 @@ pub(crate) fn decode_unreserved(path: &str) -> String {
     String::from_utf8_lossy(&decoded).into_owned()
 }
 
-/// What a lenient server makes of a normalised path, if that is another one: nginx decodes `%2F`, IIS takes a backslash
+/// What lenient servers make of a normalised path, where that is another one: nginx decodes `%2F`, IIS takes a backslash
 /// for a slash, Tomcat drops what follows `;` in a segment.
-pub(crate) fn lenient_reading(path: &str) -> Option<String> {
+pub(crate) fn other_readings(path: &str) -> impl Iterator<Item = String> {
+    [true, false]
+        .into_iter()
+        .filter_map(|drops_parameters| lenient_reading(path, drops_parameters))
+}
+
+fn lenient_reading(path: &str, drops_parameters: bool) -> Option<String> {
     if !path.contains(['%', ';']) {
         return None;
     }
@@ -75,7 +81,7 @@ pub(crate) fn lenient_reading(path: &str) -> Option<String> {
                     read.push('/');
                 }
             }
-            b';' => is_parameter = true,
+            b';' if drops_parameters => is_parameter = true,
             _ if is_parameter => {}
             _ if is_unreserved(byte) || RESERVED.contains(&byte) => read.push(char::from(byte)),
             _ => read.push_str(percent_encode_byte(byte)),
@@ -86,7 +92,7 @@ pub(crate) fn lenient_reading(path: &str) -> Option<String> {
 
 /// Whether any server could find `.` or `..` in a path.
 pub(crate) fn has_dot_segment(path: &str) -> bool {
-    let lenient = lenient_reading(path);
+    let lenient = lenient_reading(path, true);
     let mut segments = lenient.as_deref().unwrap_or(path).split('/');
     segments.any(|segment| matches!(segment, "." | ".."))
 }

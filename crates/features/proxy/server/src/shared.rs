@@ -97,7 +97,7 @@ impl Serving {
 
     pub fn trusts(&self, port: u16, peer: &IpAddr) -> bool {
         let entry = self.entry(port);
-        entry.is_some_and(|entry| entry.trusted.iter().any(|range| range.contains(peer)))
+        entry.is_some_and(|entry| entry.trusts_headers_of(peer))
     }
 }
 

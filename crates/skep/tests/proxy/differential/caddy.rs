@@ -15,7 +15,8 @@ const MATCHERS: [&str; 8] = [
     "@m",
     "*",
 ];
-const NAMED: [&str; 9] = [
+const NAMED: [&str; 10] = [
+    "path /bücher/*",
     "path *.php /x",
     "path /xy*",
     "not path /x/*",
@@ -42,7 +43,10 @@ const DIRECTIVES: [(&str, &str, &str); 12] = [
     ("handle_path", "", "reverse_proxy UPSTREAM"),
 ];
 const UNSUPPORTED: (&str, &str, &str) = ("redir", "https://{labels.1}.test", "");
-const PATHS: [&str; 11] = [
+const PATHS: [&str; 14] = [
+    "/x%2Fa",
+    "/x%C3%BC",
+    "/B%C3%9Ccher/a",
     "/",
     "/x",
     "/x/",
@@ -131,7 +135,10 @@ fn case(generator: &mut Generator, number: usize, caddyfile: &mut String) -> Cas
     let requests = (0..6).map(|_| {
         Request::new(&format!("{address}{}", generator.pick(&PATHS)))
             .with("request", generator.pick(&["GET", "POST"]))
-            .with("header", generator.pick(&["X-Team: red", "X-Team: green"]))
+            .with(
+                "header",
+                generator.pick(&["X-Team: red", "X-Team: rötlich", "X-Team: green"]),
+            )
             .with("interface", generator.pick(&["127.0.0.1", BALANCER]))
     });
     Case {

@@ -165,8 +165,11 @@ fn route(
         .ok_or_else(missing)?;
     let route = routes.find(&info).ok_or_else(missing)?;
     // The service may read `/%2Fadmin` as `/admin`, which another route protects.
-    if let Some(path) = &request_path::lenient_reading(info.path) {
-        let other = routes.find(&RequestInfo { path, ..info });
+    for path in request_path::other_readings(info.path) {
+        let other = routes.find(&RequestInfo {
+            path: &path,
+            ..info
+        });
         if !other.is_some_and(|other| Arc::ptr_eq(other, route)) {
             return Err(StatusCode::BAD_REQUEST);
         }
@@ -193,7 +196,12 @@ async fn serve(
     let mut passed = Vec::new();
     let mut local = None;
     for middleware in &route.middlewares {
-        let Some(middleware) = middleware.for_request(&context.info(&parts)) else {
+        let info = context.info(&parts);
+        if middleware.is_ambiguous_for(&info) {
+            local = Some(plain(StatusCode::BAD_REQUEST));
+            break;
+        }
+        let Some(middleware) = middleware.for_request(&info) else {
             continue;
         };
         // Subrequests are boxed, or every request would allocate and copy their state.

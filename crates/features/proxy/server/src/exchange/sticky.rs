@@ -6,10 +6,9 @@ use crate::table::Sticky;
 
 pub(super) fn cookie_value(headers: &HeaderMap, name: &str) -> Option<String> {
     let cookies = headers.get_all(header::COOKIE).iter();
-    let cookies = cookies.filter_map(|value| value.to_str().ok());
-    let mut pairs = cookies.flat_map(|value| value.split(';'));
+    let mut pairs = cookies.flat_map(|value| value.as_bytes().split(|byte| *byte == b';'));
     pairs.find_map(|pair| {
-        let (key, value) = pair.trim().split_once('=')?;
+        let (key, value) = str::from_utf8(pair).ok()?.trim().split_once('=')?;
         (key == name).then(|| value.to_owned())
     })
 }
@@ -32,4 +31,18 @@ pub(super) fn new_cookie(sticky: &Sticky, mark: &str) -> String {
         cookie.push_str("; Secure");
     }
     cookie
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn another_cookie_need_not_be_ascii() {
+        let cookies = http::HeaderValue::from_bytes(b"city=K\xf6ln; task=a").unwrap();
+        assert_eq!(
+            cookie_value(&HeaderMap::from_iter([(header::COOKIE, cookies)]), "task").unwrap(),
+            "a"
+        );
+    }
 }

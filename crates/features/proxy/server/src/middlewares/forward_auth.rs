@@ -117,7 +117,7 @@ impl ForwardAuth {
             .options
             .user_header
             .as_ref()
-            .and_then(|name| from.get(name)?.to_str().ok());
+            .and_then(|name| str::from_utf8(from.get(name)?.as_bytes()).ok());
         context.user = user.map(str::to_owned).or(context.user.take());
         let is_named = |cookie: &&HeaderValue| {
             let name = cookie.as_bytes().split(|byte| *byte == b'=').next();

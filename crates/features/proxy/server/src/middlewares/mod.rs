@@ -218,6 +218,17 @@ impl Action {
         }
     }
 
+    /// Whether its condition depends on how the path is read, as `/admin/*` does for `/admin%2Fusers`.
+    pub fn is_ambiguous_for(&self, request: &RequestInfo<'_>) -> bool {
+        let applies = |path: &str| {
+            self.for_request(&RequestInfo { path, ..*request })
+                .is_some()
+        };
+        matches!(self, Self::When(..))
+            && crate::request_path::other_readings(request.path)
+                .any(|it| applies(&it) != applies(request.path))
+    }
+
     /// Changes a request, or responds instead of the service. The caller handles forward auth ([`Action::forward_auth`]).
     pub async fn before(
         &self,

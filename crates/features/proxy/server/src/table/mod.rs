@@ -7,7 +7,7 @@ mod tls_policy;
 mod wire;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 
 use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
@@ -66,8 +66,49 @@ pub struct Entry {
     pub proxy_protocol: bool,
     /// The client is the peer, even if that is a trusted proxy, as in Traefik.
     pub peer_is_client: bool,
+    /// Replaces `trusted` and `proxy_protocol`, which older releases read.
+    #[serde(skip_serializing_if = "is_default")]
+    pub separate_trust: Option<SeparateTrust>,
     #[serde(skip_serializing_if = "is_default")]
     pub tls: TlsPolicies,
+}
+
+/// Traefik has one list of proxies for each way of naming the client.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SeparateTrust {
+    pub forwarded_headers: Vec<IpNet>,
+    pub optional_proxy_protocol: Vec<IpNet>,
+    pub required_proxy_protocol: Vec<IpNet>,
+}
+
+impl Entry {
+    pub(crate) fn trusts_headers_of(&self, peer: &IpAddr) -> bool {
+        contains(
+            self.separate_trust
+                .as_ref()
+                .map_or(&self.trusted, |it| &it.forwarded_headers),
+            peer,
+        )
+    }
+
+    pub(crate) fn requires_proxy_header_of(&self, peer: &IpAddr) -> bool {
+        match &self.separate_trust {
+            Some(trust) => contains(&trust.required_proxy_protocol, peer),
+            None => self.proxy_protocol && contains(&self.trusted, peer),
+        }
+    }
+
+    pub(crate) fn accepts_proxy_header_of(&self, peer: &IpAddr) -> bool {
+        self.requires_proxy_header_of(peer)
+            || self
+                .separate_trust
+                .as_ref()
+                .is_some_and(|it| contains(&it.optional_proxy_protocol, peer))
+    }
+}
+
+fn contains(ranges: &[IpNet], address: &IpAddr) -> bool {
+    ranges.iter().any(|it| it.contains(address))
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

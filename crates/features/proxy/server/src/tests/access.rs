@@ -97,3 +97,24 @@ async fn a_client_cannot_remove_a_header_that_a_middleware_sets() {
     }
     assert!(!seen.contains("x-hop") && !seen.contains("root"), "{seen}");
 }
+
+#[tokio::test]
+async fn a_condition_holds_for_every_reading_of_the_path() {
+    let conditions = |table: &mut Table, _: u16| {
+        let when =
+            |it: &str| Middleware::When(Rule::PathPattern(it.to_owned()), Box::new(password()));
+        table.routes[0].middlewares = ["^/private/", "^/a@b", "^/c;d"].map(when).into();
+    };
+    let proxy = TestProxy::open(&[echo().await], conditions).await;
+    for path in [
+        "/private%2Fx",
+        "/%2Fprivate/x",
+        "/private;a/x",
+        "/a%40b",
+        "/c%3Bd",
+    ] {
+        assert_eq!(outcome(&proxy, path).await, "400", "{path}");
+    }
+    assert_eq!(outcome(&proxy, "/private/a%2Fb").await, "401");
+    assert_eq!(outcome(&proxy, "/public%2Fx").await, "/public%2Fx");
+}

@@ -202,3 +202,35 @@ async fn the_redirect_of_a_port_spares_named_routes_and_terminated_tls() {
         );
     }
 }
+
+#[tokio::test]
+async fn trust_in_one_way_of_naming_the_client_does_not_cover_the_other() {
+    let request = format!(
+        "GET / HTTP/1.1\r\nHost: {NAME}\r\nX-Forwarded-For: 192.0.2.9\r\nConnection: close\r\n\r\n"
+    );
+    let proxied = format!("PROXY TCP4 192.0.2.7 192.0.2.1 4000 80\r\n{request}");
+    for (trusts_headers, plain_answer, proxied_answer) in [
+        (false, "for: 127.0.0.1\r", "for: 192.0.2.7\r"),
+        (true, "for: 192.0.2.9, 127.0.0.1\r", "400 Bad Request"),
+    ] {
+        let trust = |table: &mut Table, port: u16| {
+            let trust = table
+                .entries
+                .get_mut(&port)
+                .unwrap()
+                .separate_trust
+                .get_or_insert_default();
+            let list = if trusts_headers {
+                &mut trust.forwarded_headers
+            } else {
+                &mut trust.optional_proxy_protocol
+            };
+            list.push("127.0.0.0/8".parse().unwrap());
+        };
+        let proxy = TestProxy::open(&[echo().await], trust).await;
+        for (sent, expected) in [(&request, plain_answer), (&proxied, proxied_answer)] {
+            let seen = proxy.ask(sent).await;
+            assert!(seen.contains(expected), "{seen}");
+        }
+    }
+}
