@@ -17,7 +17,7 @@ pub struct Address {
 }
 
 impl Routing {
-    /// All addresses. Redirects and disabled routes have none.
+    /// All addresses. Redirects to HTTPS and disabled routes have none.
     #[must_use]
     pub fn addresses(&self) -> Vec<Address> {
         let services = |target: &Target| match target {
@@ -38,8 +38,16 @@ impl Routing {
                 .middlewares
                 .iter()
                 .any(|middleware| matches!(middleware, Middleware::RedirectScheme { .. }));
-            let Some((backend, service_ids)) =
-                services(&route.target).filter(|_| route.has_tls || !is_redirect)
+            let local = || {
+                let id = self
+                    .local_routes
+                    .get(&route.name)
+                    .filter(|_| route.target != Target::Disabled)?;
+                Some((String::new(), [id.clone()].into()))
+            };
+            let Some((backend, service_ids)) = services(&route.target)
+                .or_else(local)
+                .filter(|_| route.has_tls || !is_redirect)
             else {
                 continue;
             };

@@ -81,6 +81,8 @@ impl ServiceInfo {
 
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Routing {
+    /// The ids of the services that define routes without a backend, by the name of the route.
+    pub local_routes: BTreeMap<String, String>,
     /// Without tasks: [`Routing::backends`] says whose they are.
     pub table: Table,
     /// By the name that the table has for a service.

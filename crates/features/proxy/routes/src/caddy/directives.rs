@@ -155,6 +155,7 @@ fn reverse_proxy(
     }
     for option in directive.children() {
         match option.name.as_str() {
+            "header_up" if is_sent_by_default(&option.words) => {}
             "header_up" | "header_down" => {
                 branch.middlewares.push(middleware(option, &option.words)?)
             }
@@ -164,6 +165,16 @@ fn reverse_proxy(
         }
     }
     Ok(branch)
+}
+
+fn is_sent_by_default(header: &[String]) -> bool {
+    matches!(
+        header.join(" ").to_ascii_lowercase().as_str(),
+        "x-real-ip {remote_host}"
+            | "x-real-ip {client_ip}"
+            | "x-forwarded-proto {scheme}"
+            | "host {hostport}"
+    )
 }
 
 /// `{{upstreams 8080}}`, `{{ upstreams https 8443 }}`
@@ -253,11 +264,14 @@ fn header(
     name: &str,
     values: &[String],
 ) -> Result<HeaderChange, LabelError> {
+    let unsupported = "a header takes one value without placeholders, quoted if it has spaces";
     let (name, value) = match (name.strip_prefix('-'), values) {
-(Some(name), []) if !name.contains('*') => (name, ""),
-(None, [value]) if Template::new(value).is_ok_and(|it| it.is_literal()) => (name.trim_start_matches(['+', '>']), value.as_str()),
-_ => return Err(directive.error("only a header with one value, quoted if it has spaces, and without placeholders is supported")),
-};
+        (Some(name), []) if !name.contains('*') => (name, ""),
+        (None, [value]) if Template::new(value).is_ok_and(|it| it.is_literal()) => {
+            (name.trim_start_matches(['+', '>']), value.as_str())
+        }
+        _ => return Err(directive.error(unsupported)),
+    };
     Ok(HeaderChange {
         name: name.to_owned(),
         value: value.to_owned(),

@@ -95,7 +95,12 @@ fn set(directive: &Directive) -> Result<Rule, LabelError> {
         rules.push(match child.name.as_str() {
             "not" => Rule::Not(Box::new(set(child)?)),
             // Caddy merges them, by rules that differ for each kind.
-            name if directive.children().filter(|it| it.name == name).count() > 1 => {
+            _ if directive
+                .children()
+                .filter(|it| is_merged(it, child))
+                .count()
+                > 1 =>
+            {
                 return Err(child.error("a repeated matcher is not supported"));
             }
             name => {
@@ -109,6 +114,11 @@ fn set(directive: &Directive) -> Result<Rule, LabelError> {
         1 => Ok(rules.remove(0)),
         _ => Ok(Rule::All(rules)),
     }
+}
+
+fn is_merged(one: &Directive, other: &Directive) -> bool {
+    let field = |it: &Directive| it.words.first().map(|it| it.to_ascii_lowercase());
+    one.name == other.name && (one.name != "header" || field(one) == field(other))
 }
 
 fn matcher(name: &str, values: &[String]) -> Result<Rule, String> {

@@ -135,6 +135,10 @@ fn read_site(
 
 fn backend(service: &ServiceInfo, site: &str, branch: &Branch, builder: &mut Builder) -> String {
     let Some((scheme, port)) = branch.upstream else {
+        builder
+            .sites
+            .local_routes
+            .insert(site.to_owned(), service.id.clone());
         return builder.no_backend();
     };
     let name = format!("{site}:{port}");

@@ -187,3 +187,59 @@ fn a_second_label_syntax_removes_no_protection_of_a_service() {
         );
     }
 }
+
+#[test]
+fn only_a_resolver_that_exists_and_can_issue_for_the_domain_is_asked() {
+    let mut proxy = service("proxy", &[]);
+    proxy.arguments = [
+"--entrypoints.secure.address=:443",
+"--certificatesresolvers.own.acme.caserver=https://ca.test",
+"--certificatesresolvers.public.acme.caserver=https://acme-staging-v02.api.letsencrypt.org/directory",
+].map(str::to_owned).into();
+    for (resolver, rule, from) in [
+        ("own", "Host(`a.internal`)", Issuer::Acme),
+        ("public", "Host(`a.internal`)", Issuer::Private),
+        ("typo", "Host(`example.com`)", Issuer::RenewalOnly),
+    ] {
+        let labels = [
+            ("traefik.http.routers.a.rule", rule),
+            ("traefik.http.routers.a.tls.certresolver", resolver),
+        ];
+        let sites = sites(&[proxy.clone(), service("a", &labels)]);
+        assert_eq!(sites.certificates.first().unwrap().from, from);
+        assert_eq!(
+            problems(&sites).concat().contains("not found"),
+            resolver == "typo"
+        );
+    }
+}
+
+#[test]
+fn a_site_that_only_redirects_has_an_address() {
+    let labels = [
+        ("caddy", "www.a.test"),
+        ("caddy.redir", "https://a.test{uri}"),
+    ];
+    let addresses = sites(&[service("a", &labels)]).addresses();
+    assert_eq!(
+        addresses
+            .iter()
+            .map(|it| (it.url.as_str(), it.service_ids.len()))
+            .collect::<Vec<_>>(),
+        [("https://www.a.test", 1)]
+    );
+}
+
+#[test]
+fn caddys_usual_websocket_matcher_and_real_ip_header_are_accepted() {
+    for (second, errors) in [("Upgrade websocket", 0), ("connection close", 1)] {
+        let labels = [
+            ("caddy", "a.test"),
+            ("caddy.@ws.0_header", "Connection *Upgrade*"),
+            ("caddy.@ws.1_header", second),
+            ("caddy.reverse_proxy", "@ws {{upstreams 80}}"),
+            ("caddy.reverse_proxy.header_up", "X-Real-IP {remote_host}"),
+        ];
+        assert_eq!(problems(&sites(&[service("a", &labels)])).len(), errors);
+    }
+}

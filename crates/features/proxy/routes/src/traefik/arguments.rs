@@ -31,8 +31,8 @@ pub(super) struct Arguments {
     pub resolvers: BTreeMap<String, AcmeAccount>,
     /// Trusted proxies, by entry point.
     trusted: BTreeMap<String, Vec<String>>,
-    /// Entry points at which connections begin with the PROXY protocol.
-    proxied: Vec<String>,
+    /// Those that may send the PROXY protocol, by entry point.
+    proxied: BTreeMap<String, Vec<String>>,
 }
 
 impl Arguments {
@@ -48,7 +48,7 @@ impl Arguments {
             files: Vec::new(),
             resolvers: BTreeMap::new(),
             trusted: BTreeMap::new(),
-            proxied: Vec::new(),
+            proxied: BTreeMap::new(),
         };
         let proxies: Vec<&ServiceInfo> = services.iter().filter(|it| is_proxy(it)).collect();
         // A Traefik that publishes nothing is internal if another one has port 80 or 443.
@@ -221,13 +221,16 @@ impl Arguments {
                 more.retain(|name| !point.middlewares.contains(name));
                 point.middlewares.extend(more);
             }
-            "forwardedheaders.trustedips" | "proxyprotocol.trustedips" => {
-                let trusted = self.trusted.entry(name.to_owned()).or_default();
-                trusted.extend(list(value));
-                if key.starts_with("proxyprotocol") {
-                    self.proxied.push(name.to_owned());
-                }
-            }
+            "forwardedheaders.trustedips" => self
+                .trusted
+                .entry(name.to_owned())
+                .or_default()
+                .extend(list(value)),
+            "proxyprotocol.trustedips" => self
+                .proxied
+                .entry(name.to_owned())
+                .or_default()
+                .extend(list(value)),
             "http.tls.certresolver" => {
                 (point.has_tls, point.resolver) = (true, Some(value.to_owned()))
             }
@@ -267,6 +270,18 @@ impl Arguments {
         }
     }
 
+    /// The settings of a router's certificate resolver. Any name means the swarm's CA if Traefik has no resolvers.
+    pub fn resolver(&self, name: Option<&String>) -> Result<Option<&AcmeAccount>, String> {
+        let find = |name: &String| {
+            self.resolvers
+                .get(&name.to_ascii_lowercase())
+                .ok_or_else(|| format!("resolver {name:?} not found: no certificate is ordered"))
+        };
+        name.filter(|_| !self.resolvers.is_empty())
+            .map(find)
+            .transpose()
+    }
+
     /// The stricter checks, if Traefik 3 would read this service.
     pub fn version3_for(&self, service: &ServiceInfo) -> Option<&Version3> {
         self.version3
@@ -277,17 +292,25 @@ impl Arguments {
     /// Configures the proxy's ports like Traefik's entry points.
     pub fn open_entries(&self, builder: &mut Builder) {
         for (name, point) in &self.entry_points.0 {
-            let trusted = self.trusted.get(name).into_iter().flatten();
-            let trusted: Vec<_> = trusted.filter_map(|it| rule::range(it).ok()).collect();
-            let is_proxied = self.proxied.contains(name);
-            if point.port == 0 || point.to_https.is_none() && trusted.is_empty() {
+            let [trusted, proxied] = [&self.trusted, &self.proxied].map(|all| {
+                let ranges = all.get(name).into_iter().flatten();
+                ranges
+                    .filter_map(|it| rule::range(it).ok())
+                    .collect::<Vec<_>>()
+            });
+            if point.port == 0
+                || point.to_https.is_none() && trusted.is_empty() && proxied.is_empty()
+            {
                 continue;
             }
             let entry = builder.entry(point.port);
             entry.to_https = entry.to_https.or(point.to_https);
             entry.peer_is_client = true;
-            entry.trusted.extend(trusted);
-            entry.proxy_protocol |= is_proxied;
+            entry.trusted.extend(trusted.iter().chain(&proxied));
+            entry.proxy_protocol |= !proxied.is_empty();
+            let trust = entry.separate_trust.get_or_insert_default();
+            trust.forwarded_headers.extend(trusted);
+            trust.optional_proxy_protocol.extend(proxied);
         }
     }
 }

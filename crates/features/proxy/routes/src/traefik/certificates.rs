@@ -7,6 +7,14 @@ use crate::builder::Builder;
 use crate::domains::issuer;
 use crate::{AcmeAccount, Issuer};
 
+const PUBLIC_CAS: [&str; 5] = [
+    ".letsencrypt.org",
+    ".zerossl.com",
+    ".pki.goog",
+    ".buypass.",
+    ".ssl.com",
+];
+
 /// The domains in a key below `tls.domains`. A file's list arrives as JSON objects with commas between them.
 pub(super) fn domains(key: &str, value: &str) -> Vec<String> {
     let value = value.to_ascii_lowercase();
@@ -33,8 +41,14 @@ pub(super) fn request(
     account: Option<&AcmeAccount>,
     builder: &mut Builder,
 ) {
-    let (mut public, private): (Vec<&str>, Vec<&str>) =
-        domains.iter().partition(|it| issuer(it) == Issuer::Acme);
+    // Such as step-ca, which issues certificates for private domains too.
+    let has_own_ca = is_ordered
+        && account
+            .and_then(|it| it.server.as_ref())
+            .is_some_and(|it| !PUBLIC_CAS.iter().any(|ca| it.contains(ca)));
+    let (mut public, private): (Vec<&str>, Vec<&str>) = domains.iter().partition(|it| {
+        issuer(it) == Issuer::Acme || has_own_ca && it.parse::<std::net::IpAddr>().is_err()
+    });
     public.dedup();
     builder.certificate(&private, Issuer::Private);
     builder.certificate(

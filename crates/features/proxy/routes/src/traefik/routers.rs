@@ -307,8 +307,11 @@ impl Router<'_> {
             .keys
             .get("tls.certresolver")
             .or(inherited.and_then(|it| it.resolver.as_ref()));
-        let account = resolver.and_then(|it| arguments.resolvers.get(&it.to_ascii_lowercase()));
-        let is_ordered = resolver.is_some() || point.is_none();
+        let account = arguments
+            .resolver(resolver)
+            .map_err(|error| self.problem(builder, "tls.certresolver", &error));
+        let is_ordered = account.is_ok() && (resolver.is_some() || point.is_none());
+        let account = account.unwrap_or_default();
         let domains: Vec<&str> = domains.iter().map(String::as_str).collect();
         certificates::request(&domains, is_ordered, account, builder);
         certificates::request(

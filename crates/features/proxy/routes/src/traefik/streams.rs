@@ -90,10 +90,17 @@ fn router(
         let resolver = keys.get("tls.certresolver");
         let is_ordered =
             resolver.is_some() || !arguments.entry_points.0.values().any(|it| it.is_defined);
+        let account = arguments.resolver(resolver).map_err(|error| {
+            builder.problem(
+                service,
+                &format!("traefik.tcp.routers.{name}.tls.certresolver"),
+                error,
+            )
+        });
         super::certificates::request(
             &[host],
-            is_ordered,
-            resolver.and_then(|it| arguments.resolvers.get(&it.to_ascii_lowercase())),
+            is_ordered && account.is_ok(),
+            account.unwrap_or_default(),
             builder,
         );
     }
