@@ -1,12 +1,9 @@
 //! Active health checks: probes the tasks of services that have one, and marks those that fail.
 
-use std::collections::HashMap;
-use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use http::{Request, Uri};
-use parking_lot::Mutex;
 
 use crate::proxy::Proxy;
 use crate::request_body::RequestBody;
@@ -16,43 +13,6 @@ use crate::table::HealthCheck;
 
 /// How often the table is scanned for due checks.
 const SCAN_INTERVAL: Duration = Duration::from_secs(1);
-
-/// The results of a service's health check, by task.
-#[derive(Debug, Default)]
-pub(crate) struct Health(Mutex<HashMap<SocketAddr, Checked>>);
-
-#[derive(Debug, Default)]
-struct Checked {
-    has_failed: bool,
-    /// None while a probe runs.
-    at: Option<Instant>,
-}
-
-impl Health {
-    pub fn has_failed(&self, task: &SocketAddr) -> bool {
-        self.0.lock().get(task).is_some_and(|it| it.has_failed)
-    }
-
-    /// The tasks to probe now. One that has failed is probed at each scan, because it may only have been starting.
-    fn take_due(&self, tasks: &[Task], interval: Duration) -> Vec<Task> {
-        let mut results = self.0.lock();
-        let (mut before, mut due) = (std::mem::take(&mut *results), Vec::new());
-        for task in tasks {
-            let last = before.remove(&task.upstream.address);
-            let is_due = last.as_ref().is_none_or(|it| {
-                it.at
-                    .is_some_and(|at| it.has_failed || at.elapsed() + SCAN_INTERVAL / 2 >= interval)
-            });
-            let mut checked = last.unwrap_or_default();
-            if is_due {
-                checked.at = None;
-                due.push(task.clone());
-            }
-            results.insert(task.upstream.address, checked);
-        }
-        due
-    }
-}
 
 /// Runs for as long as the process does.
 pub(crate) async fn run(shared: Arc<Shared>) {
@@ -82,21 +42,22 @@ pub(crate) async fn run(shared: Arc<Shared>) {
             let Some(check) = &service.spec.check else {
                 continue;
             };
-            for task in service
+            let interval =
+                Duration::from_millis(check.interval_ms).saturating_sub(SCAN_INTERVAL / 2);
+            let tasks = service.tasks();
+            let due = service
                 .health
-                .take_due(&service.tasks(), Duration::from_millis(check.interval_ms))
+                .take_due(tasks.iter().map(|it| it.upstream.address), interval);
+            for task in tasks
+                .iter()
+                .filter(|it| due.contains(&it.upstream.address))
+                .cloned()
             {
                 let (proxy, service, check) =
                     (Arc::clone(&proxy), Arc::clone(service), check.clone());
                 tokio::spawn(async move {
                     let has_failed = !passes(&proxy, &task, check).await;
-                    service.health.0.lock().insert(
-                        task.upstream.address,
-                        Checked {
-                            has_failed,
-                            at: Some(Instant::now()),
-                        },
-                    );
+                    service.health.record(task.upstream.address, has_failed);
                 });
             }
         }

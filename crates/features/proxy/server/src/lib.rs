@@ -24,6 +24,7 @@ mod control;
 mod exchange;
 #[doc(hidden)]
 pub mod fuzz;
+mod health;
 mod health_checks;
 mod idle;
 mod matcher;

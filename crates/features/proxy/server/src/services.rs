@@ -11,7 +11,7 @@ use arc_swap::ArcSwap;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
-use crate::health_checks::Health;
+use crate::health::Health;
 use crate::metrics::Metrics;
 use crate::pool::Upstream;
 use crate::table;
