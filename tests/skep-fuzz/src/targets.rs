@@ -109,7 +109,7 @@ pub const TARGETS: &[Target] = &[
     ),
     target("sites", skep_routes::fuzz::sites, skep_routes::fuzz::seeds),
     target(
-        "proxy-credentials",
+        "proxy_credentials",
         skep_proxy_leader::fuzz::credentials,
         skep_proxy_leader::fuzz::seeds,
     ),

@@ -80,5 +80,6 @@ targets! {
     front
     copy_stream
     sites
+    proxy_credentials
     backup
 }
