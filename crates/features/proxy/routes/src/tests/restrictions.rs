@@ -3,6 +3,7 @@
 use super::*;
 
 const ENTRY_POINTS: &str = "--entrypoints.web.address=:80 --entrypoints.websecure.address=:443";
+const PORT: (&str, &str) = ("traefik.http.services.a.loadbalancer.server.port", "80");
 const CLIENT_AUTH: &str = "{clientAuth: {clientAuthType: RequireAndVerifyClientCert}}";
 
 fn traefik(arguments: &str) -> ServiceInfo {
@@ -216,7 +217,7 @@ fn tls_options_that_ask_for_client_certificates_disable_their_routes() {
 
 #[test]
 fn constraints_leave_services_out() {
-    let zone = |zone: &str| app(&[("zone", zone)]);
+    let zone = |zone: &str| app(&[("zone", zone), PORT]);
     let constrained =
         |constraints: &str| traefik(&format!("--providers.swarm.constraints={constraints}"));
     let mut outer = constrained("LabelRegex(`zone`,`^out`)&&!Label(`zone`,`outdated`)");
@@ -357,6 +358,7 @@ fn ordinary_settings_disable_nothing() {
     let labels = [
         ("traefik.enable", "true"),
         ("traefik.constraint-label", "public"),
+        PORT,
     ];
     check(&[proxy, companion], app(&labels), &[80, 443], "");
     let mut version_1 =
