@@ -7,13 +7,14 @@
 
 #![allow(clippy::print_stdout, clippy::print_stderr)] // results are for a terminal
 
+mod load;
 mod names;
 mod proxies;
 mod tls;
 
 use std::net::{SocketAddr, TcpStream};
 use std::path::PathBuf;
-use std::process::Command;
+
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result};
@@ -30,9 +31,10 @@ const ROWS: [&str; 7] = [
     "memory, 10,000 open connections, MB",
 ];
 
+/// Of one measurement of a rate.
+const DURATION: Duration = Duration::from_millis(100);
+
 struct Size {
-    /// Of one measurement.
-    seconds: u64,
     /// Rates and times are the medians of that many, for which the proxies take turns.
     rounds: usize,
     connections: usize,
@@ -45,12 +47,11 @@ fn main() -> Result<()> {
     {
         return Ok(skep_proxy::run("bench")?);
     }
-    let (seconds, rounds, connections) = match std::env::var_os("SKEP_BENCH_QUICK") {
-        Some(_) => (1, 1, 100),
-        None => (1, 31, 10_000),
+    let (rounds, connections) = match std::env::var_os("SKEP_BENCH_QUICK") {
+        Some(_) => (1, 100),
+        None => (201, 10_000),
     };
     let size = Size {
-        seconds,
         rounds,
         connections,
     };
@@ -77,7 +78,7 @@ fn main() -> Result<()> {
     drop(proxies);
     let program = std::env::var_os("SKEP_PROGRAM").map(PathBuf::from);
     if let Some(program) = program.or(shipped) {
-        let (first, later) = names::until_served(&program, rounds)?;
+        let (first, later) = names::until_served(&program, rounds.min(9))?;
         for (what, seconds) in [
             ("a new service until its name answers, s", median(later)),
             ("the same for the swarm's first name, s", first),
@@ -92,25 +93,28 @@ fn main() -> Result<()> {
 fn measure(fixture: &Fixture, proxies: &[Proxy], size: &Size) -> Result<Vec<Vec<f64>>> {
     let idle: Vec<f64> = proxies.iter().map(|it| pss_mb(&it.processes())).collect();
     let mut rounds = vec![Vec::new(); proxies.len()];
-    for _ in 0..size.rounds {
-        let direct = wrk(&format!("http://{}/", fixture.server), 1, size.seconds)?;
-        for (proxy, rounds) in proxies.iter().zip(&mut rounds) {
-            let url = format!("https://{}/", proxy.address);
-            let before = processor_us(&proxy.processes());
-            let kept = wrk(&url, 64, size.seconds)?;
-            let used = processor_us(&proxy.processes()) - before;
-            let new = tls::handshakes(proxy.address, Duration::from_secs(size.seconds))?;
-            let alone = wrk(&url, 1, size.seconds)?;
-            rounds.push([
-                kept.rate,
-                used / kept.count,
+    for round in 0..size.rounds {
+        let direct = load::direct_latency(fixture.server)?;
+        for turn in 0..proxies.len() {
+            let index = (round + turn) % proxies.len();
+            let proxy = &proxies[index];
+            let alone = load::latency(proxy.address)?;
+            let (mut open, processes) = (tls::open(proxy.address, 64)?, proxy.processes());
+            let before = processor_us(&processes);
+            let (count, rate) = load::saturate(&mut open, DURATION)?;
+            let used = processor_us(&processes) - before;
+            drop(open);
+            let new = tls::handshakes(proxy.address, DURATION)?;
+            rounds[index].push([
+                rate,
+                used / count,
                 new,
-                alone.median_us - direct.median_us,
-                alone.high_us - direct.high_us,
+                alone[0] - direct[0],
+                alone[1] - direct[1],
             ]);
         }
     }
-    println!("skep as a multiple of nginx in the same round: median (quartiles)");
+    println!("skep as a multiple of nginx in the same round: median (95 % confidence interval)");
     for (row, what) in ROWS.iter().enumerate().take(5) {
         let mut ratios: Vec<f64> = rounds[0]
             .iter()
@@ -118,7 +122,10 @@ fn measure(fixture: &Fixture, proxies: &[Proxy], size: &Size) -> Result<Vec<Vec<
             .map(|(skep, nginx)| skep[row] / nginx[row])
             .collect();
         ratios.sort_by(f64::total_cmp);
-        let [low, middle, high] = [1, 2, 3].map(|quarter| ratios[ratios.len() * quarter / 4]);
+        // The rank of the true median has a standard deviation of half the square root.
+        let half = ratios.len() / 2;
+        let margin = ratios.len().isqrt().min(half);
+        let [low, middle, high] = [half - margin, half, half + margin].map(|it| ratios[it]);
         println!("{what:<42}{middle:>10.2} ({low:.2} to {high:.2})");
     }
     let mut columns = Vec::new();
@@ -135,57 +142,6 @@ fn measure(fixture: &Fixture, proxies: &[Proxy], size: &Size) -> Result<Vec<Vec<
 fn median(mut values: Vec<f64>) -> f64 {
     values.sort_by(f64::total_cmp);
     values.get(values.len() / 2).copied().unwrap_or(f64::NAN)
-}
-
-/// What `wrk` has measured.
-struct Load {
-    count: f64,
-    rate: f64,
-    median_us: f64,
-    high_us: f64,
-}
-
-fn wrk(url: &str, connections: usize, seconds: u64) -> Result<Load> {
-    let mut command = Command::new("wrk");
-    command.args(["--latency", "-H", &format!("Host: {}", proxies::NAME)]);
-    command.args([
-        "-t1".to_owned(),
-        format!("-c{connections}"),
-        format!("-d{seconds}s"),
-    ]);
-    let output = command.arg(url).output();
-    let output = output.context("start wrk (Debian: wrk)")?;
-    let text = String::from_utf8(output.stdout)?;
-    let value = |name: &str| {
-        let line = text.lines().find_map(|line| line.trim().strip_prefix(name));
-        line.map(|line| line.trim().to_owned())
-            .with_context(|| format!("no {name} in {text}"))
-    };
-    if text.contains("Non-2xx") || text.contains("Socket errors") {
-        anyhow::bail!("{url} refuses:\n{text}");
-    }
-    let count = text
-        .lines()
-        .find_map(|line| line.split_once(" requests in "));
-    Ok(Load {
-        count: count.context("no count of requests")?.0.trim().parse()?,
-        rate: value("Requests/sec:")?.parse()?,
-        median_us: micros(&value("50%")?)?,
-        high_us: micros(&value("99%")?)?,
-    })
-}
-
-/// `123.00us`, `1.20ms`
-fn micros(text: &str) -> Result<f64> {
-    let end = text
-        .find(|char: char| char.is_ascii_alphabetic())
-        .unwrap_or(text.len());
-    let factor = match &text[end..] {
-        "us" => 1.0,
-        "ms" => 1e3,
-        _ => 1e6,
-    };
-    Ok(text[..end].parse::<f64>()? * factor)
 }
 
 /// Waits until the address accepts connections.

@@ -28,8 +28,8 @@ pub fn allow_many_files() {
 
 /// Connections that stay open until this is dropped.
 pub struct Open {
-    _connections: Vec<TlsStream<TcpStream>>,
-    _runtime: Runtime,
+    pub connections: Vec<TlsStream<TcpStream>>,
+    pub runtime: Runtime,
 }
 
 /// Opens that many, each of which has had a response.
@@ -47,12 +47,12 @@ pub fn open(address: SocketAddr, count: usize) -> Result<Open> {
         anyhow::Ok(connections)
     })?;
     Ok(Open {
-        _connections: connections,
-        _runtime: runtime,
+        connections,
+        runtime,
     })
 }
 
-fn runtime() -> Result<Runtime> {
+pub fn runtime() -> Result<Runtime> {
     let mut builder = tokio::runtime::Builder::new_current_thread();
     Ok(builder.enable_all().build()?)
 }
