@@ -1,9 +1,10 @@
 //! [`RequestContext`]: what is known of a request besides its head, and the `X-Forwarded-*` headers.
 
-use std::fmt::Write as _;
+use std::cell::RefCell;
 use std::net::{IpAddr, SocketAddr};
 
-use bytes::BytesMut;
+use bytes::Bytes;
+use http::header::Entry;
 use http::request::Parts;
 use http::{HeaderMap, HeaderName, HeaderValue, header};
 
@@ -131,41 +132,60 @@ impl RequestContext {
                 443 => HeaderValue::from_static("443"),
                 port => port.into(),
             });
-        let mut text = BytesMut::with_capacity(128);
         let (client, host, scheme) = (self.client, self.host_with_port(), self.scheme());
-        headers.insert(REAL, formatted(&mut text, format_args!("{client}")));
+        let address = address_value(client);
         let (open, close) = if client.is_ipv6() {
             ("\"[", "]\"")
         } else {
             ("", "")
         };
-        headers.append(
-            header::FORWARDED,
-            formatted(
-                &mut text,
-                format_args!("for={open}{client}{close};host=\"{host}\";proto={scheme}"),
-            ),
-        );
+        let parts = [
+            "for=",
+            open,
+            address.to_str().unwrap_or_default(),
+            close,
+            ";host=\"",
+            host,
+            "\";proto=",
+            scheme,
+        ];
+        headers.append(header::FORWARDED, value(parts.concat()));
+        headers.insert(REAL, address);
     }
 
     /// Appends the peer to `X-Forwarded-For`.
     pub fn append_peer(&self, headers: &mut HeaderMap) {
-        let mut text = BytesMut::with_capacity(16);
-        for before in headers.get_all(FOR) {
-            text.extend_from_slice(before.as_bytes());
-            text.extend_from_slice(b", ");
+        let peer = address_value(self.peer.ip().to_canonical());
+        match headers.entry(FOR) {
+            Entry::Vacant(entry) => _ = entry.insert(peer),
+            Entry::Occupied(mut entry) => {
+                let all: Vec<&[u8]> = entry
+                    .iter()
+                    .chain([&peer])
+                    .map(HeaderValue::as_bytes)
+                    .collect();
+                entry.insert(value(all.join(&b", "[..])));
+            }
         }
-        headers.insert(
-            FOR,
-            formatted(&mut text, format_args!("{}", self.peer.ip().to_canonical())),
-        );
     }
 }
 
-/// Appends to `text`, and takes its content as a header value. All parts come from valid header values.
-fn formatted(text: &mut BytesMut, rest: std::fmt::Arguments<'_>) -> HeaderValue {
-    let _ = text.write_fmt(rest);
-    HeaderValue::from_maybe_shared(text.split().freeze()).unwrap_or(HeaderValue::from_static(""))
+/// Remembers the last one, because a request needs its address several times.
+fn address_value(address: IpAddr) -> HeaderValue {
+    thread_local! {
+        static LAST: RefCell<Option<(IpAddr, HeaderValue)>> = const { RefCell::new(None) };
+    }
+    LAST.with_borrow_mut(|last| {
+        last.take_if(|(known, _)| *known != address);
+        last.get_or_insert_with(|| (address, value(address.to_string())))
+            .1
+            .clone()
+    })
+}
+
+/// For text whose parts come from valid header values.
+fn value(text: impl Into<Bytes>) -> HeaderValue {
+    HeaderValue::from_maybe_shared(text.into()).unwrap_or(HeaderValue::from_static(""))
 }
 
 /// Whether this is a forwarding header, which only a trusted proxy may set.

@@ -1,6 +1,6 @@
 //! The pool of keep-alive connections to tasks.
 
-use std::collections::HashMap;
+use std::collections::BTreeMap;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -16,6 +16,7 @@ use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 
 use crate::request_body::RequestBody;
+use crate::rewound::Rewound;
 use crate::table::Scheme;
 use crate::trust;
 
@@ -30,7 +31,7 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 const NON_IDEMPOTENT_IDLE_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// Where a request goes, and how.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Upstream {
     pub address: SocketAddr,
     pub scheme: Scheme,
@@ -44,9 +45,9 @@ pub(crate) struct Upstream {
 
 #[derive(Debug, Default)]
 pub(crate) struct Pool {
-    idle: Mutex<HashMap<Upstream, Vec<Idle>>>,
+    idle: Mutex<BTreeMap<Upstream, Vec<Idle>>>,
     /// One connection carries all requests of HTTP/2.
-    shared: Mutex<HashMap<Upstream, http2::SendRequest<RequestBody>>>,
+    shared: Mutex<BTreeMap<Upstream, http2::SendRequest<RequestBody>>>,
 }
 
 #[derive(Debug)]
@@ -113,7 +114,7 @@ impl Pool {
         request: Request<RequestBody>,
     ) -> Result<(Response<Incoming>, Option<PooledConnection>), SendError> {
         match to.scheme {
-            Scheme::H2c => self.send_shared(to, request).await,
+            Scheme::H2c => Box::pin(self.send_shared(to, request)).await,
             Scheme::Http | Scheme::Https => self.send_alone(to, request).await,
         }
     }
@@ -269,7 +270,7 @@ async fn connect(to: &Upstream) -> io::Result<http1::SendRequest<RequestBody>> {
 async fn begin(
     stream: impl AsyncRead + AsyncWrite + Send + Unpin + 'static,
 ) -> io::Result<http1::SendRequest<RequestBody>> {
-    let handshake = http1::handshake(TokioIo::new(stream)).await;
+    let handshake = http1::handshake(TokioIo::new(Rewound::new(stream))).await;
     let (sender, connection) = handshake.map_err(io::Error::other)?;
     // It ends with its sender, which also receives its errors.
     tokio::spawn(connection.with_upgrades());

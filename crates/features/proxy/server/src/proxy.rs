@@ -338,10 +338,13 @@ fn address_to(request: &mut Request<RequestBody>, to: &Upstream, hides_host: boo
     if hides_host && let Ok(host) = HeaderValue::from_str(&to.address.to_string()) {
         request.headers_mut().insert(header::HOST, host);
     }
+    *request.version_mut() = Version::HTTP_11;
+    if to.scheme != Scheme::H2c && request.uri().authority().is_none() {
+        return;
+    }
     let path = request.uri().path_and_query().cloned();
     let mut parts = http::uri::Parts::default();
     parts.path_and_query = path.or_else(|| "/".parse().ok());
-    *request.version_mut() = Version::HTTP_11;
     if to.scheme == Scheme::H2c {
         let host = request.headers_mut().remove(header::HOST);
         let host = host.and_then(|host| Authority::try_from(host.as_bytes()).ok());

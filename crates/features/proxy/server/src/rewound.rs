@@ -77,6 +77,10 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for Rewound<S> {
         context: &mut Context<'_>,
         bytes: &[io::IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
+        // `send` is cheaper than `writev`, which goes through the file layer.
+        if let [only] = bytes {
+            return self.poll_write(context, only);
+        }
         self.set_unflushed(true);
         Pin::new(&mut self.stream).poll_write_vectored(context, bytes)
     }

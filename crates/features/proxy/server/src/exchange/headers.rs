@@ -39,16 +39,21 @@ pub(super) fn upgrade(parts: &Parts) -> Option<HeaderValue> {
 
 /// Removes hop-by-hop headers (RFC 9110, 7.6.1).
 pub(super) fn drop_hop_headers(headers: &mut HeaderMap) {
-    // Most messages have none, and one pass costs less than a lookup of each.
-    if !headers
-        .keys()
-        .any(|name| *name == header::TE || HOP_HEADERS.contains(name))
-    {
-        return;
+    // Most messages have one at most, and a pass over all names costs less than a lookup of each.
+    let is_hop = |name: &&HeaderName| **name == header::TE || HOP_HEADERS.contains(name);
+    match headers.keys().filter(is_hop).count() {
+        0 => return,
+        1 if headers
+            .get_all(header::CONNECTION)
+            .iter()
+            .eq(["keep-alive"]) =>
+        {
+            return drop(headers.remove(header::CONNECTION));
+        }
+        _ => {}
     }
     let named = headers.get_all(header::CONNECTION).iter();
     let named: Vec<HeaderName> = named
-        .filter(|value| *value != "keep-alive")
         .filter_map(|value| value.to_str().ok())
         .flat_map(|value| value.split(','))
         .filter_map(|name| name.trim().parse().ok())
