@@ -54,7 +54,7 @@ async fn percentiles(stream: &mut (impl AsyncRead + AsyncWrite + Unpin)) -> Resu
     Ok([50, 99].map(|it| times[times.len() * it / 100].as_secs_f64() * 1e6))
 }
 
-/// How long each request took.
+/// Sends requests one after the other, and returns their durations.
 async fn requests(
     stream: &mut (impl AsyncRead + AsyncWrite + Unpin),
     continues: impl Fn(usize) -> bool,
