@@ -32,8 +32,14 @@ fn a_task_leaves_a_node_on_which_its_volume_fails() {
     let only_there = "--constraint-rm node.role==manager --constraint-add node.hostname==host4";
     docker(client, &format!("{update} {only_there} one")).ok();
     let tasks = "service ps --no-trunc --format {{.CurrentState}}{{.Error}} one";
-    let printed = await_text(client, tasks, "volume notes has failed on host4");
-    assert!(!printed.contains("Running"), "{printed}");
+    await_text(client, tasks, "volume notes has failed on host4");
+    // The new task is prepared while the old one stops.
+    let nodes = "service ps --format {{.Node}}:{{.CurrentState}} one";
+    eventually("the old task has stopped", || {
+        let printed = docker(client, nodes).ok();
+        assert!(!printed.contains("host4:Running"), "{printed}");
+        (!printed.contains("Running")).then_some(()).ok_or(printed)
+    });
     eventually("the doctor names the volume", || {
         let doctor = client.skep(&["swarm", "doctor"]);
         let is_named = doctor.code != 0 && doctor.stdout.contains("volume notes");
@@ -42,7 +48,6 @@ fn a_task_leaves_a_node_on_which_its_volume_fails() {
 
     let any_worker = "--constraint-rm node.hostname==host4 --constraint-add node.role==worker";
     docker(client, &format!("{update} {any_worker} one")).ok();
-    let nodes = "service ps --format {{.Node}}:{{.CurrentState}} one";
     await_text(client, nodes, "host5:Running");
 
     std::fs::remove_file(obstacle).unwrap();
