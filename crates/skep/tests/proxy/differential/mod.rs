@@ -96,6 +96,12 @@ fn await_status(host: &Host, requests: &[Request], status: u16) {
     });
 }
 
+/// The manual lists the paths that skep refuses because servers read them in different ways.
+fn is_ambiguous(request: &Request, ours: &Answer) -> bool {
+    let request = format!("{request:?}");
+    ours.status == 400 && ["%2F", ";v"].iter().any(|it| request.contains(it))
+}
+
 /// `ready` are requests that succeed once all is served. `normalize` removes what may differ.
 fn compare(host: &Host, cases: &[Case], ready: &[Request], normalize: fn(&mut Answer)) {
     await_status(host, ready, 200);
@@ -112,29 +118,30 @@ fn compare(host: &Host, cases: &[Case], ready: &[Request], normalize: fn(&mut An
         .iter()
         .flat_map(|case| case.requests.iter().map(move |it| (case, it)))
         .collect();
-    let [theirs, ours] = ask(
-        host,
-        &sent
-            .iter()
-            .map(|(_, it)| Request::clone(it))
-            .collect::<Vec<_>>(),
-    );
-    let (mut differences, mut served, mut excused) = (Vec::new(), 0, 0);
-    for (((case, request), mut theirs), mut ours) in sent.iter().zip(theirs).zip(ours) {
+    let requests: Vec<Request> = sent.iter().map(|(_, it)| Request::clone(it)).collect();
+    let ours = send_all(host.inside("curl"), &requests);
+    // The peer would count a request that skep refuses against a rate limit, and answer a later one differently.
+    let routed: Vec<_> = sent
+        .iter()
+        .zip(ours)
+        .filter(|((_, request), ours)| !is_ambiguous(request, ours))
+        .collect();
+    let requests: Vec<Request> = routed
+        .iter()
+        .map(|((_, it), _)| Request::clone(it))
+        .collect();
+    let theirs = send_all(in_task(host, "peer", "curl"), &requests);
+    let (mut differences, mut served, mut excused) = (Vec::new(), 0, sent.len() - routed.len());
+    for (((case, request), mut ours), mut theirs) in routed.into_iter().zip(theirs) {
         for answer in [&mut theirs, &mut ours] {
             answer
                 .headers
                 .retain(|name, _| HEADERS.contains(&name.as_str()));
             normalize(answer);
         }
-        // The manual lists the paths that skep refuses because servers read them in different ways.
-        let is_ambiguous = ours.status == 400
-            && ["%2F", ";v"]
-                .iter()
-                .any(|it| format!("{request:?}").contains(it));
         match () {
             () if ours == theirs => served += usize::from(ours.status == 200),
-            () if is_ambiguous || ours.status == 404 && errors.contains(&case.name) => excused += 1,
+            () if ours.status == 404 && errors.contains(&case.name) => excused += 1,
             () => differences.push(format!(
                 "{}\n{request:?}\npeer: {theirs:?}\nskep: {ours:?}",
                 case.labels.join("\n")
