@@ -17,7 +17,7 @@ use crate::certificates::CHALLENGE_PROTOCOL;
 use crate::exchange::From;
 use crate::permit::Permit;
 use crate::proxy::Proxy;
-use crate::proxy_header::{Header, read};
+use crate::proxy_header::{Client, Header, read};
 use crate::requests::{Requests, Serving, Stream};
 use crate::rewound::Rewound;
 use crate::services::Service;
@@ -70,14 +70,15 @@ impl Host {
             peer,
             port,
             has_tls: false,
+            has_offloaded_tls: false,
             client_chain: None,
             tls_policy: None,
         };
         let mut stream = Rewound::new(stream);
-        if accepts_header {
-            from.peer = client_behind(&mut stream, needs_header)
-                .await?
-                .unwrap_or(peer);
+        if accepts_header && let Some(client) = client_behind(&mut stream, needs_header).await? {
+            from.peer = client.address;
+            // The header is optional only on Traefik's entry points, and Traefik ignores this field.
+            from.has_offloaded_tls = client.has_tls && needs_header;
         }
         *permit = self.admit(&from)?;
         if has_streams
@@ -217,7 +218,7 @@ async fn terminate_tls(
 }
 
 /// Reads the client's address from the PROXY protocol header.
-async fn client_behind(stream: &mut Rewound, is_required: bool) -> io::Result<Option<SocketAddr>> {
+async fn client_behind(stream: &mut Rewound, is_required: bool) -> io::Result<Option<Client>> {
     let deadline = tokio::time::Instant::now() + HANDSHAKE_TIMEOUT;
     let mut bytes = Vec::new();
     let (length, client) = loop {

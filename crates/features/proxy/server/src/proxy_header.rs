@@ -7,13 +7,23 @@ const SIGNATURE: &[u8] = b"\r\n\r\n\0\r\nQUIT\n";
 const MAX_LINE: usize = 107;
 /// Addresses and what else version 2 says; more is refused.
 const MAX_BINARY: usize = 2_048;
+/// `PP2_TYPE_SSL`, and `PP2_CLIENT_SSL` in the first byte of its value.
+const TLS_FIELD: u8 = 0x20;
+const TLS_FLAG: u8 = 1;
+
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct Client {
+    pub address: SocketAddr,
+    /// Whether it has connected to the load balancer with TLS. Only version 2 can say that.
+    pub has_tls: bool,
+}
 
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Header {
     /// More bytes are needed to tell.
     Partial,
     /// Its length, and the client unless the connection is the balancer's own.
-    Whole(usize, Option<SocketAddr>),
+    Whole(usize, Option<Client>),
     /// The bytes are of another protocol.
     Absent,
     Wrong,
@@ -42,7 +52,7 @@ pub(crate) fn read(bytes: &[u8]) -> Header {
     }
 }
 
-fn line(line: &[u8]) -> Option<Option<SocketAddr>> {
+fn line(line: &[u8]) -> Option<Option<Client>> {
     let line = std::str::from_utf8(line).ok()?.strip_suffix('\r')?;
     let mut words = line.split(' ').skip(1);
     match words.next()? {
@@ -50,7 +60,10 @@ fn line(line: &[u8]) -> Option<Option<SocketAddr>> {
         "TCP4" | "TCP6" => {
             let address: IpAddr = words.next()?.parse().ok()?;
             let port = words.nth(1)?.parse().ok()?;
-            Some(Some(SocketAddr::new(address, port)))
+            Some(Some(Client {
+                address: SocketAddr::new(address, port),
+                has_tls: false,
+            }))
         }
         _ => None,
     }
@@ -82,7 +95,24 @@ fn binary(bytes: &[u8]) -> Option<Header> {
             .map(|(ip, port)| SocketAddr::new(Ipv6Addr::from(*ip).into(), port)),
         _ => None,
     };
-    Some(client.map_or(Header::Wrong, |client| Header::Whole(end, Some(client))))
+    Some(client.map_or(Header::Wrong, |address| {
+        let fields = addresses.get(if address.is_ipv4() { 12 } else { 36 }..);
+        let has_tls = fields.is_some_and(reports_tls);
+        Header::Whole(end, Some(Client { address, has_tls }))
+    }))
+}
+
+/// Searches the type-length-value fields that follow the addresses.
+fn reports_tls(mut fields: &[u8]) -> bool {
+    while let [kind, high, low, rest @ ..] = fields
+        && let Some((value, rest)) = rest.split_at_checked(u16::from_be_bytes([*high, *low]).into())
+    {
+        if *kind == TLS_FIELD {
+            return value.first().is_some_and(|flags| flags & TLS_FLAG != 0);
+        }
+        fields = rest;
+    }
+    false
 }
 
 #[cfg(test)]
@@ -91,7 +121,12 @@ mod tests {
 
     #[test]
     fn both_versions_name_the_client() {
-        let client = |text: &str| Some(text.parse().unwrap());
+        let client = |text: &str| {
+            Some(Client {
+                address: text.parse().unwrap(),
+                has_tls: false,
+            })
+        };
         let line = b"PROXY TCP4 192.0.2.7 192.0.2.1 4000 443\r\nGET /";
         assert_eq!(read(line), Header::Whole(41, client("192.0.2.7:4000")));
         assert_eq!(read(b"PROXY UNKNOWN\r\n"), Header::Whole(15, None));

@@ -57,7 +57,7 @@ pub(super) fn context(serving: &Serving, from: &From, parts: &mut Parts) -> Opti
         is_trusted: is_proxy(&peer),
         port: from.port,
         has_tls: from.has_tls,
-        is_secure: from.has_tls,
+        is_secure: from.has_tls || from.has_offloaded_tls,
         peer_is_client,
         client_chain: from.client_chain.clone(),
         authority: host,

@@ -39,6 +39,8 @@ pub(crate) struct From {
     pub peer: SocketAddr,
     pub port: u16,
     pub has_tls: bool,
+    /// Whether a load balancer has terminated TLS, according to its PROXY protocol header.
+    pub has_offloaded_tls: bool,
     pub client_chain: Option<Chain>,
     /// The restrictions that its handshake has passed.
     pub tls_policy: Option<Arc<TlsPolicy>>,

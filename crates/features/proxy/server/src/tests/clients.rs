@@ -234,3 +234,40 @@ async fn trust_in_one_way_of_naming_the_client_does_not_cover_the_other() {
         }
     }
 }
+
+#[tokio::test]
+async fn tls_that_the_proxy_protocol_reports_is_not_redirected() {
+    let proxy = TestProxy::open(&[echo().await], |table, port| {
+        let entry = table.entries.get_mut(&port).unwrap();
+        entry.trusted.push("127.0.0.1/32".parse().unwrap());
+        entry.proxy_protocol = true;
+        table.routes[0]
+            .middlewares
+            .push(crate::table::Middleware::to_https(
+                crate::table::Redirect::Moved,
+            ));
+    })
+    .await;
+    for (fields, expected) in [
+        ("\x20\0\x05\x01\0\0\0\0", "x-forwarded-proto: https\r"),
+        (
+            "\x01\0\x02h2\x20\0\x05\x07\0\0\0\0",
+            "x-forwarded-proto: https\r",
+        ),
+        ("\x20\0\x05\0\0\0\0\0", " 301 "),
+        // In the value of another field, and cut short.
+        ("\x02\0\x04\x20\0\x01\x01", " 301 "),
+        ("\x20\0\x05\x01", " 301 "),
+        ("", " 301 "),
+    ] {
+        let length = char::from(u8::try_from(12 + fields.len()).unwrap());
+        let header = format!(
+            "\r\n\r\n\0\r\nQUIT\n\x21\x11\0{length}\x0a\0\0\x07\x0a\0\0\x01\x10\0\0\x50{fields}"
+        );
+        let request = format!(
+            "GET / HTTP/1.1\r\nHost: {NAME}\r\nX-Forwarded-Proto: https\r\nConnection: close\r\n\r\n"
+        );
+        let seen = proxy.ask(&(header + &request)).await;
+        assert!(seen.contains(expected), "{fields:?}: {seen}");
+    }
+}
