@@ -47,9 +47,19 @@ be_docker() {
 # Docker's names are free. Without its file the service would still count as active, and Docker's socket does not start then.
 be_nobody() {
     if lives; then systemctl stop docker.service 2>/dev/null || true; fi
-    # A new dockerd must not reach skep's data.
-    find /var/lib/docker/volumes /var/lib/docker/containers -mindepth 1 -maxdepth 1 -type l \
-        \( -lname '*/skep/volumes/*' -o -lname '*/skep/containers/*' \) -delete 2>/dev/null || true
+    unlink_data /var/lib/docker
+}
+
+# Removes the links from Docker's data root into skep's, wherever that is. A new dockerd must not reach skep's data.
+unlink_data() {
+    for link in "$1"/volumes/* "$1"/containers/* "$1"/containers/*/*-json.log; do
+        target=$(readlink "$link") || continue
+        root=${target%"${link#"$1"}"}
+        # skep's package may have been purged first.
+        if [ "$root" != "$target" ] && { [ -e "$root/engine.lock" ] || [ "${root##*/}" = skep ]; }; then
+            rm -f "$link" || true
+        fi
+    done
 }
 
 # The program is about to go: so do containers, networks, mounts and rules. Data stay.

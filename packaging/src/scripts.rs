@@ -20,3 +20,28 @@ pub fn script_for(package: &str, occasion: &str) -> Result<Option<String>> {
     let exists = files().join(&name).exists();
     exists.then(|| script(&name)).transpose()
 }
+
+#[cfg(test)]
+mod tests {
+    use std::process::Command;
+
+    #[test]
+    fn only_links_into_a_data_root_of_skep_are_removed() {
+        let dir = tempfile::tempdir().unwrap();
+        let steps = r#"
+            mkdir -p docker/volumes docker/containers/b "a [disk]/volumes/ours" other/volumes/theirs
+            touch "a [disk]/engine.lock"
+            for path in volumes/ours containers/a containers/b/b-json.log; do ln -s "$PWD/a [disk]/$path" docker/$path; done
+            ln -s "$PWD/skep/volumes/purged" "$PWD/other/volumes/theirs" docker/volumes
+            unlink_data "$PWD/docker"
+            test -d "a [disk]/volumes/ours"
+            find docker -type l"#;
+        let script = super::script("service.sh").unwrap() + steps;
+        let output = Command::new("sh")
+            .args(["-ec", &script])
+            .current_dir(&dir)
+            .output()
+            .unwrap();
+        assert_eq!(output.stdout, b"docker/volumes/theirs\n", "{output:?}");
+    }
+}
