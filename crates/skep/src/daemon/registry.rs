@@ -73,6 +73,7 @@ pub async fn spawn(
         replicas.clone(),
     ));
     let (api, node) = (api.clone(), node.clone());
+    let data_root = config.engine.data_root.clone();
     tokio::spawn(stop.clone().run_until_cancelled_owned(async move {
         // Only managers know the swarm's users.
         while api.manager().is_err() {
@@ -80,7 +81,7 @@ pub async fn spawn(
         }
         api.images().set_registry(names(address, &node), tags);
         let status = api.facts.supervisor.register("registry replication");
-        let replicate = || replicas.keep(&status).map(Ok);
+        let replicate = || replicas.keep(&data_root, &status).map(Ok);
         tokio::join!(
             keep_serving(&settings, &security, &service),
             skep_supervisor::supervise(&status, &stop, replicate),

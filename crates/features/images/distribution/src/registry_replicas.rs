@@ -5,6 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
+use std::path::Path;
 use std::time::{Duration, Instant};
 
 use futures::TryStreamExt as _;
@@ -26,6 +27,8 @@ use crate::retries::Retries;
 const CHECK_INTERVAL: Duration = Duration::from_secs(300);
 /// A node that has been gone for this long counts as having lost its replicas.
 const LOST_AFTER: Duration = Duration::from_secs(900);
+/// In the data root: the list of [`PartialReplicas`].
+const PARTIAL_FILE: &str = "registry-partial-replicas.json";
 
 /// Replicates the repositories of this manager.
 #[derive(Debug)]
@@ -40,7 +43,6 @@ pub struct RegistryReplicas {
 }
 
 /// What is known of other nodes.
-#[derive(Default)]
 struct KnownCopies {
     held: HashSet<(String, Entry)>,
     partial: PartialReplicas,
@@ -65,8 +67,12 @@ impl RegistryReplicas {
     }
 
     /// Runs until dropped.
-    pub async fn keep(&self, status: &StatusHandle) {
-        let mut known = KnownCopies::default();
+    pub async fn keep(&self, data_root: &Path, status: &StatusHandle) {
+        let mut known = KnownCopies {
+            held: HashSet::new(),
+            partial: PartialReplicas::new(data_root.join(PARTIAL_FILE)),
+            away: BTreeMap::new(),
+        };
         let (mut store, mut deleting, mut replicating) =
             (None, Retries::default(), Retries::default());
         loop {
