@@ -83,6 +83,8 @@ pub async fn make(call: Call, volume: &str) -> Result<Response> {
     if let Some(node) = node_for(&call, volume, Search::Any).await? {
         return forward(call, &node, "volumes").await;
     }
+    // A missing volume has no labels, and would be reported as one without a destination.
+    call.api.engine.volumes().inspect(volume).await?;
     let target = target(&call, Some(volume), call.query.get("to")).await?;
     let (backups, volume) = (call.api.backups.clone(), volume.to_owned());
     answer(|progress, cancelled| async move {

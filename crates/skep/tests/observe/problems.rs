@@ -127,6 +127,8 @@ fn a_follower_lists_what_workers_and_the_leader_know() {
         copy_in(&cluster, &status(follower, "data"), "can take over")
     });
     await_output(follower, "volume inspect data", "no backup destination");
+    let refused = follower.skep(&["volume", "backup", "missing"]).refused();
+    assert!(refused.contains("no such volume"), "{refused}");
     cluster.hosts[standby].lose_power();
     await_problem(
         &cluster.hosts[0],
