@@ -181,9 +181,35 @@ fn is_valid(option: &str, value: &str) -> bool {
     match SCHEMA.get(option).copied() {
         Some("boolean") => boolean(value).is_some(),
         Some("number") => value.parse::<i64>().is_ok(),
+        // A plain number means seconds.
+        Some("duration") => {
+            value.parse::<i64>().is_ok() || skep_objects::go_duration::parse(value).is_ok()
+        }
         Some(_) => true,
         None => option
             .match_indices(['.', '['])
             .any(|(at, _)| SCHEMA.contains_key(&format!("{}*", &option[..=at]))),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn durations_and_nested_options_are_checked() {
+        for (option, value, is_valid) in [
+            ("middlewares.ratelimit.period", "1m30s", true),
+            ("middlewares.ratelimit.period", "90", true),
+            ("middlewares.ratelimit.period", "1d", false),
+            (
+                "middlewares.ratelimit.sourcecriterion.ipstrategy.depth",
+                "1",
+                true,
+            ),
+            ("middlewares.ratelimit.sourcecriterion.header", "a", false),
+            ("routers.observability.accesslogs", "false", true),
+            ("routers.observability.accesslog", "false", false),
+        ] {
+            assert_eq!(super::is_valid(option, value), is_valid, "{option}={value}");
+        }
     }
 }
