@@ -34,28 +34,9 @@ pub(super) fn branches(
     mut outer: Branch,
 ) -> Result<Vec<Branch>, LabelError> {
     let is_site = std::ptr::eq(block, site);
-    let mut sorted: Vec<(usize, (Scope, _), _)> = Vec::new();
-    for directive in block
-        .children()
-        .filter(|it| !is_site || it.name != "tls" && !it.name.starts_with('@'))
-    {
-        let name = if directive.name == "handle_path" {
-            "handle"
-        } else {
-            &directive.name
-        };
-        let rank = ORDER
-            .iter()
-            .position(|it| *it == name && (is_site || name != "handle"))
-            .ok_or_else(|| directive.error("unsupported directive"))?;
-        let matched = matchers::split(directive, site)?;
-        let before = sorted.iter().rposition(|(other, (scope, _), _)| {
-            *other < rank || *other == rank && !matched.0.precedes(scope)
-        });
-        sorted.insert(before.map_or(0, |at| at + 1), (rank, matched, directive));
-    }
     let mut all = Vec::new();
-    for (rank, (scope, words), directive) in sorted {
+    for (rank, (scope, words), directive) in sorted(block, site)? {
+        check_headers_unchanged(directive, &scope, &outer)?;
         let mut branch = outer.clone();
         branch.rules.extend(scope.rule.clone());
         branch.specificity += scope.path.as_ref().map_or(0, |it| it.len() as u64);
@@ -113,6 +94,76 @@ pub(super) fn branches(
         all.push(outer);
     }
     Ok(all)
+}
+
+/// A directive's position in [`ORDER`], its matcher and its other words.
+type Sorted<'a> = (usize, (Scope, &'a [String]), &'a Directive);
+
+fn sorted<'a>(block: &'a Directive, site: &Directive) -> Result<Vec<Sorted<'a>>, LabelError> {
+    let is_site = std::ptr::eq(block, site);
+    let mut sorted: Vec<Sorted<'a>> = Vec::new();
+    for directive in block
+        .children()
+        .filter(|it| !is_site || it.name != "tls" && !it.name.starts_with('@'))
+    {
+        let name = if directive.name == "handle_path" {
+            "handle"
+        } else {
+            &directive.name
+        };
+        let rank = ORDER
+            .iter()
+            .position(|it| *it == name && (is_site || name != "handle"))
+            .ok_or_else(|| directive.error("unsupported directive"))?;
+        let matched = matchers::split(directive, site)?;
+        let before = sorted.iter().rposition(|(other, (scope, _), _)| {
+            *other < rank || *other == rank && !matched.0.precedes(scope)
+        });
+        sorted.insert(before.map_or(0, |at| at + 1), (rank, matched, directive));
+    }
+    Ok(sorted)
+}
+
+/// Caddy matches the new value of a changed header, or the old one if it merges adjacent directives. Routes here are
+/// chosen before any change.
+fn check_headers_unchanged(
+    directive: &Directive,
+    scope: &Scope,
+    before: &Branch,
+) -> Result<(), LabelError> {
+    let mut changes = before.middlewares.iter().flat_map(request_changes);
+    match changes.find(|it| {
+        scope
+            .rule
+            .as_ref()
+            .is_some_and(|rule| reads(rule, &it.name))
+    }) {
+        Some(change) => Err(directive.error(format!(
+            "a matcher for {} after its request_header is not supported",
+            change.name
+        ))),
+        None => Ok(()),
+    }
+}
+
+fn request_changes(middleware: &Middleware) -> &[HeaderChange] {
+    match middleware {
+        Middleware::When(_, inner) => request_changes(inner),
+        Middleware::Headers { request, .. } => request,
+        _ => &[],
+    }
+}
+
+fn reads(rule: &Rule, header: &str) -> bool {
+    match rule {
+        Rule::All(rules) | Rule::Any(rules) => rules.iter().any(|it| reads(it, header)),
+        Rule::Not(rule) => reads(rule, header),
+        Rule::Host(_) | Rule::HostPattern(_) => header.eq_ignore_ascii_case("host"),
+        Rule::Header { name, .. } | Rule::HeaderPattern { name, .. } => {
+            header.eq_ignore_ascii_case(name)
+        }
+        _ => false,
+    }
 }
 
 fn conditional(middleware: Middleware, scope: Scope) -> Middleware {

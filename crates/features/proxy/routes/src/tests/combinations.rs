@@ -243,3 +243,26 @@ fn caddys_usual_websocket_matcher_and_real_ip_header_are_accepted() {
         assert_eq!(problems(&sites(&[service("a", &labels)])).len(), errors);
     }
 }
+
+#[test]
+fn a_caddy_matcher_for_a_changed_header_disables_the_site() {
+    for (matcher, change, errors) in [
+        ("header X-Team r*", "@m x-team blue", 1),
+        ("not header X-Team red", "-X-Team", 1),
+        ("host a.test", "Host b.test", 1),
+        ("header X-Team r*", "@m X-Other blue", 0),
+    ] {
+        let labels = [
+            ("caddy", "a.test"),
+            ("caddy.@m", matcher),
+            ("caddy.request_header", change),
+            ("caddy.respond", "@m 403"),
+            ("caddy.reverse_proxy", "{{upstreams 80}}"),
+        ];
+        assert_eq!(
+            problems(&sites(&[service("a", &labels)])).len(),
+            errors,
+            "{change}"
+        );
+    }
+}
