@@ -150,3 +150,36 @@ fn an_offline_expansion_waits_for_a_drain_and_snapshots_have_parameters() {
     update("--availability=active");
     await_node_expansion(&storage);
 }
+
+#[test]
+fn a_local_snapshot_is_restored_on_its_node_also_without_its_volume() {
+    let traits = Traits {
+        is_local: true,
+        ..Traits::default()
+    };
+    let (site, storage) = with_a_volume(traits, "");
+    let manager = &site.cluster.hosts[0];
+    let on_host5 = r#""AccessibleTopology":[{"Segments":{"node":"host5"}"#;
+    create(&site, "--topology-required node=host5 old");
+    await_text(&site, "old", on_host5);
+    manager
+        .skep(&["volume", "update", "--snapshot=monday", "old"])
+        .ok();
+    await_text(&site, "old", "@snapshot-");
+    let from = format!(
+        "--label skep.volume.from-snapshot={}",
+        storage.snapshots().pop_first().unwrap()
+    );
+    create(
+        &site,
+        &format!("{from} --topology-required node=host4 misplaced"),
+    );
+    await_text(&site, "misplaced", "its source is on a node outside");
+
+    docker(manager, "volume rm -f misplaced old");
+    create(
+        &site,
+        &format!("{from} --topology-preferred node=host4 restored"),
+    );
+    await_text(&site, "restored", on_host5);
+}

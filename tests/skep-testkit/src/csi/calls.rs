@@ -144,6 +144,11 @@ impl NodeDriver {
         }
         let mut state = self.shared.state.lock();
         state.calls.push(format!("{} CreateVolume", self.node));
+        let source = asked.volume_content_source.as_ref();
+        let home = source.and_then(|it| state.snapshots.get(&it.snapshot.as_ref()?.id)?.as_ref());
+        if home.is_some_and(|it| *it != self.node) {
+            return Err(Status::not_found("the snapshot is on another node"));
+        }
         let capacity_bytes = asked.capacity_range.map_or(0, |range| range.required_bytes);
         let mode = asked
             .volume_capabilities

@@ -37,7 +37,8 @@ pub(crate) struct State {
     /// How many volumes were ever made.
     made: usize,
     /// Their ids, which are the names of their folders.
-    snapshots: BTreeSet<String>,
+    /// By id, with their node if the storage is local.
+    snapshots: BTreeMap<String, Option<String>>,
     /// The drivers mount volumes in one step.
     has_no_staging: bool,
     traits: Traits,
@@ -160,7 +161,7 @@ impl Storage {
     }
 
     pub fn snapshots(&self) -> BTreeSet<String> {
-        self.state().snapshots.clone()
+        self.state().snapshots.keys().cloned().collect()
     }
 
     /// Calls that the specification forbids.

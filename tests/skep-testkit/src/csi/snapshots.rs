@@ -26,8 +26,11 @@ impl NodeDriver {
             asked.source_volume_id,
             format!("{pool}@snapshot-{}", asked.name),
         );
-        let is_new = self.with("CreateSnapshot", &source, |_, state, _| {
-            state.snapshots.insert(id.clone())
+        let is_new = self.with("CreateSnapshot", &source, |_, state, volume| {
+            state
+                .snapshots
+                .insert(id.clone(), volume.home.clone())
+                .is_none()
         })?;
         if is_new {
             let folder = &self.shared.folder;
@@ -51,6 +54,7 @@ impl NodeDriver {
             .lock()
             .snapshots
             .remove(&asked.snapshot_id)
+            .is_some()
         {
             std::fs::remove_dir_all(self.shared.folder.join(asked.snapshot_id))?;
         }

@@ -50,12 +50,12 @@ impl NodeControllers {
         }
     }
 
-    /// The best controller service for a volume that answers, except on the nodes in `full`.
+    /// The best controller service for a volume that answers, except on the nodes in `unfit`.
     async fn find(
         &self,
         view: &View,
         volume: &Volume,
-        full: &[String],
+        unfit: &[String],
     ) -> Result<Arc<Controller>, CallError> {
         let driver = requests::driver(volume).name;
         let mut error = CallError {
@@ -63,7 +63,7 @@ impl NodeControllers {
             is_final: false,
         };
         let nodes = topology::controller_nodes(view, volume).into_iter();
-        for node in nodes.filter(|it| !full.contains(it)) {
+        for node in nodes.filter(|it| !unfit.contains(it)) {
             let key = (driver.clone(), node);
             if let Some(known) = self.known.lock().get(&key) {
                 return Ok(known.clone());
@@ -115,15 +115,15 @@ impl Controllers for NodeControllers {
         call: &VolumeCall,
     ) -> Result<Answer, CallError> {
         let name = requests::driver(volume).name;
-        let mut full = Vec::new();
-        let mut controller = self.find(view, volume, &full).await?;
+        let mut unfit = Vec::new();
+        let mut controller = self.find(view, volume, &unfit).await?;
         let answer = match call {
             VolumeCall::Create => loop {
-                let answer = controller.create(view, volume, &mut full).await;
-                if !full.contains(&controller.node) {
+                let answer = controller.create(view, volume, &mut unfit).await;
+                if !unfit.contains(&controller.node) {
                     break answer;
                 }
-                match self.find(view, volume, &full).await {
+                match self.find(view, volume, &unfit).await {
                     Ok(next) => controller = next,
                     Err(_) => break answer,
                 }
@@ -154,12 +154,12 @@ impl Controller {
         self.driver.call(request).await
     }
 
-    /// Adds this node to `full` if it has no room on its own storage.
+    /// Adds this node to `unfit` if its own storage has no room, or lacks the snapshot.
     async fn create(
         &self,
         view: &View,
         volume: &Volume,
-        full: &mut Vec<String>,
+        unfit: &mut Vec<String>,
     ) -> Result<Answer, CallError> {
         if let Some(id) = requests::label(volume, requests::EXISTING_LABEL) {
             return Ok(Answer::Created(requests::existing(volume, id)));
@@ -179,14 +179,25 @@ impl Controller {
             is_final: refused.is_final && was_never_asked_for(volume),
             ..refused
         })?;
-        let answer = self.driver.call(request).await;
         let info = requests::node_info(view, &self.node, &requests::driver(volume).name);
-        if answer
-            .as_ref()
-            .is_err_and(|it| it.code == Code::ResourceExhausted)
-            && info.is_some_and(topology::is_topology_of_its_own)
+        let is_local = info.is_some_and(topology::is_topology_of_its_own);
+        let source = requests::source(view, volume).and_then(|it| it.volume_info.as_ref());
+        if is_local
+            && was_never_asked_for(volume)
+            && source.is_some_and(|it| topology::is_misplaced(volume, &it.accessible_topology))
         {
-            full.push(self.node.clone());
+            return Err(CallError {
+                text: "its source is on a node outside its required topology".to_owned(),
+                is_final: true,
+            });
+        }
+        let answer = self.driver.call(request).await;
+        if is_local
+            && answer
+                .as_ref()
+                .is_err_and(|it| matches!(it.code, Code::ResourceExhausted | Code::NotFound))
+        {
+            unfit.push(self.node.clone());
         }
         let answer = answer.map_err(|error| CallError {
             // No other volume has its name, so what is there was made by an earlier call.
