@@ -102,7 +102,7 @@ fn skep_keeps_running_when_dockers_disk_is_too_small_for_a_rollback() {
 #[test]
 fn a_host_is_migrated_from_another_file_system_and_storage_driver() {
     let host = on_another_file_system();
-    migrates_and_rolls_back(&host, "and Docker's data are on different file systems");
+    migrates_and_rolls_back(&host, "and Docker's data are on different mounts");
     kill_at_each_step(&host);
 }
 

@@ -70,3 +70,22 @@ fn a_task_that_keeps_failing_and_a_port_that_stays_closed_fail_the_migration() {
         assert!(text.contains(problem), "{said:?}");
     }
 }
+
+#[test]
+fn a_task_with_a_volume_gets_its_stop_signal_once() {
+    let mut swarm = SwarmHosts::start(1, &skep_testkit::dockerd().unwrap());
+    swarm.init("");
+    let script =
+        "trap 'echo signal >>/data/log' TERM; touch /data/log; while :; do sleep 9 & wait; done";
+    let line = format!(
+        "service create -d --stop-grace-period 3s --mount src=data,dst=/data {} sh -c",
+        swarm.image
+    );
+    swarm.fed(&line.split(' ').chain([script]).collect::<Vec<_>>(), b"");
+    swarm.await_tasks(0);
+    let said = swarm.adoption(0, &[]).output().unwrap();
+    assert!(said.status.success(), "{said:?}");
+    swarm.moved.extend([0]);
+    let log = swarm.host(0).data_root().join("volumes/data/_data/log");
+    assert_eq!(std::fs::read_to_string(log).unwrap(), "signal\n");
+}

@@ -105,7 +105,7 @@ impl<'a> Contents<'a> {
     pub fn finding(&self, copied: &[Content]) -> Result<Option<Finding>> {
         let why = match layers::driver(self.host) {
             _ if copied.iter().any(|it| !it.is_same_mount) => format!(
-                "{} and Docker's data are on different file systems",
+                "{} and Docker's data are on different mounts",
                 self.host.skep.display()
             ),
             _ if self.host.owners.is_some() => "Docker uses userns-remap".to_owned(),

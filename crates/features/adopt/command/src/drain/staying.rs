@@ -1,7 +1,8 @@
 //! Protects the tasks that stay on a host while it is migrated.
 //!
 //! The swarm replaces the tasks of a silent node elsewhere, on empty volumes, so the other nodes are paused. A dockerd that
-//! stops kills tasks after 10 seconds, so the node is drained first if one has a longer grace period.
+//! stops signals its tasks twice and kills them after 10 seconds, so the node is drained first if one writes local data or
+//! has a longer grace period.
 
 use std::time::{Duration, Instant};
 
@@ -28,7 +29,7 @@ pub(crate) fn protect(
     let longest = running(&tasks, id)
         .map(grace)
         .max()
-        .filter(|it| is_dockerd && *it > DOCKERD_GRACE);
+        .filter(|_| is_dockerd && running(&tasks, id).any(needs_drain));
     if longest.is_some() || running(&tasks, id).any(could_lose_data) {
         let nodes = engine.get("/nodes")?;
         if each(&nodes).count() > 1 {
@@ -98,7 +99,7 @@ pub(crate) fn findings(engine: &Api, id: &str) -> Result<Vec<Finding>> {
     if is_paused
         && staying
             .iter()
-            .any(|it| could_lose_data(it) || grace(it) > DOCKERD_GRACE)
+            .any(|it| could_lose_data(it) || needs_drain(it))
     {
         let advice = format!("Run `docker node update --availability active {id}`");
         found.push(Finding::blocker(
@@ -113,10 +114,18 @@ fn running<'v>(tasks: &'v Value, node: &'v str) -> impl Iterator<Item = &'v Valu
     each(tasks).filter(move |it| it["NodeID"] == node && it["Status"]["State"] == "running")
 }
 
+/// Some programs take a second stop signal as the order to exit without saving.
+fn needs_drain(task: &Value) -> bool {
+    let mut mounts = each(&task["Spec"]["ContainerSpec"]["Mounts"]);
+    let is_written = |it: &Value| {
+        matches!(text(it, "Type"), "volume" | "bind")
+            && it["ReadOnly"] != true
+            && !text(it, "Source").ends_with("/docker.sock")
+    };
+    grace(task) > DOCKERD_GRACE || mounts.any(is_written)
+}
+
 fn grace(task: &Value) -> Duration {
-    Duration::from_nanos(
-        task["Spec"]["ContainerSpec"]["StopGracePeriod"]
-            .as_u64()
-            .unwrap_or_default(),
-    )
+    let nanos = task["Spec"]["ContainerSpec"]["StopGracePeriod"].as_u64();
+    nanos.map_or(DOCKERD_GRACE, Duration::from_nanos)
 }
