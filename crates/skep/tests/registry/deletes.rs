@@ -186,6 +186,15 @@ fn the_layers_of_a_failed_replication_are_deleted_too(cluster: &Cluster) {
             json!({"mediaType": "text/plain", "digest": digest, "size": content.len()}),
         )
     };
+    let (unused, _) = upload(99);
+    eventually("a second endpoint has the blob", || {
+        let (status, _) = call(cluster, 2, "HEAD", &unused, "");
+        (status == "200").then_some(()).ok_or(status)
+    });
+    assert_eq!(call(cluster, 1, "DELETE", &unused, "").0, "202");
+    for at in 0..3 {
+        assert_eq!(call(cluster, at, "GET", &unused, "").0, "404");
+    }
     let (paths, blobs): (Vec<_>, Vec<_>) = (0..40).map(upload).unzip();
     let manifest = json!({"schemaVersion": 2, "mediaType": MANIFEST, "config": blobs[0], "layers": blobs[1..]}).to_string();
     let image = format!("manifests/{}", skep_image::digest_of(manifest.as_bytes()));
@@ -202,6 +211,9 @@ fn the_layers_of_a_failed_replication_are_deleted_too(cluster: &Cluster) {
             .ok_or(String::new())
     });
     await_copies(cluster, &image, 2);
+    for at in 0..3 {
+        assert_eq!(call(cluster, at, "DELETE", &paths[0], "").0, "405");
+    }
     assert_eq!(call(cluster, 1, "DELETE", &image, "").0, "202");
     for path in &paths {
         await_copies(cluster, path, 0);

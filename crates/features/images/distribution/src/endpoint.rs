@@ -13,7 +13,7 @@ use skep_node::SwarmNode;
 use skep_objects::reference::Reference;
 use skep_registry::{Access, Action, ErrorCode, Registry, RegistryError, Response};
 
-use crate::RegistryReplicas;
+use crate::{RegistryReplicas, blob_deletion};
 
 /// The registry with its access control.
 #[derive(Debug)]
@@ -78,10 +78,21 @@ impl RegistryEndpoint {
             }
             _ => None,
         };
+        let blob = blob_deletion::is_asked(method, path).then(|| path.to_owned());
         let response = self
             .registry
             .answer(request, &Rights(identity.as_ref()))
             .await;
+        // For a valid path, the registry gives these answers only after it has checked the client's role.
+        if let (Some(path), StatusCode::ACCEPTED | StatusCode::NOT_FOUND) =
+            (blob, response.status())
+        {
+            return match blob_deletion::forward(&self.node, &self.replicas.client, &path).await {
+                Ok(true) => skep_registry::accepted(),
+                Ok(false) => response,
+                Err(error) => error.response(),
+            };
+        }
         if let Some(change) = change {
             self.replicas.wake();
             let status = response.status().as_u16();

@@ -5,6 +5,7 @@
 //! - [`RegistryReplicas`]: replicates what was pushed to this manager.
 //! - [`replicate_built_images`]: replicates what was built on it.
 
+mod blob_deletion;
 mod built_images;
 mod deletions;
 mod endpoint;

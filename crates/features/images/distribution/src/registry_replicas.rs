@@ -36,7 +36,7 @@ pub struct RegistryReplicas {
     images: Images,
     node: SwarmNode,
     /// A client of this daemon's API, which leads to other nodes.
-    client: Client,
+    pub(crate) client: Client,
     /// On how many other nodes an image is to be.
     others: usize,
     changed: Notify,

@@ -82,3 +82,9 @@ impl RegistryError {
         response
     }
 }
+
+/// The response to a successful deletion.
+#[must_use]
+pub fn accepted() -> Response {
+    Answer::new(StatusCode::ACCEPTED).finish()
+}

@@ -80,6 +80,12 @@ pub struct RegistryError {
 }
 
 impl RegistryError {
+    /// The refusal to delete a blob before its manifests.
+    #[must_use]
+    pub fn blob_in_use() -> Self {
+        Self::unsupported("removing a blob that a manifest names")
+    }
+
     pub fn new(code: ErrorCode, message: impl Into<String>) -> Self {
         Self {
             code,

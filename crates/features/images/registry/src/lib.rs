@@ -25,7 +25,7 @@ mod tags;
 mod upload;
 
 pub use access::{Access, Action, Everything};
-pub use answer::{Body, Response};
+pub use answer::{Body, Response, accepted};
 pub use error::{ErrorCode, RegistryError};
 pub use registry::Registry;
 pub use shared_tags::SharedTags;

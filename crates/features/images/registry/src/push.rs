@@ -120,16 +120,16 @@ impl Registry {
         call.check(Action::Delete, &reference).await?;
         self.check_removes()?;
         let repository = reference.canonical_name();
+        // Another endpoint forwards its client's request with this parameter.
+        let is_by_replication = self.takes_copies && call.query.get("forwarded").is_none();
         let remove = |it: &mut Repository| {
-            let is_loose = it.release_blob(digest, self.takes_copies);
+            let is_loose = it.release_blob(digest, is_by_replication);
             (is_loose, it.has_blob(digest))
         };
         let removed = self.images.remove_pushed(&repository, remove);
         match removed.map_err(|error| RegistryError::of_image(ErrorCode::Unknown, &error))? {
             (true, false) => Ok(Answer::new(StatusCode::ACCEPTED).finish()),
-            (_, true) => Err(RegistryError::unsupported(
-                "removing a blob that a manifest names",
-            )),
+            (_, true) => Err(RegistryError::blob_in_use()),
             (false, false) => {
                 let why = format!("blob {digest} is not in {name}");
                 Err(RegistryError::new(ErrorCode::BlobUnknown, why))
