@@ -7,6 +7,8 @@ use crate::swarmkit::{ContainerSpec, ImageResolution, TaskSpec, task_spec::Runti
 pub const RESOLVE_IMAGE_HEADER: &str = "x-skep-resolve-image";
 /// A service's image as its stack file has it.
 pub const STACK_IMAGE_LABEL: &str = "com.docker.stack.image";
+/// Part of the warning for an update whose image cannot be resolved. The command line looks for it.
+pub const NOT_APPLIED: &str = "the update is not applied";
 
 impl ContainerSpec {
     /// How the digest was found, if a name was resolved.

@@ -55,6 +55,7 @@ const OPERATOR: &[&str] = &[
     "GET distribution/**/json",
     "POST services/create",
     "POST services/*/update",
+    "POST services/*/check-image",
     "POST services/*/rebalance",
     "DELETE services/*",
     "POST certificates/import",

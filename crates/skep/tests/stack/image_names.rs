@@ -291,7 +291,7 @@ fn an_update_to_a_name_that_no_node_resolves_stops_no_task() {
     let mistyped = format!("db@sha256:{}", "a".repeat(64));
     for (client, image) in [Host::docker, Host::skep]
         .into_iter()
-        .flat_map(|it| [(it, "db:2"), (it, &mistyped)])
+        .flat_map(|it| [(it, "db:2"), (it, &mistyped), (it, &mistyped[3..])])
     {
         let update =
             format!("service update --image {image} --args false --publish-add 8080:80 db");
@@ -310,7 +310,12 @@ fn an_update_to_a_name_that_no_node_resolves_stops_no_task() {
     assert_ne!(runs(&cluster, "db", &[1]), before);
     build(first, "db:2", 2);
     docker("service update -d --image db:2 db");
-    runs(&cluster, "db", &[2]);
+    let before = runs(&cluster, "db", &[2]);
+    let said = run(Host::skep, first, "service update -d --image db:9 db");
+    assert!(!said.contains("Each node"), "{said}");
+    docker("service rollback -d db");
+    assert_eq!(runs(&cluster, "db", &[2]), before);
+    an_id_is_applied_once_the_node_has_it(&cluster);
 
     // A digest that neither this manager nor the service's node has.
     build(&cluster.hosts[1], "db:4", 4);
@@ -332,4 +337,57 @@ fn an_update_to_a_name_that_no_node_resolves_stops_no_task() {
     run(Host::docker, worker, &format!("rmi {name}"));
     docker(&format!("service update -d --image {name} db"));
     runs(&cluster, "db", &[3]);
+}
+
+fn an_id_is_applied_once_the_node_has_it(cluster: &Cluster) {
+    let client = &cluster.hosts[0];
+    for (builder, version, running) in [(1, 5, 2), (3, 6, 6)] {
+        build(&cluster.hosts[builder], "other", version);
+        let id = cluster.hosts[builder]
+            .docker(&["images", "-q", "--no-trunc", "other"])
+            .ok();
+        let said = run(
+            Host::docker,
+            client,
+            &format!("service update -d --image {} db", id.trim()),
+        );
+        assert_eq!(
+            said.contains("has no image with this ID"),
+            version != running,
+            "{said}"
+        );
+        runs(cluster, "db", &[running]);
+    }
+}
+
+#[test]
+fn a_dry_run_names_the_update_that_would_not_be_applied() {
+    let cluster = Cluster::standard()
+        .start(env!("CARGO_BIN_EXE_skep"))
+        .unwrap();
+    let client = &cluster.hosts[0];
+    let file = cluster.dir().join("stack.yml");
+    let deploy = |image: &str, flag: &str| {
+        std::fs::write(&file, format!("services:\n  db:\n    image: {image}\n")).unwrap();
+        client.skep(&["stack", "deploy", flag, "-c", file.to_str().unwrap(), "s"])
+    };
+    build(client, "db:1", 1);
+    build(&cluster.hosts[1], "db:2", 2);
+    deploy("db:1", "--detach=false").ok();
+    let mistyped = format!("db@sha256:{}", "a".repeat(64));
+    for image in ["db:2", "db:3", &mistyped, &mistyped[3..]] {
+        let plan = deploy(image, "--dry-run");
+        let is_applied = image == "db:2";
+        assert_ne!(
+            plan.stderr.contains("is not applied"),
+            is_applied,
+            "{plan:?}"
+        );
+        assert_eq!(
+            plan.ok().contains("update service s_db"),
+            is_applied,
+            "{image}"
+        );
+    }
+    assert!(service(client, "s_db")["UpdateStatus"].is_null());
 }

@@ -7,6 +7,7 @@ mod configs;
 pub mod engines;
 mod feed;
 mod filters;
+mod image_check;
 mod log_subscription;
 mod logs;
 pub mod lookup;

@@ -39,6 +39,24 @@ pub async fn pin(
     spec: &mut ServiceSpec,
     current: Option<&ServiceSpec>,
 ) -> Vec<String> {
+    set_image(call, spec, current, true).await
+}
+
+/// The same for a dry run, which copies no image.
+pub async fn preview(
+    call: &Call,
+    spec: &mut ServiceSpec,
+    current: Option<&ServiceSpec>,
+) -> Vec<String> {
+    set_image(call, spec, current, false).await
+}
+
+async fn set_image(
+    call: &Call,
+    spec: &mut ServiceSpec,
+    current: Option<&ServiceSpec>,
+    copies: bool,
+) -> Vec<String> {
     let keeps_tasks =
         current.is_some_and(|it| what_replaces_tasks(it) == what_replaces_tasks(spec));
     let old_task = current.and_then(|it| it.task.as_ref());
@@ -97,7 +115,7 @@ pub async fn pin(
         ));
     }
     let same = old.filter(|it| it.image_digest() == Some(&found.digest));
-    if found.is_built_elsewhere && same.is_none() {
+    if copies && found.is_built_elsewhere && same.is_none() {
         warnings.extend(copy_here(call, &wanted.name, &found.digest).await);
     }
     store(call, new, wanted, &found, same);

@@ -25,6 +25,7 @@ pub async fn route(call: Call, path: &[&str]) -> Result<Response> {
         ("GET", ["services", id]) => inspect(&call, id).await,
         ("DELETE", ["services", id]) => remove(&call, id).await,
         ("POST", ["services", id, "update"]) => update(call, id).await,
+        ("POST", ["services", id, "check-image"]) => super::image_check::check(&call, id).await,
         ("POST", ["services", id, "rebalance"]) => rebalance::service(&call, id).await,
         ("GET", ["services", id, "logs"]) => logs::of_service(&call, id).await,
         ("GET", ["services", id, "names"]) => names(&call, id).await,

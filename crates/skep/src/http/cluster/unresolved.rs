@@ -3,11 +3,13 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use http::Request;
+use http::{Request, StatusCode};
 use skep_image::RegistryAuth;
-use skep_objects::reference::{Reference, is_digest, is_hex_id};
+use skep_objects::reference::Reference;
+use skep_objects::service_image::NOT_APPLIED;
 use skep_objects::swarmkit::{
-    ImageResolution, Service, ServiceSpec, TaskState, service_spec::Mode,
+    ContainerSpec, ImageResolution, Service, ServiceSpec, TaskSpec, TaskState, node_status::State,
+    service_spec::Mode,
 };
 
 use crate::http::call::Call;
@@ -17,6 +19,8 @@ use crate::http::tunnel;
 const ASKED_NODES: usize = 3;
 /// Longer than a node waits for a registry.
 const NODE_TIMEOUT: Duration = Duration::from_secs(130);
+const INSPECT_TIMEOUT: Duration = Duration::from_secs(10);
+const SHORT_ID: usize = 12;
 
 /// Call it after [`super::pin::pin`]. Returns the warning for the client if the image is kept.
 pub async fn keep_current_image(
@@ -25,29 +29,97 @@ pub async fn keep_current_image(
     current: &Service,
 ) -> Option<String> {
     let is_job = matches!(spec.mode, Some(Mode::ReplicatedJob(_) | Mode::GlobalJob(_)));
-    let old = current.spec.as_ref()?.task.as_ref()?.container_spec()?;
+    let (old_task, task) = (current.spec.as_ref()?.task.as_ref()?, spec.task.as_mut()?);
+    let constraints = |it: &TaskSpec| it.placement.clone().unwrap_or_default().constraints;
+    let may_move = constraints(old_task) != constraints(task);
+    let (old, new) = (old_task.container_spec()?, task.container_spec_mut()?);
     let kept = &old.image;
-    let new = spec.task.as_mut()?.container_spec_mut()?;
     let is_known = new.resolved().is_some()
+        || new.image == *kept
         || new
             .image_digest()
             .is_some_and(|it| Some(it) == old.image_digest());
-    let is_exact = is_known || is_hex_id(&new.image) || is_digest(&new.image);
-    let parse = |image: &str| Reference::parse(image).ok().map(Reference::or_latest);
-    let name = parse(&new.image)?;
-    if is_job
-        || is_exact
-        || parse(kept).as_ref() == Some(&name)
-        || !call.api.swarm.hands_images_on()
-    {
+    if is_job || is_known || !call.api.swarm.hands_images_on() {
         return None;
     }
-    let (reference, name) = (&name, name.familiar());
+    let nodes = nodes_running(call, current)?;
+    let (name, why) = if is_id(&new.image) {
+        (
+            new.image.clone(),
+            missing_id(call, &new.image, nodes, may_move).await?,
+        )
+    } else {
+        let parse = |image: &str| Reference::parse(image).ok().map(Reference::or_latest);
+        let name = parse(&new.image).filter(|it| Some(it) != parse(kept).as_ref())?;
+        (
+            name.familiar(),
+            missing_name(call, &name, new, &nodes).await?,
+        )
+    };
+    new.image_resolution = Some(ImageResolution {
+        has_failed: true,
+        ..ImageResolution::default()
+    });
+    Some(format!(
+        "image {name} cannot be resolved, so {NOT_APPLIED} and the service keeps {kept}: {why}"
+    ))
+}
+
+/// Whole, or shortened as in `docker images`.
+fn is_id(image: &str) -> bool {
+    let digits = image.strip_prefix("sha256:").unwrap_or(image);
+    digits.len() >= SHORT_ID && digits.bytes().all(|it| it.is_ascii_hexdigit())
+}
+
+/// An id cannot be pulled, so each node of the service needs the image. With new constraints, any node may be the right one.
+async fn missing_id(
+    call: &Call,
+    id: &str,
+    mut nodes: BTreeSet<String>,
+    may_move: bool,
+) -> Option<String> {
+    let view = call.api.swarm.view().ok()?;
+    if may_move {
+        let ready = view.nodes().filter(|it| {
+            it.status
+                .as_ref()
+                .is_some_and(|it| it.state() == State::Ready)
+        });
+        nodes = ready.map(|it| it.id.clone()).collect();
+    }
+    let lookups = nodes.iter().map(|node| async move {
+        let asked = tunnel::ask(
+            &call.api.swarm,
+            node,
+            Request::get(format!("/v1.41/images/{id}/json")),
+        );
+        let answer = tokio::time::timeout(INSPECT_TIMEOUT, asked).await;
+        Some((node, answer.ok()?.ok()?.0 == StatusCode::NOT_FOUND))
+    });
+    let answers = futures::future::join_all(lookups).await;
+    let (lacking, others): (Vec<_>, Vec<_>) =
+        answers.into_iter().flatten().partition(|(_, lacks)| *lacks);
+    let node = view.node(lacking.first()?.0)?.description.as_ref()?;
+    (!may_move || others.is_empty()).then(|| {
+        format!(
+            "node {} has no image with this ID, and can get an image only by its name",
+            node.hostname
+        )
+    })
+}
+
+/// Returns why a name cannot be resolved, if neither this manager nor the nodes can.
+async fn missing_name(
+    call: &Call,
+    reference: &Reference,
+    new: &ContainerSpec,
+    nodes: &BTreeSet<String>,
+) -> Option<String> {
+    let name = reference.familiar();
     let auth = new.pull_options.as_ref().map(|it| it.registry_auth.clone());
     let auth = auth
         .or_else(|| call.api.swarm.registry_credentials(&name))
         .unwrap_or_default();
-    let nodes = nodes_running(call, current)?;
     if let Some(digest) = reference.digest() {
         let auth = RegistryAuth::decode(&auth).unwrap_or_default();
         let lookup = call.api.images().describe(reference, digest, &auth);
@@ -59,14 +131,7 @@ pub async fn keep_current_image(
         .iter()
         .take(ASKED_NODES)
         .map(|node| Box::pin(look_up(call, node, &name, &auth)));
-    let why = futures::future::select_ok(lookups).await.err()?;
-    new.image_resolution = Some(ImageResolution {
-        has_failed: true,
-        ..ImageResolution::default()
-    });
-    Some(format!(
-        "image {name} cannot be resolved, so the update is not applied and the service keeps {kept}: {why}"
-    ))
+    futures::future::select_ok(lookups).await.err()
 }
 
 /// None if no task runs, so that there is nothing to protect.

@@ -1,6 +1,6 @@
 //! `service create`.
 
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::values::tagged;
 use super::{progress, spec};
@@ -41,12 +41,7 @@ pub(super) async fn run(context: &Context, matches: &Matches) -> Result<(), CliE
             &headers,
         )
         .await?;
-    let warnings = answer["Warnings"]
-        .as_array()
-        .into_iter()
-        .flatten()
-        .filter_map(|warning| warning.as_str());
-    for warning in warnings.map(str::to_owned).chain(warning) {
+    for warning in daemon_warnings(&answer).map(str::to_owned).chain(warning) {
         eprintln!("{warning}");
     }
     let id = text(&answer, "/ID");
@@ -74,4 +69,24 @@ pub(crate) fn unpinned(image: &str) -> String {
     format!(
         "image {image} could not be accessed on a registry to record\nits digest. Each node will access {image} independently,\npossibly leading to different nodes running different\nversions of the image.\n"
     )
+}
+
+/// The warnings for an update. The client's own, that each node will resolve the image, holds only if it is applied.
+pub(crate) fn warnings(answer: &Value, unpinned: Option<String>) -> Vec<String> {
+    let own = unpinned.filter(|_| is_applied(answer));
+    own.into_iter()
+        .chain(daemon_warnings(answer).map(str::to_owned))
+        .collect()
+}
+
+pub(crate) fn is_applied(answer: &Value) -> bool {
+    !daemon_warnings(answer).any(|it| it.contains(skep_objects::service_image::NOT_APPLIED))
+}
+
+fn daemon_warnings(answer: &Value) -> impl Iterator<Item = &str> {
+    answer["Warnings"]
+        .as_array()
+        .into_iter()
+        .flatten()
+        .filter_map(Value::as_str)
 }

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 use skep_client::{escape, url};
 
-use super::create::{stored_auth, unpinned};
+use super::create::{stored_auth, unpinned, warnings};
 use super::progress::Rollback;
 use super::{progress, update_spec};
 use crate::cmd::objects::text;
@@ -31,6 +31,7 @@ pub(super) async fn run(context: &Context, matches: &Matches) -> Result<(), CliE
     let image = text(&spec, "/TaskTemplate/ContainerSpec/Image").to_owned();
     let with_auth = matches.flag("with-registry-auth");
     let auth = service_auth_header(context, &image, with_auth)?;
+    let mut warning = None;
     if matches.given("image") && !matches.flag("no-resolve-image") {
         match pinned_image(context, &image, &auth).await {
             Some((pinned, platforms)) => {
@@ -39,7 +40,7 @@ pub(super) async fn run(context: &Context, matches: &Matches) -> Result<(), CliE
                     spec["TaskTemplate"]["Placement"]["Platforms"] = json!(platforms);
                 }
             }
-            None => eprintln!("{}", unpinned(&image)),
+            None => warning = Some(unpinned(&image)),
         }
     }
     let query: &[(&str, &str)] = if with_auth {
@@ -57,6 +58,7 @@ pub(super) async fn run(context: &Context, matches: &Matches) -> Result<(), CliE
             matches.given("image").then_some(&image),
             !matches.flag("no-resolve-image"),
         ),
+        warning,
     )
     .await?;
     println!("{name}");
@@ -87,6 +89,7 @@ async fn roll_back(
         &service["Spec"],
         &[&[("rollback", "previous")], more].concat(),
         &[],
+        None,
     )
     .await?;
     println!("{name}");
@@ -175,7 +178,7 @@ async fn scale_one(context: &Context, name: &str, count: u64) -> Result<String, 
             "scale can only be used with replicated or replicated-job mode",
         ));
     }
-    send(context, &service, &spec, &[], &[]).await?;
+    send(context, &service, &spec, &[], &[], None).await?;
     Ok(text(&service, "/ID").to_owned())
 }
 
@@ -195,16 +198,12 @@ async fn send(
     spec: &Value,
     query: &[(&str, &str)],
     headers: &[(&str, &str)],
+    unpinned: Option<String>,
 ) -> Result<(), CliError> {
     let path = format!("/services/{}", text(service, "/ID"));
     let update = Update::of(&path, service).query(query).headers(headers);
     let answer = update.send(context, spec).await?;
-    for warning in answer["Warnings"]
-        .as_array()
-        .into_iter()
-        .flatten()
-        .filter_map(Value::as_str)
-    {
+    for warning in warnings(&answer, unpinned) {
         eprintln!("{warning}");
     }
     Ok(())

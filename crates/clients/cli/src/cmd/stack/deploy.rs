@@ -6,9 +6,10 @@ use serde_json::Value;
 use skep_client::escape;
 
 use super::digests::Digests;
+use super::dry_run::DryRun;
 use super::remove::list;
 use super::services::{Deployment, ImageResolution};
-use super::{checked_name, digests, files, load_options, of_stack, plan, prune, volumes};
+use super::{checked_name, digests, files, load_options, of_stack, prune, volumes};
 use crate::cmd::label_warnings;
 use crate::cmd::objects::text;
 use crate::cmd::service::{Rollback, wait};
@@ -44,21 +45,13 @@ pub(super) async fn run(context: &Context, matches: &Matches) -> Result<(), CliE
         label_warnings::of_stack(&stack)
             .iter()
             .for_each(|warning| eprintln!("{warning}"));
-        let with_auth = matches.flag("with-registry-auth");
-        let digests =
-            digests::of_deployed_images(context, name, &stack, with_auth, SERVICES_TIMEOUT).await?;
-        let always = resolve == ImageResolution::Always;
-        let changes = plan::changes(
+        let dry_run = DryRun {
             context,
-            name,
-            &stack,
-            matches.flag("prune"),
-            &digests,
-            always,
-        )
-        .await?;
-        changes.iter().for_each(|change| println!("{change}"));
-        return Ok(());
+            with_auth: matches.flag("with-registry-auth"),
+            prunes: matches.flag("prune"),
+            always_resolves: resolve == ImageResolution::Always,
+        };
+        return dry_run.print(name, &stack, SERVICES_TIMEOUT).await;
     }
     let options = DeployOptions {
         resolve,

@@ -4,6 +4,7 @@ mod dependencies;
 mod deploy;
 mod differences;
 mod digests;
+mod dry_run;
 mod files;
 mod list;
 mod plan;

@@ -1,4 +1,4 @@
-//! `stack deploy --dry-run`: what a deployment would do.
+//! What a deployment would do, for its dry run and the dashboard.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -43,6 +43,16 @@ fn change(verb: &'static str, kind: &'static str, name: &str, why: &str) -> Chan
         kind,
         name: name.to_owned(),
         why: why.to_owned(),
+    }
+}
+
+/// For a service whose update the daemon would not apply.
+pub(super) fn keep_service(changes: &mut [Change], name: &str, why: &str) {
+    if let Some(found) = changes
+        .iter_mut()
+        .find(|it| it.kind == "service" && it.name == name)
+    {
+        *found = change("keep", "service", name, why);
     }
 }
 

@@ -8,7 +8,7 @@ use super::digests::Digests;
 use super::remove::list;
 use super::{dependencies, files, of_stack};
 use crate::cmd::objects::text;
-use crate::cmd::service::{stored_auth, tagged, unpinned};
+use crate::cmd::service::{stored_auth, tagged, unpinned, warnings};
 use crate::cmd::versioned::Update;
 use crate::compose::{IMAGE_LABEL, Stack};
 use crate::context::Context;
@@ -129,7 +129,7 @@ impl Deployment<'_> {
                 &headers,
             )
             .await?;
-        self.print_warnings(&answer);
+        self.print_warnings(&answer, None);
         Ok(text(&answer, "/ID").to_owned())
     }
 
@@ -146,9 +146,10 @@ impl Deployment<'_> {
         let is_changed = was != image;
         let looks_up = self.resolve == ImageResolution::Always
             || (self.resolve == ImageResolution::Changed && is_changed);
+        let mut warning = None;
         if looks_up {
             if !self.pin(&mut spec, image, auth).await {
-                self.context.warn(&unpinned(&tagged(image)));
+                warning = Some(unpinned(&tagged(image)));
                 if !is_changed && self.digests.contains_key(image) {
                     // The registry had little time. That is no reason to replace tasks.
                     keep_image(&mut spec, service);
@@ -163,7 +164,7 @@ impl Deployment<'_> {
         let path = format!("/services/{id}");
         let headers = self.headers(auth, image, looks_up);
         let update = Update::of(&path, service).headers(&headers);
-        self.print_warnings(&update.send(self.context, &spec).await?);
+        self.print_warnings(&update.send(self.context, &spec).await?, warning);
         Ok(id.to_owned())
     }
 
@@ -198,10 +199,9 @@ impl Deployment<'_> {
         )
     }
 
-    fn print_warnings(&self, answer: &Value) {
-        let warnings = answer["Warnings"].as_array().into_iter().flatten();
-        for warning in warnings.filter_map(Value::as_str) {
-            self.context.warn(warning);
+    fn print_warnings(&self, answer: &Value, unpinned: Option<String>) {
+        for warning in warnings(answer, unpinned) {
+            self.context.warn(&warning);
         }
     }
 }

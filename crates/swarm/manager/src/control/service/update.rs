@@ -12,6 +12,8 @@ use skep_store::Tx;
 use super::{Answer, check, find, is_job};
 use crate::control::{error::ControlError, replicated_volume, validate::validate_service_spec};
 
+const NOT_APPLIED: &str = "update not applied";
+
 /// Replaces a service's spec, or restores the previous one.
 pub fn update(tx: &mut Tx, request: UpdateServiceRequest) -> Answer<UpdateServiceResponse> {
     let rollback = request.rollback() == Rollback::Previous;
@@ -97,19 +99,24 @@ fn show_as_paused(service: &mut Service, image: &str, now: Timestamp) {
         state: UpdateState::Paused.into(),
         started_at: Some(now),
         completed_at: None,
-        message: format!("update not applied, because image {image} cannot be resolved"),
+        message: format!("{NOT_APPLIED}, because image {image} cannot be resolved"),
     });
 }
 
 fn roll_back(service: &mut Service, now: Timestamp) -> Answer<()> {
-    let Some(previous) = service.previous_spec.take() else {
-        let text = format!("service {} does not have a previous spec", service.id);
-        return Err(ControlError::Precondition(text));
-    };
-    let version = service.previous_spec_version.take();
-    service.previous_spec = service.spec.replace(previous);
-    service.previous_spec_version = service.spec_version.take();
-    service.spec_version = version;
+    // `update || rollback` must not undo the update before the one that was not applied.
+    let status = service.update_status.as_ref();
+    if !status.is_some_and(|it| it.message.starts_with(NOT_APPLIED)) {
+        let Some(previous) = service.previous_spec.take() else {
+            let text = format!("service {} does not have a previous spec", service.id);
+            return Err(ControlError::Precondition(text));
+        };
+        service.previous_spec = service.spec.replace(previous);
+        std::mem::swap(
+            &mut service.spec_version,
+            &mut service.previous_spec_version,
+        );
+    }
     service.update_status = Some(UpdateStatus {
         state: UpdateState::RollbackStarted.into(),
         started_at: Some(now),

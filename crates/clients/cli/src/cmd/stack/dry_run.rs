@@ -1,0 +1,105 @@
+//! `stack deploy --dry-run`: prints the plan, with the warnings that the deployment would give.
+
+use std::time::Duration;
+
+use futures::future::try_join_all;
+use serde_json::Value;
+use skep_client::url;
+
+use super::{digests, of_stack, plan, remove};
+use crate::cmd::objects::text;
+use crate::cmd::service::{is_applied, warnings};
+use crate::compose::{IMAGE_LABEL, Stack};
+use crate::context::Context;
+use crate::error::CliError;
+use crate::opts::service_auth_header;
+
+pub(super) struct DryRun<'a> {
+    pub context: &'a Context,
+    pub with_auth: bool,
+    pub prunes: bool,
+    pub always_resolves: bool,
+}
+
+impl DryRun<'_> {
+    pub async fn print(
+        &self,
+        name: &str,
+        stack: &Stack,
+        timeout: Duration,
+    ) -> Result<(), CliError> {
+        let deployed = remove::list(self.context, "/services", &of_stack(name)).await?;
+        let (digests, checks) = futures::try_join!(
+            digests::of_deployed_images(self.context, name, stack, self.with_auth, timeout),
+            try_join_all(
+                stack
+                    .services
+                    .iter()
+                    .map(|it| self.check_image(it, &deployed))
+            ),
+        )?;
+        let mut changes = plan::changes(
+            self.context,
+            name,
+            stack,
+            self.prunes,
+            &digests,
+            self.always_resolves,
+        )
+        .await?;
+        for (spec, answer) in stack.services.iter().zip(checks) {
+            warnings(&answer, None)
+                .iter()
+                .for_each(|it| eprintln!("{it}"));
+            if !is_applied(&answer) {
+                plan::keep_service(
+                    &mut changes,
+                    text(spec, "/Name"),
+                    "its new image cannot be resolved",
+                );
+            }
+        }
+        changes.iter().for_each(|change| println!("{change}"));
+        Ok(())
+    }
+
+    /// What the daemon would answer to the update of a service, as far as it depends on the image.
+    async fn check_image(&self, spec: &Value, deployed: &[Value]) -> Result<Value, CliError> {
+        let image = text(spec, "/TaskTemplate/ContainerSpec/Image");
+        let known = deployed
+            .iter()
+            .find(|it| it["Spec"]["Name"] == spec["Name"]);
+        let Some(service) =
+            known.filter(|it| self.always_resolves || it["Spec"]["Labels"][IMAGE_LABEL] != image)
+        else {
+            return Ok(Value::Null);
+        };
+        let constraints = spec["TaskTemplate"]["Placement"]["Constraints"]
+            .as_array()
+            .into_iter()
+            .flatten();
+        let mut query = vec![("image", image)];
+        query.extend(constraints.filter_map(|it| Some(("constraint", it.as_str()?))));
+        let path = url(
+            &format!("/services/{}/check-image", text(service, "/ID")),
+            &query,
+        );
+        let auth = service_auth_header(self.context, image, self.with_auth)?;
+        let headers = [("x-registry-auth", auth.as_str())];
+        match self
+            .context
+            .client
+            .json_with(http::Method::POST, &path, None, &headers)
+            .await
+        {
+            // dockerd and earlier releases have no such route, and apply any update.
+            Err(error) if matches!(error.status, Some(404 | 501)) => Ok(Value::Null),
+            // A viewer may see the plan.
+            Err(error) if error.status == Some(403) => {
+                eprintln!("image {image} was not checked: {error}");
+                Ok(Value::Null)
+            }
+            answer => answer,
+        }
+    }
+}
