@@ -126,10 +126,7 @@ impl Sessions {
             &*self.engine,
             &self.supervisor,
         );
-        let services = self.services.run_session(ManagerSession {
-            channel: session.channel(),
-            id: session.id().to_owned(),
-        });
+        let services = self.run_services(&session, addr.is_some());
         let run = session.run(
             &self.worker,
             &self.services,
@@ -153,6 +150,20 @@ impl Sessions {
             () = local => SessionError::DescriptionChanged,
             () = self.machine_changed() => SessionError::DescriptionChanged,
         }
+    }
+
+    fn run_services(
+        &self,
+        session: &Session,
+        is_remote: bool,
+    ) -> impl Future<Output = std::convert::Infallible> + use<'_> {
+        let dialer = self.local.borrow().clone().filter(|_| is_remote);
+        let local = dialer.and_then(|it| skep_rpc::connect_local(&it).ok());
+        let session = ManagerSession {
+            channel: session.channel(),
+            id: session.id().to_owned(),
+        };
+        self.services.run_session(session, local)
     }
 
     /// Returns when the machine's description changes because its plugins have changed.
