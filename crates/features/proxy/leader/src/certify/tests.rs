@@ -318,3 +318,20 @@ async fn a_record_that_cannot_be_decoded_is_kept_and_nothing_is_ordered_in_its_p
         assert!(is_reported, "{name}");
     }
 }
+
+#[tokio::test]
+async fn a_failed_query_is_repeated_with_backoff_until_it_succeeds() {
+    let store = Store::in_memory();
+    let mut certifier = Certifier::new(store.clone(), FrontStates::new(store));
+    for (failures, seconds) in [(1, 60), (2, 120), (3, 240)] {
+        let begun = now();
+        let key = certifier.query("a".to_owned(), async { Err("refused".to_owned()) });
+        certifier.finish_jobs().await.unwrap();
+        assert_eq!(certifier.failed_queries[&key].1, failures);
+        let due = certifier.next_queries.remove(&key).unwrap();
+        assert!((begun..=now()).contains(&(due - seconds)));
+    }
+    certifier.query("a".to_owned(), async { Ok(i64::MAX) });
+    certifier.finish_jobs().await.unwrap();
+    assert!(certifier.failed_queries.is_empty());
+}
