@@ -73,17 +73,19 @@ pub(crate) fn link(
     };
     // Two stacks may each have a service of this name, and a route's backend may have it too.
     let is_ambiguous = host != peer.name && builder.settings.peers.iter().any(|it| it.name == host);
-    if is_ambiguous
-        || scheme == Scheme::Https
-        || builder
-            .sites
-            .backends
-            .get(authority)
-            .is_some_and(|it| *it != backend)
-        || authority == peer.name
-    {
-        options.backend = Some(format!("{}:{port}/auth", peer.name));
-    }
+    let name = match authority == peer.name {
+        true => format!("{authority}:{port}"),
+        false => authority.to_owned(),
+    };
+    let is_taken = builder
+        .sites
+        .backends
+        .get(&name)
+        .is_some_and(|it| *it != backend);
+    options.backend = match is_ambiguous || is_taken || scheme == Scheme::Https {
+        true => Some(format!("{}:{port}/auth", peer.name)),
+        false => Some(name).filter(|it| it != authority),
+    };
     builder.backend(
         options.backend.as_deref().unwrap_or(authority),
         backend,

@@ -130,20 +130,10 @@ impl Middleware {
         }
     }
 
-    /// Whether release be4ad317 served its routes without it.
-    pub(super) fn was_ignored(&self) -> bool {
-        matches!(self, Self::CircuitBreaker(_) | Self::ResponseLimit(_))
-    }
-
-    /// Whether release be4ad317 cannot decode it, or would ask another auth service.
-    pub(super) fn is_extension(&self) -> bool {
-        match self {
-            Self::ClientCertificate(_) | Self::Respond { .. } | Self::When(..) => true,
-            Self::ForwardAuth { options, .. } => {
-                options.backend.is_some() || options.max_body_bytes.is_some()
-            }
-            _ => false,
-        }
+    /// It applies to no request, but disables its route on nodes of release be4ad317.
+    #[must_use]
+    pub fn version_check() -> Self {
+        Self::When(Rule::Any(Vec::new()), Box::new(Self::status(404)))
     }
 }
 

@@ -62,3 +62,23 @@ fn a_route_with_a_newer_middleware_is_disabled_for_older_nodes() {
     );
     assert_eq!(serde_json::from_value::<Route>(sent).unwrap(), route);
 }
+
+#[test]
+fn older_nodes_get_the_backend_of_a_forward_auth_in_its_address() {
+    for (backend, address) in [
+        ("web:80", json!("http://web:80/ok")),
+        ("web:80/auth", Value::Null),
+    ] {
+        let auth = json!({
+            "address": "http://web/ok", "copied": [], "shown": [], "trusts_forwarded": true, "options": {"backend": backend},
+        });
+        let route = json!({
+            "name": "a", "port": 80, "has_tls": false, "rule": {"host": "a.example"}, "priority": 1,
+            "steps": [{"ask_about": auth}], "target": "closed",
+        });
+        let route: Route = serde_json::from_value(route).unwrap();
+        let sent = json!(route);
+        assert_eq!(sent["steps"][0]["ask_about"]["address"], address);
+        assert_eq!(serde_json::from_value::<Route>(sent).unwrap(), route);
+    }
+}

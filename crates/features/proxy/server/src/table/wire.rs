@@ -22,25 +22,17 @@ pub(super) struct WireRoute {
 
 impl From<Route> for WireRoute {
     fn from(route: Route) -> Self {
-        let (middlewares, target, extended) =
-            match route.middlewares.iter().any(Middleware::is_extension) {
-                true => (
-                    Vec::new(),
-                    Target::Disabled,
-                    Some((route.middlewares, route.target)),
-                ),
-                false if route.middlewares.iter().any(Middleware::was_ignored) => (
-                    route
-                        .middlewares
-                        .iter()
-                        .filter(|it| !it.was_ignored())
-                        .cloned()
-                        .collect(),
-                    route.target.clone(),
-                    Some((route.middlewares, route.target)),
-                ),
-                false => (route.middlewares, route.target, None),
-            };
+        let released: Option<Vec<_>> = route
+            .middlewares
+            .iter()
+            .filter(|it| !was_ignored(it))
+            .map(released_form)
+            .collect();
+        let (middlewares, target) = released.map_or((Vec::new(), Target::Disabled), |it| {
+            (it, route.target.clone())
+        });
+        let extended =
+            (middlewares != route.middlewares).then_some((route.middlewares, route.target));
         Self {
             name: route.name,
             port: route.port,
@@ -67,4 +59,37 @@ impl From<WireRoute> for Route {
             target,
         }
     }
+}
+
+/// Whether that release served its routes without it.
+fn was_ignored(middleware: &Middleware) -> bool {
+    matches!(
+        middleware,
+        Middleware::CircuitBreaker(_) | Middleware::ResponseLimit(_)
+    )
+}
+
+/// None if that release cannot decode it, or would ask another auth service.
+fn released_form(middleware: &Middleware) -> Option<Middleware> {
+    let mut middleware = middleware.clone();
+    match &mut middleware {
+        Middleware::ClientCertificate(_) | Middleware::Respond { .. } | Middleware::When(..) => {
+            return None;
+        }
+        Middleware::ForwardAuth { options, .. } if options.max_body_bytes.is_some() => return None,
+        // It takes the host and port in the address as the backend's name.
+        Middleware::ForwardAuth {
+            address, options, ..
+        } => {
+            if let Some(backend) = options.backend.take() {
+                let rest = address
+                    .strip_prefix("http://")
+                    .filter(|_| !backend.contains('/'))?;
+                let path = rest.find(['/', '?']).map_or("", |at| &rest[at..]);
+                *address = format!("http://{backend}{path}");
+            }
+        }
+        _ => {}
+    }
+    Some(middleware)
 }
