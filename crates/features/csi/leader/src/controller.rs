@@ -125,7 +125,12 @@ impl Controllers for NodeControllers {
                 }
                 match self.find(view, volume, &unfit).await {
                     Ok(next) => controller = next,
-                    Err(_) => break answer,
+                    Err(_) => {
+                        break answer.map_err(|error| CallError {
+                            text: error.text + &topology::not_asked(view, &name),
+                            ..error
+                        });
+                    }
                 }
             },
             VolumeCall::Delete => controller.delete(view, volume).await,

@@ -47,6 +47,20 @@ pub(super) fn controller_nodes(view: &View, volume: &Volume) -> Vec<String> {
     ranked.into_iter().map(|(_, node)| node).collect()
 }
 
+/// For the error of a call that no node could serve: the driver's nodes that are down.
+pub(super) fn not_asked(view: &View, driver: &str) -> String {
+    let down = view
+        .nodes()
+        .filter(|it| runs_controller(it, driver) && !has_controller(it, driver));
+    down.filter_map(|it| {
+        Some(format!(
+            "; node {} is down",
+            it.description.as_ref()?.hostname
+        ))
+    })
+    .collect()
+}
+
 pub(super) fn has_controller(node: &Node, driver: &str) -> bool {
     let status = node.status.as_ref();
     status.is_some_and(|it| it.state() == node_status::State::Ready)
