@@ -107,6 +107,7 @@ fn adopt(
     dry_run: bool,
 ) -> Result<()> {
     let dockerd = discovery::dockerd(address, runtime.clone());
+    let was_interrupted = known.is_some();
     if let Some(mut migration) = known {
         if migration.stage != Stage::Begun {
             return refuse(
@@ -148,6 +149,9 @@ fn adopt(
         return refuse("Nothing has changed. Fix the blockers listed above and try again");
     }
     let outcome = migrate::adopt(&mut migration, &host, skep, &findings, report)?;
+    if was_interrupted {
+        report("The downtime below does not include any that the interrupted run has caused");
+    }
     conclude(&outcome)
 }
 

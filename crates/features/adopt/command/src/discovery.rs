@@ -29,7 +29,7 @@ pub(crate) fn data_root(skep: &Api) -> Result<PathBuf> {
     match root.join("engine.lock").exists() {
         true => Ok(root),
         false => Err(AdoptError::Refused(
-            "Docker answers instead of skep: start skep's daemon, and check DOCKER_HOST and the current context"
+            "Docker answers instead of skep: start skep's daemon, which an interrupted migration leaves stopped, and check DOCKER_HOST and the current context"
                 .to_owned(),
         )),
     }

@@ -45,7 +45,7 @@ pub(crate) fn protect(
         return Ok(None);
     };
     report(&format!(
-        "Stopping the host's tasks, which may take {} seconds",
+        "Stopping the host's tasks, which may take {} seconds. If this command is interrupted, the node stays drained until it is run again",
         longest.as_secs()
     ));
     restrict(engine, id, "drain", "")?;
