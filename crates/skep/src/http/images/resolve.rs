@@ -216,13 +216,7 @@ pub fn newest_deployed(api: &Api, name: &Reference) -> Option<Resolved> {
             Some(_) => container
                 .resolved()
                 .map(|it| (it.is_from_registry, it.unix_nanos))?,
-            // Earlier releases have not stored the time.
-            None => (
-                false,
-                unix_nanos(service.meta.as_ref()?.updated_at.as_ref()?)
-                    .try_into()
-                    .ok()?,
-            ),
+            None => (false, deployed_at(&view, service, &container.image)?),
         };
         Some(Resolved {
             digest,
@@ -234,6 +228,24 @@ pub fn newest_deployed(api: &Api, name: &Reference) -> Option<Resolved> {
     view.services()
         .filter_map(|it| of_service(it))
         .max_by_key(|it| it.tag_nanos)
+}
+
+/// Earlier releases have not stored when they resolved a name. It was before the first task with that image, whereas the
+/// service's own time changes with each update.
+fn deployed_at(view: &skep_store::View, service: &Service, image: &str) -> Option<i64> {
+    let tasks = view.tasks_by_service(&service.id).filter_map(|task| {
+        task.spec
+            .as_ref()?
+            .container_spec()
+            .filter(|it| it.image == image)?;
+        task.meta.as_ref()?.created_at
+    });
+
+    let first = tasks.map(|it| unix_nanos(&it)).min();
+    first
+        .or(service.meta.as_ref()?.created_at.as_ref().map(unix_nanos))?
+        .try_into()
+        .ok()
 }
 
 /// Whether a node has the tag, or a service runs it.
@@ -270,4 +282,44 @@ fn is_registry_of(node: &Node, domain: &str) -> bool {
         .is_some_and(|it| it.hostname == host);
     let by_address = node.status.as_ref().is_some_and(|it| it.addr == host);
     node.role() == NodeRole::Manager && (by_name || by_address)
+}
+
+#[cfg(test)]
+mod tests {
+    use skep_objects::swarmkit::{ContainerSpec, Task, TaskSpec, task_spec::Runtime};
+
+    use super::*;
+
+    #[tokio::test]
+    async fn an_update_does_not_change_when_an_earlier_release_deployed_an_image() {
+        let store = skep_store::Store::in_memory();
+        let mut service = Service {
+            id: "s".to_owned(),
+            ..Service::default()
+        };
+        let mut times = Vec::new();
+        for (id, image) in [("a", "old"), ("b", "app"), ("c", "app")] {
+            let container = ContainerSpec {
+                image: image.to_owned(),
+                ..ContainerSpec::default()
+            };
+            let spec = TaskSpec {
+                runtime: Some(Runtime::Container(container)),
+                ..TaskSpec::default()
+            };
+            let task = Task {
+                id: id.into(),
+                service_id: "s".into(),
+                spec: Some(spec.into()),
+                ..Task::default()
+            };
+            store.update(|tx| tx.create_task(task)).await.unwrap();
+            service.meta = store.view().task(id).unwrap().meta;
+            times.push(unix_nanos(&service.meta.unwrap().created_at.unwrap()));
+        }
+        assert_eq!(
+            deployed_at(&store.view(), &service, "app"),
+            times[1].try_into().ok()
+        );
+    }
 }
