@@ -7,6 +7,7 @@ mod exit_codes;
 mod extras;
 mod image_names;
 mod redeploy;
+mod unresolved_images;
 
 use std::path::PathBuf;
 

@@ -5,11 +5,12 @@ use std::time::Duration;
 
 use http::{Request, StatusCode};
 use skep_image::RegistryAuth;
+use skep_manager::support::{availability, meets_constraints};
 use skep_objects::reference::Reference;
 use skep_objects::service_image::NOT_APPLIED;
 use skep_objects::swarmkit::{
-    ContainerSpec, ImageResolution, Service, ServiceSpec, TaskSpec, TaskState, node_status::State,
-    service_spec::Mode,
+    ContainerSpec, ImageResolution, Service, ServiceSpec, TaskSpec, TaskState,
+    node_spec::Availability, node_status::State, service_spec::Mode,
 };
 
 use crate::http::call::Call;
@@ -30,9 +31,7 @@ pub async fn keep_current_image(
 ) -> Option<String> {
     let is_job = matches!(spec.mode, Some(Mode::ReplicatedJob(_) | Mode::GlobalJob(_)));
     let (old_task, task) = (current.spec.as_ref()?.task.as_ref()?, spec.task.as_mut()?);
-    let constraints = |it: &TaskSpec| it.placement.clone().unwrap_or_default().constraints;
-    let may_move = constraints(old_task) != constraints(task);
-    let (old, new) = (old_task.container_spec()?, task.container_spec_mut()?);
+    let (old, new) = (old_task.container_spec()?, task.container_spec()?);
     let kept = &old.image;
     let is_known = new.resolved().is_some()
         || new.image == *kept
@@ -44,10 +43,7 @@ pub async fn keep_current_image(
     }
     let nodes = nodes_running(call, current)?;
     let (name, why) = if is_id(&new.image) {
-        (
-            new.image.clone(),
-            missing_id(call, &new.image, nodes, may_move).await?,
-        )
+        (new.image.clone(), missing_id(call, &new.image, task).await?)
     } else {
         let parse = |image: &str| Reference::parse(image).ok().map(Reference::or_latest);
         let name = parse(&new.image).filter(|it| Some(it) != parse(kept).as_ref())?;
@@ -56,7 +52,7 @@ pub async fn keep_current_image(
             missing_name(call, &name, new, &nodes).await?,
         )
     };
-    new.image_resolution = Some(ImageResolution {
+    task.container_spec_mut()?.image_resolution = Some(ImageResolution {
         has_failed: true,
         ..ImageResolution::default()
     });
@@ -71,41 +67,41 @@ fn is_id(image: &str) -> bool {
     digits.len() >= SHORT_ID && digits.bytes().all(|it| it.is_ascii_hexdigit())
 }
 
-/// An id cannot be pulled, so each node of the service needs the image. With new constraints, any node may be the right one.
-async fn missing_id(
-    call: &Call,
-    id: &str,
-    mut nodes: BTreeSet<String>,
-    may_move: bool,
-) -> Option<String> {
+/// An id cannot be pulled, so each node on which a task may be placed needs the image.
+async fn missing_id(call: &Call, id: &str, task: &TaskSpec) -> Option<String> {
     let view = call.api.swarm.view().ok()?;
-    if may_move {
-        let ready = view.nodes().filter(|it| {
-            it.status
-                .as_ref()
-                .is_some_and(|it| it.state() == State::Ready)
-        });
-        nodes = ready.map(|it| it.id.clone()).collect();
+    let mut lookups = Vec::new();
+    for node in view.nodes() {
+        let is_ready = node
+            .status
+            .as_ref()
+            .is_some_and(|it| it.state() == State::Ready);
+        if is_ready && availability(node) == Availability::Active && meets_constraints(node, task) {
+            let asked = tunnel::ask(
+                &call.api.swarm,
+                &node.id,
+                Request::get(format!("/v1.41/images/{id}/json")),
+            );
+            lookups.push(async move {
+                let (status, _) = tokio::time::timeout(INSPECT_TIMEOUT, asked)
+                    .await
+                    .ok()?
+                    .ok()?;
+                node.description
+                    .as_ref()
+                    .filter(|_| status == StatusCode::NOT_FOUND)
+            });
+        }
     }
-    let lookups = nodes.iter().map(|node| async move {
-        let asked = tunnel::ask(
-            &call.api.swarm,
-            node,
-            Request::get(format!("/v1.41/images/{id}/json")),
-        );
-        let answer = tokio::time::timeout(INSPECT_TIMEOUT, asked).await;
-        Some((node, answer.ok()?.ok()?.0 == StatusCode::NOT_FOUND))
-    });
-    let answers = futures::future::join_all(lookups).await;
-    let (lacking, others): (Vec<_>, Vec<_>) =
-        answers.into_iter().flatten().partition(|(_, lacks)| *lacks);
-    let node = view.node(lacking.first()?.0)?.description.as_ref()?;
-    (!may_move || others.is_empty()).then(|| {
-        format!(
-            "node {} has no image with this ID, and can get an image only by its name",
-            node.hostname
-        )
-    })
+    let lacking = futures::future::join_all(lookups)
+        .await
+        .into_iter()
+        .flatten()
+        .next()?;
+    Some(format!(
+        "node {} has no image with this ID, and can get an image only by its name",
+        lacking.hostname
+    ))
 }
 
 /// Returns why a name cannot be resolved, if neither this manager nor the nodes can.

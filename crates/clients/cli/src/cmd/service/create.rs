@@ -83,6 +83,13 @@ pub(crate) fn is_applied(answer: &Value) -> bool {
     !daemon_warnings(answer).any(|it| it.contains(skep_objects::service_image::NOT_APPLIED))
 }
 
+/// The service's status does not show that while an earlier update is in progress.
+pub(crate) fn not_updated(name: &str) -> CliError {
+    CliError::new(format!(
+        "service {name} was not updated, because its image cannot be resolved"
+    ))
+}
+
 fn daemon_warnings(answer: &Value) -> impl Iterator<Item = &str> {
     answer["Warnings"]
         .as_array()

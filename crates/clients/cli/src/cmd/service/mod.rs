@@ -19,7 +19,7 @@ mod update_lists;
 mod update_spec;
 mod values;
 
-pub(super) use self::create::{is_applied, stored_auth, unpinned, warnings};
+pub(super) use self::create::{is_applied, not_updated, stored_auth, unpinned, warnings};
 pub(super) use self::extras::set_strategy;
 pub(super) use self::list::print_services;
 pub(super) use self::progress::{Rollback, wait};

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 use skep_client::{escape, url};
 
-use super::create::{stored_auth, unpinned, warnings};
+use super::create::{is_applied, not_updated, stored_auth, unpinned, warnings};
 use super::progress::Rollback;
 use super::{progress, update_spec};
 use crate::cmd::objects::text;
@@ -48,7 +48,7 @@ pub(super) async fn run(context: &Context, matches: &Matches) -> Result<(), CliE
     } else {
         &[("registryAuthFrom", "spec")]
     };
-    send(
+    let answer = send(
         context,
         &service,
         &spec,
@@ -62,6 +62,9 @@ pub(super) async fn run(context: &Context, matches: &Matches) -> Result<(), CliE
     )
     .await?;
     println!("{name}");
+    if !is_applied(&answer) && !matches.flag("detach") {
+        return Err(not_updated(name));
+    }
     finish(
         context,
         matches,
@@ -199,14 +202,14 @@ async fn send(
     query: &[(&str, &str)],
     headers: &[(&str, &str)],
     unpinned: Option<String>,
-) -> Result<(), CliError> {
+) -> Result<Value, CliError> {
     let path = format!("/services/{}", text(service, "/ID"));
     let update = Update::of(&path, service).query(query).headers(headers);
     let answer = update.send(context, spec).await?;
     for warning in warnings(&answer, unpinned) {
         eprintln!("{warning}");
     }
-    Ok(())
+    Ok(answer)
 }
 
 async fn finish(

@@ -12,7 +12,7 @@ use super::services::{Deployment, ImageResolution};
 use super::{checked_name, digests, files, load_options, of_stack, prune, volumes};
 use crate::cmd::label_warnings;
 use crate::cmd::objects::text;
-use crate::cmd::service::{Rollback, wait};
+use crate::cmd::service::{Rollback, not_updated, wait};
 use crate::compose::{LoadOptions, Stack, convert, load};
 use crate::context::Context;
 use crate::error::CliError;
@@ -113,6 +113,7 @@ pub(super) async fn deploy(
     let deployed = deployment.services(stack).await?;
     if !options.detaches {
         for (id, name) in &deployed {
+            let id = id.as_ref().ok_or_else(|| not_updated(name))?;
             wait(context, id, name, options.quiet, Rollback::IsFailure).await?;
         }
     }

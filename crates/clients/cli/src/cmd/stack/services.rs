@@ -8,7 +8,7 @@ use super::digests::Digests;
 use super::remove::list;
 use super::{dependencies, files, of_stack};
 use crate::cmd::objects::text;
-use crate::cmd::service::{stored_auth, tagged, unpinned, warnings};
+use crate::cmd::service::{is_applied, stored_auth, tagged, unpinned, warnings};
 use crate::cmd::versioned::Update;
 use crate::compose::{IMAGE_LABEL, Stack};
 use crate::context::Context;
@@ -52,8 +52,12 @@ pub(super) struct Deployment<'a> {
 }
 
 impl Deployment<'_> {
-    /// Creates or updates all services, each after the ones it depends on. Returns their ids and names.
-    pub(super) async fn services(&self, stack: &Stack) -> Result<Vec<(String, String)>, CliError> {
+    /// Creates or updates all services, each after the ones it depends on. Returns their ids and names. One whose update
+    /// was not applied has no id.
+    pub(super) async fn services(
+        &self,
+        stack: &Stack,
+    ) -> Result<Vec<(Option<String>, String)>, CliError> {
         let known = list(self.context, "/services", &of_stack(self.stack)).await?;
         let mut deployed = Vec::new();
         for spec in &stack.services {
@@ -81,7 +85,7 @@ impl Deployment<'_> {
         mut spec: Value,
         name: &str,
         known: Option<&Value>,
-    ) -> Result<String, CliError> {
+    ) -> Result<Option<String>, CliError> {
         files::fill_ids(self.context, &mut spec, &self.secrets, &self.configs).await?;
         let image = text(&spec, "/TaskTemplate/ContainerSpec/Image").to_owned();
         let auth = service_auth_header(self.context, &image, self.with_auth)?;
@@ -102,12 +106,15 @@ impl Deployment<'_> {
             }
             None => {
                 self.context.report(&format!("Creating service {name}"));
-                self.create(spec, &image, &auth).await.map_err(|error| {
-                    CliError::new(format!(
-                        "failed to create service {name}: {}",
-                        error.message
-                    ))
-                })
+                self.create(spec, &image, &auth)
+                    .await
+                    .map(Some)
+                    .map_err(|error| {
+                        CliError::new(format!(
+                            "failed to create service {name}: {}",
+                            error.message
+                        ))
+                    })
             }
         }
     }
@@ -139,7 +146,7 @@ impl Deployment<'_> {
         service: &Value,
         image: &str,
         auth: &str,
-    ) -> Result<String, CliError> {
+    ) -> Result<Option<String>, CliError> {
         let was = service["Spec"]["Labels"][IMAGE_LABEL]
             .as_str()
             .unwrap_or_default();
@@ -164,8 +171,9 @@ impl Deployment<'_> {
         let path = format!("/services/{id}");
         let headers = self.headers(auth, image, looks_up);
         let update = Update::of(&path, service).headers(&headers);
-        self.print_warnings(&update.send(self.context, &spec).await?, warning);
-        Ok(id.to_owned())
+        let answer = update.send(self.context, &spec).await?;
+        self.print_warnings(&answer, warning);
+        Ok(is_applied(&answer).then(|| id.to_owned()))
     }
 
     /// Sets the image with its digest. Returns false if the registry did not answer.

@@ -86,13 +86,16 @@ fn unresolved_image(spec: &ServiceSpec) -> Option<&str> {
         .then_some(container.image.as_str())
 }
 
-/// Tells clients that watch the update that it has failed. An earlier update that is in progress continues.
+/// Tells clients that watch the update that it has failed. An earlier update that is in progress or has failed keeps its
+/// status, so that a rollback undoes that one.
 fn show_as_paused(service: &mut Service, image: &str, now: Timestamp) {
-    let state = service.update_status.as_ref().map(UpdateStatus::state);
-    if matches!(
-        state,
-        Some(UpdateState::Updating | UpdateState::RollbackStarted)
-    ) {
+    let is_unfinished = |it: &UpdateStatus| {
+        !matches!(
+            it.state(),
+            UpdateState::Completed | UpdateState::RollbackCompleted
+        ) && !it.message.starts_with(NOT_APPLIED)
+    };
+    if service.update_status.as_ref().is_some_and(is_unfinished) {
         return;
     }
     service.update_status = Some(UpdateStatus {
@@ -134,4 +137,32 @@ fn next_execution(status: &mut Option<JobStatus>, now: Timestamp) {
         index: iteration + 1,
     });
     status.last_execution = Some(now);
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_rollback_after_a_refused_update_undoes_only_an_unfinished_one() {
+        for (state, version) in [
+            (UpdateState::Completed, 2),
+            (UpdateState::Paused, 1),
+            (UpdateState::Updating, 1),
+        ] {
+            let mut service = Service {
+                previous_spec: Some(ServiceSpec::default()),
+                previous_spec_version: Some(Version { index: 1 }),
+                spec_version: Some(Version { index: 2 }),
+                update_status: Some(UpdateStatus {
+                    state: state.into(),
+                    ..UpdateStatus::default()
+                }),
+                ..Service::default()
+            };
+            show_as_paused(&mut service, "missing", Timestamp::default());
+            roll_back(&mut service, Timestamp::default()).unwrap();
+            assert_eq!(service.spec_version.unwrap().index, version, "{state:?}");
+        }
+    }
 }
