@@ -59,7 +59,10 @@ impl NodeControllers {
     ) -> Result<Arc<Controller>, CallError> {
         let driver = requests::driver(volume).name;
         let mut error = CallError {
-            text: format!("no node in the volume's topology runs the driver {driver}"),
+            text: format!(
+                "no node in the volume's topology runs the driver {driver}{}",
+                topology::not_asked(view, &driver)
+            ),
             is_final: false,
         };
         let nodes = topology::controller_nodes(view, volume).into_iter();
