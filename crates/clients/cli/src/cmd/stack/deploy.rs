@@ -112,9 +112,14 @@ pub(super) async fn deploy(
     volumes::deploy(context, stack).await?;
     let deployed = deployment.services(stack).await?;
     if !options.detaches {
-        for (id, name) in &deployed {
-            let id = id.as_ref().ok_or_else(|| not_updated(name))?;
+        for (id, name) in deployed
+            .iter()
+            .filter_map(|(id, name)| Some((id.as_ref()?, name)))
+        {
             wait(context, id, name, options.quiet, Rollback::IsFailure).await?;
+        }
+        if let Some((_, name)) = deployed.iter().find(|(id, _)| id.is_none()) {
+            return Err(not_updated(name));
         }
     }
     prune::superseded(context, &deployment).await?;
