@@ -91,6 +91,12 @@ fn an_id_is_applied_once_the_node_has_it(cluster: &Cluster) {
         );
         runs(cluster, "db", &[running]);
     }
+    let anywhere = format!(
+        "service update -d --constraint-rm node.hostname=={} db",
+        cluster.hosts[3].name
+    );
+    let said = run(Host::docker, client, &anywhere);
+    assert!(said.contains("has no image with this ID"), "{said}");
 }
 
 #[test]

@@ -34,7 +34,6 @@ pub async fn keep_current_image(
     let (old, new) = (old_task.container_spec()?, task.container_spec()?);
     let kept = &old.image;
     let is_known = new.resolved().is_some()
-        || new.image == *kept
         || new
             .image_digest()
             .is_some_and(|it| Some(it) == old.image_digest());
@@ -43,7 +42,11 @@ pub async fn keep_current_image(
     }
     let nodes = nodes_running(call, current)?;
     let (name, why) = if is_id(&new.image) {
-        (new.image.clone(), missing_id(call, &new.image, task).await?)
+        let same_id = Some(&**old_task).filter(|_| new.image == *kept);
+        (
+            new.image.clone(),
+            missing_id(call, &new.image, task, same_id).await?,
+        )
     } else {
         let parse = |image: &str| Reference::parse(image).ok().map(Reference::or_latest);
         let name = parse(&new.image).filter(|it| Some(it) != parse(kept).as_ref())?;
@@ -67,8 +70,14 @@ fn is_id(image: &str) -> bool {
     digits.len() >= SHORT_ID && digits.bytes().all(|it| it.is_ascii_hexdigit())
 }
 
-/// An id cannot be pulled, so each node on which a task may be placed needs the image.
-async fn missing_id(call: &Call, id: &str, task: &TaskSpec) -> Option<String> {
+/// An id cannot be pulled, so each node on which a task may be placed needs the image. `same_id` is the current spec
+/// if it has this id: then only the nodes count that the new constraints add.
+async fn missing_id(
+    call: &Call,
+    id: &str,
+    task: &TaskSpec,
+    same_id: Option<&TaskSpec>,
+) -> Option<String> {
     let view = call.api.swarm.view().ok()?;
     let mut lookups = Vec::new();
     for node in view.nodes() {
@@ -76,7 +85,9 @@ async fn missing_id(call: &Call, id: &str, task: &TaskSpec) -> Option<String> {
             .status
             .as_ref()
             .is_some_and(|it| it.state() == State::Ready);
-        if is_ready && availability(node) == Availability::Active && meets_constraints(node, task) {
+        let is_new =
+            meets_constraints(node, task) && !same_id.is_some_and(|it| meets_constraints(node, it));
+        if is_new && is_ready && availability(node) == Availability::Active {
             let asked = tunnel::ask(
                 &call.api.swarm,
                 &node.id,
