@@ -94,8 +94,8 @@ function lines(engines, query) {
   const answers = engines.map((engine) =>
     recentGet(`/system/figures?${query}${isDay ? "&day=1" : ""}`, engine, period),
   );
-  // A dockerd keeps none.
-  if (answers.every((answer) => !answer.data && answer.loaded && !answer.error)) return null;
+  // A dockerd has no such route. skep answers null until its first sample.
+  if (answers.every((answer) => answer.data === undefined && answer.loaded && !answer.error)) return null;
   const metrics = addUp(
     answers.map((answer) => answer.data).filter((data) => data?.at?.length),
     period * 1000,

@@ -82,6 +82,8 @@ fn create_service(browser: &Browser, image: &str) {
     browser.see("https://shop.test");
     browser.see(": primary");
     browser.see(" s old");
+    browser.click("Metrics");
+    browser.see("Last hour");
 }
 
 fn back_up(browser: &Browser) {
