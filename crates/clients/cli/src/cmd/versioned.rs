@@ -1,6 +1,6 @@
 //! Updates of swarm objects, which name the version that they were read at.
 //!
-//! The managers raise an object's version when they write its status, such as at the end of a rolling update. That is
+//! dockerd and earlier releases refuse an update after a change of the status, such as the end of a rolling update. That is
 //! no conflict, so the update is sent again. A spec that another client has changed is never overwritten.
 
 use http::Method;

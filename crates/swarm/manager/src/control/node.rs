@@ -74,9 +74,8 @@ pub fn update(
         may_demote(tx, members, &node)?;
     }
     let mut changed = Node::clone(&node);
-    changed.meta.get_or_insert_default().version = Some(version);
     changed.spec = Some(spec);
-    let node = tx.update_node(changed)?;
+    let node = tx.update_spec(changed, version.index)?;
     Ok(UpdateNodeResponse {
         node: Some(Node::clone(&node)),
     })

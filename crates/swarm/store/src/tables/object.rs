@@ -55,6 +55,7 @@ pub(crate) mod sealed {
         fn set_meta(&mut self, meta: Meta);
         fn index_keys<'a>(&'a self, keys: &mut Vec<KeyRef<'a>>);
         fn share(&mut self, tables: &Tables);
+        fn has_spec_of(&self, old: &Self) -> bool;
         fn location(&self) -> Option<TaskLocation<'_>>;
         fn needs_extension(&self) -> Option<&str>;
         fn table(tables: &Tables) -> &Table<Self>;
@@ -152,6 +153,9 @@ macro_rules! objects {
                 }
                 fn share(&mut self, tables: &Tables) {
                     crate::tables::share::Share::share(self, tables);
+                }
+                fn has_spec_of(&self, old: &Self) -> bool {
+                    crate::tables::spec_change::HasSpec::has_spec_of(self, old)
                 }
                 fn needs_extension(&self) -> Option<&str> {
                     crate::tables::index::IndexedObject::needs_extension(self)

@@ -31,6 +31,8 @@ pub struct Table<T> {
     objects: OrdMap<Id, Arc<T>>,
     index: OrdSet<(OwnedKey, Id)>,
     locations: TaskLocations,
+    /// The first version with the current spec, of objects whose status has changed since. It is not stored.
+    spec_since: OrdMap<Id, u64>,
 }
 
 impl<T> Default for Table<T> {
@@ -39,6 +41,7 @@ impl<T> Default for Table<T> {
             objects: OrdMap::new(),
             index: OrdSet::new(),
             locations: TaskLocations::default(),
+            spec_since: OrdMap::new(),
         }
     }
 }
@@ -134,6 +137,16 @@ impl<T: StoreObject + TableObject> Table<T> {
         self.objects.get::<str>(self.locations.near(service, slot)?)
     }
 
+    /// Whether a stored object is known to have had its current spec since this version.
+    pub(crate) fn has_spec_since(&self, stored: &T, version: u64) -> bool {
+        let since = self
+            .spec_since
+            .get(stored.id())
+            .copied()
+            .unwrap_or(stored.version());
+        (since..=stored.version()).contains(&version)
+    }
+
     /// Adds an object, or replaces its older version.
     pub(crate) fn insert(&mut self, object: Arc<T>) {
         let old = self
@@ -148,12 +161,17 @@ impl<T: StoreObject + TableObject> Table<T> {
             old.as_ref().map(|(_, old)| old.as_ref()),
             Some(object.as_ref()),
         );
+        match old.filter(|(_, old)| object.has_spec_of(old)) {
+            Some((_, old)) => _ = self.spec_since.entry(id.clone()).or_insert(old.version()),
+            None => _ = self.spec_since.remove(&id),
+        }
         self.objects.insert(id, object);
     }
 
     pub(crate) fn remove(&mut self, id: &str) -> Option<Arc<T>> {
         let (id, old) = self.objects.remove_with_key(id)?;
         self.reindex(&id, Some(old.as_ref()), None);
+        self.spec_since.remove(&id);
         Some(old)
     }
 

@@ -134,14 +134,23 @@ impl Tx {
     pub fn update<T: StoreObject>(&mut self, object: T) -> Result<Arc<T>, TxError> {
         let stored = self.existing::<T>(object.id())?;
         if object.version() != stored.version() {
-            return Err(TxError::OutOfSequence {
-                kind: T::KIND,
-                id: object.id().to_owned(),
-                given: object.version(),
-                stored: stored.version(),
-            });
+            return Err(out_of_sequence(&*stored, object.version()));
         }
         self.replace(stored, object)
+    }
+
+    /// Applies a client's update: `object` is the stored one with the client's spec, and `read_at` is the version that the
+    /// client has read. Changes of the status since then are no conflict.
+    pub fn update_spec<T: StoreObject>(
+        &mut self,
+        object: T,
+        read_at: u64,
+    ) -> Result<Arc<T>, TxError> {
+        let stored = self.existing::<T>(object.id())?;
+        if !T::table(&self.view.tables).has_spec_since(&stored, read_at) {
+            return Err(out_of_sequence(&*stored, read_at));
+        }
+        self.update(object)
     }
 
     /// Replaces an object, whatever its version is.
@@ -273,6 +282,15 @@ impl Tx {
     fn record(&mut self, event: Event) {
         event.apply(Arc::make_mut(&mut self.view.tables));
         self.events.push(event);
+    }
+}
+
+fn out_of_sequence<T: StoreObject>(stored: &T, given: u64) -> TxError {
+    TxError::OutOfSequence {
+        kind: T::KIND,
+        id: stored.id().to_owned(),
+        given,
+        stored: stored.version(),
     }
 }
 

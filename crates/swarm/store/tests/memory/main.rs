@@ -164,6 +164,42 @@ async fn a_stale_update_is_out_of_sequence() {
 }
 
 #[tokio::test]
+async fn a_client_s_update_conflicts_with_changes_of_the_spec_but_not_of_the_status() {
+    use skep_store::StoreObject;
+    let store = Store::in_memory();
+    let web = Service {
+        id: "web".to_owned(),
+        ..Service::default()
+    };
+    let created = write(&store, |tx| tx.create_service(web)).await.version();
+    let edit = async |change: fn(&mut Service)| {
+        write(&store, |tx| tx.edit_service("web", change))
+            .await
+            .version()
+    };
+    let accepts = async |version: u64| {
+        let update =
+            store.update(|tx| tx.update_spec(Service::clone(tx.service("web").unwrap()), version));
+        update.await.is_ok()
+    };
+    let started = edit(|it| it.update_status = Some(Default::default())).await;
+    edit(|it| it.update_status = None).await;
+    for (version, is_accepted) in [
+        (created - 1, false),
+        (created, true),
+        (started, true),
+        (u64::MAX, false),
+    ] {
+        assert_eq!(accepts(version).await, is_accepted, "{version}");
+    }
+    let changed = edit(|it| it.spec = Some(Default::default())).await;
+    let changed_back = edit(|it| it.spec = None).await;
+    for (version, is_accepted) in [(started, false), (changed, false), (changed_back, true)] {
+        assert_eq!(accepts(version).await, is_accepted, "{version}");
+    }
+}
+
+#[tokio::test]
 async fn a_transaction_reads_what_it_wrote_and_a_refused_one_leaves_nothing() {
     let store = Store::in_memory();
     let refused = store

@@ -41,8 +41,7 @@ pub fn update(tx: &mut Tx, request: UpdateServiceRequest) -> Answer<UpdateServic
     if is_job(spec) {
         next_execution(&mut service.job_status, now);
     }
-    service.meta.get_or_insert_default().version = Some(version);
-    let service = tx.update_service(service)?;
+    let service = tx.update_spec(service, version.index)?;
     Ok(UpdateServiceResponse {
         service: Some(Service::clone(&service)),
     })
