@@ -22,6 +22,7 @@ const NOT_LABELS: &[&str] = &[
     "skep.copies.status",
     "skep.creating",
     "skep.no-node-expansion",
+    "skep.pending-size",
     "skep.node.{node}",
     "skep.problem",
     // Tags of restic snapshots.

@@ -13,6 +13,8 @@ pub enum Note<'a> {
     Creating,
     /// Nodes need not expand the volume: it has not grown, or its driver says so.
     NoNodeExpansion,
+    /// The size in bytes that a node has yet to expand the volume to.
+    PendingSize,
     /// What the driver calls the snapshot of this name. Empty while it was asked for one and has not answered.
     Snapshot(&'a str),
     /// What the driver calls a node that the volume is attached to. The node may be gone when this is needed.
@@ -25,6 +27,7 @@ impl Note<'_> {
             Self::Problem => "skep.problem".to_owned(),
             Self::Creating => "skep.creating".to_owned(),
             Self::NoNodeExpansion => "skep.no-node-expansion".to_owned(),
+            Self::PendingSize => "skep.pending-size".to_owned(),
             Self::Snapshot(name) => format!("{SNAPSHOT}{name}"),
             Self::NodeName(node) => format!("skep.node.{node}"),
         }
@@ -41,6 +44,11 @@ pub fn wanted_snapshots(volume: &Volume) -> impl Iterator<Item = &str> {
 /// The snapshots that a volume has or may have: their names, and what the driver calls them ([`Note::Snapshot`]).
 pub fn snapshots(volume: &Volume) -> impl Iterator<Item = (&str, &str)> {
     notes::all(volume).filter_map(|(key, text)| Some((key.strip_prefix(SNAPSHOT)?, text)))
+}
+
+#[must_use]
+pub fn pending_size(volume: &Volume) -> Option<i64> {
+    read(volume, Note::PendingSize)?.parse().ok()
 }
 
 /// The text of a note.

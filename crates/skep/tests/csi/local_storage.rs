@@ -86,22 +86,7 @@ fn calls_for_a_local_volume_go_to_its_node_or_wait_for_it() {
         );
     }
 
-    storage.set_traits(Traits {
-        fails_to_expand_on_node: true,
-        ..traits
-    });
-    manager
-        .skep(&["volume", "update", "--required-bytes=20m", "data"])
-        .ok();
-    eventually("the doctor names the failure", || {
-        let said = manager.skep(&["swarm", "doctor"]).stdout;
-        said.contains("NodeExpandVolume: the disk is full")
-            .then_some(())
-            .ok_or(said)
-    });
-    storage.set_traits(traits);
-    listen(&site, &storage, WORKERS[1]);
-    await_node_expansion(&storage);
+    the_size_changes_when_the_node_has_expanded(&site, &storage, traits);
 
     std::fs::remove_file(
         site.cluster.hosts[WORKERS[0]]
@@ -122,6 +107,37 @@ fn calls_for_a_local_volume_go_to_its_node_or_wait_for_it() {
         (removed.code == 0).then_some(()).ok_or(removed.stderr)
     });
     wait_until_nothing_is_left(&site, &storage);
+}
+
+fn the_size_changes_when_the_node_has_expanded(site: &Site, storage: &Storage, traits: Traits) {
+    let manager = &site.cluster.hosts[0];
+    storage.set_traits(Traits {
+        fails_to_expand_on_node: true,
+        ..traits
+    });
+    for bytes in [900 << 20, 20 << 20] {
+        manager
+            .skep(&[
+                "volume",
+                "update",
+                &format!("--required-bytes={bytes}"),
+                "data",
+            ])
+            .ok();
+        await_text(site, "data", &format!("expand it to {bytes} bytes"));
+    }
+    eventually("the doctor names the failure", || {
+        let said = manager.skep(&["swarm", "doctor"]).stdout;
+        said.contains("NodeExpandVolume: the disk is full")
+            .then_some(())
+            .ok_or(said)
+    });
+    await_text(site, "data", &format!(r#""CapacityBytes":{}"#, 10 << 20));
+    storage.set_traits(traits);
+    listen(site, storage, WORKERS[1]);
+    await_node_expansion(storage);
+    await_text(site, "data", &format!(r#""CapacityBytes":{}"#, 20 << 20));
+    assert!(!inspect(manager, "data").to_string().contains("Expansion"));
 }
 
 #[test]
@@ -157,7 +173,7 @@ fn a_local_snapshot_is_restored_on_its_node_also_without_its_volume() {
         is_local: true,
         ..Traits::default()
     };
-    let (site, storage) = with_a_volume(traits, "");
+    let (mut site, storage) = with_a_volume(traits, "");
     let manager = &site.cluster.hosts[0];
     let on_host5 = r#""AccessibleTopology":[{"Segments":{"node":"host5"}"#;
     create(&site, "--topology-required node=host5 old");
@@ -182,4 +198,22 @@ fn a_local_snapshot_is_restored_on_its_node_also_without_its_volume() {
         &format!("{from} --topology-preferred node=host4 restored"),
     );
     await_text(&site, "restored", on_host5);
+
+    manager
+        .skep(&["volume", "update", "--snapshot=tuesday", "restored"])
+        .ok();
+    await_text(&site, "restored", r#""tuesday":""#);
+    site.cluster.hosts[WORKERS[1]].kill();
+    eventually("the node is down", || {
+        let state = docker(
+            &site.cluster.hosts[0],
+            "node inspect -f {{.Status.State}} host5",
+        );
+        (state == "down").then_some(()).ok_or(state)
+    });
+    create(
+        &site,
+        "--label skep.volume.from-snapshot=restored@tuesday late",
+    );
+    await_text(&site, "late", "node host5 is down");
 }

@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use skep_objects::swarmkit::assignments_message::Type;
 use skep_objects::swarmkit::update_task_status_request::TaskStatusUpdate;
-use skep_objects::swarmkit::update_volume_status_request::VolumeStatusUpdate;
 use skep_objects::swarmkit::{
     AssignmentsRequest, NodeDescription, SessionMessage, SessionRequest, UpdateTaskStatusRequest,
     UpdateVolumeStatusRequest,
@@ -243,7 +242,7 @@ async fn statuses(
     }
 }
 
-/// Reports the cluster volumes that this node has released.
+/// Reports the cluster volumes that this node has released or expanded.
 async fn volume_reports(
     mut client: DispatcherClient<Channel>,
     session_id: &str,
@@ -253,18 +252,14 @@ async fn volume_reports(
         return std::future::pending().await;
     };
     loop {
-        let ids = volumes.take_given_back().await;
-        let update = |id: &String| VolumeStatusUpdate {
-            id: id.clone(),
-            unpublished: true,
-        };
+        let reports = volumes.take_reports().await;
         let mut request = Request::new(UpdateVolumeStatusRequest {
             session_id: session_id.to_owned(),
-            updates: ids.iter().map(update).collect(),
+            updates: reports.clone(),
         });
         request.set_timeout(CALL_TIMEOUT);
         if let Err(status) = bounded(client.update_volume_status(request)).await {
-            volumes.put_back(ids);
+            volumes.put_back(reports);
             return status.into();
         }
     }

@@ -47,6 +47,11 @@ fn status(volume: &proto::Volume) -> Option<serde_json::Value> {
     if let Some(problem) = volume_notes::read(volume, Note::Problem) {
         status.insert("Problem".to_owned(), problem.into());
     }
+    if let Some(bytes) = volume_notes::pending_size(volume) {
+        let text =
+            format!("waiting for a node that mounts the volume to expand it to {bytes} bytes");
+        status.insert("Expansion".to_owned(), text.into());
+    }
     let snapshots = volume_notes::snapshots(volume).filter(|(_, id)| !id.is_empty());
     let snapshots: serde_json::Map<_, _> = snapshots
         .map(|(name, id)| (name.to_owned(), id.into()))

@@ -3411,6 +3411,9 @@ pub mod update_volume_status_request {
         pub id: ::prost::alloc::string::String,
         #[prost(bool, tag = "2")]
         pub unpublished: bool,
+        /// skep's own: the size that the node has expanded the volume to.
+        #[prost(int64, tag = "1000")]
+        pub expanded_to_bytes: i64,
     }
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]

@@ -308,12 +308,7 @@ impl Controller {
             (csi::Expansion::Unknown, false) => {
                 return refuse("the driver does not support volume expansion");
             }
-            (_, false) => {
-                return Ok(Answer::Expanded {
-                    capacity_bytes: range.required_bytes,
-                    needs_node_expansion: true,
-                });
-            }
+            (_, false) => return Ok(Answer::ExpandsOnNode),
             (_, true) => {}
         }
         let request = csi::ControllerExpandVolumeRequest {

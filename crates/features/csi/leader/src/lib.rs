@@ -152,7 +152,7 @@ async fn attempt(
         let problem = match view.nodes().any(|it| topology::has_controller(it, &driver)) {
             true => format!("no node in the volume's topology runs the driver {driver}"),
             false => format!("no node runs the driver {driver}"),
-        };
+        } + &topology::not_asked(&view, &driver);
         debug!(
             volume.name = volume.name(),
             reason = problem,

@@ -23,6 +23,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use parking_lot::Mutex;
 use skep_csi::names::is_same;
+use skep_objects::swarmkit::update_volume_status_request::VolumeStatusUpdate;
 use skep_objects::swarmkit::{NodeDescription, VolumeAssignment};
 use skep_plugin::Plugins;
 use skep_supervisor::StatusHandle;
@@ -60,9 +61,9 @@ struct Inner {
     records: Records,
     users: Arc<dyn VolumeUsers>,
     volumes: Mutex<BTreeMap<String, Volume>>,
-    /// Released volumes that have not been reported to a manager yet.
-    given_back: Mutex<Vec<String>>,
-    /// Signals a change of `given_back` or of the set of volumes.
+    /// Releases and expansions that have not been reported to a manager yet.
+    reports: Mutex<Vec<VolumeStatusUpdate>>,
+    /// Signals a change of `reports` or of the set of volumes.
     changed: Notify,
     /// Whether the node releases all volumes, because it is drained or leaves the swarm.
     is_emptied: watch::Sender<bool>,
@@ -98,7 +99,7 @@ impl NodeVolumes {
             records,
             users,
             volumes: Mutex::default(),
-            given_back: Mutex::default(),
+            reports: Mutex::default(),
             changed: Notify::new(),
             is_emptied: watch::Sender::new(false),
             status: Mutex::default(),
@@ -217,20 +218,27 @@ impl NodeVolumes {
             return false;
         }
         volumes.remove(id);
-        self.0.given_back.lock().push(id.to_owned());
-        drop(volumes);
-        self.0.changed.notify_waiters();
+        self.report(VolumeStatusUpdate {
+            id: id.to_owned(),
+            unpublished: true,
+            expanded_to_bytes: 0,
+        });
         true
     }
 
-    /// Waits for volumes that were released.
-    pub async fn take_given_back(&self) -> Vec<String> {
+    fn report(&self, update: VolumeStatusUpdate) {
+        self.0.reports.lock().push(update);
+        self.0.changed.notify_waiters();
+    }
+
+    /// Waits for volumes that were released or expanded.
+    pub async fn take_reports(&self) -> Vec<VolumeStatusUpdate> {
         loop {
             // From here on no signal is missed.
             let changed = self.0.changed.notified();
-            let ids = std::mem::take(&mut *self.0.given_back.lock());
-            if !ids.is_empty() {
-                return ids;
+            let reports = std::mem::take(&mut *self.0.reports.lock());
+            if !reports.is_empty() {
+                return reports;
             }
             changed.await;
         }
@@ -238,8 +246,8 @@ impl NodeVolumes {
 
     /// Puts reports back that no manager took. One that is outdated by now does no harm: the managers send the volume's
     /// removal again.
-    pub fn put_back(&self, ids: Vec<String>) {
-        self.0.given_back.lock().extend(ids);
+    pub fn put_back(&self, reports: Vec<VolumeStatusUpdate>) {
+        self.0.reports.lock().extend(reports);
     }
 
     /// Sets whether the node should have no tasks, and so no volumes.
@@ -305,7 +313,7 @@ impl NodeVolumes {
         if tokio::time::timeout(LEAVE_TIMEOUT, cleared).await.is_err() {
             warn!("cluster volumes are still mounted after this node has left its swarm");
         }
-        self.0.given_back.lock().clear();
+        self.0.reports.lock().clear();
         self.set_emptied(false);
     }
 

@@ -12,6 +12,7 @@ use skep_csi::messages::{
 };
 use skep_csi::{CsiError, capability};
 use skep_objects::swarmkit::VolumeAssignment;
+use skep_objects::swarmkit::update_volume_status_request::VolumeStatusUpdate;
 use skep_plugin::PluginUse;
 use tokio::sync::watch;
 use tracing::{debug, warn};
@@ -234,6 +235,11 @@ impl Mounting {
                 secrets: volume.secrets.clone(),
             };
             driver.driver.call(request).await.map_err(said)?;
+            self.volumes.report(VolumeStatusUpdate {
+                id: self.id.clone(),
+                unpublished: false,
+                expanded_to_bytes: volume.expand_to_bytes,
+            });
         }
         self.have.expanded_for = Some(volume.clone());
         Ok(())

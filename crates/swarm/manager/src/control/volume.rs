@@ -13,7 +13,7 @@ use skep_objects::{
         GetVolumeResponse, ListVolumesRequest, ListVolumesResponse, RemoveVolumeRequest,
         RemoveVolumeResponse, UpdateVolumeRequest, UpdateVolumeResponse, Volume, VolumeSpec,
     },
-    volume_notes::snapshots,
+    volume_notes::{self, Note, snapshots},
 };
 use skep_store::{StoreObject, Tx, TxError, View};
 
@@ -192,10 +192,14 @@ pub fn update(tx: &mut Tx, request: UpdateVolumeRequest) -> Answer<UpdateVolumeR
         return refuse("a volume cannot be made smaller");
     }
     skep_objects::records::notes::keep(&mut spec, was.annotations.as_ref());
+    let is_corrected =
+        volume_notes::pending_size(&stored).is_some_and(|it| it > required(&spec).max(actual));
     let mut volume = Volume::clone(&stored);
     volume.spec = Some(spec);
-    volume.meta.get_or_insert_default().version = Some(version);
-    let volume = tx.update_volume(volume)?;
+    if is_corrected {
+        volume_notes::write(&mut volume, Note::PendingSize, None);
+    }
+    let volume = tx.update_spec(volume, version.index)?;
     Ok(UpdateVolumeResponse {
         volume: Some(Volume::clone(&volume)),
     })

@@ -42,6 +42,8 @@ pub enum Answer {
         capacity_bytes: i64,
         needs_node_expansion: bool,
     },
+    /// The driver has no call for it: the volume grows when a node expands it.
+    ExpandsOnNode,
     /// The driver's id of a new snapshot.
     Snapshot {
         name: String,
@@ -58,9 +60,9 @@ pub fn due(volume: &Volume) -> Vec<VolumeCall> {
         return Vec::new();
     }
     // A volume that is to be deleted is created again if it may exist: that is the only way to learn its id.
-    let Some(info) = &volume.volume_info else {
+    if volume.volume_info.is_none() {
         return vec![VolumeCall::Create];
-    };
+    }
     let in_state = |state: State| {
         let entries = volume.publish_status.iter();
         let entries = entries.filter(move |entry| entry.state() == state);
@@ -76,8 +78,7 @@ pub fn due(volume: &Volume) -> Vec<VolumeCall> {
         return calls;
     }
     calls.extend(in_state(State::PendingPublish).map(VolumeCall::Attach));
-    let range = volume.spec.as_ref().and_then(|spec| spec.capacity_range);
-    if range.is_some_and(|range| range.required_bytes > info.capacity_bytes) {
+    if missing_size(volume).is_some_and(|it| Some(it) != volume_notes::pending_size(volume)) {
         calls.push(VolumeCall::Expand);
     }
     let wanted: BTreeSet<&str> = volume_notes::wanted_snapshots(volume).collect();
@@ -88,6 +89,12 @@ pub fn due(volume: &Volume) -> Vec<VolumeCall> {
     let unwanted = known.keys().filter(|name| !wanted.contains(*name));
     calls.extend(unwanted.map(|name| VolumeCall::DeleteSnapshot((*name).to_owned())));
     calls
+}
+
+/// The required size, if the volume is smaller.
+fn missing_size(volume: &Volume) -> Option<i64> {
+    let required = volume.spec.as_ref()?.capacity_range?.required_bytes;
+    (required > volume.volume_info.as_ref()?.capacity_bytes).then_some(required)
 }
 
 /// Whether the volume can be deleted without calling its driver, which was never asked to create it.
@@ -200,10 +207,15 @@ fn apply(volume: &mut Volume, answer: Answer, is_member: bool) {
             needs_node_expansion,
         } => {
             if needs_node_expansion {
-                volume_notes::write(volume, Note::NoNodeExpansion, None);
+                request_node_expansion(volume, capacity_bytes);
             }
             if let Some(info) = &mut volume.volume_info {
                 info.capacity_bytes = capacity_bytes;
+            }
+        }
+        Answer::ExpandsOnNode => {
+            if let Some(bytes) = missing_size(volume) {
+                request_node_expansion(volume, bytes);
             }
         }
         Answer::Snapshot { name, id } => {
@@ -214,6 +226,11 @@ fn apply(volume: &mut Volume, answer: Answer, is_member: bool) {
         }
         Answer::Deleted => {}
     }
+}
+
+fn request_node_expansion(volume: &mut Volume, bytes: i64) {
+    volume_notes::write(volume, Note::NoNodeExpansion, None);
+    volume_notes::write(volume, Note::PendingSize, Some(&bytes.to_string()));
 }
 
 fn entry<'a>(

@@ -1,25 +1,37 @@
-//! Handles the reports of nodes that have unmounted a volume.
+//! Handles the reports of nodes that have unmounted or expanded a volume.
 
+use skep_objects::swarmkit::Volume;
 use skep_objects::swarmkit::update_volume_status_request::VolumeStatusUpdate;
 use skep_objects::swarmkit::volume_publish_status::State;
+use skep_objects::volume_notes::{self, Note};
 use skep_store::{Tx, TxError};
 
 /// Applies a node's reports. A late report, which arrives after the volume was published again, changes nothing.
 pub fn apply(tx: &mut Tx, node: &str, updates: &[VolumeStatusUpdate]) -> Result<(), TxError> {
-    for update in updates.iter().filter(|update| update.unpublished) {
+    for update in updates {
         if tx.volume(&update.id).is_none() {
             continue;
         }
         tx.edit_volume(&update.id, |volume| {
             let mut entries = volume.publish_status.iter_mut();
-            let waiting = entries.find(|entry| {
-                entry.node_id == node && entry.state() == State::PendingNodeUnpublish
-            });
-            if let Some(entry) = waiting {
+            let Some(entry) = entries.find(|entry| entry.node_id == node) else {
+                return;
+            };
+            if update.unpublished && entry.state() == State::PendingNodeUnpublish {
                 entry.state = State::PendingUnpublish.into();
                 entry.message.clear();
             }
+            record_size(volume, update.expanded_to_bytes);
         })?;
     }
     Ok(())
+}
+
+fn record_size(volume: &mut Volume, bytes: i64) {
+    if let Some(info) = &mut volume.volume_info {
+        info.capacity_bytes = info.capacity_bytes.max(bytes);
+    }
+    if volume_notes::pending_size(volume).is_some_and(|it| it <= bytes) {
+        volume_notes::write(volume, Note::PendingSize, None);
+    }
 }

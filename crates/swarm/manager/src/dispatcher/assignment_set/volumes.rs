@@ -67,6 +67,9 @@ impl AssignmentSet {
 fn assignment(view: &View, volume: &Volume, entry: &VolumePublishStatus) -> VolumeAssignment {
     let spec = volume.spec.clone().unwrap_or_default();
     let info = volume.volume_info.clone().unwrap_or_default();
+    let size = volume_notes::pending_size(volume)
+        .unwrap_or(0)
+        .max(info.capacity_bytes);
     // Agents know secrets by their ids only.
     let secrets = spec.secrets.into_iter().map(|wanted| VolumeSecret {
         secret: find_secret(view, &wanted.secret).map_or(wanted.secret, |found| found.id.clone()),
@@ -80,8 +83,7 @@ fn assignment(view: &View, volume: &Volume, entry: &VolumePublishStatus) -> Volu
         publish_context: entry.publish_context.clone(),
         access_mode: spec.access_mode,
         secrets: secrets.collect(),
-        expand_to_bytes: volume_notes::read(volume, Note::NoNodeExpansion)
-            .map_or(info.capacity_bytes, |_| 0),
+        expand_to_bytes: volume_notes::read(volume, Note::NoNodeExpansion).map_or(size, |_| 0),
     }
 }
 
