@@ -133,6 +133,27 @@ fn a_deleted_manifest_is_gone_at_every_endpoint_and_then_from_every_node() {
         await_copies(&cluster, path, 0);
     }
     the_layers_of_a_failed_replication_are_deleted_too(&cluster);
+    a_blob_is_deleted_before_a_dead_node_is_marked_down(&mut cluster);
+}
+
+fn a_blob_is_deleted_before_a_dead_node_is_marked_down(cluster: &mut Cluster) {
+    let digest = skep_image::digest_of(b"unused");
+    assert_eq!(
+        call(
+            cluster,
+            0,
+            "POST",
+            &format!("blobs/uploads/?digest={digest}"),
+            "unused"
+        )
+        .0,
+        "201"
+    );
+    cluster.hosts[4].kill();
+    assert_eq!(
+        call(cluster, 1, "DELETE", &format!("blobs/{digest}"), "").0,
+        "202"
+    );
 }
 
 fn a_push_outlasts_the_deletion_of_its_blobs(cluster: &Cluster, image: &str, manifest: &str) {

@@ -1,18 +1,23 @@
 //! Forwards a client's deletion of a blob to the other nodes, because it may have been uploaded to any endpoint.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use futures::future::join_all;
 use http::{Method, StatusCode};
+use skep_backoff::Backoff;
 use skep_client::{CliError, Client};
 use skep_image::OWN_REGISTRY;
 use skep_manager::is_dockerd;
 use skep_node::SwarmNode;
 use skep_objects::reference::{Reference, is_digest};
-use skep_objects::swarmkit::node_status::State;
+use skep_objects::swarmkit::{Node, node_status::State};
 use skep_registry::{ErrorCode, RegistryError};
 
 const NODE_TIMEOUT: Duration = Duration::from_secs(10);
+/// Longer than it takes to mark a dead node as down.
+const RETRY_TIMEOUT: Duration = Duration::from_secs(40);
+const FIRST_RETRY_DELAY: Duration = Duration::from_millis(200);
+const MAX_RETRY_DELAY: Duration = Duration::from_secs(2);
 
 /// Only for a valid name and digest, because the path becomes part of a request to other engines.
 pub(crate) fn is_asked(method: &Method, path: &str) -> bool {
@@ -39,26 +44,20 @@ pub(crate) async fn forward(
         swarm.view().map_err(|it| unavailable(it.to_string()))?,
         swarm.node_id(),
     );
-    let others = view.nodes().filter(|it| {
-        Some(&it.id) != own.as_ref()
-            && !is_dockerd(it)
-            && it
-                .status
-                .as_ref()
-                .is_some_and(|it| it.state() == State::Ready)
-    });
+    let others = view
+        .nodes()
+        .filter(|it| Some(&it.id) != own.as_ref() && !is_dockerd(it) && is_ready(it));
     let others: Vec<String> = others.map(|it| it.id.clone()).collect();
     let answers = join_all(
         others
             .iter()
-            .map(|node| delete(client.another(), node, path)),
+            .map(|node| delete_unless_down(swarm, client, node, path)),
     )
     .await;
     let mut is_deleted = false;
     for (node, answer) in others.iter().zip(answers) {
         match answer {
-            Ok(()) => is_deleted = true,
-            Err(error) if error.status == Some(404) => {}
+            Ok(had_it) => is_deleted |= had_it,
             Err(error) if error.status == Some(405) => return Err(RegistryError::blob_in_use()),
             Err(error) => {
                 return Err(unavailable(format!(
@@ -68,6 +67,38 @@ pub(crate) async fn forward(
         }
     }
     Ok(is_deleted)
+}
+
+fn is_ready(node: &Node) -> bool {
+    node.status
+        .as_ref()
+        .is_some_and(|it| it.state() == State::Ready)
+}
+
+/// Returns whether the node has deleted it. A node that fails is asked again until it is marked as down.
+async fn delete_unless_down(
+    swarm: &SwarmNode,
+    client: &Client,
+    node: &str,
+    path: &str,
+) -> Result<bool, CliError> {
+    let deadline = Instant::now() + RETRY_TIMEOUT;
+    let mut backoff = Backoff::doubling(FIRST_RETRY_DELAY, MAX_RETRY_DELAY);
+    let is_down = || {
+        swarm
+            .view()
+            .is_ok_and(|view| !view.node(node).is_some_and(|it| is_ready(it)))
+    };
+    loop {
+        match delete(client.another(), node, path).await {
+            Ok(()) => return Ok(true),
+            Err(error) if error.status == Some(404) || is_down() => return Ok(false),
+            Err(error) if matches!(error.status, Some(400..500)) || Instant::now() > deadline => {
+                return Err(error);
+            }
+            Err(_) => tokio::time::sleep(backoff.next_delay()).await,
+        }
+    }
 }
 
 async fn delete(client: Client, node: &str, path: &str) -> Result<(), CliError> {

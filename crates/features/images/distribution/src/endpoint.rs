@@ -72,14 +72,11 @@ impl RegistryEndpoint {
             Err(error) => return unauthorized(&error.to_string()).response(),
         };
         let (method, path) = (request.method(), request.uri().path());
-        let change = match *method {
-            Method::PUT | Method::DELETE if path.contains("/manifests/") => {
-                Some(format!("{method} {path}"))
-            }
-            _ => None,
-        };
         let blob = blob_deletion::is_asked(method, path).then(|| path.to_owned());
-        let response = self
+        let changes_manifest =
+            matches!(*method, Method::PUT | Method::DELETE) && path.contains("/manifests/");
+        let change = (changes_manifest || blob.is_some()).then(|| format!("{method} {path}"));
+        let mut response = self
             .registry
             .answer(request, &Rights(identity.as_ref()))
             .await;
@@ -87,14 +84,17 @@ impl RegistryEndpoint {
         if let (Some(path), StatusCode::ACCEPTED | StatusCode::NOT_FOUND) =
             (blob, response.status())
         {
-            return match blob_deletion::forward(&self.node, &self.replicas.client, &path).await {
+            response = match blob_deletion::forward(&self.node, &self.replicas.client, &path).await
+            {
                 Ok(true) => skep_registry::accepted(),
                 Ok(false) => response,
                 Err(error) => error.response(),
             };
         }
-        if let Some(change) = change {
+        if changes_manifest {
             self.replicas.wake();
+        }
+        if let Some(change) = change {
             let status = response.status().as_u16();
             let user = identity.map(|identity| identity.name).unwrap_or_default();
             tracing::info!(user, peer = %from, what = change, http.status = status, "registry was changed");
