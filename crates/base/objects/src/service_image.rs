@@ -10,6 +10,15 @@ pub const STACK_IMAGE_LABEL: &str = "com.docker.stack.image";
 /// Part of the warning for an update whose image cannot be resolved. The command line looks for it.
 pub const NOT_APPLIED: &str = "the update is not applied";
 
+const SHORT_ID_LENGTH: usize = 12;
+
+/// Whole, or shortened as in `docker images`.
+#[must_use]
+pub fn is_image_id(image: &str) -> bool {
+    let digits = image.strip_prefix("sha256:").unwrap_or(image);
+    digits.len() >= SHORT_ID_LENGTH && digits.bytes().all(|it| it.is_ascii_hexdigit())
+}
+
 impl ContainerSpec {
     /// How the digest was found, if a name was resolved.
     #[must_use]

@@ -80,10 +80,11 @@ fn an_id_is_applied_once_the_node_has_it(cluster: &Cluster) {
             .docker(&["images", "-q", "--no-trunc", "other"])
             .ok();
         let said = run(
-            Host::docker,
+            Host::skep,
             client,
             &format!("service update -d --image {} db", id.trim()),
         );
+        assert!(!said.contains("Each node"), "{said}");
         assert_eq!(
             said.contains("has no image with this ID"),
             version != running,
@@ -129,6 +130,17 @@ fn a_dry_run_names_the_update_that_would_not_be_applied() {
         );
     }
     assert!(service(client, "s_db")["UpdateStatus"].is_null());
+
+    // The deployment fails only after the stack's other services have converged.
+    let with_web = "db:3\n  web:\n    image: db:1\n    healthcheck: {test: sleep 2, interval: 1s}";
+    let refused = deploy(with_web, "--detach=false").refused();
+    assert!(refused.contains("s_db was not updated"), "{refused}");
+    assert_eq!(
+        client
+            .docker(&["service", "ls", "--format={{.Replicas}}"])
+            .ok(),
+        "1/1\n1/1"
+    );
 }
 
 #[test]

@@ -7,7 +7,7 @@ use http::{Request, StatusCode};
 use skep_image::RegistryAuth;
 use skep_manager::support::{availability, meets_constraints};
 use skep_objects::reference::Reference;
-use skep_objects::service_image::NOT_APPLIED;
+use skep_objects::service_image::{NOT_APPLIED, is_image_id};
 use skep_objects::swarmkit::{
     ContainerSpec, ImageResolution, Service, ServiceSpec, TaskSpec, TaskState,
     node_spec::Availability, node_status::State, service_spec::Mode,
@@ -21,7 +21,6 @@ const ASKED_NODES: usize = 3;
 /// Longer than a node waits for a registry.
 const NODE_TIMEOUT: Duration = Duration::from_secs(130);
 const INSPECT_TIMEOUT: Duration = Duration::from_secs(10);
-const SHORT_ID: usize = 12;
 
 /// Call it after [`super::pin::pin`]. Returns the warning for the client if the image is kept.
 pub async fn keep_current_image(
@@ -41,7 +40,7 @@ pub async fn keep_current_image(
         return None;
     }
     let nodes = nodes_running(call, current)?;
-    let (name, why) = if is_id(&new.image) {
+    let (name, why) = if is_image_id(&new.image) {
         let same_id = Some(&**old_task).filter(|_| new.image == *kept);
         (
             new.image.clone(),
@@ -62,12 +61,6 @@ pub async fn keep_current_image(
     Some(format!(
         "image {name} cannot be resolved, so {NOT_APPLIED} and the service keeps {kept}: {why}"
     ))
-}
-
-/// Whole, or shortened as in `docker images`.
-fn is_id(image: &str) -> bool {
-    let digits = image.strip_prefix("sha256:").unwrap_or(image);
-    digits.len() >= SHORT_ID && digits.bytes().all(|it| it.is_ascii_hexdigit())
 }
 
 /// An id cannot be pulled, so each node on which a task may be placed needs the image. `same_id` is the current spec

@@ -24,7 +24,7 @@ pub(super) async fn run(context: &Context, matches: &Matches) -> Result<(), CliE
                     spec["TaskTemplate"]["Placement"]["Platforms"] = json!(platforms);
                 }
             }
-            None => warning = Some(unpinned(image)),
+            None => warning = unpinned(image),
         }
     }
     let headers = service_headers(
@@ -64,11 +64,14 @@ pub(crate) fn stored_auth(auth: &str) -> &str {
     if auth.is_empty() { "e30=" } else { auth }
 }
 
-/// The warning if the registry did not tell the digest.
-pub(crate) fn unpinned(image: &str) -> String {
-    format!(
+/// The warning if the registry did not tell the digest. An ID means the same image on every node.
+pub(crate) fn unpinned(image: &str) -> Option<String> {
+    if skep_objects::service_image::is_image_id(image) {
+        return None;
+    }
+    Some(format!(
         "image {image} could not be accessed on a registry to record\nits digest. Each node will access {image} independently,\npossibly leading to different nodes running different\nversions of the image.\n"
-    )
+    ))
 }
 
 /// The warnings for an update. The client's own, that each node will resolve the image, holds only if it is applied.

@@ -40,7 +40,7 @@ pub(super) async fn run(context: &Context, matches: &Matches) -> Result<(), CliE
                     spec["TaskTemplate"]["Placement"]["Platforms"] = json!(platforms);
                 }
             }
-            None => warning = Some(unpinned(&image)),
+            None => warning = unpinned(&image),
         }
     }
     let query: &[(&str, &str)] = if with_auth {

@@ -46,6 +46,7 @@ pub(super) async fn run(context: &Context, matches: &Matches) -> Result<(), CliE
             .iter()
             .for_each(|warning| eprintln!("{warning}"));
         let dry_run = DryRun {
+            check_timeout: SERVICES_TIMEOUT,
             context,
             with_auth: matches.flag("with-registry-auth"),
             prunes: matches.flag("prune"),

@@ -1,9 +1,9 @@
-//! `stack deploy --dry-run`: prints the plan, with the warnings that the deployment would give.
+//! The plan of a deployment, with the warnings that it would give: for `stack deploy --dry-run` and the dashboard.
 
 use std::time::Duration;
 
 use futures::future::try_join_all;
-use serde_json::Value;
+use serde_json::{Value, json};
 use skep_client::url;
 
 use super::{digests, of_stack, plan, remove};
@@ -19,6 +19,8 @@ pub(super) struct DryRun<'a> {
     pub with_auth: bool,
     pub prunes: bool,
     pub always_resolves: bool,
+    /// How long the daemon may take to check an image.
+    pub check_timeout: Duration,
 }
 
 impl DryRun<'_> {
@@ -28,6 +30,19 @@ impl DryRun<'_> {
         stack: &Stack,
         timeout: Duration,
     ) -> Result<(), CliError> {
+        let (warnings, changes) = self.plan(name, stack, timeout).await?;
+        warnings.iter().for_each(|it| eprintln!("{it}"));
+        changes.iter().for_each(|it| println!("{it}"));
+        Ok(())
+    }
+
+    /// Returns the warnings and the changes.
+    pub async fn plan(
+        &self,
+        name: &str,
+        stack: &Stack,
+        timeout: Duration,
+    ) -> Result<(Vec<String>, Vec<plan::Change>), CliError> {
         let deployed = remove::list(self.context, "/services", &of_stack(name)).await?;
         let (digests, checks) = futures::try_join!(
             digests::of_deployed_images(self.context, name, stack, self.with_auth, timeout),
@@ -47,11 +62,8 @@ impl DryRun<'_> {
             self.always_resolves,
         )
         .await?;
-        for (spec, answer) in stack.services.iter().zip(checks) {
-            warnings(&answer, None)
-                .iter()
-                .for_each(|it| eprintln!("{it}"));
-            if !is_applied(&answer) {
+        for (spec, answer) in stack.services.iter().zip(&checks) {
+            if !is_applied(answer) {
                 plan::keep_service(
                     &mut changes,
                     text(spec, "/Name"),
@@ -59,8 +71,10 @@ impl DryRun<'_> {
                 );
             }
         }
-        changes.iter().for_each(|change| println!("{change}"));
-        Ok(())
+        Ok((
+            checks.iter().flat_map(|it| warnings(it, None)).collect(),
+            changes,
+        ))
     }
 
     /// What the daemon would answer to the update of a service, as far as it depends on the image.
@@ -86,19 +100,20 @@ impl DryRun<'_> {
         );
         let auth = service_auth_header(self.context, image, self.with_auth)?;
         let headers = [("x-registry-auth", auth.as_str())];
-        match self
+        let unchecked =
+            |why: &str| Ok(json!({"Warnings": [format!("image {image} was not checked: {why}")]}));
+        let check = self
             .context
             .client
-            .json_with(http::Method::POST, &path, None, &headers)
-            .await
-        {
+            .json_with(http::Method::POST, &path, None, &headers);
+        let Ok(answer) = tokio::time::timeout(self.check_timeout, check).await else {
+            return unchecked("timeout");
+        };
+        match answer {
             // dockerd and earlier releases have no such route, and apply any update.
             Err(error) if matches!(error.status, Some(404 | 501)) => Ok(Value::Null),
             // A viewer may see the plan.
-            Err(error) if error.status == Some(403) => {
-                eprintln!("image {image} was not checked: {error}");
-                Ok(Value::Null)
-            }
+            Err(error) if error.status == Some(403) => unchecked(&error.to_string()),
             answer => answer,
         }
     }

@@ -156,7 +156,7 @@ impl Deployment<'_> {
         let mut warning = None;
         if looks_up {
             if !self.pin(&mut spec, image, auth).await {
-                warning = Some(unpinned(&tagged(image)));
+                warning = unpinned(&tagged(image));
                 if !is_changed && self.digests.contains_key(image) {
                     // The registry had little time. That is no reason to replace tasks.
                     keep_image(&mut spec, service);

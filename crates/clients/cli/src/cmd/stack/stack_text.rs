@@ -9,9 +9,10 @@ use skep_client::Client;
 use tokio::sync::Semaphore;
 use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
 
+use super::checked_name;
 use super::deploy::{DeployOptions, SERVICES_TIMEOUT, deploy, external_networks, manager_only};
+use super::dry_run::DryRun;
 use super::services::ImageResolution;
-use super::{checked_name, plan};
 use crate::caller::without_caller;
 use crate::cmd::label_warnings;
 use crate::compose::{LoadOptions, Stack, convert, load};
@@ -20,6 +21,8 @@ use crate::error::CliError;
 
 /// How long registries may take, all together, while the user waits.
 const REGISTRY_TIMEOUT: Duration = Duration::from_secs(2);
+/// The editor requests a plan whenever typing pauses, also for an incomplete name.
+const IMAGE_CHECK_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Limits the threads and the memory that the loading of stack files takes from a daemon.
 static LOADERS: Semaphore = Semaphore::const_new(2);
@@ -104,16 +107,15 @@ impl StackText {
         let (warnings, stack) = self.load().await?;
         manager_only(&context).await?;
         external_networks(&context, &stack).await?;
-        let digests = super::digests::of_deployed_images(
-            &context,
-            &self.name,
-            &stack,
-            self.is_authors_process(),
-            SERVICES_TIMEOUT,
-        )
-        .await?;
-        let changes =
-            plan::changes(&context, &self.name, &stack, self.prunes, &digests, true).await?;
+        let dry_run = DryRun {
+            context: &context,
+            with_auth: self.is_authors_process(),
+            prunes: self.prunes,
+            always_resolves: true,
+            check_timeout: IMAGE_CHECK_TIMEOUT,
+        };
+        let (of_images, changes) = dry_run.plan(&self.name, &stack, SERVICES_TIMEOUT).await?;
+        let warnings = [warnings, of_images].concat();
         Ok(json!({"Warnings": warnings, "Changes": changes, "Services": stack.services}))
     }
 
