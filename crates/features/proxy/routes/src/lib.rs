@@ -37,7 +37,7 @@ use builder::Builder;
 pub use addresses::Address;
 pub use auth_services::Peer;
 pub use containers::{RoutedContainer, read_containers};
-pub use options::{check_options, secret_names};
+pub use options::{MIDDLEWARES as PROTECTION_LABELS, check_options, secret_names};
 pub use owners::claims_of;
 pub use settings::Settings;
 

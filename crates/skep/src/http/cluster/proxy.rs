@@ -95,6 +95,19 @@ pub fn check_secret(spec: &SecretSpec) -> Result<()> {
     }
 }
 
+/// Refuses a protection that another manager would not apply.
+pub fn check_service(call: &Call, spec: &ServiceSpec, current: Option<&ServiceSpec>) -> Result<()> {
+    if !spec
+        .annotations
+        .as_ref()
+        .is_some_and(|it| it.labels.contains_key(HTTP_LABEL))
+    {
+        return Ok(());
+    }
+    skep_proxy_leader::check_protections(&call.api.swarm.view()?, spec, current)
+        .map_err(ApiError::invalid)
+}
+
 /// Warnings for the domains that stay with other services.
 pub fn domains_in_use(call: &Call, spec: &ServiceSpec) -> Vec<String> {
     let warnings = || {

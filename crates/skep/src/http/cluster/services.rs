@@ -154,6 +154,7 @@ async fn create(mut call: Call) -> Result<Response> {
         body.name = crate::http::names::random();
     }
     let mut spec = to_spec(&call, &manager, body).await?;
+    super::proxy::check_service(&call, &spec, None)?;
     let auth = call.header("x-registry-auth").to_owned();
     if let Some(task) = container(Some(&mut spec)).filter(|_| !auth.is_empty()) {
         task.pull_options = Some(PullOptions {
@@ -192,6 +193,7 @@ async fn update(mut call: Call, id: &str) -> Result<Response> {
     let mut current = lookup::service(&manager, id).await?;
     let mut spec = to_spec(&call, &manager, body).await?;
     volume_names::check_update(&call, &current, &spec).await?;
+    super::proxy::check_service(&call, &spec, current.spec.as_ref())?;
     let auth = call.header("x-registry-auth");
     let mut warnings = Vec::new();
     if let Some(task) = container(Some(&mut spec)) {
@@ -207,12 +209,6 @@ async fn update(mut call: Call, id: &str) -> Result<Response> {
         warnings = pin::pin(&call, &mut spec, current.spec.as_ref()).await;
         warnings.extend(super::unresolved::keep_current_image(&call, &mut spec, &current).await);
     }
-    // A slow registry must not make the update fail because the service's status has changed meanwhile.
-    let version_of = |it: &proto::Service| it.meta.as_ref().and_then(|it| Some(it.version?.index));
-    let now = lookup::service(&manager, &current.id).await?;
-    let is_current =
-        version_of(&current) == Some(index) && now.spec_version == current.spec_version;
-    let index = version_of(&now).filter(|_| is_current).unwrap_or(index);
     warnings.extend(without_effect(&spec));
     warnings.extend(label_warnings);
     warnings.extend(super::proxy::domains_in_use(&call, &spec));
