@@ -33,6 +33,8 @@ pub(crate) struct RequestContext {
     pub client_chain: Option<Chain>,
     /// The `Host` that the client sent, unless a middleware has replaced it.
     pub authority: HeaderValue,
+    /// The headers as the client sent them, if any rule matches those.
+    pub sent_headers: Option<Box<HeaderMap>>,
     /// `Set-Cookie` values of an auth service, for the response.
     pub cookies: Vec<HeaderValue>,
     /// In lower case, without port.
@@ -90,6 +92,7 @@ impl RequestContext {
             query: parts.uri.query().unwrap_or_default(),
             method: &parts.method,
             headers: &parts.headers,
+            sent_headers: self.sent_headers.as_deref().unwrap_or(&parts.headers),
             client: self.client,
         }
     }
@@ -248,6 +251,7 @@ mod tests {
             is_secure: true,
             client_chain: None,
             authority: HeaderValue::from_static("a.example"),
+            sent_headers: None,
             cookies: Vec::new(),
             host: "a.example".to_owned(),
             user: None,

@@ -18,6 +18,7 @@ pub(crate) struct RequestInfo<'a> {
     pub query: &'a str,
     pub method: &'a Method,
     pub headers: &'a HeaderMap,
+    pub sent_headers: &'a HeaderMap,
     pub client: IpAddr,
 }
 
@@ -32,6 +33,7 @@ pub(crate) enum Matcher {
     HostPattern(Pattern),
     PathPattern(Pattern),
     HeaderPattern(String, Pattern),
+    SentHeaderPattern(String, Pattern),
     QueryPattern(String, Pattern),
     Plain(Rule),
 }
@@ -46,8 +48,17 @@ impl Matcher {
             Rule::Host(name) if name.starts_with("*.") => Self::AnyBelow(name[1..].to_owned()),
             Rule::HostPattern(pattern) => Self::HostPattern(Pattern::new(pattern)?),
             Rule::PathPattern(pattern) => Self::PathPattern(Pattern::new(pattern)?),
-            Rule::HeaderPattern { name, pattern } => {
-                Self::HeaderPattern(name.to_ascii_lowercase(), Pattern::new(pattern)?)
+            Rule::HeaderPattern {
+                name,
+                pattern,
+                as_sent,
+            } => {
+                let matcher = if *as_sent {
+                    Self::SentHeaderPattern
+                } else {
+                    Self::HeaderPattern
+                };
+                matcher(name.to_ascii_lowercase(), Pattern::new(pattern)?)
             }
             Rule::QueryPattern { name, pattern } => {
                 Self::QueryPattern(name.clone(), Pattern::new(pattern)?)
@@ -77,7 +88,10 @@ impl Matcher {
                     || request.path.contains('%') && pattern.matches(&decoded())
             }
             Self::HeaderPattern(name, pattern) => {
-                values(request, name).any(|value| pattern.matches(&value))
+                values(request.headers, name).any(|value| pattern.matches(&value))
+            }
+            Self::SentHeaderPattern(name, pattern) => {
+                values(request.sent_headers, name).any(|value| pattern.matches(&value))
             }
             Self::QueryPattern(name, pattern) => {
                 parameters(request, name).any(|value| pattern.matches(&value))
@@ -93,7 +107,7 @@ fn matches_plain(rule: &Rule, request: &RequestInfo<'_>) -> bool {
         Rule::Path(path) => request.path == path,
         Rule::PathPrefix(prefix) => request.path.starts_with(prefix.as_str()),
         Rule::Method(method) => request.method.as_str().eq_ignore_ascii_case(method),
-        Rule::Header { name, value } => values(request, name).any(|has| has == *value),
+        Rule::Header { name, value } => values(request.headers, name).any(|has| has == *value),
         Rule::Query { name, value } => {
             parameters(request, name).any(|has| value.as_ref().is_none_or(|value| has == *value))
         }
@@ -109,8 +123,8 @@ fn matches_plain(rule: &Rule, request: &RequestInfo<'_>) -> bool {
     }
 }
 
-fn values<'a>(request: &RequestInfo<'a>, name: &str) -> impl Iterator<Item = Cow<'a, str>> {
-    let values = request.headers.get_all(name).iter();
+fn values<'a>(headers: &'a HeaderMap, name: &str) -> impl Iterator<Item = Cow<'a, str>> {
+    let values = headers.get_all(name).iter();
     values.map(|value| String::from_utf8_lossy(value.as_bytes()))
 }
 

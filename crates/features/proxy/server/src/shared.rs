@@ -15,7 +15,7 @@ use crate::permit::Clients;
 use crate::record::Log;
 use crate::routes::Routes;
 use crate::services::{Failing, Service};
-use crate::table::{Certificate, Entry, Middleware, Stream, Table, Target, TlsPolicy};
+use crate::table::{Certificate, Entry, Middleware, Route, Stream, Table, Target, TlsPolicy};
 use crate::tls_configs::TlsConfigs;
 
 #[derive(Debug)]
@@ -47,6 +47,14 @@ pub(crate) struct Serving {
     streams: HashMap<u16, HashMap<String, Stream>>,
     /// Domains with a route that needs a client certificate.
     mutual: BTreeSet<String>,
+    pub reads_sent_headers: bool,
+}
+
+fn reads_sent_headers(route: &Route) -> bool {
+    fn in_condition(middleware: &Middleware) -> bool {
+        matches!(middleware, Middleware::When(rule, inner) if rule.reads_sent_headers() || in_condition(inner))
+    }
+    route.rule.reads_sent_headers() || route.middlewares.iter().any(in_condition)
 }
 
 impl Serving {
@@ -195,6 +203,7 @@ impl Shared {
                 .any(|it| matches!(it, Middleware::ClientCertificate(_)))
         });
         self.serving.store(Arc::new(Serving {
+            reads_sent_headers: table.routes.iter().any(reads_sent_headers),
             mutual: mutual
                 .flat_map(|it| it.rule.domains())
                 .map(str::to_owned)

@@ -15,7 +15,11 @@ const MATCHERS: [&str; 8] = [
     "@m",
     "*",
 ];
-const NAMED: [&str; 10] = [
+const NAMED: [&str; 14] = [
+    "header User-Agent curl*",
+    "header X-Forwarded-For *",
+    "not header X-Forwarded-Proto http",
+    "header Connection *Agent",
     "path /bücher/*",
     "path *.php /x",
     "path /xy*",
@@ -138,6 +142,15 @@ fn case(generator: &mut Generator, number: usize, caddyfile: &mut String) -> Cas
             .with(
                 "header",
                 generator.pick(&["X-Team: red", "X-Team: rötlich", "X-Team: green"]),
+            )
+            .with(
+                "header",
+                generator.pick(&[
+                    "X-Other: 1",
+                    "X-Forwarded-For: 192.0.2.1",
+                    "X-Forwarded-Proto: http",
+                    "Connection: User-Agent",
+                ]),
             )
             .with("interface", generator.pick(&["127.0.0.1", BALANCER]))
     });

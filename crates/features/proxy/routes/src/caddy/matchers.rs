@@ -158,6 +158,7 @@ fn matcher(name: &str, values: &[String]) -> Result<Rule, String> {
         ("header", [name, value]) if !name.starts_with('!') => Ok(Rule::HeaderPattern {
             name: name.clone(),
             pattern: with_wildcards(value),
+            as_sent: true,
         }),
         ("query", [pair]) => {
             let (name, value) = pair.split_once('=').ok_or("query takes NAME=VALUE")?;

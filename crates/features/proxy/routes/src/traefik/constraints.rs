@@ -27,6 +27,7 @@ fn matcher(function: &str, values: &[String]) -> Result<Rule, String> {
     match function {
         "Label" => Ok(Rule::Header { name, value }),
         "LabelRegex" => Ok(Rule::HeaderPattern {
+            as_sent: false,
             name,
             pattern: value,
         }),
@@ -42,7 +43,7 @@ fn matches(rule: &Rule, labels: &BTreeMap<String, String>) -> bool {
         Rule::Not(rule) => !matches(rule, labels),
         Rule::Header { name, value } => label(name) == value,
         // The parser has compiled it once.
-        Rule::HeaderPattern { name, pattern } => {
+        Rule::HeaderPattern { name, pattern, .. } => {
             Pattern::new(pattern).is_ok_and(|pattern| pattern.matches(label(name)))
         }
         _ => false,

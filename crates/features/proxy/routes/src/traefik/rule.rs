@@ -215,7 +215,11 @@ fn matcher(name: &str, values: &[String]) -> Result<Rule, String> {
         "clientip" => each(&|value| Ok(Rule::Client(vec![range(value)?]))),
         "header" | "headers" => pair("Header").map(|(name, value)| Rule::Header { name, value }),
         "headerregexp" | "headersregexp" => {
-            pair("HeaderRegexp").map(|(name, pattern)| Rule::HeaderPattern { name, pattern })
+            pair("HeaderRegexp").map(|(name, pattern)| Rule::HeaderPattern {
+                name,
+                pattern,
+                as_sent: false,
+            })
         }
         "queryregexp" => {
             pair("QueryRegexp").map(|(name, pattern)| Rule::QueryPattern { name, pattern })

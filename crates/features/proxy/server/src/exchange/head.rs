@@ -42,6 +42,9 @@ pub(super) fn context(serving: &Serving, from: &From, parts: &mut Parts) -> Opti
             parts.uri = request_path::with_path(&parts.uri, &path)?;
         }
     }
+    let sent_headers = serving
+        .reads_sent_headers
+        .then(|| headers::as_sent(parts, &host));
     headers::normalize(parts);
     parts.headers.insert(header::HOST, host.clone());
     let peer = from.peer.ip().to_canonical();
@@ -61,6 +64,7 @@ pub(super) fn context(serving: &Serving, from: &From, parts: &mut Parts) -> Opti
         peer_is_client,
         client_chain: from.client_chain.clone(),
         authority: host,
+        sent_headers,
         cookies: Vec::new(),
         host: name,
         user: None,

@@ -26,6 +26,16 @@ pub(super) fn normalize(parts: &mut Parts) {
     join_cookies(&mut parts.headers);
 }
 
+/// A copy of the client's headers, in the form that they have in HTTP/1.1.
+pub(super) fn as_sent(parts: &Parts, host: &HeaderValue) -> Box<HeaderMap> {
+    let mut headers = Box::new(parts.headers.clone());
+    headers.insert(header::HOST, host.clone());
+    if parts.version == Version::HTTP_2 {
+        join_cookies(&mut headers);
+    }
+    headers
+}
+
 /// The protocol that the client wants to upgrade to, if that is allowed.
 pub(super) fn upgrade(parts: &Parts) -> Option<HeaderValue> {
     let upgrade = parts.headers.get(header::UPGRADE).cloned();

@@ -39,6 +39,7 @@ fn check(routes: &Routes, address: &str, expected: Option<&str>) {
         query,
         method: &Method::GET,
         headers: &headers,
+        sent_headers: &headers,
         client: "192.0.2.7".parse().unwrap(),
     };
     let found = routes.find(&request).map(|route| route.name.as_str());
@@ -108,6 +109,7 @@ fn a_route_with_an_invalid_middleware_is_disabled() {
         query: "",
         method: &Method::GET,
         headers: &headers,
+        sent_headers: &headers,
         client: "192.0.2.7".parse().unwrap(),
     };
     let found = routes.find(&request).unwrap();

@@ -25,6 +25,9 @@ pub enum Rule {
     HeaderPattern {
         name: String,
         pattern: String,
+        /// Matches the header as the client has sent it, before hop-by-hop and forwarding headers are removed or set.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        as_sent: bool,
     },
     /// Without a value, any will do.
     Query {
@@ -46,6 +49,15 @@ impl Rule {
             Self::Host(name) => vec![name],
             Self::All(rules) | Self::Any(rules) => rules.iter().flat_map(Self::domains).collect(),
             _ => Vec::new(),
+        }
+    }
+
+    pub(crate) fn reads_sent_headers(&self) -> bool {
+        match self {
+            Self::All(rules) | Self::Any(rules) => rules.iter().any(Self::reads_sent_headers),
+            Self::Not(rule) => rule.reads_sent_headers(),
+            Self::HeaderPattern { as_sent, .. } => *as_sent,
+            _ => false,
         }
     }
 
