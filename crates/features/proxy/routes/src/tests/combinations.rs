@@ -193,11 +193,12 @@ fn only_a_resolver_that_exists_and_can_issue_for_the_domain_is_asked() {
     let mut proxy = service("proxy", &[]);
     proxy.arguments = [
 "--entrypoints.secure.address=:443",
-"--certificatesresolvers.own.acme.caserver=https://ca.test",
+"--certificatesresolvers.ownCA.acme.caserver=https://ca.test",
 "--certificatesresolvers.public.acme.caserver=https://acme-staging-v02.api.letsencrypt.org/directory",
 ].map(str::to_owned).into();
     for (resolver, rule, from) in [
-        ("own", "Host(`a.internal`)", Issuer::Acme),
+        ("ownCA", "Host(`a.internal`)", Issuer::Acme),
+        ("ownca", "Host(`example.com`)", Issuer::RenewalOnly),
         ("public", "Host(`a.internal`)", Issuer::Private),
         ("typo", "Host(`example.com`)", Issuer::RenewalOnly),
     ] {
@@ -209,7 +210,7 @@ fn only_a_resolver_that_exists_and_can_issue_for_the_domain_is_asked() {
         assert_eq!(sites.certificates.first().unwrap().from, from);
         assert_eq!(
             problems(&sites).concat().contains("not found"),
-            resolver == "typo"
+            from == Issuer::RenewalOnly
         );
     }
 }
@@ -282,4 +283,38 @@ fn older_nodes_serve_no_part_of_a_caddy_site_with_a_guard() {
             .filter(|it| serde_json::json!(it)["target"] != "closed");
         assert_eq!(open.count(), served);
     }
+}
+
+#[test]
+fn omitted_entry_points_and_negative_intervals_get_traefik_s_defaults() {
+    let labels = [
+        ("traefik.tcp.routers.db.rule", "HostSNI(`*`)"),
+        ("traefik.tcp.services.db.loadbalancer.server.port", "5432"),
+        ("traefik.http.routers.a.rule", "Host(`a.test`)"),
+        ("traefik.http.services.a.loadbalancer.healthcheck.path", "/"),
+        (
+            "traefik.http.services.a.loadbalancer.healthcheck.interval",
+            "-5s",
+        ),
+        (
+            "traefik.http.services.a.loadbalancer.healthcheck.timeout",
+            "0",
+        ),
+    ];
+    let mut proxy = service("proxy", &[]);
+    proxy.published = [(80, 80), (5432, 5432)].into();
+    proxy.arguments = ["web.address=:80", "db.address=:5432", "db.asDefault=true"]
+        .map(|it| format!("--entrypoints.{it}"))
+        .into();
+    let table = sites(&[proxy, service("a", &labels)]).table;
+    assert_eq!(
+        Vec::from_iter(table.streams.iter().map(|it| it.port)),
+        [5432]
+    );
+    let check = table
+        .services
+        .values()
+        .find_map(|it| it.check.as_ref())
+        .unwrap();
+    assert_eq!((check.interval_ms, check.timeout_ms), (30_000, 5_000));
 }

@@ -137,6 +137,9 @@ impl Arguments {
                     self.provider(rest.unwrap_or_default(), value, ports)
                 }
                 (Some("certificatesresolvers"), Some(name), key) => {
+                    let name = given
+                        .get(&format!("certificatesresolvers.{name}.name"))
+                        .map_or(name, String::as_str);
                     let account = self.resolvers.entry(name.to_owned()).or_default();
                     match key {
                         Some("acme.email") => account.email = Some(value.clone()),
@@ -274,7 +277,7 @@ impl Arguments {
     pub fn resolver(&self, name: Option<&String>) -> Result<Option<&AcmeAccount>, String> {
         let find = |name: &String| {
             self.resolvers
-                .get(&name.to_ascii_lowercase())
+                .get(name)
                 .ok_or_else(|| format!("resolver {name:?} not found: no certificate is ordered"))
         };
         name.filter(|_| !self.resolvers.is_empty())

@@ -207,31 +207,17 @@ pub(crate) fn list(value: &str) -> Vec<String> {
     items.map(str::to_owned).collect()
 }
 
-/// `10s`, `1m30s`, `500ms`; a bare number is seconds. In milliseconds.
+/// `10s`, `1m30s`, `500ms`; a bare number is seconds. In milliseconds, rounded up.
 pub(crate) fn duration_ms(value: &str) -> Option<u64> {
     if let Ok(seconds) = value.trim().parse::<u64>() {
         return seconds.checked_mul(1_000);
     }
-    let mut rest = value.trim();
-    let mut sum = 0_u64;
-    while !rest.is_empty() {
-        let digits = rest.find(|char: char| !char.is_ascii_digit())?;
-        let number: u64 = rest[..digits].parse().ok()?;
-        rest = &rest[digits..];
-        let letters = rest
-            .find(|char: char| char.is_ascii_digit())
-            .unwrap_or(rest.len());
-        let unit = match &rest[..letters] {
-            "ms" => 1,
-            "s" => 1_000,
-            "m" => 60_000,
-            "h" => 3_600_000,
-            _ => return None,
-        };
-        sum = sum.checked_add(number.checked_mul(unit)?)?;
-        rest = &rest[letters..];
+    match value.trim() {
+        "" => Some(0),
+        text => u64::try_from(skep_objects::go_duration::parse(text).ok()?)
+            .ok()
+            .map(|nanos| nanos.div_ceil(1_000_000)),
     }
-    Some(sum)
 }
 
 /// A reference without its provider, as in `login@docker`. References to files keep it.
@@ -283,6 +269,9 @@ mod tests {
             ("5", Some(5_000)),
             ("1m30s", Some(90_000)),
             ("500ms", Some(500)),
+            ("1.5s", Some(1_500)),
+            ("500µs", Some(1)),
+            ("-5s", None),
             ("", Some(0)),
             ("5 apples", None),
             ("s", None),

@@ -112,7 +112,8 @@ fn read(
     for (key, value) in keys {
         let wrong = |text: &str| (key.clone(), format!("{value:?} {text}"));
         let is_true = || boolean(value).ok_or_else(|| wrong("is neither true nor false"));
-        let millis = || duration_ms(value).ok_or_else(|| wrong("is not a duration"));
+        let millis =
+            |default| positive_ms_or(value, default).ok_or_else(|| wrong("is not a duration"));
         let Some(key) = key.strip_prefix("loadbalancer.") else {
             return Err(wrong("belongs to an unsupported type of service"));
         };
@@ -155,8 +156,8 @@ fn read(
             "healthcheck.scheme" => check.scheme = Some(as_scheme()?),
             "healthcheck.hostname" => check.host = Some(value.clone()),
             "healthcheck.path" => check.path.clone_from(value),
-            "healthcheck.interval" => check.interval_ms = millis()?,
-            "healthcheck.timeout" => check.timeout_ms = millis()?,
+            "healthcheck.interval" => check.interval_ms = millis(CHECK_INTERVAL_MS)?,
+            "healthcheck.timeout" => check.timeout_ms = millis(CHECK_TIMEOUT_MS)?,
             // These do not change what is served, or only how fast.
             "healthcheck.followredirects"
             | "responseforwarding.flushinterval"
@@ -169,6 +170,14 @@ fn read(
     service.sticky = sticky;
     service.check = (!check.path.is_empty()).then_some(check);
     Ok((port, service))
+}
+
+/// Traefik's health checks use their default in place of zero or a negative duration.
+fn positive_ms_or(value: &str, default: u64) -> Option<u64> {
+    match value.strip_prefix('-') {
+        Some(length) => duration_ms(length).map(|_| default),
+        None => duration_ms(value).map(|it| if it == 0 { default } else { it }),
+    }
 }
 
 fn scheme(name: &str) -> Option<Scheme> {

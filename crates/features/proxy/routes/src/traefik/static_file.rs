@@ -60,7 +60,14 @@ pub(super) fn given(service: &ServiceInfo) -> Result<Keys, String> {
             );
         }
         flatten(&file, "", &mut given);
-        // The same goes for `tls: {}`.
+        let resolvers = get(&file, "certificatesresolvers").and_then(|it| it.as_object());
+        given.extend(
+            resolvers
+                .into_iter()
+                .flatten()
+                .map(|(name, _)| resolver_name(name)),
+        );
+        // `tls: {}` has no key below it either.
         let points = get(&file, "entrypoints")
             .and_then(|it| it.as_object())
             .into_iter()
@@ -146,6 +153,13 @@ fn arguments(arguments: &[String]) -> Result<Keys, String> {
             let value = rest.next_if(|next| !next.starts_with('-'));
             (argument, value.map_or("true", String::as_str))
         });
+        let resolver =
+            super::below(key, "certificatesresolvers.").and_then(|it| it.split_once('.'));
+        if let Some((key, name)) = resolver.map(|(name, _)| resolver_name(name)) {
+            // Traefik merges the spellings into the one that sorts first.
+            let known = keys.entry(key).or_insert_with(|| name.clone());
+            *known = name.min(known.clone());
+        }
         let (key, value) = (key.to_ascii_lowercase(), value.trim_matches(['"', '\'']));
         match key.as_str() {
             "entrypoints" => keys.extend(entry_point_of_version_1(value)),
@@ -157,6 +171,14 @@ fn arguments(arguments: &[String]) -> Result<Keys, String> {
         }
     }
     Ok(keys)
+}
+
+/// An extra key with a resolver's name as it is spelled, because references to it are case-sensitive.
+fn resolver_name(name: &str) -> (String, String) {
+    (
+        format!("certificatesresolvers.{}.name", name.to_ascii_lowercase()),
+        name.to_owned(),
+    )
 }
 
 /// `Name:https Address::443 TLS`

@@ -59,7 +59,9 @@ fn router(
     }
     let port = port(tree, keys)?;
     let points = keys.get("entrypoints").map(|value| list(value));
-    let points = points.ok_or(("entrypoints", "it is missing".to_owned()))?;
+    let points = points
+        .or_else(|| default_entry_points(arguments))
+        .ok_or(("entrypoints", "it is missing".to_owned()))?;
     let target = format!("{name}@traefik/tcp");
     let backend = Backend {
         service_ids: BTreeSet::from([service.id.clone()]),
@@ -105,6 +107,16 @@ fn router(
         );
     }
     Ok(())
+}
+
+/// Those with `asDefault`, or else all. None without a Traefik service.
+fn default_entry_points(arguments: &Arguments) -> Option<Vec<String>> {
+    let points = &arguments.entry_points.0;
+    let has_default = points.values().any(|it| it.is_default);
+    let usual = points
+        .iter()
+        .filter(|(_, it)| it.is_defined && it.port != 0 && (it.is_default || !has_default));
+    Some(Vec::from_iter(usual.map(|(name, _)| name.clone()))).filter(|it| !it.is_empty())
 }
 
 /// The port of the router's service, if a label names one.
