@@ -51,6 +51,13 @@ pub fn pending_size(volume: &Volume) -> Option<i64> {
     read(volume, Note::PendingSize)?.parse().ok()
 }
 
+/// The required size, if the volume is smaller.
+#[must_use]
+pub fn missing_size(volume: &Volume) -> Option<i64> {
+    let required = volume.spec.as_ref()?.capacity_range?.required_bytes;
+    (required > volume.volume_info.as_ref()?.capacity_bytes).then_some(required)
+}
+
 /// The text of a note.
 #[must_use]
 pub fn read<'a>(volume: &'a Volume, note: Note<'_>) -> Option<&'a str> {

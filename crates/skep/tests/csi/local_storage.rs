@@ -115,7 +115,8 @@ fn the_size_changes_when_the_node_has_expanded(site: &Site, storage: &Storage, t
         fails_to_expand_on_node: true,
         ..traits
     });
-    for bytes in [900 << 20, 20 << 20] {
+    // The driver rounds up.
+    for bytes in [900 << 20, (20 << 20) - 1] {
         manager
             .skep(&[
                 "volume",
@@ -125,6 +126,11 @@ fn the_size_changes_when_the_node_has_expanded(site: &Site, storage: &Storage, t
             ])
             .ok();
         await_text(site, "data", &format!("expand it to {bytes} bytes"));
+        await_text(
+            site,
+            "data",
+            "node host5: NodeExpandVolume: the disk is full",
+        );
     }
     eventually("the doctor names the failure", || {
         let said = manager.skep(&["swarm", "doctor"]).stdout;
@@ -137,7 +143,7 @@ fn the_size_changes_when_the_node_has_expanded(site: &Site, storage: &Storage, t
     listen(site, storage, WORKERS[1]);
     await_node_expansion(storage);
     await_text(site, "data", &format!(r#""CapacityBytes":{}"#, 20 << 20));
-    assert!(!inspect(manager, "data").to_string().contains("Expansion"));
+    assert!(inspect(manager, "data")["Status"].is_null());
 }
 
 #[test]

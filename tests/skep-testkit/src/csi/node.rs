@@ -110,7 +110,7 @@ impl NodeDriver {
     pub(super) fn expand_mounted(
         &self,
         asked: csi::NodeExpandVolumeRequest,
-    ) -> Result<csi::Done, Status> {
+    ) -> Result<csi::NodeExpandVolumeResponse, Status> {
         if self.shared.state.lock().traits.fails_to_expand_on_node {
             return Err(Status::internal("the disk is full"));
         }
@@ -129,7 +129,11 @@ impl NodeDriver {
                 state.expect(is_due, call, "it has not grown to that size");
             },
         )?;
-        Ok(csi::Done {})
+        let mebibytes =
+            (asked.capacity_range.map_or(0, |it| it.required_bytes) + (1 << 20) - 1) >> 20;
+        Ok(csi::NodeExpandVolumeResponse {
+            capacity_bytes: mebibytes << 20,
+        })
     }
 
     pub(super) fn unpublish(

@@ -51,6 +51,9 @@ fn status(volume: &proto::Volume) -> Option<serde_json::Value> {
         let text =
             format!("waiting for a node that mounts the volume to expand it to {bytes} bytes");
         status.insert("Expansion".to_owned(), text.into());
+    } else if let Some(bytes) = volume_notes::missing_size(volume) {
+        let text = format!("waiting for the driver to expand the volume to {bytes} bytes");
+        status.insert("Expansion".to_owned(), text.into());
     }
     let snapshots = volume_notes::snapshots(volume).filter(|(_, id)| !id.is_empty());
     let snapshots: serde_json::Map<_, _> = snapshots

@@ -3414,6 +3414,9 @@ pub mod update_volume_status_request {
         /// skep's own: the size that the node has expanded the volume to.
         #[prost(int64, tag = "1000")]
         pub expanded_to_bytes: i64,
+        /// skep's own: why the node could not expand it.
+        #[prost(string, tag = "1001")]
+        pub expansion_error: ::prost::alloc::string::String,
     }
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]

@@ -51,5 +51,5 @@ calls! {
     Node.NodeUnstageVolume(NodeUnstageVolumeRequest) -> Done within NODE_TIMEOUT;
     Node.NodePublishVolume(NodePublishVolumeRequest) -> Done within NODE_TIMEOUT;
     Node.NodeUnpublishVolume(NodeUnpublishVolumeRequest) -> Done within NODE_TIMEOUT;
-    Node.NodeExpandVolume(NodeExpandVolumeRequest) -> Done within NODE_TIMEOUT;
+    Node.NodeExpandVolume(NodeExpandVolumeRequest) -> NodeExpandVolumeResponse within NODE_TIMEOUT;
 }

@@ -120,6 +120,7 @@ async fn sleep_until(at: Option<Instant>) {
 }
 
 fn observe(event: &Event, marked: &mut BTreeSet<String>, retries: &mut Retries) {
+    let range = |volume: &skep_objects::swarmkit::Volume| volume.spec.as_ref()?.capacity_range;
     match event {
         // What failed may succeed with the drivers that a node has now.
         Event::Updated {
@@ -127,6 +128,14 @@ fn observe(event: &Event, marked: &mut BTreeSet<String>, retries: &mut Retries) 
             new: Object::Node(new),
         } if old.description != new.description || old.status != new.status => {
             marked.extend(retries.take_all())
+        }
+        // A corrected size is tried at once.
+        Event::Updated {
+            old: Object::Volume(old),
+            new: Object::Volume(new),
+        } if range(old) != range(new) => {
+            retries.forget(&new.id);
+            marked.insert(new.id.clone());
         }
         event => {
             if let Some(Object::Volume(volume)) = event.object() {

@@ -221,13 +221,17 @@ impl NodeVolumes {
         self.report(VolumeStatusUpdate {
             id: id.to_owned(),
             unpublished: true,
-            expanded_to_bytes: 0,
+            ..VolumeStatusUpdate::default()
         });
         true
     }
 
     fn report(&self, update: VolumeStatusUpdate) {
-        self.0.reports.lock().push(update);
+        let mut reports = self.0.reports.lock();
+        // Retries repeat their error while no manager takes it.
+        reports.retain(|it| *it != update);
+        reports.push(update);
+        drop(reports);
         self.0.changed.notify_waiters();
     }
 

@@ -234,12 +234,17 @@ impl Mounting {
                 volume_capability: Some(capability::of(&record.access_mode.unwrap_or_default())),
                 secrets: volume.secrets.clone(),
             };
-            driver.driver.call(request).await.map_err(said)?;
+            let answer = driver.driver.call(request).await.map_err(said);
             self.volumes.report(VolumeStatusUpdate {
                 id: self.id.clone(),
                 unpublished: false,
-                expanded_to_bytes: volume.expand_to_bytes,
+                // The size in the answer is optional.
+                expanded_to_bytes: answer
+                    .as_ref()
+                    .map_or(0, |it| it.capacity_bytes.max(volume.expand_to_bytes)),
+                expansion_error: answer.as_ref().err().cloned().unwrap_or_default(),
             });
+            answer?;
         }
         self.have.expanded_for = Some(volume.clone());
         Ok(())

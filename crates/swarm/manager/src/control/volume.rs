@@ -195,7 +195,11 @@ pub fn update(tx: &mut Tx, request: UpdateVolumeRequest) -> Answer<UpdateVolumeR
     let is_corrected =
         volume_notes::pending_size(&stored).is_some_and(|it| it > required(&spec).max(actual));
     let mut volume = Volume::clone(&stored);
+    let is_resized = spec.capacity_range != was.capacity_range;
     volume.spec = Some(spec);
+    if is_resized {
+        volume_notes::write(&mut volume, Note::Problem, None);
+    }
     if is_corrected {
         volume_notes::write(&mut volume, Note::PendingSize, None);
     }

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use skep_objects::swarmkit::volume_publish_status::State;
 use skep_objects::swarmkit::{Volume, VolumeInfo, VolumePublishStatus};
-use skep_objects::volume_notes::{self, Note};
+use skep_objects::volume_notes::{self, Note, missing_size};
 use skep_store::{Tx, TxError};
 
 use super::publishing::{DETACHED, LOST};
@@ -89,12 +89,6 @@ pub fn due(volume: &Volume) -> Vec<VolumeCall> {
     let unwanted = known.keys().filter(|name| !wanted.contains(*name));
     calls.extend(unwanted.map(|name| VolumeCall::DeleteSnapshot((*name).to_owned())));
     calls
-}
-
-/// The required size, if the volume is smaller.
-fn missing_size(volume: &Volume) -> Option<i64> {
-    let required = volume.spec.as_ref()?.capacity_range?.required_bytes;
-    (required > volume.volume_info.as_ref()?.capacity_bytes).then_some(required)
 }
 
 /// Whether the volume can be deleted without calling its driver, which was never asked to create it.

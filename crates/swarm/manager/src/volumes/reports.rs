@@ -4,10 +4,13 @@ use skep_objects::swarmkit::Volume;
 use skep_objects::swarmkit::update_volume_status_request::VolumeStatusUpdate;
 use skep_objects::swarmkit::volume_publish_status::State;
 use skep_objects::volume_notes::{self, Note};
-use skep_store::{Tx, TxError};
+use skep_store::{StoreObject, Tx, TxError};
+
+const MAX_ERROR_CHARS: usize = 500;
 
 /// Applies a node's reports. A late report, which arrives after the volume was published again, changes nothing.
 pub fn apply(tx: &mut Tx, node: &str, updates: &[VolumeStatusUpdate]) -> Result<(), TxError> {
+    let name = tx.node(node).map_or(node, |it| it.name()).to_owned();
     for update in updates {
         if tx.volume(&update.id).is_none() {
             continue;
@@ -22,6 +25,10 @@ pub fn apply(tx: &mut Tx, node: &str, updates: &[VolumeStatusUpdate]) -> Result<
                 entry.message.clear();
             }
             record_size(volume, update.expanded_to_bytes);
+            if !update.expansion_error.is_empty() && volume_notes::pending_size(volume).is_some() {
+                let problem = format!("node {name}: {:.MAX_ERROR_CHARS$}", update.expansion_error);
+                volume_notes::write(volume, Note::Problem, Some(&problem));
+            }
         })?;
     }
     Ok(())
@@ -33,5 +40,6 @@ fn record_size(volume: &mut Volume, bytes: i64) {
     }
     if volume_notes::pending_size(volume).is_some_and(|it| it <= bytes) {
         volume_notes::write(volume, Note::PendingSize, None);
+        volume_notes::write(volume, Note::Problem, None);
     }
 }

@@ -120,7 +120,7 @@ impl Swarm {
         let update = |id: String| VolumeStatusUpdate {
             id,
             unpublished: true,
-            expanded_to_bytes: 0,
+            ..VolumeStatusUpdate::default()
         };
         let updates: Vec<_> = given_up.into_iter().map(update).collect();
         self.sim.write(|tx| reports::apply(tx, node, &updates));
