@@ -92,7 +92,15 @@ async fn delete_unless_down(
     loop {
         match delete(client.another(), node, path).await {
             Ok(()) => return Ok(true),
-            Err(error) if error.status == Some(404) || is_down() => return Ok(false),
+            Err(error) if error.status == Some(404) => return Ok(false),
+            Err(_) if is_down() => {
+                tracing::warn!(
+                    node.id = node,
+                    what = path,
+                    "node is down and may keep a deleted blob"
+                );
+                return Ok(false);
+            }
             Err(error) if matches!(error.status, Some(400..500)) || Instant::now() > deadline => {
                 return Err(error);
             }

@@ -76,21 +76,10 @@ impl RegistryEndpoint {
         let changes_manifest =
             matches!(*method, Method::PUT | Method::DELETE) && path.contains("/manifests/");
         let change = (changes_manifest || blob.is_some()).then(|| format!("{method} {path}"));
-        let mut response = self
+        let response = self
             .registry
             .answer(request, &Rights(identity.as_ref()))
             .await;
-        // For a valid path, the registry gives these answers only after it has checked the client's role.
-        if let (Some(path), StatusCode::ACCEPTED | StatusCode::NOT_FOUND) =
-            (blob, response.status())
-        {
-            response = match blob_deletion::forward(&self.node, &self.replicas.client, &path).await
-            {
-                Ok(true) => skep_registry::accepted(),
-                Ok(false) => response,
-                Err(error) => error.response(),
-            };
-        }
         if changes_manifest {
             self.replicas.wake();
         }
@@ -99,6 +88,24 @@ impl RegistryEndpoint {
             let user = identity.map(|identity| identity.name).unwrap_or_default();
             tracing::info!(user, peer = %from, what = change, http.status = status, "registry was changed");
         }
+        // For a valid path, the registry gives these answers only after it has checked the client's role.
+        if let (Some(path), StatusCode::ACCEPTED | StatusCode::NOT_FOUND) =
+            (blob, response.status())
+        {
+            // It must be completed even if the client disconnects.
+            let (node, client) = (self.node.clone(), self.replicas.client.another());
+            let forwarding =
+                tokio::spawn(async move { blob_deletion::forward(&node, &client, &path).await });
+            return match forwarding
+                .await
+                .unwrap_or_else(|it| Err(RegistryError::new(ErrorCode::Unknown, it.to_string())))
+            {
+                Ok(true) => skep_registry::accepted(),
+                Ok(false) => response,
+                Err(error) => error.response(),
+            };
+        }
+
         response
     }
 }
