@@ -158,7 +158,7 @@ impl Deployment<'_> {
             if !self.pin(&mut spec, image, auth).await {
                 warning = unpinned(&tagged(image));
                 if !is_changed && self.digests.contains_key(image) {
-                    // The registry had little time. That is no reason to replace tasks.
+                    // A registry that does not answer is no reason to replace tasks.
                     keep_image(&mut spec, service);
                 }
             }

@@ -19,8 +19,6 @@ use crate::compose::{LoadOptions, Stack, convert, load};
 use crate::context::Context;
 use crate::error::CliError;
 
-/// How long registries may take, all together, while the user waits.
-const REGISTRY_TIMEOUT: Duration = Duration::from_secs(2);
 /// The editor requests a plan whenever typing pauses, also for an incomplete name.
 const IMAGE_CHECK_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -138,7 +136,7 @@ impl StackText {
         external_networks(context, &stack).await?;
         let options = DeployOptions {
             resolve: ImageResolution::Always,
-            registry_timeout: Some(REGISTRY_TIMEOUT),
+            registry_timeout: Some(SERVICES_TIMEOUT),
             with_auth: self.is_authors_process(),
             quiet: true,
             timeout: SERVICES_TIMEOUT,
