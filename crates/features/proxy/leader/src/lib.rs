@@ -51,6 +51,6 @@ pub use commands::CertificateCommand;
 pub use derived::domains_in_use;
 pub use expiry::metrics;
 pub use leaf::check_certificate;
-pub use older_managers::check_protections;
+pub use older_managers::{check_protections, ignored_protections};
 pub use report::{RouteInfo, ServiceAddress, ServiceNames, routes};
 pub use service::ProxyLeader;

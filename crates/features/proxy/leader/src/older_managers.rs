@@ -1,14 +1,17 @@
 //! Refuses `skep.http.*` protections while a manager of an earlier release could become the leader and ignore them.
 
+use std::sync::Arc;
+
 use skep_manager::is_dockerd;
-use skep_objects::swarmkit::{Node, NodeRole, ServiceSpec};
+use skep_objects::HTTP_LABEL;
+use skep_objects::swarmkit::{Node, NodeRole, Service, ServiceSpec};
 use skep_routes::PROTECTION_LABELS;
 use skep_store::{StoreObject, View};
 
 /// The major engine version that the first release with these labels reports.
 const FIRST_ENGINE_VERSION: u32 = 29;
 
-/// `current` is the spec that an update replaces. Its labels may stay.
+/// `current` is the spec that an update replaces. Its labels may stay, with the same domains.
 ///
 /// # Errors
 /// A message that names the label and the manager.
@@ -17,8 +20,11 @@ pub fn check_protections(
     spec: &ServiceSpec,
     current: Option<&ServiceSpec>,
 ) -> Result<(), String> {
-    let is_new =
-        |label: &&str| has_label(spec, label) && !current.is_some_and(|it| has_label(it, label));
+    let current = current.filter(|it| value(it, HTTP_LABEL) == value(spec, HTTP_LABEL));
+    let is_new = |label: &&str| {
+        value(spec, label).is_some()
+            && current.is_none_or(|it| value(it, label) != value(spec, label))
+    };
     let Some(label) = PROTECTION_LABELS.into_iter().find(is_new) else {
         return Ok(());
     };
@@ -31,10 +37,25 @@ pub fn check_protections(
     }
 }
 
-fn has_label(spec: &ServiceSpec, label: &str) -> bool {
-    spec.annotations
-        .as_ref()
-        .is_some_and(|it| it.labels.contains_key(label))
+/// A text for each service whose routes an older manager serves unprotected when it leads.
+#[must_use]
+pub fn ignored_protections(view: &View) -> Vec<String> {
+    let problem = |service: &Arc<Service>| {
+        let spec = service
+            .spec
+            .as_ref()
+            .filter(|it| value(it, HTTP_LABEL).is_some())?;
+        Some(format!(
+            "service {}: {}",
+            service.name(),
+            check_protections(view, spec, None).err()?
+        ))
+    };
+    view.services().filter_map(problem).collect()
+}
+
+fn value<'a>(spec: &'a ServiceSpec, label: &str) -> Option<&'a String> {
+    spec.annotations.as_ref()?.labels.get(label)
 }
 
 /// A dockerd is none: as the leader, it computes no routes.
@@ -72,6 +93,12 @@ mod tests {
             .get_or_insert_default()
             .labels
             .insert(HTTP_AUTH_LABEL.to_owned(), "users".to_owned());
+        let mut routed = protected.clone();
+        routed
+            .annotations
+            .get_or_insert_default()
+            .labels
+            .insert(HTTP_LABEL.to_owned(), "a.test".to_owned());
         for (role, version, is_refused) in [
             (NodeRole::Manager, "28.2.2", true),
             (NodeRole::Worker, "28.2.2", false),
@@ -93,7 +120,9 @@ mod tests {
                 .insert(DATA_PATH_LABEL.to_owned(), String::new());
             let store = Store::in_memory();
             store.update(|tx| tx.create_node(node)).await.unwrap();
-            let check = |spec, current| check_protections(&store.view(), spec, current);
+            let check = |spec: &ServiceSpec, current: Option<&ServiceSpec>| {
+                check_protections(&store.view(), spec, current)
+            };
             assert_eq!(
                 check(&protected, None).is_err(),
                 is_refused,
@@ -101,6 +130,17 @@ mod tests {
             );
             assert_eq!(check(&protected, Some(&protected)), Ok(()));
             assert_eq!(check(&ServiceSpec::default(), None), Ok(()));
+            assert_eq!(check(&routed, Some(&protected)).is_err(), is_refused);
+            let service = Service {
+                id: "web".to_owned(),
+                spec: Some(routed.clone()),
+                ..Service::default()
+            };
+            store.update(|tx| tx.create_service(service)).await.unwrap();
+            assert_eq!(
+                ignored_protections(&store.view()).len(),
+                usize::from(is_refused)
+            );
         }
     }
 }

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use http::StatusCode;
 use serde_json::{Value, json};
+use skep_node::{Finding, SwarmNode};
 use skep_objects::skep_v1::CertificateMessage;
 use skep_objects::swarmkit::{SecretSpec, ServiceSpec};
 use skep_objects::{CERTIFICATE_LABEL, HTTP_LABEL};
@@ -106,6 +107,19 @@ pub fn check_service(call: &Call, spec: &ServiceSpec, current: Option<&ServiceSp
     }
     skep_proxy_leader::check_protections(&call.api.swarm.view()?, spec, current)
         .map_err(ApiError::invalid)
+}
+
+/// What the doctor must find without the leader, because an older one does not know it.
+pub fn findings(node: &SwarmNode) -> Vec<Finding> {
+    let texts = node
+        .view()
+        .map(|it| skep_proxy_leader::ignored_protections(&it));
+    let advice = "its routes are unprotected while that manager is the leader";
+    texts
+        .into_iter()
+        .flatten()
+        .map(|text| Finding::problem("versions", "swarm", text, advice))
+        .collect()
 }
 
 /// Warnings for the domains that stay with other services.

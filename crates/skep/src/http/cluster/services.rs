@@ -193,7 +193,11 @@ async fn update(mut call: Call, id: &str) -> Result<Response> {
     let mut current = lookup::service(&manager, id).await?;
     let mut spec = to_spec(&call, &manager, body).await?;
     volume_names::check_update(&call, &current, &spec).await?;
-    super::proxy::check_service(&call, &spec, current.spec.as_ref())?;
+    let restored = current
+        .previous_spec
+        .as_ref()
+        .filter(|_| rollback == Rollback::Previous);
+    super::proxy::check_service(&call, restored.unwrap_or(&spec), current.spec.as_ref())?;
     let auth = call.header("x-registry-auth");
     let mut warnings = Vec::new();
     if let Some(task) = container(Some(&mut spec)) {

@@ -41,7 +41,9 @@ pub async fn route(mut call: Call, path: &[&str]) -> Result<Response> {
         }
         ("POST", ["swarm", "update"]) => update(call).await,
         ("GET", ["swarm", "tasks"]) => super::feed::follow(&call),
-        ("GET", ["swarm", "doctor"]) => call::ok(&node.doctor().await?),
+        ("GET", ["swarm", "doctor"]) => {
+            call::ok(&[super::proxy::findings(&node), node.doctor().await?].concat())
+        }
         ("GET", ["swarm", "firewall"]) => call::ok(&node.firewall().await),
         ("POST", ["swarm", "backup"]) => backup::make(call).await,
         ("POST", ["swarm", "restore"]) => backup::restore(call).await,

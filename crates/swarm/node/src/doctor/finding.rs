@@ -40,12 +40,7 @@ impl Finding {
         Self::new(check, node, Level::Warning, text, advice)
     }
 
-    pub(super) fn problem(
-        check: &'static str,
-        node: &str,
-        text: impl Into<String>,
-        advice: &str,
-    ) -> Self {
+    pub fn problem(check: &'static str, node: &str, text: impl Into<String>, advice: &str) -> Self {
         Self::new(check, node, Level::Problem, text, advice)
     }
 
