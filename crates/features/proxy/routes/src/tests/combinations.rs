@@ -318,3 +318,38 @@ fn omitted_entry_points_and_negative_intervals_get_traefik_s_defaults() {
         .unwrap();
     assert_eq!((check.interval_ms, check.timeout_ms), (30_000, 5_000));
 }
+
+#[test]
+fn resolvers_have_the_names_that_traefik_gives_them() {
+    let file = "certificatesResolvers: {le.prod: {acme: {email: a}}, Tw: {acme: {email: b}}, tw: {acme: {email: c}}}";
+    let mut proxy = service("proxy", &[]);
+    proxy
+        .files
+        .insert("/traefik.yml".to_owned(), file.to_owned());
+    proxy.arguments = [
+        "--entrypoints.secure.address=:443",
+        "--certificatesresolvers.myLE.acme.email=d",
+        "--certificatesResolvers.myle.acme.tlschallenge",
+    ]
+    .map(str::to_owned)
+    .into();
+    for (name, email) in [
+        ("le.prod", Some("a")),
+        ("Tw", Some("b")),
+        ("tw", Some("c")),
+        ("myle", Some("d")),
+        ("myLE", None),
+        ("le", None),
+    ] {
+        let labels = [
+            ("traefik.http.routers.a.rule", "Host(`example.com`)"),
+            ("traefik.http.routers.a.tls.certresolver", name),
+        ];
+        let sites = sites(&[proxy.clone(), service("a", &labels)]);
+        assert_eq!(
+            sites.resolvers.values().find_map(|it| it.email.as_deref()),
+            email,
+            "{name}"
+        );
+    }
+}

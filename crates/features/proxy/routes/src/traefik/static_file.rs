@@ -61,12 +61,26 @@ pub(super) fn given(service: &ServiceInfo) -> Result<Keys, String> {
         }
         flatten(&file, "", &mut given);
         let resolvers = get(&file, "certificatesresolvers").and_then(|it| it.as_object());
-        given.extend(
-            resolvers
-                .into_iter()
-                .flatten()
-                .map(|(name, _)| resolver_name(name)),
-        );
+        for (name, resolver) in resolvers.into_iter().flatten() {
+            // Here, names may have dots, or differ only in case.
+            let key: String = name
+                .bytes()
+                .map(|it| format!("%{it:02x}"))
+                .collect::<Vec<_>>()
+                .concat();
+            given.retain(|it, _| {
+                !it.starts_with(&format!(
+                    "certificatesresolvers.{}.",
+                    name.to_ascii_lowercase()
+                ))
+            });
+            flatten(
+                resolver,
+                &format!("certificatesresolvers.{key}"),
+                &mut given,
+            );
+            given.insert(resolver_name_key(&key), name.clone());
+        }
         // `tls: {}` has no key below it either.
         let points = get(&file, "entrypoints")
             .and_then(|it| it.as_object())
@@ -143,6 +157,7 @@ fn arguments(arguments: &[String]) -> Result<Keys, String> {
         !argument.starts_with('-') && ["traefik", "entrypoint.sh"].contains(&name)
     };
     let mut keys = Keys::new();
+    let mut spelled = std::collections::BTreeSet::new();
     let mut rest = arguments.iter().skip_while(is_program).peekable();
     while let Some(argument) = rest.next() {
         if !argument.starts_with('-') {
@@ -153,13 +168,7 @@ fn arguments(arguments: &[String]) -> Result<Keys, String> {
             let value = rest.next_if(|next| !next.starts_with('-'));
             (argument, value.map_or("true", String::as_str))
         });
-        let resolver =
-            super::below(key, "certificatesresolvers.").and_then(|it| it.split_once('.'));
-        if let Some((key, name)) = resolver.map(|(name, _)| resolver_name(name)) {
-            // Traefik merges the spellings into the one that sorts first.
-            let known = keys.entry(key).or_insert_with(|| name.clone());
-            *known = name.min(known.clone());
-        }
+        spelled.insert(key);
         let (key, value) = (key.to_ascii_lowercase(), value.trim_matches(['"', '\'']));
         match key.as_str() {
             "entrypoints" => keys.extend(entry_point_of_version_1(value)),
@@ -170,15 +179,20 @@ fn arguments(arguments: &[String]) -> Result<Keys, String> {
             _ => drop(keys.insert(key, value.to_owned())),
         }
     }
+    // Of several spellings of a resolver's name, Traefik takes that of the flag that sorts first.
+    for (name, _) in spelled
+        .into_iter()
+        .filter_map(|it| super::below(it, "certificatesresolvers.")?.split_once('.'))
+    {
+        keys.entry(resolver_name_key(name))
+            .or_insert_with(|| name.to_owned());
+    }
     Ok(keys)
 }
 
 /// An extra key with a resolver's name as it is spelled, because references to it are case-sensitive.
-fn resolver_name(name: &str) -> (String, String) {
-    (
-        format!("certificatesresolvers.{}.name", name.to_ascii_lowercase()),
-        name.to_owned(),
-    )
+fn resolver_name_key(name: &str) -> String {
+    format!("certificatesresolvers.{}.name", name.to_ascii_lowercase())
 }
 
 /// `Name:https Address::443 TLS`
