@@ -195,6 +195,9 @@ impl Builder {
 
     pub fn finish(mut self) -> Routing {
         owners::settle(&mut self.sites, &self.origins, &self.settings.owners);
+        owners::protect_http_routes(&mut self.sites, &self.origins);
+        // A router has the same problem at each of its entry points.
+        self.sites.problems.dedup();
 
         // Without routes, no port is opened.
         if self.sites.table.routes.is_empty() && self.sites.table.streams.is_empty() {

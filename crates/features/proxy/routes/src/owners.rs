@@ -100,6 +100,41 @@ pub(crate) fn settle(
         .collect();
 }
 
+/// Removes Traefik's TCP routers that would take the requests of an HTTP route: one without TLS on a port with routes of
+/// another label syntax, and, as in Traefik, one for the domain of an HTTPS route.
+pub(crate) fn protect_http_routes(routing: &mut Routing, origins: &BTreeMap<String, Origin>) {
+    let table = &mut routing.table;
+    table.streams.retain(|stream| {
+        let Some(origin) = origins.get(&stream.name).filter(|it| it.is_traefik) else {
+            return true;
+        };
+        let is_hidden = |route: &&Route| {
+            route.port == stream.port
+                && match &stream.host {
+                    Some(host) => route.has_tls && route.rule.domains().contains(&host.as_str()),
+                    None => {
+                        stream.is_plain()
+                            && !route.has_tls
+                            && origins.get(&route.name).is_some_and(|it| !it.is_traefik)
+                    }
+                }
+        };
+        let hidden = table.routes.iter().find(is_hidden);
+        routing.problems.extend(hidden.map(|route| Problem {
+            service_id: origin.id.clone(),
+            label: format!(
+                "traefik.tcp.routers.{}.rule",
+                stream.name.trim_end_matches("@traefik")
+            ),
+            text: format!(
+                "it would take the requests of route {}: it is disabled on port {}",
+                route.name, route.port
+            ),
+        }));
+        hidden.is_none()
+    });
+}
+
 /// Priorities of different label syntaxes are not comparable. Between them, the longer path of a domain wins. Within one
 /// service a protected route goes first, so that adding a label removes no protection.
 fn prefer_longer_paths(routes: &mut [Route], origins: &BTreeMap<String, Origin>) {

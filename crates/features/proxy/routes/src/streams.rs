@@ -48,6 +48,7 @@ pub(crate) fn read(service: &ServiceInfo, builder: &mut Builder) {
                 port: named.outer,
                 host: Some(named.name),
                 ends_tls: label == TLS_LABEL,
+                passes_any_tls: false,
                 target: Target::Service(target),
             });
         }

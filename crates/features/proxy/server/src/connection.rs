@@ -9,6 +9,7 @@ use rustls::ServerConfig;
 use rustls::server::Acceptor;
 use rustls::sign::SingleCertAndKey;
 use tokio::io::AsyncReadExt as _;
+use tokio::io::AsyncWriteExt as _;
 use tokio::net::TcpStream;
 use tokio::sync::watch;
 use tokio_rustls::{LazyConfigAcceptor, TlsAcceptor};
@@ -21,7 +22,9 @@ use crate::proxy_header::{Client, Header, read};
 use crate::requests::{Requests, Serving, Stream};
 use crate::rewound::Rewound;
 use crate::services::Service;
-use crate::streams::{forward_stream, read_client_hello};
+use crate::streams::{
+    POSTGRES_SSL_ACCEPTED, POSTGRES_SSL_REQUEST, forward_stream, read_client_hello,
+};
 
 /// For the PROXY protocol header and for the TLS handshake.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -56,11 +59,8 @@ impl Host {
         let local = stream.local_addr()?.ip().to_canonical();
         let serving = self.proxy.shared.serving();
         let is_secure = serving.routes(port, true).is_some_and(|it| !it.is_empty());
-        let is_plain = serving.routes(port, false).is_some_and(|it| !it.is_empty())
-            || serving
-                .entry(port)
-                .is_some_and(|entry| entry.to_https.is_some());
-        let has_streams = serving.has_streams(port);
+        let has_streams = serving.has_tls_streams(port);
+        let plain = serving.plain_stream(port).cloned();
         let entry = serving.entry(port);
         let address = peer.ip().to_canonical();
         let accepts_header = entry.is_some_and(|it| it.accepts_proxy_header_of(&address));
@@ -81,40 +81,42 @@ impl Host {
             from.has_offloaded_tls = client.has_tls && needs_header;
         }
         *permit = self.admit(&from)?;
-        if has_streams
-            && !is_secure
-            && !is_plain
-            && let Some(service) = self.default_stream(port)
-        {
-            // The service may be the one that speaks first.
-            return Ok(self.stream_to(service, stream));
-        }
-        // ACME challenges come without TLS on port 80 and with it on port 443, whatever the routes are.
-        if is_secure || has_streams || port == 443 {
-            let mut first = Vec::with_capacity(2 << 10);
+        let mut first = Vec::new();
+        // ACME challenges come without TLS on port 80 and with it on port 443, whatever the routes are. A service that has
+        // the port to itself may be the one that speaks first.
+        if is_secure || has_streams || port == 443 && plain.is_none() {
+            first.reserve(2 << 10);
             tokio::time::timeout(HANDSHAKE_TIMEOUT, stream.read_buf(&mut first)).await??;
-            from.has_tls = first.first() == Some(&HANDSHAKE);
-            stream.put_back(&first);
         }
+        let is_postgres = has_streams && first == POSTGRES_SSL_REQUEST;
+        from.has_tls = is_postgres || first.first() == Some(&HANDSHAKE);
+        match is_postgres {
+            true => stream.write_all(&[POSTGRES_SSL_ACCEPTED]).await?,
+            false => stream.put_back(&first),
+        }
+        drop(first);
+        let (mut found, mut name) = (None, None);
         if has_streams && from.has_tls {
             let hello =
                 tokio::time::timeout(HANDSHAKE_TIMEOUT, read_client_hello(&mut stream)).await??;
-            let found = self.stream_of(port, hello.name.as_deref());
-            match found {
-                Some((service, false)) => return Ok(self.stream_to(service, stream)),
-                // A TLS-ALPN-01 challenge is answered by the proxy itself.
-                Some((service, true)) if !hello.is_challenge => {
-                    let configs = self
-                        .proxy
-                        .shared
-                        .tls_for(port, &hello.name.unwrap_or_default())?;
-                    let acceptor = TlsAcceptor::from(Arc::clone(&configs.stream));
-                    let inside =
-                        tokio::time::timeout(HANDSHAKE_TIMEOUT, acceptor.accept(stream)).await??;
-                    return Ok(self.stream_to(service, inside));
-                }
-                _ => {}
+            // A TLS-ALPN-01 challenge is answered by the proxy itself.
+            found = self
+                .stream_of(port, hello.name.as_deref())
+                .filter(|(_, ends_tls)| !(*ends_tls && hello.is_challenge));
+            name = hello.name;
+        }
+        let plain = plain.filter(|_| is_postgres || !from.has_tls);
+        match found.or(plain.map(|it| (it, false))) {
+            Some((service, false)) => return Ok(self.stream_to(service, stream, is_postgres)),
+            Some((service, true)) => {
+                let configs = self.proxy.shared.tls_for(port, &name.unwrap_or_default())?;
+                let acceptor = TlsAcceptor::from(Arc::clone(&configs.stream));
+                let inside =
+                    tokio::time::timeout(HANDSHAKE_TIMEOUT, acceptor.accept(stream)).await??;
+                return Ok(self.stream_to(service, inside, false));
             }
+            None if is_postgres => return Err(io::Error::other("no TCP route has this name")),
+            None => {}
         }
         let requests = Requests {
             proxy: self.proxy,
@@ -143,13 +145,6 @@ impl Host {
             .ok_or_else(|| io::Error::other("the client has too many connections"))
     }
 
-    /// The service that has this port to itself, with or without TLS.
-    fn default_stream(&self, port: u16) -> Option<Arc<Service>> {
-        let serving = self.proxy.shared.serving();
-        let stream = serving.stream(port, None).filter(|stream| !stream.ends_tls);
-        serving.service_of(&stream?.target).cloned()
-    }
-
     /// The service for an SNI name, and whether the proxy terminates TLS for it.
     fn stream_of(&self, port: u16, name: Option<&str>) -> Option<(Arc<Service>, bool)> {
         let serving = self.proxy.shared.serving();
@@ -159,8 +154,8 @@ impl Host {
     }
 
     /// Forwards a TCP stream.
-    fn stream_to(self, service: Arc<Service>, stream: impl Stream) -> Serving {
-        Box::pin(async move { forward_stream(&self.proxy, &service, stream).await })
+    fn stream_to(self, service: Arc<Service>, stream: impl Stream, is_postgres: bool) -> Serving {
+        Box::pin(async move { forward_stream(&self.proxy, &service, stream, is_postgres).await })
     }
 }
 

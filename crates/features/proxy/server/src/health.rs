@@ -27,19 +27,26 @@ impl Health {
         self.0.lock().insert(task, Checked { has_failed, at });
     }
 
-    /// The tasks to probe now. One that has failed is probed at each scan, because it may only have been starting.
+    /// The tasks to probe now. `unhealthy_interval` applies to those that have failed.
     pub fn take_due(
         &self,
         tasks: impl Iterator<Item = SocketAddr>,
         interval: Duration,
+        unhealthy_interval: Duration,
     ) -> HashSet<SocketAddr> {
         let mut results = self.0.lock();
         let (mut before, mut due) = (std::mem::take(&mut *results), HashSet::new());
         for task in tasks {
             let last = before.remove(&task);
             let is_due = last.as_ref().is_none_or(|it| {
-                it.at
-                    .is_some_and(|at| it.has_failed || at.elapsed() >= interval)
+                it.at.is_some_and(|at| {
+                    at.elapsed()
+                        >= if it.has_failed {
+                            unhealthy_interval
+                        } else {
+                            interval
+                        }
+                })
             });
             let mut checked = last.unwrap_or_default();
             if is_due {

@@ -42,12 +42,14 @@ pub(crate) async fn run(shared: Arc<Shared>) {
             let Some(check) = &service.spec.check else {
                 continue;
             };
-            let interval =
-                Duration::from_millis(check.interval_ms).saturating_sub(SCAN_INTERVAL / 2);
+            let [interval, unhealthy_interval] = [check.interval_ms, check.unhealthy_interval_ms]
+                .map(|it| Duration::from_millis(it).saturating_sub(SCAN_INTERVAL / 2));
             let tasks = service.tasks();
-            let due = service
-                .health
-                .take_due(tasks.iter().map(|it| it.upstream.address), interval);
+            let due = service.health.take_due(
+                tasks.iter().map(|it| it.upstream.address),
+                interval,
+                unhealthy_interval,
+            );
             for task in tasks
                 .iter()
                 .filter(|it| due.contains(&it.upstream.address))

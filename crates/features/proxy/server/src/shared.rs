@@ -43,8 +43,9 @@ pub(crate) struct Serving {
     pub table: Table,
     pub services: HashMap<String, Arc<Service>>,
     routes: Arc<HashMap<(u16, bool), Routes>>,
-    /// By port and SNI name: `a.example`, `*.example`, or empty for any client.
+    /// By port and SNI name: `a.example`, `*.example`, or empty for any TLS client.
     streams: HashMap<u16, HashMap<String, Stream>>,
+    plain_streams: HashMap<u16, Stream>,
     /// Domains with a route that needs a client certificate.
     mutual: BTreeSet<String>,
     pub reads_sent_headers: bool,
@@ -78,22 +79,32 @@ impl Serving {
         self.entry(port)?.tls.of(domain)
     }
 
-    /// Whether this port has TCP routes.
-    pub fn has_streams(&self, port: u16) -> bool {
+    /// Whether this port has TCP routes for TLS.
+    pub fn has_tls_streams(&self, port: u16) -> bool {
         self.streams.contains_key(&port)
     }
 
-    /// The TCP route for an SNI name, or for a client without one.
+    /// The service of this port's TCP route for connections without TLS.
+    pub fn plain_stream(&self, port: u16) -> Option<&Arc<Service>> {
+        self.service_of(&self.plain_streams.get(&port)?.target)
+    }
+
+    /// The TCP route for an SNI name, or for a client without one. HTTPS routes go before the one for any name.
     pub fn stream(&self, port: u16, name: Option<&str>) -> Option<&Stream> {
         let streams = self.streams.get(&port)?;
+        let is_https = || {
+            self.routes(port, true)
+                .is_some_and(|it| it.may_serve(name.unwrap_or_default()))
+        };
+        let for_any = || streams.get("").filter(|_| !is_https());
         let Some(name) = name else {
-            return streams.get("");
+            return for_any();
         };
         let parent = name
             .split_once('.')
             .map(|(_, parent)| format!("*.{parent}"));
         let below = parent.and_then(|parent| streams.get(&parent));
-        streams.get(name).or(below).or_else(|| streams.get(""))
+        streams.get(name).or(below).or_else(for_any)
     }
 
     pub fn service_of(&self, target: &Target) -> Option<&Arc<Service>> {
@@ -191,7 +202,7 @@ impl Shared {
         });
         let replaced: Vec<Arc<Service>> = replaced.map(|(_, it)| Arc::clone(it)).collect();
         let mut streams: HashMap<u16, HashMap<String, Stream>> = HashMap::new();
-        for stream in &table.streams {
+        for stream in table.streams.iter().filter(|it| !it.is_plain()) {
             let name = stream.host.clone().unwrap_or_default();
             let of_port = streams.entry(stream.port).or_default();
             of_port.entry(name).or_insert_with(|| stream.clone());
@@ -203,6 +214,14 @@ impl Shared {
                 .any(|it| matches!(it, Middleware::ClientCertificate(_)))
         });
         self.serving.store(Arc::new(Serving {
+            // The first one of a port wins.
+            plain_streams: table
+                .streams
+                .iter()
+                .rev()
+                .filter(|it| it.is_plain())
+                .map(|it| (it.port, it.clone()))
+                .collect(),
             reads_sent_headers: table.routes.iter().any(reads_sent_headers),
             mutual: mutual
                 .flat_map(|it| it.rule.domains())

@@ -2,10 +2,10 @@
 
 use std::io;
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use rustls::server::Acceptor;
-use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite};
+use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 
 use crate::certificates::CHALLENGE_PROTOCOL;
 use crate::proxy::Proxy;
@@ -14,6 +14,10 @@ use crate::services::Service;
 
 /// A ClientHello with many keys and a long session ticket has a few thousand bytes.
 const MAX_HELLO_BYTES: usize = 64 << 10;
+/// What PostgreSQL's clients send before the TLS handshake.
+pub(crate) const POSTGRES_SSL_REQUEST: [u8; 8] = [0, 0, 0, 8, 4, 210, 22, 47];
+pub(crate) const POSTGRES_SSL_ACCEPTED: u8 = b'S';
+const POSTGRES_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The fields of a TLS ClientHello that routing needs.
 #[derive(Debug)]
@@ -54,14 +58,22 @@ pub(crate) async fn read_client_hello(stream: &mut Rewound) -> io::Result<Client
     Err(io::Error::new(io::ErrorKind::InvalidData, long))
 }
 
-/// Copies bytes in both directions until one side closes.
+/// Copies bytes in both directions until one side closes. `is_postgres`: the proxy has answered the client's request
+/// for TLS, and repeats it to the task.
 pub(crate) async fn forward_stream(
     proxy: &Proxy,
     service: &Arc<Service>,
     mut client: impl AsyncRead + AsyncWrite + Unpin,
+    is_postgres: bool,
 ) -> io::Result<()> {
     let started = Instant::now();
     let mut task = proxy.connect(service).await?;
+    if is_postgres {
+        task.write_all(&POSTGRES_SSL_REQUEST).await?;
+        if tokio::time::timeout(POSTGRES_TIMEOUT, task.read_u8()).await?? != POSTGRES_SSL_ACCEPTED {
+            return Err(io::Error::other("the PostgreSQL server refuses TLS"));
+        }
+    }
     service.metrics.begin();
     let passed = tokio::io::copy_bidirectional(&mut client, &mut task).await;
     let sent = passed.as_ref().map_or(0, |(_, sent)| *sent);

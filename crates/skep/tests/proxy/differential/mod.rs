@@ -4,6 +4,7 @@
 mod caddy;
 mod traefik;
 mod traefik_settings;
+mod traefik_tcp;
 
 use std::path::Path;
 

@@ -157,6 +157,7 @@ fn read(
             "healthcheck.hostname" => check.host = Some(value.clone()),
             "healthcheck.path" => check.path.clone_from(value),
             "healthcheck.interval" => check.interval_ms = millis(CHECK_INTERVAL_MS)?,
+            "healthcheck.unhealthyinterval" => check.unhealthy_interval_ms = millis(0)?,
             "healthcheck.timeout" => check.timeout_ms = millis(CHECK_TIMEOUT_MS)?,
             // These do not change what is served, or only how fast.
             "healthcheck.followredirects"

@@ -47,7 +47,7 @@ fn router(
         return Err(("rule", format!("{unknown:?} is not supported")));
     }
     let is_true = |key: &str| keys.get(key).and_then(|value| boolean(value)) == Some(true);
-    let has_tls = keys.keys().any(|key| key.starts_with("tls"));
+    let has_tls = is_true("tls") || keys.keys().any(|key| key.starts_with("tls."));
     let is_passthrough = is_true("tls.passthrough");
     let text = keys
         .get("rule")
@@ -84,6 +84,7 @@ fn router(
                 port: outer,
                 host: host.clone(),
                 ends_tls: has_tls && !is_passthrough,
+                passes_any_tls: host.is_none() && is_passthrough,
                 target: Target::Service(target.clone()),
             });
         }

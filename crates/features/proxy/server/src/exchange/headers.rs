@@ -33,6 +33,17 @@ pub(super) fn as_sent(parts: &Parts, host: &HeaderValue) -> Box<HeaderMap> {
     if parts.version == Version::HTTP_2 {
         join_cookies(&mut headers);
     }
+    // Caddy's HTTP server adds or consumes these before any matcher runs.
+    if parts.version == Version::HTTP_2 {
+        headers.remove(header::EXPECT);
+    } else if headers
+        .get(header::PRAGMA)
+        .is_some_and(|it| it == "no-cache")
+    {
+        headers
+            .entry(header::CACHE_CONTROL)
+            .or_insert(HeaderValue::from_static("no-cache"));
+    }
     headers
 }
 

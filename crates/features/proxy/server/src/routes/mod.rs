@@ -88,6 +88,11 @@ impl Routes {
         other.or(named).map(|index| &self.all[*index])
     }
 
+    /// Whether a route names this domain, or is not limited to exact domains.
+    pub fn may_serve(&self, domain: &str) -> bool {
+        self.by_host.contains_key(domain) || !self.others.is_empty()
+    }
+
     pub fn is_empty(&self) -> bool {
         self.all.is_empty()
     }

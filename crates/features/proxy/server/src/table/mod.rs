@@ -158,11 +158,22 @@ pub enum Target {
 pub struct Stream {
     pub name: String,
     pub port: u16,
-    /// In lower case. `*.example.com` matches one level below. `None`: any client, with or without TLS.
+    /// In lower case. `*.example.com` matches one level below. `None`: any client.
     pub host: Option<String>,
     /// The proxy terminates TLS. Otherwise it is passed through, and the service has its own certificate.
     pub ends_tls: bool,
+    /// It has no `host` and passes TLS through. Without this, such a route is for connections without TLS.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub passes_any_tls: bool,
     pub target: Target,
+}
+
+impl Stream {
+    /// Whether it takes its port's connections without TLS, and all others if the port has no route for TLS.
+    #[must_use]
+    pub fn is_plain(&self) -> bool {
+        self.host.is_none() && !self.ends_tls && !self.passes_any_tls
+    }
 }
 
 /// A backend: its tasks, and how to reach them.
@@ -210,6 +221,9 @@ pub struct Sticky {
 pub struct HealthCheck {
     pub path: String,
     pub interval_ms: u64,
+    /// For a task that has failed. Without one it is checked each second, because it may only have been starting.
+    #[serde(skip_serializing_if = "is_default")]
+    pub unhealthy_interval_ms: u64,
     pub timeout_ms: u64,
     /// These default to those of the task.
     pub port: Option<u16>,

@@ -71,6 +71,7 @@ async fn sni_selects_a_service_with_termination_or_passthrough() {
                 port,
                 host: Some(host.to_owned()),
                 ends_tls,
+                passes_any_tls: false,
                 target: Target::Service(host.to_owned()),
             });
         }
@@ -94,6 +95,7 @@ async fn a_dedicated_port_needs_no_sni() {
             port,
             host: None,
             ends_tls: false,
+            passes_any_tls: false,
             target: Target::Service("a".to_owned()),
         });
     };
@@ -102,4 +104,45 @@ async fn a_dedicated_port_needs_no_sni() {
     let mut received = [0; 2];
     stream.read_exact(&mut received).await.unwrap();
     assert_eq!(&received, b"db");
+}
+
+#[tokio::test]
+async fn postgres_clients_ask_for_tls_before_the_handshake() {
+    use crate::streams::POSTGRES_SSL_REQUEST;
+    let server = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let passthrough = |table: &mut Table, port: u16| {
+        table.streams.push(Stream {
+            name: "db".to_owned(),
+            port,
+            host: Some("db.test".to_owned()),
+            ends_tls: false,
+            passes_any_tls: false,
+            target: Target::Service("a".to_owned()),
+        })
+    };
+    let proxy = TestProxy::open(&[server.local_addr().unwrap()], passthrough).await;
+    let mut client = proxy.connect().await;
+    client.write_all(&POSTGRES_SSL_REQUEST).await.unwrap();
+    assert_eq!(client.read_u8().await.unwrap(), b'S');
+    let provider = rustls::crypto::ring::default_provider().into();
+    let config = rustls::ClientConfig::builder_with_provider(provider)
+        .with_safe_default_protocol_versions()
+        .unwrap()
+        .with_root_certificates(rustls::RootCertStore::empty())
+        .with_no_client_auth();
+    let mut hello = Vec::new();
+    rustls::ClientConnection::new(config.into(), "db.test".try_into().unwrap())
+        .unwrap()
+        .write_tls(&mut hello)
+        .unwrap();
+    client.write_all(&hello).await.unwrap();
+
+    let (mut task, _) = server.accept().await.unwrap();
+    assert_eq!(
+        task.read_u64().await.unwrap().to_be_bytes(),
+        POSTGRES_SSL_REQUEST
+    );
+    task.write_all(b"S!").await.unwrap();
+    assert_eq!(task.read_u8().await.unwrap(), hello[0]);
+    assert_eq!(client.read_u8().await.unwrap(), b'!');
 }
