@@ -23,6 +23,8 @@ pub(crate) struct Builder {
     pub current: Origin,
     /// By the name of a route.
     origins: BTreeMap<String, Origin>,
+    /// Of Traefik's TCP routers, by name. The highest wins among those for the same domain.
+    pub stream_priorities: BTreeMap<String, u64>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -196,6 +198,9 @@ impl Builder {
     pub fn finish(mut self) -> Routing {
         owners::settle(&mut self.sites, &self.origins, &self.settings.owners);
         owners::protect_http_routes(&mut self.sites, &self.origins);
+        self.sites.table.streams.sort_by_key(|it| {
+            std::cmp::Reverse(self.stream_priorities.get(&it.name).unwrap_or(&u64::MAX))
+        });
         // A router has the same problem at each of its entry points.
         self.sites.problems.dedup();
 

@@ -289,6 +289,8 @@ fn older_nodes_serve_no_part_of_a_caddy_site_with_a_guard() {
 fn omitted_entry_points_and_negative_intervals_get_traefik_s_defaults() {
     let labels = [
         ("traefik.tcp.routers.db.rule", "HostSNI(`*`)"),
+        ("traefik.tcp.routers.new.rule", "HostSNI(`*`)"),
+        ("traefik.tcp.routers.new.priority", "100"),
         ("traefik.tcp.services.db.loadbalancer.server.port", "5432"),
         ("traefik.http.routers.a.rule", "Host(`a.test`)"),
         ("traefik.http.services.a.loadbalancer.healthcheck.path", "/"),
@@ -308,8 +310,8 @@ fn omitted_entry_points_and_negative_intervals_get_traefik_s_defaults() {
         .into();
     let table = sites(&[proxy, service("a", &labels)]).table;
     assert_eq!(
-        Vec::from_iter(table.streams.iter().map(|it| it.port)),
-        [5432]
+        Vec::from_iter(table.streams.iter().map(|it| (it.name.as_str(), it.port))),
+        [("new@traefik", 5432), ("db@traefik", 5432)]
     );
     let check = table
         .services
@@ -352,4 +354,22 @@ fn resolvers_have_the_names_that_traefik_gives_them() {
             "{name}"
         );
     }
+}
+
+#[test]
+fn a_tcp_router_does_not_take_port_80_from_other_label_syntaxes() {
+    let labels = [
+        ("traefik.tcp.routers.db.rule", "HostSNI(`*`)"),
+        ("traefik.tcp.routers.db.entrypoints", "web"),
+    ];
+    let sites = sites(&[
+        service("db", &labels),
+        service("shop", &[("skep.http", "shop.test:80")]),
+    ]);
+    assert_eq!(sites.table.streams, []);
+    assert!(
+        problems(&sites)
+            .concat()
+            .contains("route shop: it is disabled on port 80")
+    );
 }

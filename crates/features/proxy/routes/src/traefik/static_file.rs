@@ -62,7 +62,7 @@ pub(super) fn given(service: &ServiceInfo) -> Result<Keys, String> {
         flatten(&file, "", &mut given);
         let resolvers = get(&file, "certificatesresolvers").and_then(|it| it.as_object());
         for (name, resolver) in resolvers.into_iter().flatten() {
-            // Here, names may have dots, or differ only in case.
+            // Here, names may have dots, or differ only in case, so they are percent-encoded in keys.
             let key: String = name
                 .bytes()
                 .map(|it| format!("%{it:02x}"))

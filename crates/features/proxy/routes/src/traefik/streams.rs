@@ -24,6 +24,16 @@ pub(super) fn read(
     }
 }
 
+const SUPPORTED_KEYS: [&str; 7] = [
+    "rule",
+    "entrypoints",
+    "service",
+    "tls",
+    "tls.passthrough",
+    "tls.certresolver",
+    "priority",
+];
+
 type LabelError = (&'static str, String);
 
 fn router(
@@ -34,16 +44,10 @@ fn router(
     arguments: &Arguments,
     builder: &mut Builder,
 ) -> Result<(), LabelError> {
-    const KNOWN: [&str; 7] = [
-        "rule",
-        "entrypoints",
-        "service",
-        "tls",
-        "tls.passthrough",
-        "tls.certresolver",
-        "priority",
-    ];
-    if let Some(unknown) = keys.keys().find(|key| !KNOWN.contains(&key.as_str())) {
+    if let Some(unknown) = keys
+        .keys()
+        .find(|key| !SUPPORTED_KEYS.contains(&key.as_str()))
+    {
         return Err(("rule", format!("{unknown:?} is not supported")));
     }
     let is_true = |key: &str| keys.get(key).and_then(|value| boolean(value)) == Some(true);
@@ -58,6 +62,11 @@ fn router(
         return Err(("rule", error.to_owned()));
     }
     let port = port(tree, keys)?;
+    let priority =
+        rule::priority(keys.get("priority"), text).map_err(|error| ("priority", error))?;
+    builder
+        .stream_priorities
+        .insert(format!("{name}@traefik"), priority);
     let points = keys.get("entrypoints").map(|value| list(value));
     let points = points
         .or_else(|| default_entry_points(arguments))
