@@ -1,7 +1,6 @@
 //! A stack from its file: written with mistakes, deployed in spite of others, stopped and started.
 
 use std::process::Stdio;
-use std::time::{Duration, Instant};
 
 use skep_testkit::{ChildGuard, Site, eventually};
 
@@ -10,12 +9,13 @@ use crate::forms::set;
 
 const FILE: &str = ".code textarea";
 
-/// Takes connections and says nothing.
+/// Stays silent until three connections have been open for five seconds. Then it creates a file and exits.
 const SILENT: &str = "
-import socket, time
+import socket, sys, time
 server = socket.create_server(('', 5999))
-print('ready', flush=True)
-time.sleep(1000)";
+clients = [server.accept() for _ in range(3)]
+time.sleep(5)
+open(sys.argv[1], 'w')";
 
 fn file(browser: &Browser) -> String {
     let text = browser.run(
@@ -123,12 +123,14 @@ fn stop_and_start(browser: &Browser, site: &Site) {
     }
 }
 
-/// All registries are asked at once, and not for long.
+/// All registries are asked at once, and the deployment waits for them.
 fn an_unresponsive_registry(browser: &Browser, site: &Site) {
     let manager = &site.cluster.hosts[0];
+    let has_ended = manager.dir.join("registry-has-ended");
     let silent = manager
         .inside("python3")
         .args(["-c", SILENT])
+        .arg(&has_ended)
         .stdout(Stdio::null())
         .spawn();
     let _silent = ChildGuard(silent.unwrap());
@@ -140,12 +142,9 @@ fn an_unresponsive_registry(browser: &Browser, site: &Site) {
     browser.fill("stack", "slow");
     set(browser, FILE, &format!("services:\n{services}"));
     browser.see("The file is valid.");
-    let begun = Instant::now();
     browser.click("Deploy");
     browser.see("slow deployed.");
-    // One after the other, each would take ten seconds.
-    let took = begun.elapsed();
-    assert!(took < Duration::from_secs(10), "{took:?}");
+    assert!(has_ended.exists());
     browser.click("Remove");
     browser.see("3 services will stop");
     // The dialog follows the stack while it is open.
