@@ -161,8 +161,8 @@ export function unreservedResources(node) {
   return { cpus, memory, has };
 }
 
-/** How long a registry may take to return an image's digest. */
-const REGISTRY_TIMEOUT_MS = 2000;
+/** Longer than the daemon waits for a registry, so that a slow one still decides the digest. */
+const REGISTRY_TIMEOUT_MS = 130_000;
 
 /**
  * The image with the digest that its registry has, so that all nodes run the same. If the registry does not answer,
