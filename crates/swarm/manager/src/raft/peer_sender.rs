@@ -1,7 +1,7 @@
 //! Sends raft messages to one member. A skep manager gets them on one long stream, a dockerd by a
 //! call for each.
 //!
-//! The receiver confirms what it has taken within half a second. If it does not for two
+//! The receiver confirms what it has taken within 0.75 s. If it does not for two
 //! seconds, the sender drops the stream and opens another with the next message.
 //!
 //! If a stream to the leader ends, the sender connects again. If the host refuses the connection,

@@ -15,6 +15,8 @@ use super::service::RaftService;
 /// How long after a message its confirmation is sent. One confirmation covers several messages: one
 /// for each would cost as much as the messages themselves.
 const CONFIRMATION_DELAY: Duration = Duration::from_millis(500);
+/// How much longer the confirmation waits for another message, which saves a wake-up for the timer.
+const TIMER_SLACK: Duration = Duration::from_millis(250);
 
 type StreamReply = Result<StreamRaftMessageResponse, Status>;
 
@@ -55,16 +57,17 @@ async fn take(
                     let _ = words.send(Err(status)).await;
                     return;
                 }
-                due.get_or_insert_with(|| Instant::now() + delay);
-                delay = CONFIRMATION_DELAY;
-            }
-            () = until(due) => {
-                due = None;
-                if words.send(Ok(StreamRaftMessageResponse {})).await.is_err() {
-                    return;
+                let now = Instant::now();
+                if now < *due.get_or_insert(now + delay) {
+                    continue;
                 }
             }
+            () = until(due.map(|due| due + TIMER_SLACK)) => {}
             () = stop.cancelled() => return,
+        }
+        (due, delay) = (None, CONFIRMATION_DELAY);
+        if words.send(Ok(StreamRaftMessageResponse {})).await.is_err() {
+            return;
         }
     }
 }

@@ -106,6 +106,8 @@ pub(crate) enum CoreError {
 pub(crate) trait RaftCore: Send {
     /// Advances the time by a tick.
     fn tick(&mut self);
+    /// How many of the next ticks send nothing, so that they can wait for the next wake-up.
+    fn deferrable_ticks(&self) -> usize;
     /// Handles a message from another member.
     fn step(&mut self, message: Message) -> Result<(), CoreError>;
     /// Starts an election now.

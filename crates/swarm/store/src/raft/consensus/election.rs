@@ -166,6 +166,7 @@ impl Consensus {
 
     /// Appends an entry of this term.
     pub(super) fn append(&mut self, kind: EntryType, data: Option<bytes::Bytes>) {
+        self.since_append = 0;
         self.log.push(Entry {
             r#type: Some(kind as i32),
             term: Some(self.term),

@@ -18,6 +18,19 @@ impl RaftCore for Consensus {
         }
     }
 
+    fn deferrable_ticks(&self) -> usize {
+        match self.leader {
+            Some(_) if self.leads() => self
+                .heartbeat_ticks()
+                .saturating_sub(self.since_heartbeat + 1),
+            // Until an idle leader's heartbeat is overdue.
+            Some(_) if self.config.pre_vote => {
+                (self.config.election_ticks / 3).saturating_sub(self.elapsed)
+            }
+            _ => 0,
+        }
+    }
+
     fn step(&mut self, message: Message) -> Result<(), CoreError> {
         self.receive(message)
     }

@@ -58,6 +58,8 @@ pub(crate) struct Consensus {
     random: Random,
     /// On a leader: ticks since the last heartbeat.
     since_heartbeat: usize,
+    /// On a leader: ticks since its last new entry.
+    since_append: usize,
     /// On a leader: the log may have an unapplied change of the members up to here.
     change_until: u64,
     /// The last entry that this member committed as a leader.
@@ -92,6 +94,7 @@ impl Consensus {
             timeout: 0,
             random: Random::new(config.seed ^ config.raft_id),
             since_heartbeat: 0,
+            since_append: 0,
             change_until: 0,
             own_commit: 0,
             successor: None,

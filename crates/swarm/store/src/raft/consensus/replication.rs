@@ -8,6 +8,9 @@ use super::outgoing::Outgoing;
 use super::progress::Progress;
 use crate::raft::core::CoreConfig;
 
+/// A leader is idle after this many election timeouts without a new entry.
+const IDLE_TIMEOUTS: usize = 2;
+
 /// The newest snapshot that can be sent. Its data is on disk.
 #[derive(Debug, Default)]
 pub(super) struct SnapshotOffer {
@@ -30,14 +33,30 @@ impl Consensus {
     pub(super) fn lead(&mut self) {
         self.elapsed += 1;
         self.since_heartbeat += 1;
+        self.since_append += 1;
         if self.elapsed >= self.config.election_ticks {
             self.elapsed = 0;
             self.successor = None;
             self.count_followers();
         }
-        if self.leads() && self.since_heartbeat >= self.config.heartbeat_ticks {
+        if self.leads() && self.since_heartbeat >= self.heartbeat_ticks() {
             self.since_heartbeat = 0;
             self.send_heartbeats();
+        }
+    }
+
+    /// An idle leader sends only three heartbeats per election timeout. That needs pre-vote, with which one member's
+    /// timeout does no harm.
+    pub(super) fn heartbeat_ticks(&self) -> usize {
+        let CoreConfig {
+            election_ticks,
+            heartbeat_ticks,
+            pre_vote,
+            ..
+        } = self.config;
+        match pre_vote && self.since_append > IDLE_TIMEOUTS * election_ticks {
+            true => heartbeat_ticks.max(election_ticks / 3),
+            false => heartbeat_ticks,
         }
     }
 

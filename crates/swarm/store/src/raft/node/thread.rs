@@ -50,11 +50,17 @@ impl Worker {
         let mut notice_at = None;
         self.deliver();
         loop {
-            let wake_at = notice_at.map_or(next_tick, |at: Instant| at.min(next_tick));
+            let deferred = u32::try_from(self.replica.deferrable_ticks()).unwrap_or(0);
+            let tick_at = next_tick + self.tick * deferred;
+            let wake_at = notice_at.map_or(tick_at, |at: Instant| at.min(tick_at));
             let wait = wake_at.saturating_duration_since(now());
             self.watchdog.begin_waiting();
             let received = self.inbox.recv_timeout(wait);
             self.watchdog.begin_work(now());
+            while next_tick < tick_at.min(now()) {
+                self.replica.count_tick();
+                next_tick += self.tick;
+            }
             match received {
                 Ok(command) => self.take(command),
                 Err(mpsc::RecvTimeoutError::Timeout) => {}

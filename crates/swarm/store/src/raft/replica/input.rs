@@ -17,6 +17,12 @@ impl Replica {
 
     /// Advances the time by a tick.
     pub(crate) fn tick(&mut self) {
+        self.count_tick();
+        self.advance();
+    }
+
+    /// A tick that leaves waiting writes to the caller, who sends them before it waits for the disk.
+    pub(crate) fn count_tick(&mut self) {
         self.ticks += 1;
         if self.is_read_only() {
             self.try_disk();
@@ -26,7 +32,14 @@ impl Replica {
             self.promote_learners();
             self.watch_leaving();
         }
-        self.advance();
+    }
+
+    /// How many of the next ticks need no wake-up of their own.
+    pub(crate) fn deferrable_ticks(&self) -> usize {
+        match self.is_running() && self.leaving.is_none() {
+            true => self.core.deferrable_ticks(),
+            false => 0,
+        }
     }
 
     /// Asks the other members whether this one was removed. A member whose log does not name it never starts

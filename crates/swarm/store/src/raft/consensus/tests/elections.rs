@@ -276,3 +276,31 @@ fn a_leader_that_was_replaced_follows() {
     assert_eq!(quorum.at(1).status().role, Role::Follower);
     assert_eq!(quorum.at(1).status().leader, Some(2));
 }
+
+#[test]
+fn an_idle_leader_with_pre_vote_sends_fewer_heartbeats_and_stays_leader() {
+    for (pre_vote, expected) in [(true, 30), (false, 90)] {
+        let mut quorum = Quorum::of_logs(&[&[1], &[1], &[1]]);
+        stand(quorum.at(1));
+        quorum.talk();
+        quorum.at(1).set_pre_vote(pre_vote);
+        let heartbeats = |quorum: &mut Quorum, ticks| {
+            let has_sent = |_: &usize| {
+                quorum.arrived = 0;
+                let is_deferrable = quorum.at(1).deferrable_ticks() > 0;
+                quorum.tick(&[1, 2, 3]);
+                quorum.talk();
+                assert_eq!(is_deferrable, quorum.arrived == 0);
+                quorum.arrived > 0
+            };
+            (0..ticks).filter(has_sent).count()
+        };
+        assert_eq!(heartbeats(&mut quorum, 20), 20);
+        assert_eq!(heartbeats(&mut quorum, 90), expected);
+        quorum
+            .at(1)
+            .propose(vec![Bytes::from_static(b"x")])
+            .unwrap();
+        assert_eq!(heartbeats(&mut quorum, 20), 20);
+    }
+}
