@@ -14,7 +14,7 @@ use super::Dispatcher;
 use super::server::DispatcherServer;
 
 /// The least time between answers. They show the agent that this manager has not hung.
-const ANSWER_PAUSE: Duration = Duration::from_millis(1300);
+const ANSWER_PAUSE: Duration = Duration::from_millis(1900);
 
 #[tonic::async_trait]
 impl Liveness for DispatcherServer {

@@ -16,7 +16,7 @@ use async_trait::async_trait;
 use futures::future::select_all;
 use tokio::{
     net::TcpStream,
-    time::{Instant, sleep, sleep_until, timeout},
+    time::{Instant, sleep, timeout, timeout_at},
 };
 use tracing::debug;
 
@@ -28,10 +28,7 @@ use super::{
 /// A port that firewalls between nodes of a swarm let through, also for dockerd. It needs no listener.
 const PROBED_PORT: u16 = 7946;
 /// Connections tried in the given time, since packets get lost.
-const CONNECTION_TRIES: u32 = 4;
-
-/// The checks of all healthy nodes fall on multiples of this, so that they wake the leader together.
-const CHECK_GRID_MS: u64 = 300;
+const CONNECTION_TRIES: u32 = 7;
 
 /// Reaches the hosts of nodes.
 #[async_trait]
@@ -70,13 +67,6 @@ async fn ask(address: SocketAddr, after: Duration) {
     }
 }
 
-/// The last shared check before `due`, or `due` if that one has passed.
-fn next_check(origin: Instant, due: Instant) -> Instant {
-    let millis = u64::try_from((due - origin).as_millis()).unwrap_or_default();
-    let shared = origin + Duration::from_millis(millis - millis % CHECK_GRID_MS);
-    if shared > Instant::now() { shared } else { due }
-}
-
 /// Watches the host of a node for as long as the session lasts.
 pub async fn watch(dispatcher: Arc<Dispatcher>, node: String, address: String, session: Session) {
     let id = &*session.id;
@@ -85,25 +75,26 @@ pub async fn watch(dispatcher: Arc<Dispatcher>, node: String, address: String, s
         let Some((called, timing)) = dispatcher.sessions().last_call(&node, id) else {
             return;
         };
-        let Some(silence) = timing.ask else {
+        let Some(probe) = timing.probe else {
             sleep(timing.grace).await;
             continue;
         };
         // The first probe is sent at once: it shows whether this host responds at all.
-        let due = heard.map(|heard: Instant| heard.max(called) + silence);
+        let due = heard.map(|heard: Instant| heard.max(called) + probe.after);
         if let Some(due) = due
             && due > Instant::now()
         {
-            sleep_until(next_check(dispatcher.started, due)).await;
+            // A heartbeat replaces the timer, so that it never wakes the leader for a healthy node.
+            let _ = timeout_at(due, session.heard.notified()).await;
             continue;
         }
         let asked = Instant::now();
-        if dispatcher.hosts.answers(&address, silence).await {
+        if dispatcher.hosts.answers(&address, probe.timeout).await {
             dispatcher.sessions().host_answers(&node, id);
             heard = Some(Instant::now());
         } else if heard.is_none() {
             return;
-        } else if asked.elapsed() > silence + STALL {
+        } else if asked.elapsed() > probe.timeout + STALL {
             // This manager was stalled, which delayed the response too.
             heard = Some(Instant::now());
         } else {

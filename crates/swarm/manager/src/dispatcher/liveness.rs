@@ -24,8 +24,12 @@ pub async fn run(dispatcher: Arc<Dispatcher>) {
         let rearm = dispatcher.rearm.notified();
         // The check also runs between deadlines, so that it notices when this manager itself was
         // held up.
-        let next = dispatcher.sessions().next_deadline();
-        let next = next.map(|next| next.min(Instant::now() + MAX_CHECK_PAUSE));
+        let latest = Instant::now() + MAX_CHECK_PAUSE;
+        dispatcher.sessions().requeue_postponed(latest);
+        let next = dispatcher
+            .sessions()
+            .next_deadline()
+            .map(|next| next.min(latest));
         let until = |at: Option<Instant>| async move {
             match at {
                 Some(at) => sleep_until(at).await,

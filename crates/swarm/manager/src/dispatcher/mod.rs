@@ -84,7 +84,7 @@ pub struct Dispatcher {
     managers: watch::Receiver<Vec<WeightedPeer>>,
     statuses: StatusWriter,
     clones: clones::Clones,
-    started: Instant,
+
     stop: CancellationToken,
     tasks: TaskTracker,
 }
@@ -115,7 +115,7 @@ impl Dispatcher {
             managers,
             statuses: StatusWriter::default(),
             clones: clones::Clones::default(),
-            started: Instant::now(),
+
             stop: CancellationToken::new(),
             tasks: TaskTracker::new(),
             store,

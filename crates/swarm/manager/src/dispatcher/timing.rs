@@ -1,7 +1,7 @@
 //! How long a node may be silent before it is down.
 //!
 //! With SwarmKit's heartbeat of 5 s a dead node is noticed after 13 to 17 s. skep replaces a lost
-//! node's tasks within 2 s, of which detection may take 1.6 s. Users still see and change the
+//! node's tasks within 2 s, of which detection may take 1.75 s. Users still see and change the
 //! cluster's heartbeat setting: the default of 5 s selects skep's own timing, any other value
 //! applies exactly, as in SwarmKit.
 //!
@@ -9,7 +9,7 @@
 //!   call of the node counts as a heartbeat.
 //! - The host of a silent node is asked whether it is there ([`super::hosts`]). If it does not answer,
 //!   the node is down before its grace period ends. If it does, its daemon is busy or restarts, and the
-//!   node gets longer.
+//!   node gets longer. The probe protects such a node from a late heartbeat, so it sends fewer.
 //! - If only the connection ended, the daemon was restarted or killed. The containers still run, so
 //!   the node gets longer to come back.
 //! - A manager that was itself held up does not count the silence (see [`super::sessions`]).
@@ -32,9 +32,18 @@ pub struct Timing {
     /// The same after a start or a change of leader, until the node has connected. It is as long as
     /// SwarmKit's.
     pub unknown: Duration,
-    /// Silence after which the node's host is asked whether it is there. It has as long again to
-    /// answer. None: it is not asked.
-    pub ask: Option<Duration>,
+    /// None: the host of a silent node is not probed.
+    pub probe: Option<Probe>,
+}
+
+/// The periods for a node whose host answers probes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Probe {
+    /// Time between its heartbeats.
+    pub period: Duration,
+    /// Silence after which the host is probed.
+    pub after: Duration,
+    pub timeout: Duration,
 }
 
 impl Timing {
@@ -44,7 +53,11 @@ impl Timing {
         grace: Duration::from_millis(1900),
         reconnect: Duration::from_secs(5),
         unknown: Duration::from_secs(30),
-        ask: Some(Duration::from_millis(800)),
+        probe: Some(Probe {
+            period: Duration::from_millis(750),
+            after: Duration::from_millis(900),
+            timeout: Duration::from_millis(850),
+        }),
     };
 
     /// The timing for a cluster's settings.
@@ -59,16 +72,24 @@ impl Timing {
                 grace: period * 3,
                 reconnect: period * 3,
                 unknown: period * 6,
-                ask: None,
+                probe: None,
             },
             _ => Timing::DEFAULT,
         }
     }
 
-    /// A random period within a tenth of the configured one, so that nodes do not send heartbeats
-    /// in step.
-    pub fn jittered_period(&self) -> Duration {
-        self.period.mul_f64(0.9 + 0.2 * rand::random::<f64>())
+    /// A node's period, randomized so that nodes do not send heartbeats in step.
+    pub fn jittered_period(&self, host_answers: bool) -> Duration {
+        let random = rand::random::<f64>();
+        match self.probe.filter(|_| host_answers) {
+            Some(probe) => probe.period.mul_f64(0.96 + 0.04 * random),
+            None => self.period.mul_f64(0.9 + 0.2 * random),
+        }
+    }
+
+    /// Silence after which a heartbeat is overdue.
+    pub fn overdue(&self) -> Duration {
+        self.probe.map_or(self.period * 2, |probe| probe.after)
     }
 }
 
@@ -117,7 +138,14 @@ mod tests {
 
     #[test]
     fn a_node_that_beats_in_time_is_not_asked_for() {
-        let Timing { period, ask, .. } = Timing::DEFAULT;
-        assert!(period.mul_f64(1.1) * 3 / 2 < ask.unwrap());
+        let timing = Timing::DEFAULT;
+        assert!(timing.jittered_period(false) * 2 < timing.overdue());
+        assert!(timing.jittered_period(true) * 6 / 5 <= timing.overdue());
+    }
+
+    #[test]
+    fn all_nodes_of_one_outage_are_overdue_before_the_first_is_down() {
+        let probe = Timing::DEFAULT.probe.unwrap();
+        assert!(probe.period + Timing::DEFAULT.overdue() < probe.after + probe.timeout);
     }
 }

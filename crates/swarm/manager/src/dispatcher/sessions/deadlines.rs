@@ -71,6 +71,20 @@ impl Sessions {
         expired
     }
 
+    /// Moves queued deadlines up to `until` that heartbeats have postponed, so that they cause no check of their own.
+    pub fn requeue_postponed(&mut self, until: Instant) {
+        while let Some(Reverse((queued, node))) = self.queue.peek().cloned()
+            && queued <= until
+            && let Some(entry) = self.nodes.get_mut(&node)
+            && entry.queued == Some(queued)
+            && entry.deadline > queued
+        {
+            entry.queued = None;
+            self.queue.pop();
+            self.queue_deadline(&node);
+        }
+    }
+
     /// If several nodes are silent, and they are most of the others, the fault is probably at this manager or its
     /// switch. They get as long as after a change of leader. Their next call does not end that time, because their
     /// sessions may have broken.
@@ -82,7 +96,7 @@ impl Sessions {
             .map(|(_, entry)| entry)
             .partition(|entry| entry.is_silent(&timing, now));
         // A heartbeat period that a user has set applies exactly.
-        if timing.ask.is_none() || silent.len() < 2 || silent.len() <= heard.len() {
+        if timing.probe.is_none() || silent.len() < 2 || silent.len() <= heard.len() {
             return;
         }
         if silent

@@ -71,9 +71,15 @@ impl Entry {
         }
     }
 
+    /// Time between its heartbeats.
+    pub(super) fn period(&self, timing: &Timing) -> Duration {
+        let probe = timing.probe.filter(|_| self.host_answers);
+        probe.map_or(timing.period, |probe| probe.period)
+    }
+
     /// Whether a heartbeat is overdue.
     pub(super) fn is_silent(&self, timing: &Timing, now: Instant) -> bool {
-        now >= self.called + timing.period * 2
+        now >= self.called + timing.overdue()
     }
 
     pub(super) fn go_down(&mut self) {

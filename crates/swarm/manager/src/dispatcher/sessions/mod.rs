@@ -18,6 +18,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use skep_objects::ids::new_id;
+use tokio::sync::Notify;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tracing::{Span, info_span};
@@ -53,6 +54,8 @@ pub struct Session {
     pub span: Span,
     /// Cancelled when the session ends.
     pub ended: CancellationToken,
+    /// Signals each heartbeat.
+    pub heard: Arc<Notify>,
 }
 
 impl Session {
@@ -62,6 +65,7 @@ impl Session {
             span: info_span!("session", node.id = node, session.id = id),
             id: id.into(),
             ended: CancellationToken::new(),
+            heard: Arc::default(),
         }
     }
 }
@@ -230,6 +234,7 @@ impl Sessions {
         if *current.id != *session {
             return Err(SessionError::Invalid);
         }
+        current.heard.notify_one();
         entry.called = now;
         // The stream that ended may have been an earlier one of this session, at a follower that hung.
         entry.is_connected = true;
@@ -237,7 +242,7 @@ impl Sessions {
         if deadline > entry.deadline {
             entry.deadline = deadline;
         }
-        Ok(timing.jittered_period())
+        Ok(timing.jittered_period(entry.host_answers))
     }
 
     /// Returns the node's session if it has this id.
@@ -266,7 +271,7 @@ impl Sessions {
         self.nodes.get(node).is_some_and(|entry| {
             entry.session.as_ref().is_some_and(|it| *it.id != *offered)
                 && entry.is_connected
-                && !entry.is_silent(&self.timing, now)
+                && now < entry.called + entry.period(&self.timing) * 2
         })
     }
 

@@ -283,3 +283,14 @@ fn a_new_leader_waits_for_missing_nodes_while_others_still_arrive() {
         assert_eq!(sessions.is_down("dead"), second == 9, "after {second} s");
     }
 }
+
+#[test]
+fn only_postponed_deadlines_are_requeued() {
+    let (mut sessions, start) = sessions();
+    let session = sessions.register("n", "", start).unwrap();
+    sessions.register("silent", "", start + MS).unwrap();
+    sessions.beat("n", &session.id, start + 9 * MS).unwrap();
+    sessions.requeue_postponed(start + 2 * GRACE);
+    assert_eq!(sessions.next_deadline(), Some(start + MS + GRACE));
+    assert_eq!(sessions.queue.len(), 2);
+}

@@ -70,7 +70,7 @@ async fn a_node_whose_host_is_gone_is_down_before_its_grace_ends() {
     fixture.register_and_cut_off("n1").await;
     fixture.reaches("n1", node_status::State::Down).await;
     let noticed = start.elapsed();
-    let expected = Duration::from_millis(1600)..Duration::from_millis(1650);
+    let expected = Duration::from_millis(1750)..Duration::from_millis(1800);
     assert!(expected.contains(&noticed), "{noticed:?}");
     fixture.dispatcher.stop().await;
 }

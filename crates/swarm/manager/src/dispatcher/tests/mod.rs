@@ -226,7 +226,7 @@ async fn a_session_tells_what_changed_and_only_that() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn heartbeats_on_a_stream_all_count_and_every_fourth_is_answered() {
+async fn heartbeats_on_a_stream_all_count_and_every_fifth_is_answered() {
     let fixture = Fixture::new().await;
     let session = fixture.register_and_cut_off("n1").await;
     let answers = |count| {
@@ -240,7 +240,7 @@ async fn heartbeats_on_a_stream_all_count_and_every_fourth_is_answered() {
             });
         heartbeats::answers(fixture.dispatcher.clone(), "n1".to_owned(), sent).collect::<Vec<_>>()
     };
-    assert_eq!(answers(40).await.into_iter().flatten().count(), 10);
+    assert_eq!(answers(40).await.into_iter().flatten().count(), 8);
     assert_eq!(fixture.state("n1"), node_status::State::Ready);
     fixture.register("n1").await;
     let refused = answers(1).await.remove(0).unwrap_err();
@@ -276,5 +276,33 @@ async fn a_node_behind_a_hung_follower_has_time_to_reach_another_manager() {
         }
         fixture.reaches("n1", node_status::State::Down).await;
         assert_eq!(begun.elapsed().as_secs(), seconds);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_a_node_whose_host_answers_probes_sends_fewer_heartbeats() {
+    for (answers, millis) in [(false, 360..=440), (true, 720..=750)] {
+        let fixture = Fixture::new().await;
+        fixture.hosts.are_there.store(answers, Ordering::Relaxed);
+        let session = fixture
+            .dispatcher
+            .register(&caller("n1"), None, "")
+            .await
+            .unwrap();
+        tokio::time::sleep(Duration::from_millis(100)).await;
+        // A further probe would now fail.
+        fixture.hosts.are_there.store(false, Ordering::Relaxed);
+        for _ in 0..20 {
+            let period = fixture.dispatcher.beat("n1", &session.id).unwrap();
+            assert!(millis.contains(&period.as_millis()), "{period:?}");
+            tokio::time::sleep(period).await;
+        }
+        fixture.dispatcher.beat("n1", &session.id).unwrap();
+        let last = Instant::now();
+        fixture.reaches("n1", node_status::State::Down).await;
+        assert_eq!(
+            last.elapsed().as_millis(),
+            if answers { 1750 } else { 1900 }
+        );
     }
 }
