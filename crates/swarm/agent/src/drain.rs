@@ -31,6 +31,8 @@ pub(crate) struct DrainGate {
 #[derive(Debug, Default)]
 pub(crate) struct State {
     authority: DrainAuthority,
+    /// How often a connection to a manager was lost.
+    losses: u64,
     drained: BTreeSet<String>,
     /// Tasks that this node stops by itself.
     pub(crate) withdrawn: BTreeSet<String>,
@@ -45,7 +47,13 @@ impl DrainGate {
     }
 
     pub(crate) fn set_authority(&self, authority: DrainAuthority) {
-        self.state.send_modify(|s| s.authority = authority);
+        self.state.send_modify(|s| {
+            s.losses += u64::from(
+                (s.authority, authority)
+                    == (DrainAuthority::Connected, DrainAuthority::Disconnected),
+            );
+            s.authority = authority;
+        });
     }
 
     /// Signals changes that the managers need to know.
@@ -73,7 +81,12 @@ impl DrainGate {
         let mut state = self.state.subscribe();
         let open =
             |s: &State| s.authority == DrainAuthority::Unsupported || s.drained.contains(&task.id);
+        let losses = state.borrow().losses;
         let _ = tokio::time::timeout(self.deadline, state.wait_for(open)).await;
+        if state.borrow().losses != losses {
+            // The leader may have failed before it told the other nodes, which must find the next one first.
+            let _ = tokio::time::timeout(self.deadline, state.wait_for(open)).await;
+        }
     }
 
     /// Asks the managers to drain running tasks that this node stops by itself, and waits until
@@ -172,6 +185,19 @@ mod tests {
         assert!(!waiter.is_finished());
         gate.drained(&["t".to_owned()]);
         waiter.await.unwrap();
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_loss_of_the_leader_doubles_the_deadline() {
+        let (gate, task) = (DrainGate::new(Duration::from_secs(5)), task());
+        gate.set_authority(DrainAuthority::Connected);
+        let start = tokio::time::Instant::now();
+        let failure = async {
+            tokio::time::sleep(Duration::from_secs(4)).await;
+            gate.set_authority(DrainAuthority::Disconnected);
+        };
+        tokio::join!(gate.pass(&task, TaskState::Running), failure);
+        assert_eq!(start.elapsed(), Duration::from_secs(10));
     }
 
     #[tokio::test(start_paused = true)]

@@ -44,7 +44,7 @@ pub struct AgentConfig {
     pub local: watch::Receiver<Option<LocalDialer>>,
     /// Runs the tasks.
     pub executor: Arc<dyn Executor>,
-    /// The longest time that a task waits to be drained before it gets its stop signal.
+    /// How long a task waits to be drained before it gets its stop signal; twice that if the manager is lost meanwhile.
     pub drain_deadline: Duration,
     /// Tests connections to other nodes when the managers ask for it.
     pub prober: Arc<dyn Prober>,
@@ -65,8 +65,8 @@ impl std::fmt::Debug for AgentConfig {
     }
 }
 
-/// The default for [`AgentConfig::drain_deadline`].
-pub const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
+/// The default for [`AgentConfig::drain_deadline`]. A hung manager is noticed within it.
+pub const DRAIN_TIMEOUT: Duration = Duration::from_secs(6);
 
 /// A running agent.
 #[derive(Debug)]

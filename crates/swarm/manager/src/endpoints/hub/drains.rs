@@ -9,6 +9,8 @@ use tokio::time::Instant;
 
 /// How long a task waits for nodes that do not acknowledge.
 pub const DRAIN_LIMIT: Duration = Duration::from_secs(2);
+/// How long nodes may need to notice that the previous leader hangs, and to find this one.
+pub const FAILOVER_LIMIT: Duration = Duration::from_secs(8);
 
 /// Stands for the first message of the next stream, which a node without a stream has to
 /// acknowledge.
@@ -32,9 +34,16 @@ pub(super) struct Drains {
     /// Drained tasks that have not stopped yet, with their nodes.
     drained: BTreeMap<String, String>,
     limits: VecDeque<(Instant, String)>,
+    /// No task reaches its limit before this.
+    earliest_limit: Option<Instant>,
 }
 
 impl Drains {
+    /// Extends the limits while nodes still route by the previous leader's tables.
+    pub fn await_failover(&mut self, now: Instant) {
+        self.earliest_limit = Some(now + FAILOVER_LIMIT);
+    }
+
     /// Whether the task is draining or drained.
     pub fn has(&self, task: &str) -> bool {
         self.waiting.contains_key(task) || self.drained.contains_key(task)
@@ -126,13 +135,15 @@ impl Drains {
 
     /// When to call [`Drains::expired`].
     pub fn next_limit(&self) -> Option<Instant> {
-        self.limits.front().map(|(at, _)| *at)
+        self.limits
+            .front()
+            .and_then(|(at, _)| self.earliest_limit.max(Some(*at)))
     }
 
     /// Returns the tasks that have reached their limit.
     pub fn expired(&mut self, now: Instant) -> Vec<String> {
         let mut tasks = Vec::new();
-        while self.limits.front().is_some_and(|(at, _)| *at <= now) {
+        while self.next_limit().is_some_and(|at| at <= now) {
             tasks.extend(self.limits.pop_front().map(|(_, task)| task));
         }
         tasks

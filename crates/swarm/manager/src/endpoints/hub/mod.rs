@@ -68,6 +68,9 @@ impl Hub {
         view.services().for_each(|service| hub.set_service(service));
         view.tasks().for_each(|task| hub.list_task(task, now));
         view.tasks().for_each(|task| hub.watch_drain(task, now));
+        if !hub.absent.is_empty() {
+            hub.drains.await_failover(now);
+        }
         hub
     }
 

@@ -4,7 +4,7 @@ use skep_objects::swarmkit::TaskState;
 use skep_objects::swarmkit::node_status::State;
 
 use super::{Fixture, RUNNING};
-use crate::endpoints::hub::drains::DRAIN_LIMIT;
+use crate::endpoints::hub::drains::{DRAIN_LIMIT, FAILOVER_LIMIT};
 
 #[tokio::test]
 async fn a_task_is_drained_once_the_other_nodes_of_its_network_know() {
@@ -89,6 +89,9 @@ async fn after_a_change_of_leader_nodes_that_are_to_listen_are_waited_for() {
     fixture.change_leader();
     let one = fixture.hub.open("n1");
     fixture.said(&[(one, "complete a!: +t1 +t2* in!: +n1 +n2 +n3")]);
+    fixture.hub.expire(fixture.now + DRAIN_LIMIT);
+    fixture.said(&[]);
+    assert_eq!(fixture.hub.next_limit(), Some(fixture.now + FAILOVER_LIMIT));
     let two = fixture.hub.open("n2");
     fixture.sent();
     fixture.hub.acknowledge(two, 1);
