@@ -26,24 +26,31 @@ impl DiagSocket {
 
     /// The addresses that TCP sockets listen on.
     pub fn listeners(&mut self) -> Result<Vec<SocketAddr>, NetlinkError> {
-        self.in_states(LISTEN)
+        Ok([self.list(INET, LISTEN)?, self.list(INET6, LISTEN)?].concat())
     }
 
-    /// The local addresses of open TCP connections, including those in their handshake.
+    /// The local addresses of open TCP connections, including those in their handshake. Each socket family costs a
+    /// scan, so one that listens on loopback at most is left out.
     pub fn connections(&mut self) -> Result<Vec<SocketAddr>, NetlinkError> {
-        self.in_states(OPEN)
-    }
-
-    fn in_states(&mut self, states: u32) -> Result<Vec<SocketAddr>, NetlinkError> {
         let mut found = Vec::new();
         for family in [INET, INET6] {
-            let mut request = vec![family, Protocol::Tcp.number(), 0, 0];
-            request.extend(states.to_ne_bytes());
-            request.extend([0; SOCKET_ID_BYTES]);
-            let replies = self.0.dump(Message::new(BY_FAMILY, 0).fixed(&request))?;
-            found.extend(replies.iter().filter_map(local_address));
+            if self
+                .list(family, LISTEN)?
+                .iter()
+                .any(|it| !it.ip().is_loopback())
+            {
+                found.extend(self.list(family, OPEN)?);
+            }
         }
         Ok(found)
+    }
+
+    fn list(&mut self, family: u8, states: u32) -> Result<Vec<SocketAddr>, NetlinkError> {
+        let mut request = vec![family, Protocol::Tcp.number(), 0, 0];
+        request.extend(states.to_ne_bytes());
+        request.extend([0; SOCKET_ID_BYTES]);
+        let replies = self.0.dump(Message::new(BY_FAMILY, 0).fixed(&request))?;
+        Ok(replies.iter().filter_map(local_address).collect())
     }
 }
 
@@ -79,8 +86,10 @@ mod tests {
             assert_eq!(diag.connections().unwrap(), []);
             let client = TcpStream::connect("127.0.0.1:8080").unwrap();
             let ends = [client.local_addr(), client.peer_addr()].map(Result::unwrap);
-            assert_eq!(diag.connections().unwrap(), ends);
+            assert_eq!(diag.connections().unwrap(), ends[1..]);
             assert_eq!(diag.listeners().unwrap(), addresses);
+            let _reachable = TcpListener::bind("0.0.0.0:81").unwrap();
+            assert_eq!(diag.connections().unwrap(), ends);
         });
     }
 }

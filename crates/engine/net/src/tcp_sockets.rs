@@ -23,7 +23,7 @@ impl TcpSockets {
         self.0.listeners().ok()
     }
 
-    /// The local addresses of open connections. This takes about a millisecond.
+    /// The local addresses of open connections, at least of all that other hosts made. This takes about a millisecond.
     pub fn connections(&mut self) -> Option<Vec<SocketAddr>> {
         self.0.connections().ok()
     }
