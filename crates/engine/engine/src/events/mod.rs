@@ -22,7 +22,8 @@ pub struct Events(Arc<Inner>);
 #[derive(Debug)]
 struct Inner {
     past: Mutex<VecDeque<Event>>,
-    sender: broadcast::Sender<Event>,
+    /// Boxed, because the channel allocates all its slots at once.
+    sender: broadcast::Sender<Box<Event>>,
 }
 
 impl Default for Events {
@@ -44,7 +45,7 @@ impl Events {
 
     /// The events kept and a receiver of those to come, with no gap and no overlap.
     #[must_use]
-    pub fn subscribe(&self) -> (Vec<Event>, broadcast::Receiver<Event>) {
+    pub fn subscribe(&self) -> (Vec<Event>, broadcast::Receiver<Box<Event>>) {
         let past = self.0.past.lock();
         (past.iter().cloned().collect(), self.0.sender.subscribe())
     }
@@ -74,7 +75,7 @@ impl Events {
         }
         past.push_back(event.clone());
         // Sent under the lock, so that a subscriber sees each event once.
-        let _ = self.0.sender.send(event);
+        let _ = self.0.sender.send(Box::new(event));
     }
 }
 

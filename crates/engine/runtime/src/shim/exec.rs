@@ -197,7 +197,7 @@ impl Server {
             peer.attached = None;
             peer.reply(&Reply::Error(refusal));
         }
-        clone::trim_heap();
+        crate::sys::memory::trim_heap();
     }
 
     /// The container is gone, and with it what was about to run in it.

@@ -133,7 +133,7 @@ fn start(dir: &Path) -> Result<Server, Refusal> {
         saved.and_then(|()| Server::new(dir, spec, made, log, listener).map_err(|e| internal(&e)));
     let server = server.inspect_err(|_| discard(pid, cgroup))?;
     write_ready_line(&ReadyLine::Created(server.state.clone()));
-    clone::trim_heap();
+    crate::sys::memory::trim_heap();
     Ok(server)
 }
 

@@ -230,9 +230,3 @@ pub(crate) fn close_on_exec_from(first: u32) -> io::Result<()> {
     })
     .map(drop)
 }
-
-/// Gives freed memory back to the kernel.
-pub fn trim_heap() {
-    // SAFETY: malloc_trim has no preconditions.
-    unsafe { libc::malloc_trim(0) };
-}

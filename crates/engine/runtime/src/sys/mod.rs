@@ -2,6 +2,7 @@
 
 pub(crate) mod bpf;
 pub(crate) mod clone;
+pub(crate) mod memory;
 pub(crate) mod mount;
 pub(crate) mod names;
 pub(crate) mod privilege;

@@ -112,7 +112,7 @@ impl Form {
 
 struct EventFeed {
     past: std::vec::IntoIter<Event>,
-    receiver: tokio::sync::broadcast::Receiver<Event>,
+    receiver: tokio::sync::broadcast::Receiver<Box<Event>>,
     wanted: EventSelection,
     end: Option<Instant>,
 }
@@ -130,7 +130,7 @@ impl EventFeed {
                 None => self.receiver.recv().await,
             };
             match received {
-                Ok(event) if self.wanted.matches(&event) => return Some(event),
+                Ok(event) if self.wanted.matches(&event) => return Some(*event),
                 Ok(_) => {}
                 Err(RecvError::Lagged(lost)) => {
                     tracing::warn!(lost, "client reads events too slowly, some are lost")

@@ -114,7 +114,7 @@ impl Server {
                 exit,
             },
         );
-        clone::trim_heap();
+        crate::sys::memory::trim_heap();
     }
 }
 
