@@ -21,8 +21,34 @@ impl Times {
         self.0.push(milliseconds);
     }
 
+    /// The median of each round's ratio to `base`, and its 95 % confidence interval, as text.
+    pub fn ratio_to(&self, base: &Self) -> String {
+        let mut ratios: Vec<f64> = self
+            .0
+            .iter()
+            .zip(&base.0)
+            .map(|(it, base)| it / base)
+            .collect();
+        ratios.sort_by(f64::total_cmp);
+        let (half, margin) = (ratios.len() / 2, ratios.len().isqrt());
+        let at = |rank: usize| {
+            ratios
+                .get(rank)
+                .or(ratios.last())
+                .copied()
+                .unwrap_or_default()
+        };
+        format!(
+            "{:.3} ({:.3} to {:.3})",
+            at(half),
+            at(half.saturating_sub(margin)),
+            at(half + margin)
+        )
+    }
+
     pub fn median(&mut self) -> f64 {
-        self.0.sort_by(f64::total_cmp);
-        self.0.get(self.0.len() / 2).copied().unwrap_or_default()
+        let mut sorted = self.0.clone();
+        sorted.sort_by(f64::total_cmp);
+        sorted.get(sorted.len() / 2).copied().unwrap_or_default()
     }
 }

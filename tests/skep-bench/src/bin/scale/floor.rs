@@ -7,8 +7,8 @@ use std::time::{Duration, Instant};
 
 use anyhow::Result;
 
-const AGENT_PERIOD: Duration = Duration::from_millis(400);
-const RAFT_PERIOD: Duration = Duration::from_millis(100);
+const AGENT_PERIOD: Duration = Duration::from_millis(735);
+const RAFT_PERIOD: Duration = Duration::from_millis(300);
 const FOLLOWERS: usize = 2;
 
 /// How many cores the threads keep busy, and how many the whole machine meanwhile.

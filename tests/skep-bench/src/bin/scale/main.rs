@@ -16,7 +16,7 @@ use swarm::{REPLICAS, Swarm};
 
 const NODES: [usize; 3] = [3, 15, 150];
 /// How often the operations on one service are measured.
-const ROUNDS: usize = 3;
+const ROUNDS: usize = 5;
 /// Services that are created or removed at once. With many more, all hosts together starve the managers of CPU.
 const WAVE: usize = 15;
 
@@ -28,7 +28,7 @@ fn main() -> Result<()> {
         _ if quick => vec![3, 4],
         _ => NODES.to_vec(),
     };
-    let period = Duration::from_secs(if quick { 1 } else { 20 });
+    let period = Duration::from_secs(if quick { 1 } else { 60 });
     std::sync::LazyLock::force(&cpu::UNRELATED);
     let _disk = Disk::mount()?;
     for nodes in sizes {
@@ -40,7 +40,7 @@ fn main() -> Result<()> {
         skep_bench::await_rest();
         load_rows(
             "CPU of bare TCP heartbeats, without skep",
-            floor::heartbeats(nodes, period)?,
+            floor::heartbeats(nodes, period / 3)?,
         );
         measure(&mut Swarm::start(nodes)?, period)?;
     }
@@ -62,12 +62,12 @@ fn load_rows(what: &str, (processes, machine): (f64, f64)) {
 
 fn three_nodes(period: Duration) -> Result<()> {
     println!("3 nodes");
-    let swarm = Swarm::start(3)?;
-    std::thread::sleep(period / 2);
+    let mut swarm = Swarm::start(3)?;
+    std::thread::sleep(period);
     let pids: Vec<u32> = swarm.cluster.hosts.iter().flat_map(daemons).collect();
     row("memory of the idle daemons (PSS)", pss_mb(&pids), "MB");
     row("  without the program's file", anonymous_mb(&pids), "MB");
-    traffic::measure(&swarm, period / 20)
+    traffic::measure(&mut swarm, period / 600)
 }
 
 /// Creates these services. Returns the CPU time per task.

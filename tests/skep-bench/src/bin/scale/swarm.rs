@@ -15,6 +15,7 @@ pub const REPLICAS: usize = 10;
 pub const NETWORK: &str = "shared";
 pub const IMAGE: &str = "box";
 const MANAGERS: usize = 3;
+const MANAGER_PRIORITY: i32 = -20;
 /// Part of the log line for a node that is declared down.
 const DOWN: &str = "marking it as down";
 const FIRST_PORT: usize = 20_000;
@@ -46,7 +47,7 @@ fn prioritize(manager: &Host) -> Result<()> {
     let pid = manager.pid().context("the daemon does not run")?;
     for thread in std::fs::read_dir(format!("/proc/{pid}/task"))? {
         let thread = Pid::from_raw(thread?.file_name().to_string_lossy().parse()?);
-        match setpriority_process(thread, -20) {
+        match setpriority_process(thread, MANAGER_PRIORITY) {
             Err(rustix::io::Errno::SRCH) => {}
             set => set?,
         }
@@ -176,7 +177,10 @@ impl Swarm {
         let leader = self.cluster.leader()?;
         self.cluster.hosts[leader].kill();
         self.cluster.leader()?;
+        // The daemon inherits this thread's priority, which it needs from its start.
+        setpriority_process(None, MANAGER_PRIORITY)?;
         self.cluster.hosts[leader].start()?;
+        setpriority_process(None, 0)?;
         prioritize(&self.cluster.hosts[leader])?;
         self.await_running()
     }

@@ -47,7 +47,7 @@ fn main() -> Result<()> {
             files: 1000,
         },
         None => Size {
-            pairs: 3,
+            pairs: 9,
             seconds: 20,
             moves: 6,
             kills: 20,
@@ -186,9 +186,9 @@ fn transactions(program: &Path, size: &Size) -> Result<()> {
     }
     row("transactions on a plain volume", alone.median(), "/s");
     row("transactions on a loop device", floor.median(), "/s");
-    row("  ratio", floor.median() / alone.median(), "");
+    println!("  ratio: {}", floor.ratio_to(&alone));
     row("transactions with two copies", with.median(), "/s");
-    row("  ratio (goal 0.9)", with.median() / alone.median(), "");
+    println!("  ratio (goal 0.9): {}", with.ratio_to(&alone));
     row("  sent", sent.median(), "MB/s");
     row(
         "  more processor time of the daemons",
