@@ -8,6 +8,7 @@ use skep_objects::swarmkit::{HeartbeatRequest, HeartbeatResponse};
 use skep_objects::timestamp;
 use skep_rpc::skep_v1::liveness_client::LivenessClient;
 use skep_rpc::{CALL_TIMEOUT, swarmkit::dispatcher_client::DispatcherClient};
+use tokio::runtime::Handle;
 use tokio::time::{sleep, timeout};
 use tonic::transport::Channel;
 use tonic::{Code, Request, Status};
@@ -16,8 +17,28 @@ use crate::periodic_timer::PeriodicTimer;
 
 const MIN_PERIOD: Duration = Duration::from_millis(100);
 
-/// Runs until the manager ends the session or does not answer.
-pub(crate) async fn send(channel: Channel, session_id: String) -> Result<(), Status> {
+/// How often the daemon's runtime is checked, and how long it may take to run a task.
+const HANG_TIMEOUT: Duration = Duration::from_secs(12);
+
+/// Runs until the manager ends the session or does not answer, or the daemon's runtime hangs.
+pub(crate) async fn send(
+    channel: Channel,
+    session_id: String,
+    daemon: Handle,
+) -> Result<(), Status> {
+    tokio::select! {
+        ended = by_either(channel, session_id) => ended,
+        () = hangs(daemon) => Err(Status::aborted("the daemon's threads were blocked")),
+    }
+}
+
+async fn hangs(daemon: Handle) {
+    while timeout(HANG_TIMEOUT, daemon.spawn(async {})).await.is_ok() {
+        sleep(HANG_TIMEOUT).await;
+    }
+}
+
+async fn by_either(channel: Channel, session_id: String) -> Result<(), Status> {
     let heartbeat = HeartbeatRequest { session_id };
     match on_stream(channel.clone(), heartbeat.clone()).await {
         // The manager is a dockerd, or an earlier release.
@@ -75,4 +96,25 @@ async fn within<T>(
 ) -> Result<T, Status> {
     let late = |_| Status::deadline_exceeded("dispatcher does not answer");
     timeout(limit, call).await.map_err(late)?
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn only_a_runtime_that_runs_no_task_hangs() {
+        assert!(
+            timeout(HANG_TIMEOUT * 10, hangs(Handle::current()))
+                .await
+                .is_err()
+        );
+        let blocked = tokio::runtime::Builder::new_current_thread()
+            .build()
+            .unwrap();
+        let start = tokio::time::Instant::now();
+        hangs(blocked.handle().clone()).await;
+        assert_eq!(start.elapsed(), HANG_TIMEOUT);
+        blocked.shutdown_background();
+    }
 }

@@ -12,6 +12,7 @@
 //! tasks. Secrets are never on disk.
 
 mod agent;
+mod connection_thread;
 mod container_names;
 mod dependencies;
 pub mod disk;

@@ -12,6 +12,7 @@ use skep_objects::swarmkit::{
     UpdateVolumeStatusRequest,
 };
 use skep_rpc::{CALL_TIMEOUT, swarmkit::dispatcher_client::DispatcherClient};
+use tokio::runtime::Handle;
 use tokio_util::task::AbortOnDropHandle;
 use tonic::transport::Channel;
 use tonic::{Code, Request, Status, Streaming};
@@ -32,6 +33,8 @@ pub(crate) enum SessionError {
     Connect(#[from] skep_rpc::ConnectError),
     #[error("{}", skep_rpc::rpc_text(.0))]
     Rpc(#[from] Status),
+    #[error("start the thread of the session: {0}")]
+    Thread(std::io::Error),
     #[error("session initiation timed out")]
     StartTimeout,
     #[error("dispatcher closed the session")]
@@ -56,6 +59,7 @@ impl Session {
     /// message.
     pub(crate) async fn open(
         channel: Channel,
+        runtime: &Handle,
         description: NodeDescription,
         last_id: &str,
     ) -> Result<(Self, SessionMessage), SessionError> {
@@ -73,8 +77,8 @@ impl Session {
         let started = tokio::time::timeout(OPEN_TIMEOUT, start).await;
         let (stream, first) = started.map_err(|_| SessionError::StartTimeout)??;
         let id = first.session_id.clone();
-        let heartbeats =
-            AbortOnDropHandle::new(tokio::spawn(heartbeats::send(channel.clone(), id.clone())));
+        let heartbeats = heartbeats::send(channel.clone(), id.clone(), Handle::current());
+        let heartbeats = AbortOnDropHandle::new(runtime.spawn(heartbeats));
         Ok((
             Self {
                 channel,

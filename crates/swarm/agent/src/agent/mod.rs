@@ -130,6 +130,7 @@ impl Agent {
             remotes: config.remotes,
             local: config.local,
             worker: Arc::clone(&worker),
+            thread: crate::connection_thread::ConnectionThread::default(),
             describer: description::Describer::new(Arc::clone(worker.executor())),
             prober: config.prober,
             engine: config.engine,

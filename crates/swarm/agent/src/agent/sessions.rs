@@ -4,12 +4,15 @@ use std::sync::Arc;
 
 use skep_objects::swarmkit::{NodeDescription, Peer, SessionMessage};
 use skep_rpc::{Backoff, LocalDialer, NodeIdentity, Remotes};
+use tokio::runtime::Handle;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
+use tokio_util::task::AbortOnDropHandle;
 use tonic::transport::Channel;
 use tracing::{debug, info, warn};
 
 use super::description::Describer;
+use crate::connection_thread::ConnectionThread;
 use crate::host_engine::{self, HostEngine};
 use crate::prober::{self, Prober};
 use crate::service::{ManagerSession, RunningServices};
@@ -35,6 +38,7 @@ pub(super) struct Sessions {
     pub(super) local: watch::Receiver<Option<LocalDialer>>,
     pub(super) worker: Arc<Worker>,
     pub(super) describer: Describer,
+    pub(super) thread: ConnectionThread,
     pub(super) prober: Arc<dyn Prober>,
     pub(super) engine: Arc<dyn HostEngine>,
     pub(super) supervisor: skep_supervisor::Supervisor,
@@ -85,7 +89,7 @@ impl Sessions {
         last: &mut LastDial,
         backoff: &mut Backoff,
     ) -> SessionError {
-        let channel = match self.channel(last).await {
+        let (channel, runtime) = match self.channel(last).await {
             Ok(found) => found,
             Err(error) => return error,
         };
@@ -93,7 +97,7 @@ impl Sessions {
             LastDial::Remote(addr) => Some(addr.clone()),
             LastDial::NoManager | LastDial::Local => None,
         };
-        let opened = Session::open(channel, self.describe().await, last_id).await;
+        let opened = Session::open(channel, &runtime, self.describe().await, last_id).await;
         let (session, first) = match opened {
             Ok(opened) => opened,
             Err(error) => {
@@ -192,15 +196,18 @@ impl Sessions {
     /// Connects to the manager in this process, or to another one than the last. The choice is
     /// recorded before the attempt, so that the next attempt goes to another manager even if this
     /// one hangs. The manager in this process may itself be cut off, for example because its disk
-    /// is full.
-    pub(super) async fn channel(&self, last: &mut LastDial) -> Result<Channel, SessionError> {
+    /// is full. Also returns the runtime that drives the connection.
+    pub(super) async fn channel(
+        &self,
+        last: &mut LastDial,
+    ) -> Result<(Channel, Handle), SessionError> {
         let local = self.local.borrow().clone();
         let known = self.remotes.peers();
         let is_own = |peer: &&Peer| peer.node_id == self.identity.node_id();
         let has_others = !known.iter().all(|peer| is_own(&peer));
         if let Some(dialer) = local.filter(|_| *last != LastDial::Local || !has_others) {
             *last = LastDial::Local;
-            return Ok(skep_rpc::connect_local(&dialer)?);
+            return Ok((skep_rpc::connect_local(&dialer)?, Handle::current()));
         }
         let own = known.iter().filter(is_own);
         let mut excluded: Vec<&str> = own.map(|peer| &*peer.addr).collect();
@@ -211,8 +218,12 @@ impl Sessions {
             return Err(tonic::Status::unavailable("no manager is known").into());
         };
         *last = LastDial::Remote(peer.addr.clone());
-        match skep_rpc::connect(&peer.addr, &self.identity).await {
-            Ok(channel) => Ok(channel),
+        let runtime = self.thread.handle().await.map_err(SessionError::Thread)?;
+        let (addr, identity) = (peer.addr.clone(), self.identity.clone());
+        let connecting = runtime.spawn(async move { skep_rpc::connect(&addr, &identity).await });
+        let connected = AbortOnDropHandle::new(connecting).await;
+        match connected.map_err(|error| SessionError::Thread(error.into()))? {
+            Ok(channel) => Ok((channel, runtime)),
             Err(error) => {
                 self.remotes.failed(&peer.addr);
                 Err(error.into())
