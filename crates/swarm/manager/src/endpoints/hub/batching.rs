@@ -13,7 +13,7 @@ use super::{Hub, stream::Change};
 use crate::endpoints::table::{is_leaving, is_present};
 
 /// With fewer nodes, batching saves too little to be worth a delay.
-const MIN_NODES: u32 = 8;
+pub(super) const MIN_NODES: u32 = 8;
 const DELAY_PER_NODE: Duration = Duration::from_millis(8);
 const MAX_DELAY: Duration = Duration::from_secs(1);
 /// A draining task waits for the acknowledgements, and only for a limited time.

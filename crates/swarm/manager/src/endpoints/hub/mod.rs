@@ -221,11 +221,12 @@ impl Hub {
     /// Builds the messages to send now.
     pub fn messages(&mut self) -> Vec<(StreamId, EndpointsMessage)> {
         let mut messages = Vec::new();
+        let is_batching = self.streams.len() >= batching::MIN_NODES as usize;
         self.news.retain(|id| {
             let Some(stream) = self.streams.get_mut(id) else {
                 return false;
             };
-            if stream.is_full() {
+            if stream.is_full(is_batching) {
                 return true;
             }
             messages.push((*id, stream.message(&self.tables, &self.dockerds)));

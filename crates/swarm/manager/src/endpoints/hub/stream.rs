@@ -45,9 +45,10 @@ pub(super) struct Stream {
 }
 
 impl Stream {
-    /// Whether the next message has to wait for an acknowledgement.
-    pub fn is_full(&self) -> bool {
-        self.sent - self.acknowledged >= MAX_UNACKNOWLEDGED
+    /// Whether the next message has to wait for an acknowledgement. With `is_batching`, all changes during one
+    /// message go into the next.
+    pub fn is_full(&self, is_batching: bool) -> bool {
+        self.sent - self.acknowledged >= if is_batching { 1 } else { MAX_UNACKNOWLEDGED }
     }
 
     pub fn note(&mut self, network: &str, change: Change<'_>) {

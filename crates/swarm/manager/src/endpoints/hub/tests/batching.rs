@@ -91,3 +91,18 @@ async fn a_drain_shortens_the_delay_of_a_very_large_network() {
     fixture.want("t1", TaskState::Shutdown).await;
     assert_eq!(delay(&fixture), 300);
 }
+
+#[tokio::test]
+async fn urgent_changes_wait_only_for_the_previous_message() {
+    let mut fixture = large().await;
+    fixture.task("t1", "n1", &["in"], RUNNING).await;
+    let first = fixture.hub.messages();
+    for id in ["t2", "t3"] {
+        fixture.task(id, "n1", &["in"], RUNNING).await;
+        assert_eq!(told(&mut fixture), "");
+    }
+    for (id, message) in first {
+        fixture.hub.acknowledge(id, message.sequence);
+    }
+    assert_eq!(told(&mut fixture), "in: +t2* +t3*");
+}
