@@ -15,7 +15,7 @@ use skep_bench::{Disk, Times, anonymous_mb, daemons, pss_mb};
 use swarm::{REPLICAS, Swarm};
 
 const NODES: [usize; 3] = [3, 15, 150];
-/// How often the operations on one service are measured.
+/// How often each operation is measured.
 const ROUNDS: usize = 5;
 /// Services that are created or removed at once. With many more, all hosts together starve the managers of CPU.
 const WAVE: usize = 15;
@@ -99,20 +99,8 @@ fn measure(swarm: &mut Swarm, period: Duration) -> Result<()> {
         remove(swarm, last.clone())?;
     }
     start(swarm, 0..last.start, true)?;
-    let plain_start = start(swarm, last.clone(), false)?;
-    row("CPU per task started, without networks", plain_start, "ms");
-    let plain_removal = remove(swarm, last.clone())?;
-    row(
-        "CPU per task removed, without networks",
-        plain_removal,
-        "ms",
-    );
-    ratio_row(
-        "CPU per task started",
-        start(swarm, last.clone(), true)?,
-        "ms",
-        plain_start,
-    );
+    waves(swarm, &last)?;
+    start(swarm, last.clone(), true)?;
     let pids: Vec<u32> = swarm
         .cluster
         .hosts
@@ -122,13 +110,6 @@ fn measure(swarm: &mut Swarm, period: Duration) -> Result<()> {
     load_rows("idle CPU of all daemons", cpu::load_of(&pids, period));
     one_service(swarm, services, false)?;
     one_service(swarm, services, true)?;
-    ratio_row(
-        "CPU per task removed",
-        remove(swarm, last.clone())?,
-        "ms",
-        plain_removal,
-    );
-    start(swarm, last, true)?;
     let election = cpu::cost(|| swarm.replace_leader())? / services as f64;
     row("CPU per node for a change of leader", election, "ms");
     let left = swarm.cut_a_tenth()?;
@@ -143,6 +124,30 @@ fn measure(swarm: &mut Swarm, period: Duration) -> Result<()> {
         swarm.wrongly_down(left)? as f64,
         "",
     );
+    Ok(())
+}
+
+/// Starts and removes these services, without networks and with them in turns.
+fn waves(swarm: &Swarm, services: &Range<usize>) -> Result<()> {
+    let [mut starts, mut removals]: [[Times; 2]; 2] = Default::default();
+    for has_networks in [false, true].repeat(ROUNDS) {
+        let kind = usize::from(has_networks);
+        starts[kind].add(start(swarm, services.clone(), has_networks)?);
+        removals[kind].add(remove(swarm, services.clone())?);
+    }
+    for (what, [mut plain, mut networked]) in [("started", starts), ("removed", removals)] {
+        row(
+            &format!("CPU per task {what}, without networks"),
+            plain.median(),
+            "ms",
+        );
+        ratio_row(
+            &format!("CPU per task {what}"),
+            networked.median(),
+            "ms",
+            plain.median(),
+        );
+    }
     Ok(())
 }
 
