@@ -70,25 +70,28 @@ async fn swarm_with(hosts: usize, auto_lock_managers: bool) -> Vec<Host> {
         ..Default::default()
     };
     first.id = first.node.init(request).await.unwrap();
-    let control = first.node.control().unwrap();
-    let clusters = control.list_clusters(Request::new(ListClustersRequest::default()));
-    let cluster = clusters.await.unwrap().into_inner().clusters.remove(0);
-    let token = cluster.root_ca.unwrap().join_tokens.unwrap().worker;
     let mut swarm = vec![first];
     for _ in 1..hosts {
-        let mut host = Host::new().await;
-        let request = JoinRequest {
-            listen_addr: host.addr.clone(),
-            advertise_addr: host.addr.clone(),
-            remote_addrs: Some(vec![swarm[0].addr.clone()]),
-            join_token: token.clone(),
-            ..Default::default()
-        };
-        host.node.join(request).await.unwrap();
-        host.id = host.node.node_id().unwrap();
-        swarm.push(host);
+        swarm.push(worker_of(&swarm[0]).await);
     }
     swarm
+}
+
+async fn worker_of(manager: &Host) -> Host {
+    let control = manager.node.control().unwrap();
+    let clusters = control.list_clusters(Request::new(ListClustersRequest::default()));
+    let cluster = clusters.await.unwrap().into_inner().clusters.remove(0);
+    let mut host = Host::new().await;
+    let request = JoinRequest {
+        listen_addr: host.addr.clone(),
+        advertise_addr: host.addr.clone(),
+        remote_addrs: Some(vec![manager.addr.clone()]),
+        join_token: cluster.root_ca.unwrap().join_tokens.unwrap().worker,
+        ..Default::default()
+    };
+    host.node.join(request).await.unwrap();
+    host.id = host.node.node_id().unwrap();
+    host
 }
 
 async fn nodes(asked: &Host) -> Result<Vec<Node>, String> {
@@ -285,4 +288,22 @@ async fn a_node_ends_in_order_at_any_moment() {
     hosts[1].node.leave(false).await.unwrap();
     assert_eq!(hosts[1].node.header(), "inactive");
     end(hosts).await;
+}
+
+#[test]
+fn a_worker_whose_runtime_is_blocked_for_seconds_stays_ready() {
+    use skep_objects::swarmkit::node_status::State;
+    use tokio::runtime::{Builder, Runtime};
+
+    let managers = Runtime::new().unwrap();
+    let manager = managers.block_on(swarm(1)).remove(0);
+    // It runs only within `block_on`.
+    let blocked = Builder::new_current_thread().enable_all().build().unwrap();
+    let worker = blocked.block_on(worker_of(&manager));
+    std::thread::sleep(Duration::from_secs(7));
+    let nodes = managers.block_on(nodes(&manager)).unwrap();
+    let node = nodes.into_iter().find(|it| it.id == worker.id).unwrap();
+    assert_eq!(node.status.unwrap().state(), State::Ready);
+    blocked.block_on(worker.node.shutdown());
+    managers.block_on(manager.node.shutdown());
 }

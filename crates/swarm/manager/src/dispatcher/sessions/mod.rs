@@ -242,7 +242,7 @@ impl Sessions {
         if deadline > entry.deadline {
             entry.deadline = deadline;
         }
-        Ok(timing.jittered_period(entry.host_answers))
+        Ok(timing.period_for(entry.host_answers))
     }
 
     /// Returns the node's session if it has this id.
