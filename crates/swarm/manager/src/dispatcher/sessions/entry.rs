@@ -31,6 +31,8 @@ pub(super) struct Entry {
     pub(super) is_forwarded: bool,
     /// It is not down before this time, because it was silent together with most others.
     pub(super) excused_until: Instant,
+    /// Since when no heartbeat was overdue.
+    pub(super) steady_since: Instant,
     /// The node's valid entry in the queue. It is never later than the deadline.
     pub(super) queued: Option<Instant>,
     pub(super) registrations: Rate,
@@ -53,6 +55,7 @@ impl Entry {
             is_connected: false,
             is_forwarded: false,
             excused_until: now,
+            steady_since: now,
             queued: None,
             registrations: Rate::default(),
             descriptions: Rate::default(),
@@ -68,6 +71,18 @@ impl Entry {
             }
             true => timing.reconnect,
             false => timing.grace,
+        }
+    }
+
+    /// Records a call. Regular calls for a grace period show that the session has survived a common break.
+    pub(super) fn note_call(&mut self, timing: &Timing, now: Instant) {
+        if self.is_silent(timing, now) {
+            self.steady_since = now;
+        }
+        self.called = now;
+        if self.excused_until > now && now >= self.steady_since + timing.grace {
+            self.excused_until = now;
+            self.deadline = now + self.max_silence(timing);
         }
     }
 

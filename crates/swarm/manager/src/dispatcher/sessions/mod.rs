@@ -185,7 +185,7 @@ impl Sessions {
             }
         };
         entry.state = State::Up;
-        entry.called = now;
+        entry.note_call(&self.timing, now);
         entry.is_connected = true;
         entry.deadline = now + entry.max_silence(&self.timing);
         self.queue_deadline(node);
@@ -235,14 +235,16 @@ impl Sessions {
             return Err(SessionError::Invalid);
         }
         current.heard.notify_one();
-        entry.called = now;
+        entry.note_call(&timing, now);
         // The stream that ended may have been an earlier one of this session, at a follower that hung.
         entry.is_connected = true;
         let deadline = now + entry.max_silence(&timing);
         if deadline > entry.deadline {
             entry.deadline = deadline;
         }
-        Ok(timing.period_for(entry.host_answers))
+        let period = timing.period_for(entry.host_answers);
+        self.queue_deadline(node);
+        Ok(period)
     }
 
     /// Returns the node's session if it has this id.

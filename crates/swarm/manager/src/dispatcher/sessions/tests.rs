@@ -294,3 +294,20 @@ fn only_postponed_deadlines_are_requeued() {
     assert_eq!(sessions.next_deadline(), Some(start + MS + GRACE));
     assert_eq!(sessions.queue.len(), 2);
 }
+
+#[test]
+fn a_node_that_has_recovered_from_a_common_break_has_the_usual_grace() {
+    for (beats, expected) in [(1, nobody()), (6, down("a"))] {
+        let (mut sessions, start) = sessions();
+        let open = ["a", "b"].map(|node| sessions.register(node, "", start).unwrap());
+        let mut now = start + GRACE;
+        assert_eq!(sessions.expire(now, now), nobody());
+        for _ in 0..beats {
+            now += Timing::DEFAULT.period;
+            sessions.beat("a", &open[0].id, now).unwrap();
+        }
+        now += GRACE;
+        sessions.beat("b", &open[1].id, now).unwrap();
+        assert_eq!(sessions.expire(now, now), expected);
+    }
+}
