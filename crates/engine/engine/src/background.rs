@@ -45,3 +45,13 @@ pub(crate) async fn blocking<T: Send + 'static>(
     let done = tokio::task::spawn_blocking(work).await;
     done.map_err(|error| EngineError::refused(ErrorKind::Internal, error.to_string()))
 }
+
+/// Runs work that may wait for a hung disk, or for a lock that is held meanwhile. Another thread takes over the
+/// runtime's other tasks, such as DNS.
+pub(crate) fn blocking_in_place<T>(work: impl FnOnce() -> T) -> T {
+    use tokio::runtime::{Handle, RuntimeFlavor};
+    match Handle::try_current().map(|it| it.runtime_flavor()) {
+        Ok(RuntimeFlavor::MultiThread) => tokio::task::block_in_place(work),
+        _ => work(),
+    }
+}

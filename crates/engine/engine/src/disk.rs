@@ -5,6 +5,7 @@ use std::path::Path;
 use serde::Serialize;
 use skep_files::Durability;
 
+use crate::background::blocking_in_place;
 use crate::error::{EngineError, Result};
 
 pub(crate) fn load_json<T: serde::de::DeserializeOwned>(path: &Path) -> Result<T> {
@@ -34,5 +35,6 @@ pub(crate) fn write_atomically(path: &Path, bytes: &[u8], sync: bool) -> Result<
         true if path.exists() => Durability::Full,
         true => Durability::Content,
     };
-    skep_files::replace(path, bytes, 0o600, durability).map_err(EngineError::io("write", path))
+    blocking_in_place(|| skep_files::replace(path, bytes, 0o600, durability))
+        .map_err(EngineError::io("write", path))
 }

@@ -4,6 +4,7 @@
 
 mod breaks;
 mod growth;
+mod hung_disk;
 mod logs;
 mod names;
 

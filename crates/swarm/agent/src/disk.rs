@@ -23,6 +23,7 @@ use sha2::{Digest, Sha256};
 use skep_files::Durability;
 use skep_objects::swarmkit::task_spec::Runtime;
 use skep_objects::swarmkit::{Node, Task, TaskStatus, TasksMessage};
+use skep_supervisor::Supervisor;
 use tokio::sync::Notify;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
@@ -32,6 +33,9 @@ const FILE_MAGIC: &[u8; 8] = b"SKEPTSK1";
 const HEADER_BYTES: usize = 8 + 32;
 /// Changes within this time are written together.
 const WRITE_DELAY: Duration = Duration::from_millis(50);
+/// A write that takes longer is reported.
+const STALL_TIMEOUT: Duration = Duration::from_secs(10);
+const STALLED: &str = "the disk of the data root does not respond, so tasks cannot start or stop";
 
 /// Why the task file cannot be read or written.
 #[derive(Debug, thiserror::Error)]
@@ -154,12 +158,13 @@ impl DiskWriter {
         path: PathBuf,
         saved: SavedState,
         stop: CancellationToken,
+        supervisor: Supervisor,
     ) -> (Self, JoinHandle<()>) {
         let writer = Self {
             saved: Arc::new(Mutex::new(saved)),
             changed: Arc::default(),
         };
-        let handle = tokio::spawn(writer.clone().run(path, stop));
+        let handle = tokio::spawn(writer.clone().run(path, stop, supervisor));
         (writer, handle)
     }
 
@@ -192,7 +197,7 @@ impl DiskWriter {
         }
     }
 
-    async fn run(self, path: PathBuf, stop: CancellationToken) {
+    async fn run(self, path: PathBuf, stop: CancellationToken, supervisor: Supervisor) {
         let mut is_last = false;
         while !is_last {
             tokio::select! {
@@ -201,7 +206,15 @@ impl DiskWriter {
             }
             let saved = self.lock().clone();
             let path = path.clone();
-            let written = tokio::task::spawn_blocking(move || save(&path, &saved)).await;
+            let mut writing = tokio::task::spawn_blocking(move || save(&path, &saved));
+            let written = match tokio::time::timeout(STALL_TIMEOUT, &mut writing).await {
+                Ok(written) => written,
+                Err(_) => {
+                    error!("disk of the data root does not respond");
+                    let _stalled = supervisor.register("task file").degrade(STALLED);
+                    writing.await
+                }
+            };
             if let Ok(Err(error)) = written {
                 error!(%error, "saving tasks to disk failed");
             }
@@ -285,7 +298,12 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("tasks");
         let stop = CancellationToken::new();
-        let (writer, handle) = DiskWriter::spawn(path.clone(), SavedState::default(), stop.clone());
+        let (writer, handle) = DiskWriter::spawn(
+            path.clone(),
+            SavedState::default(),
+            stop.clone(),
+            Supervisor::default(),
+        );
         writer.set_task(&task("a"));
         writer.set_task(&task("b"));
         writer.remove_task("a");

@@ -57,6 +57,7 @@ pub(crate) use streams::exec_records::Execs;
 pub(crate) use view::Views;
 pub use view::run::ContainerRun;
 
+use crate::background::blocking_in_place;
 use crate::error::{EngineError, Result};
 use crate::events::Events;
 use crate::interface::{ContainerStatus, InMemoryFile};
@@ -123,7 +124,9 @@ impl std::fmt::Debug for Container {
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock()
+    mutex
+        .try_lock()
+        .unwrap_or_else(|| blocking_in_place(|| mutex.lock()))
 }
 
 impl Container {

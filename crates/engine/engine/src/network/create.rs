@@ -12,6 +12,7 @@ use skep_objects::ids::new_hex_id;
 use super::addresses::first_host;
 use super::record::NetworkRecord;
 use super::{GATEWAY_BRIDGE, Networks, options, pools, refused};
+use crate::background::blocking_in_place;
 use crate::error::{EngineError, Result};
 use crate::timestamp;
 
@@ -95,7 +96,7 @@ impl Networks {
 
     /// A subnet from the pools that is neither in `taken` nor used by the host.
     pub(super) fn free_subnet(&self, taken: &[Cidr]) -> Result<Cidr> {
-        let used = self.0.net.used_subnets();
+        let used = blocking_in_place(|| self.0.net.used_subnets());
         let used = used.map_err(|error| refused("look for the host's subnets", &error))?;
         let mut hidden = [taken, &used.near, &pools::name_servers()].concat();
         let pools = &self.0.config.default_address_pools;

@@ -9,6 +9,7 @@ use skep_objects::{skep_v1, swarmkit};
 use super::Networks;
 use super::record::NetworkRecord;
 use super::swarm_record::{local_part, overlay, record};
+use crate::background::blocking_in_place;
 use crate::error::{EngineError, Result};
 use crate::interface::SwarmInfo;
 
@@ -308,7 +309,7 @@ impl Networks {
     /// This node's WireGuard public key; empty without WireGuard.
     #[must_use]
     pub fn wireguard_public_key(&self) -> Vec<u8> {
-        self.0.net.wireguard_public_key()
+        blocking_in_place(|| self.0.net.wireguard_public_key())
     }
 
     /// What the managers must know of this node's data path, as engine labels; nothing outside a swarm.

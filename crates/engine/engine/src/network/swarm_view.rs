@@ -22,7 +22,7 @@ impl Networks {
                 .get_or_insert_default()
                 .insert(key, endpoint);
         }
-        let told = self.0.net.endpoints_of(&shown.id);
+        let told = crate::background::blocking_in_place(|| self.0.net.endpoints_of(&shown.id));
         shown.peers = peers(&told);
         if verbose {
             let members = shown.containers.iter().flatten();

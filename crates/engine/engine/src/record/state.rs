@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use skep_objects::api::container::PortMap;
 use skep_objects::api::network::EndpointSettings;
 
+use crate::background::blocking_in_place;
 use crate::disk::{load_json, save_json};
 use crate::error::{EngineError, Result};
 
@@ -106,7 +107,8 @@ impl RunState {
         let is_new = sync && !path.exists();
         save_json(&path, self, sync)?;
         match is_new {
-            true => skep_files::sync_folder(dir).map_err(EngineError::io("sync", dir)),
+            true => blocking_in_place(|| skep_files::sync_folder(dir))
+                .map_err(EngineError::io("sync", dir)),
             false => Ok(()),
         }
     }

@@ -97,7 +97,12 @@ impl Agent {
             other => other?,
         };
         let disk_stop = CancellationToken::new();
-        let (writer, disk) = DiskWriter::spawn(task_file.clone(), saved.clone(), disk_stop.clone());
+        let (writer, disk) = DiskWriter::spawn(
+            task_file.clone(),
+            saved.clone(),
+            disk_stop.clone(),
+            config.services.supervisor.clone(),
+        );
         let shared = NodeContext {
             reporter: Reporter::default(),
             disk: writer,
