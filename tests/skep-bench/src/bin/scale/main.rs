@@ -62,6 +62,10 @@ fn load_rows(what: &str, (processes, machine): (f64, f64)) {
 
 fn three_nodes(period: Duration) -> Result<()> {
     println!("3 nodes");
+    // As after a boot. A file that was just written is cached in large folios, which the kernel maps whole.
+    let program = std::fs::File::open(skep_bench::program()?)?;
+    program.sync_all()?;
+    rustix::fs::fadvise(&program, 0, None, rustix::fs::Advice::DontNeed)?;
     let mut swarm = Swarm::start(3)?;
     std::thread::sleep(period);
     let pids: Vec<u32> = swarm.cluster.hosts.iter().flat_map(daemons).collect();
