@@ -84,7 +84,6 @@ pub struct Dispatcher {
     managers: watch::Receiver<Vec<WeightedPeer>>,
     statuses: StatusWriter,
     clones: clones::Clones,
-
     stop: CancellationToken,
     tasks: TaskTracker,
 }
@@ -115,7 +114,6 @@ impl Dispatcher {
             managers,
             statuses: StatusWriter::default(),
             clones: clones::Clones::default(),
-
             stop: CancellationToken::new(),
             tasks: TaskTracker::new(),
             store,

@@ -33,7 +33,6 @@ impl Consensus {
     pub(super) fn lead(&mut self) {
         self.elapsed += 1;
         self.since_heartbeat += 1;
-        self.since_append += 1;
         if self.elapsed >= self.config.election_ticks {
             self.elapsed = 0;
             self.successor = None;
@@ -43,6 +42,7 @@ impl Consensus {
             self.since_heartbeat = 0;
             self.send_heartbeats();
         }
+        self.since_append += 1;
     }
 
     /// An idle leader sends only three heartbeats per election timeout. That needs pre-vote, with which one member's
@@ -54,7 +54,7 @@ impl Consensus {
             pre_vote,
             ..
         } = self.config;
-        match pre_vote && self.since_append > IDLE_TIMEOUTS * election_ticks {
+        match pre_vote && self.since_append >= IDLE_TIMEOUTS * election_ticks {
             true => heartbeat_ticks.max(election_ticks / 3),
             false => heartbeat_ticks,
         }
