@@ -171,19 +171,21 @@ fn transactions(program: &Path, size: &Size) -> Result<()> {
         let idle = plain.cpu_ms() - before;
         floor.add(unreplicated.run(size.seconds, || {})?);
         let before = (sent_mb(), copied.cpu_ms());
-        with.add(copied.run(size.seconds, || {
-            let pause = copied
-                .copy()
-                .ok()
-                .and_then(|it| it["PauseMilliseconds"].as_f64());
-            if let Some(pause) = pause.filter(|pause| *pause > 0.0) {
-                pauses.add(pause);
-                longest = longest.max(pause);
-            }
-        })?);
+        with.add(copied.run(size.seconds, || {})?);
         cpu.add((copied.cpu_ms() - before.1 - idle) / seconds / 10.0);
         sent.add((sent_mb() - before.0) / seconds);
     }
+    // In a separate run, because the client that reads the status takes CPU time from the database.
+    copied.run(3 * size.seconds, || {
+        let pause = copied
+            .copy()
+            .ok()
+            .and_then(|it| it["PauseMilliseconds"].as_f64());
+        if let Some(pause) = pause.filter(|pause| *pause > 0.0) {
+            pauses.add(pause);
+            longest = longest.max(pause);
+        }
+    })?;
     row("transactions on a plain volume", alone.median(), "/s");
     row("transactions on a loop device", floor.median(), "/s");
     println!("  ratio: {}", floor.ratio_to(&alone));
