@@ -10,7 +10,7 @@ const LEVEL: i32 = 1;
 
 /// The compressed content, if that is shorter.
 ///
-/// zrip compresses seven times as fast as ruzstd. Its result is used only if the decoder of restores, which shares no
+/// zrip compresses seven times as fast as ruzstd. Its result is used only if ruzstd's decoder, which shares no
 /// code with it, gives the content back.
 pub(crate) fn compress(content: &[u8]) -> Option<Vec<u8>> {
     if content.len() < LEAST {
@@ -19,6 +19,11 @@ pub(crate) fn compress(content: &[u8]) -> Option<Vec<u8>> {
     let compressed = zrip::compress(content, LEVEL).ok()?;
     let is_intact = || decompress(&compressed, content.len()).is_ok_and(|it| it == content);
     (compressed.len() < content.len() && is_intact()).then_some(compressed)
+}
+
+/// Three times as fast as [`decompress`]. The caller checks the result's hash, and falls back to that.
+pub(crate) fn decompress_unverified(compressed: &[u8], most: usize) -> Option<Vec<u8>> {
+    zrip::decompress_with_limit(compressed, most).ok()
 }
 
 /// The content that was compressed, of no more than `most` bytes.
