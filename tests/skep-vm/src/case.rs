@@ -104,6 +104,7 @@ impl Step {
         let (server, name) = match title.split_once(": ") {
             Some(("a", name)) => (0, name),
             Some(("b", name)) => (1, name),
+            Some(("c", name)) => (2, name),
             _ => (0, title),
         };
         let action = match name.trim() {

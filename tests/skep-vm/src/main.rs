@@ -11,6 +11,7 @@ mod processor;
 mod qmp;
 mod server;
 mod ssh;
+mod switch;
 mod trial;
 
 use std::process::ExitCode;

@@ -23,7 +23,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 pub struct Server {
     name: String,
-    dir: PathBuf,
+    pub dir: PathBuf,
     pub processor: Processor,
     /// Kernel parameters of its own.
     boot: String,

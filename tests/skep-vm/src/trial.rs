@@ -14,6 +14,9 @@ use crate::server::Server;
 
 /// How long one step may take.
 const STEP_TIMEOUT: Duration = Duration::from_secs(600);
+/// The names of servers. The last is the switch between three of them.
+const LETTERS: [char; 4] = ['a', 'b', 'c', 's'];
+const SWITCH: usize = 3;
 /// Where the packages lie in a server.
 pub const PACKAGES: &str = "/packages";
 
@@ -136,11 +139,13 @@ pub fn cases(names: &[String]) -> Result<Vec<Case>> {
 
 fn attempt(case: &Case, request: &Request) -> Result<()> {
     let name = |letter: char| format!("{}-{}-{letter}", case.name, std::process::id());
-    let servers = [('a', case.processor(0)?), ('b', case.processor(1)?)]
-        .map(|(letter, processor)| Server::named(&name(letter), processor).booted_with(&case.boot));
+    let mut servers = Vec::new();
+    for (number, letter) in LETTERS.into_iter().enumerate() {
+        servers.push(Server::named(&name(letter), case.processor(number)?).booted_with(&case.boot));
+    }
     let done = try_on(&servers, case, request);
     if done.is_err() && request.keeps_failed {
-        for letter in ['a', 'b'].iter().take(case.servers) {
+        for letter in LETTERS.iter().take(case.servers) {
             println!(
                 "look into it: VM_NAME={} cargo xtask vm run bash -i",
                 name(*letter)
@@ -154,7 +159,11 @@ fn attempt(case: &Case, request: &Request) -> Result<()> {
     done
 }
 
-fn try_on(servers: &[Server; 2], case: &Case, request: &Request) -> Result<()> {
+fn try_on(servers: &[Server], case: &Case, request: &Request) -> Result<()> {
+    if case.servers > 2 {
+        let folders = servers[..case.servers].iter().map(|it| it.dir.clone());
+        crate::switch::start(&servers[SWITCH].dir, folders.collect())?;
+    }
     for (number, server) in servers.iter().enumerate().take(case.servers) {
         server.up(peer(case, servers, number))?;
     }
@@ -165,9 +174,13 @@ fn try_on(servers: &[Server; 2], case: &Case, request: &Request) -> Result<()> {
 }
 
 /// Whom a server shares a network with, and its own number there.
-fn peer<'a>(case: &Case, servers: &'a [Server; 2], number: usize) -> Option<(&'a Server, u8)> {
-    let other = &servers[1 - number];
-    (case.servers == 2).then_some((other, if number == 0 { 1 } else { 2 }))
+fn peer<'a>(case: &Case, servers: &'a [Server], number: usize) -> Option<(&'a Server, u8)> {
+    let other = match case.servers {
+        1 => return None,
+        2 => 1 - number,
+        _ => SWITCH,
+    };
+    Some((&servers[other], u8::try_from(number + 1).ok()?))
 }
 
 /// Brings the packages, and installs some of them.
@@ -185,7 +198,7 @@ pub fn install_packages(server: &Server, install: &[String], request: &Request) 
 }
 
 /// Does the steps in order; what one tells (`tell NAME VALUE`), the later ones know.
-fn run_steps(case: &Case, servers: &[Server; 2]) -> Result<()> {
+fn run_steps(case: &Case, servers: &[Server]) -> Result<()> {
     let mut told = String::new();
     for step in &case.steps {
         let begun = Instant::now();
@@ -194,7 +207,7 @@ fn run_steps(case: &Case, servers: &[Server; 2]) -> Result<()> {
             Action::Reboot => server.reboot(peer(case, servers, step.server))?,
             Action::Run(lines) => told += &run_step(server, step, lines, &told)?,
         }
-        let letter = if step.server == 0 { 'a' } else { 'b' };
+        let letter = LETTERS[step.server];
         let seconds = begun.elapsed().as_secs_f32();
         println!(
             "     [{seconds:6.1}s] {} {letter}: {}",
