@@ -87,6 +87,7 @@ pub const TARGETS: &[Target] = &[
         skep_registry::fuzz::request,
         seeds::registry_requests,
     ),
+    target("job_label", skep_jobs::fuzz::label, skep_jobs::fuzz::seeds),
     target("template", skep_cli::fuzz::template, seeds::templates),
     target("task_template", task_template, seeds::task_templates),
     target("file_packets", file_packets, seeds::packets),

@@ -32,6 +32,8 @@ pub struct Host {
     cgroup: String,
     flags: Vec<String>,
     daemon: Option<Child>,
+    /// A daemon that an upgrade has started in its place.
+    successor: Option<u32>,
 }
 
 impl Host {
@@ -55,6 +57,7 @@ impl Host {
             cgroup,
             flags: flags.to_vec(),
             daemon: None,
+            successor: None,
         })
     }
 
@@ -156,7 +159,21 @@ impl Host {
 
     /// The daemon's process id.
     pub fn pid(&self) -> Option<u32> {
-        self.daemon.as_ref().map(Child::id)
+        self.successor.or(self.daemon.as_ref().map(Child::id))
+    }
+
+    /// Gives the next daemon a file of its own, which `swarm upgrade` may replace.
+    pub fn use_own_program(&mut self) -> Result<()> {
+        let own = self.dir.join("skep");
+        fs::hard_link(&self.program, &own).or_else(|_| fs::copy(&self.program, &own).map(drop))?;
+        self.program = own;
+        Ok(())
+    }
+
+    /// Takes over the daemon that runs after a `swarm upgrade`.
+    pub fn adopt_upgraded_daemon(&mut self) -> Result<()> {
+        self.successor = Some(fs::read_to_string(self.dir.join("skep.pid"))?.parse()?);
+        Ok(())
     }
 
     /// Stops the daemon as a service manager would, and waits for it.
@@ -186,6 +203,15 @@ impl Host {
 
     fn end(&mut self, signal: Signal) {
         self.signal(signal);
+        if let Some(pid) = self.successor.take() {
+            let has_exited = || {
+                fs::read_link(format!("/proc/{pid}/exe"))
+                    .err()
+                    .ok_or_else(String::new)
+            };
+            // The next start fails if it has not.
+            let _ = within(DEADLINE, "the daemon exits", has_exited);
+        }
         if let Some(mut child) = self.daemon.take() {
             let _ = child.wait();
         }
@@ -209,6 +235,11 @@ impl Host {
     /// Runs skep's own command line against this host.
     pub fn skep(&self, args: &[&str]) -> Output {
         run(self.client(&self.program.to_string_lossy(), args), None)
+    }
+
+    /// Runs any program with `DOCKER_HOST` set to this host.
+    pub fn run_client(&self, program: &str, args: &[&str]) -> Output {
+        run(self.client(program, args), None)
     }
 
     fn client(&self, program: &str, args: &[&str]) -> Command {

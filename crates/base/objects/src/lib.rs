@@ -19,7 +19,7 @@
 //! - [`problems`]: what is wrong with a swarm.
 //! - [`TaskRow`]: a task in a few words.
 //! - [`volume_notes`]: what managers write down beside a cluster volume.
-//! - [`extras`], [`autoscale`], [`Strategy`]: what services have beyond that API, by labels.
+//! - [`extras`], [`autoscale`], [`jobs`], [`secret_variables`], [`Strategy`]: what services have beyond that API, by labels.
 
 pub mod api;
 pub mod autoscale;
@@ -33,12 +33,14 @@ pub mod go_bool;
 pub mod go_duration;
 pub mod go_pattern;
 pub mod ids;
+pub mod jobs;
 pub mod kernel;
 pub mod labels;
 pub mod platform;
 pub mod problems;
 pub mod records;
 mod secrecy;
+pub mod secret_variables;
 pub mod service_image;
 mod shared;
 pub mod similar_word;

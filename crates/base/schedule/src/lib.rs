@@ -2,6 +2,8 @@
 
 mod retention_policy;
 mod schedule;
+mod zoned;
 
 pub use retention_policy::{InvalidRetentionPolicy, RetentionPolicy};
 pub use schedule::{InvalidSchedule, Schedule};
+pub use zoned::ZonedSchedule;

@@ -26,7 +26,7 @@ pub enum Schedule {
 
 /// The five fields of a cron expression.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Fields(Box<Cron>);
+pub struct Fields(pub(crate) Box<Cron>);
 
 const NAMED: [(&str, &str); 7] = [
     ("@hourly", "0 * * * *"),
@@ -48,16 +48,21 @@ impl FromStr for Schedule {
             let pause = pause.ok_or_else(|| InvalidSchedule(text.to_owned()))?;
             return Ok(Self::Every(pause));
         }
-        let named = NAMED.iter().find(|(name, _)| *name == text);
-        let fields = named.map_or(text, |(_, fields)| fields);
-        let schedule = parse(fields).filter(Fields::is_ever_due);
+        let fields: Vec<&str> = expand_name(text).split_whitespace().collect();
+        let schedule = parse(&fields).filter(|_| fields.len() == 5);
         let schedule = schedule.map(Self::At);
         schedule.ok_or_else(|| InvalidSchedule(text.to_owned()))
     }
 }
 
+/// The fields that a name such as `@daily` stands for. Another text is returned unchanged.
+pub(crate) fn expand_name(text: &str) -> &str {
+    let named = NAMED.iter().find(|(name, _)| *name == text);
+    named.map_or(text, |(_, fields)| fields)
+}
+
 /// `90m`, and with `s`, `h` or `d`.
-fn parse_pause(text: &str) -> Option<Duration> {
+pub(crate) fn parse_pause(text: &str) -> Option<Duration> {
     let (number, unit) = text.split_at_checked(text.len().checked_sub(1)?)?;
     let unit = match unit {
         "s" => 1,
@@ -70,9 +75,9 @@ fn parse_pause(text: &str) -> Option<Duration> {
     Some(Duration::seconds(unit * i64::from(number)))
 }
 
-fn parse(text: &str) -> Option<Fields> {
-    let fields: Vec<&str> = text.split_whitespace().collect();
-    let [_, _, days, _, weekdays] = fields.as_slice() else {
+/// Five fields, or six with the seconds first.
+pub(crate) fn parse(fields: &[&str]) -> Option<Fields> {
+    let ([_, _, days, _, weekdays] | [_, _, _, days, _, weekdays]) = fields else {
         return None;
     };
     let parser = CronParser::builder()
@@ -83,7 +88,7 @@ fn parse(text: &str) -> Option<Fields> {
         .build();
     let fields: Option<Vec<String>> = fields.iter().map(|field| normalize(field)).collect();
     let cron = parser.parse(&fields?.join(" ")).ok()?;
-    Some(Fields(Box::new(cron)))
+    Some(Fields(Box::new(cron))).filter(Fields::is_ever_due)
 }
 
 /// Checks that a field has only numbers, names, `*`, ranges, steps and lists. The parser's extensions (`L`, `W`, `#`,

@@ -58,6 +58,16 @@ impl Context {
         }
     }
 
+    /// The same settings with another daemon.
+    pub(crate) fn with_client(&self, client: Client) -> Self {
+        Self::new(
+            client,
+            self.config_dir.clone(),
+            self.file.clone(),
+            self.name.clone(),
+        )
+    }
+
     /// Prints a line of output, or sends it to the listener.
     pub(crate) fn report(&self, line: &str) {
         match &self.listener {

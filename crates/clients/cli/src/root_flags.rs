@@ -4,7 +4,7 @@
 use std::path::{Path, PathBuf};
 
 use serde_json::Value;
-use skep_client::{Client, Endpoint, TlsFiles, must_be_readable};
+use skep_client::{Client, Endpoint, Servers, TlsFiles, must_be_readable};
 
 use crate::caller::env;
 use crate::config::{ConfigFile, default_dir};
@@ -81,6 +81,15 @@ fn context_name(root: &Matches, file: &ConfigFile) -> String {
 fn endpoint(root: &Matches, config_dir: &Path, name: &str) -> Result<Endpoint, CliError> {
     if name != DEFAULT {
         let stored = StoredContext::load(config_dir, name)?;
+        let managers: Vec<String> = stored
+            .servers()
+            .into_iter()
+            .filter(|it| it.is_manager)
+            .map(|it| it.url)
+            .collect();
+        if !managers.is_empty() {
+            return Ok(Endpoint::Servers(Servers::new(managers)));
+        }
         return Endpoint::parse(&stored.host(), stored.tls_files());
     }
     let hosts = root.list("host");
@@ -118,7 +127,10 @@ fn tls_files(root: &Matches, config_dir: &Path) -> Result<Option<TlsFiles>, CliE
         (named.is_some(), named.unwrap_or_else(|| dir.join(name)))
     };
     let ca = file("tlscacert", "ca.pem").1;
-    must_be_readable(&ca)?;
+    // `--tlscacert=` says that there is none.
+    if verify || !ca.as_os_str().is_empty() {
+        must_be_readable(&ca)?;
+    }
     let own = [("tlscert", "cert.pem"), ("tlskey", "key.pem")].map(|(flag, name)| file(flag, name));
     for (is_named, path) in &own {
         if *is_named || path.exists() {

@@ -29,6 +29,16 @@ pub(crate) struct StoredContext {
     pub(crate) tls_dir: Option<PathBuf>,
 }
 
+/// A server that `swarm init ssh://` or `node add` has set up.
+#[derive(Debug, Clone, serde::Serialize, serde::Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub(crate) struct KnownServer {
+    pub(crate) url: String,
+    pub(crate) node: String,
+    pub(crate) is_manager: bool,
+    pub(crate) has_firewall: bool,
+}
+
 fn dir_of(config_dir: &Path, kind: &str, name: &str) -> PathBuf {
     let digest = Sha256::digest(name.as_bytes());
     let id: String = digest.iter().map(|byte| format!("{byte:02x}")).collect();
@@ -129,6 +139,23 @@ impl StoredContext {
             .pointer("/Endpoints/docker/Host")
             .and_then(Value::as_str);
         host.unwrap_or_default().to_owned()
+    }
+
+    /// Empty for other contexts, and if `context update` has set a host that is none of them.
+    pub(crate) fn servers(&self) -> Vec<KnownServer> {
+        let all = serde_json::from_value(self.meta["Metadata"]["Servers"].clone()).ok();
+        let is_host = |it: &KnownServer| self.host().strip_suffix(SOCKETS[0]) == Some(&it.url);
+        all.filter(|all: &Vec<KnownServer>| all.iter().any(is_host))
+            .unwrap_or_default()
+    }
+
+    /// Docker's CLI knows only one host, and gets the first manager.
+    pub(crate) fn set_servers(&mut self, all: &[KnownServer]) {
+        self.meta["Metadata"]["Servers"] = json!(all);
+        if let Some(first) = all.iter().find(|it| it.is_manager) {
+            self.meta["Endpoints"]["docker"] =
+                json!({"Host": format!("{}{}", first.url, SOCKETS[0]), "SkipTLSVerify": false});
+        }
     }
 
     pub(crate) fn description(&self) -> &str {

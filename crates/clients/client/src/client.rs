@@ -38,6 +38,8 @@ pub struct Client {
     pinned: Option<String>,
     headers: Vec<(String, String)>,
     agreed: Mutex<Option<String>>,
+    /// The path that leads through this daemon to the engine of another node. Otherwise empty.
+    prefix: String,
 }
 
 impl Client {
@@ -52,16 +54,30 @@ impl Client {
             pinned: version,
             headers,
             agreed: Mutex::default(),
+            prefix: String::new(),
         }
     }
 
     /// A client of the same daemon that others can own.
     pub fn another(&self) -> Self {
-        Self::new(
-            self.endpoint.clone(),
-            self.pinned.clone(),
-            self.headers.clone(),
-        )
+        let agreed = self.agreed.lock().ok().and_then(|it| it.clone());
+        Self {
+            agreed: Mutex::new(agreed),
+            prefix: self.prefix.clone(),
+            ..Self::new(
+                self.endpoint.clone(),
+                self.pinned.clone(),
+                self.headers.clone(),
+            )
+        }
+    }
+
+    /// A client of a node's engine, through this manager.
+    pub fn of_node(&self, id: &str) -> Self {
+        Self {
+            prefix: format!("/nodes/{id}/engine"),
+            ..self.another()
+        }
     }
 
     pub fn endpoint(&self) -> Result<&Endpoint, CliError> {
@@ -195,9 +211,7 @@ impl Client {
         headers: &[(&str, &str)],
         body: Body,
     ) -> Result<Response<Incoming>, CliError> {
-        let path = format!("/v{}{path}", self.version().await?);
-        let answer = self.raw(method, &path, headers, body).await?;
-        checked(answer).await
+        checked(self.forward(method, path, headers, body).await?).await
     }
 
     /// A request whose answer is handed on as it is, refusals too.
@@ -208,7 +222,7 @@ impl Client {
         headers: &[(&str, &str)],
         body: Body,
     ) -> Result<Response<Incoming>, CliError> {
-        let path = format!("/v{}{path}", self.version().await?);
+        let path = format!("/v{}{}{path}", self.version().await?, self.prefix);
         self.raw(method, &path, headers, body).await
     }
 
@@ -220,7 +234,11 @@ impl Client {
         body: Body,
     ) -> Result<Response<Incoming>, CliError> {
         let mut connection = self.open(&method, path).await?;
-        connection.send(method, path, headers, body).await
+        let answer = connection.send(method, path, headers, body).await;
+        if let (Err(_), Ok(Endpoint::Servers(servers))) = (&answer, &self.endpoint) {
+            servers.forget_choice().await;
+        }
+        answer
     }
 
     /// A connection for several requests, one after the other: one by ssh takes a while to open.

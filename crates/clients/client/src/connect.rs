@@ -11,6 +11,7 @@ use tokio::net::{TcpStream, UnixStream};
 
 use crate::connection_error::NoConnection;
 use crate::error::CliError;
+use crate::servers::Servers;
 use crate::ssh::SshAddress;
 use crate::tls::{TlsFiles, secure};
 use crate::url::escape;
@@ -40,6 +41,8 @@ pub enum Endpoint {
     },
     /// Another host's `docker system dial-stdio`, through the program `ssh`.
     Ssh(String),
+    /// Hosts with skep, through the program `ssh`.
+    Servers(Servers),
     /// The daemon that this process is.
     Inside(Dialer),
 }
@@ -119,7 +122,7 @@ impl Endpoint {
     pub(super) fn host_header(&self) -> &str {
         match self {
             Self::Unix(_) | Self::Inside(_) => "api.moby.localhost",
-            Self::Ssh(_) => "docker.example.com",
+            Self::Ssh(_) | Self::Servers(_) => "docker.example.com",
             Self::Tcp { address, .. } => address,
         }
     }
@@ -144,6 +147,7 @@ impl Endpoint {
     pub(super) fn url(&self, path: &str) -> String {
         match self {
             Self::Unix(socket) => format!("http://{}{path}", escape(&socket.to_string_lossy())),
+            Self::Servers(_) => path.to_owned(),
             Self::Ssh(_) | Self::Inside(_) => format!("http://{}{path}", self.host_header()),
             Self::Tcp { address, tls, .. } => {
                 let scheme = if tls.is_some() { "https" } else { "http" };
@@ -164,6 +168,7 @@ impl Endpoint {
         };
         let io: Box<dyn Io> = match self {
             Self::Inside(Dialer(dial)) => Box::new(dial()),
+            Self::Servers(servers) => Box::new(servers.connect().await?),
             Self::Ssh(host) => Box::new(crate::ssh::connect(host)?),
             Self::Unix(path) => Box::new(UnixStream::connect(path).await.map_err(refused)?),
             Self::Tcp { address, tls, .. } => {
@@ -187,6 +192,7 @@ impl fmt::Display for Endpoint {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Unix(path) => write!(f, "unix://{}", path.display()),
+            Self::Servers(servers) => f.write_str(servers.first()),
             Self::Ssh(host) => f.write_str(host),
             Self::Inside(_) => f.write_str("this daemon"),
             Self::Tcp { address, base, .. } => write!(f, "tcp://{address}{base}"),

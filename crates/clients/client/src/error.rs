@@ -62,6 +62,17 @@ impl CliError {
         self.status.is_none() && self.code == 125 && self.message.starts_with("invalid argument \"")
     }
 
+    /// The message without the words that say that it is a daemon's.
+    pub fn reason(&self) -> &str {
+        self.message
+            .trim_start_matches("Error response from daemon: ")
+    }
+
+    /// Whether the credentials or their role were refused.
+    pub fn is_denied(&self) -> bool {
+        matches!(self.status, Some(401 | 403))
+    }
+
     /// Whether the daemon does not know the object.
     pub fn is_not_found(&self) -> bool {
         self.status == Some(404)

@@ -71,8 +71,8 @@ impl SshAddress {
         })
     }
 
-    /// The arguments of `ssh`.
-    fn arguments(&self) -> Vec<String> {
+    /// The arguments of `ssh` up to the remote command.
+    pub(super) fn destination(&self) -> Vec<String> {
         let mut all = vec!["-o ConnectTimeout=30".to_owned(), "-T".to_owned()];
         if let Some(user) = &self.user {
             all.extend(["-l".to_owned(), user.clone()]);
@@ -80,7 +80,14 @@ impl SshAddress {
         if let Some(port) = self.port {
             all.extend(["-p".to_owned(), port.to_string()]);
         }
-        all.extend(["--".to_owned(), self.host.clone(), "docker".to_owned()]);
+        all.extend(["--".to_owned(), self.host.clone()]);
+        all
+    }
+
+    /// The arguments of `ssh`, as Docker has them.
+    fn arguments(&self) -> Vec<String> {
+        let mut all = self.destination();
+        all.push("docker".to_owned());
         if let Some(socket) = &self.socket {
             all.extend(["--host".to_owned(), format!("unix://{socket}")]);
         }
@@ -118,8 +125,22 @@ type End = Pin<Box<dyn Future<Output = Option<String>> + Send>>;
 
 pub(super) fn connect(url: &str) -> Result<Streams, CliError> {
     let arguments = SshAddress::parse(url)?.arguments();
+    let line = arguments.join(" ");
+    spawn(url, &arguments, move |how, told| {
+        format!(
+            "command [ssh {line}] has exited with {how}, make sure the URL is valid, and Docker 18.09 or later is installed on the remote host: stderr={told}"
+        )
+    })
+}
+
+/// `explain` gets the exit status and the error output of an `ssh` that fails.
+pub(super) fn spawn(
+    url: &str,
+    arguments: &[String],
+    explain: impl FnOnce(&str, &str) -> String + Send + 'static,
+) -> Result<Streams, CliError> {
     let mut child = Command::new("ssh")
-        .args(&arguments)
+        .args(arguments)
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())
@@ -146,10 +167,7 @@ pub(super) fn connect(url: &str) -> Result<Streams, CliError> {
             Some(code) => format!("exit status {code}"),
             None => status.to_string(),
         };
-        Some(format!(
-            "command [ssh {}] has exited with {how}, make sure the URL is valid, and Docker 18.09 or later is installed on the remote host: stderr={told}",
-            arguments.join(" ")
-        ))
+        Some(explain(&how, &told))
     };
     Ok(Streams {
         stdin: Some(stdin),

@@ -109,6 +109,8 @@ async function showJoinCommands() {
         line(tokens.Worker),
         h("p", null, "To join as a manager:"),
         line(tokens.Manager),
+        h("p", null, "For a server that has only SSH, run this on your own machine. It also installs skep:"),
+        copyable("skep node add ssh://root@HOST"),
       ],
     });
   }, "");

@@ -211,17 +211,18 @@ export function updateImage(service) {
 /** @param {any} service */
 export function restartService(service) {
   const name = serviceName(service);
+  const verb = service.JobStatus ? "Run" : "Restart";
   openDialog({
-    title: `Restart ${name}`,
-    verb: "Restart",
-    content: () => rolloutEffects(service, service.Spec.UpdateConfig),
+    title: `${verb} ${name}`,
+    verb,
+    content: () => !service.JobStatus && rolloutEffects(service, service.Spec.UpdateConfig),
     command: () => `skep service update --force ${shellQuote(name)}`,
     act: async () => {
       await updateService(
         service,
         (spec) => (spec.TaskTemplate.ForceUpdate = (spec.TaskTemplate.ForceUpdate ?? 0) + 1),
       );
-      return `${name} is restarting.`;
+      return service.JobStatus ? `A run of ${name} is requested.` : `${name} is restarting.`;
     },
   });
 }

@@ -96,7 +96,9 @@ function networkCard(service, task) {
 function storageCard(container) {
   const secretText = (/** @type {any} */ secret) => [
     link(`#/secrets/${secret.SecretID}`, secret.SecretName),
-    secret.File && h("code", null, ` /run/secrets/${secret.File.Name}`),
+    secret.File?.Name.startsWith("secret://")
+      ? " as a variable"
+      : secret.File && h("code", null, ` /run/secrets/${secret.File.Name}`),
   ];
   const configText = (/** @type {any} */ config) => [
     link(`#/configs/${config.ConfigID}`, config.ConfigName),

@@ -13,7 +13,9 @@ import { logView } from "./logs.js";
 import { serviceCharts } from "./metrics.js";
 import { digestNote, newerImage } from "./newer-image.js";
 import { removeService, restartService, rollBackService, scaleService, updateImage } from "./service-actions.js";
+import { showCommands } from "./service-commands.js";
 import { serviceDomains } from "./service-domains.js";
+import { hasRuns, runsTab } from "./service-runs.js";
 import { settingsTab } from "./service-settings.js";
 import { publishedPorts, taskCountBadge } from "./services.js";
 import {
@@ -31,6 +33,9 @@ import {
 import { tasksTable } from "./tasks.js";
 import { card, emptyMessage, link, operatorButton, serviceColour, serviceDot, tabs, timeElement } from "./ui.js";
 import { serviceVolumes } from "./volumes.js";
+
+/** @type {[string, string]} */
+const RUNS_TAB = ["runs", "Runs"];
 
 /** @param {string} id @param {string} part */
 export function serviceView(id, part) {
@@ -54,6 +59,7 @@ export function serviceView(id, part) {
         isOfTasks: true,
       }),
     load: () => serviceCharts(service) ?? emptyMessage("These nodes do not record metrics."),
+    runs: () => runsTab(service),
     settings: () => settingsTab(service),
     versions: () => versionsTab(service),
   });
@@ -84,8 +90,9 @@ export function serviceView(id, part) {
         { class: "buttons" },
         !kind.startsWith("global") && operatorButton("Scale", () => scaleService(service), { kind: "main" }),
         operatorButton("Update", () => updateImage(service)),
-        operatorButton("Restart", () => restartService(service)),
+        operatorButton(service.JobStatus ? "Run now" : "Restart", () => restartService(service)),
         before && operatorButton("Roll back", () => rollBackService(service, differences(service.Spec, before))),
+        operatorButton("Commands", () => showCommands(service)),
         operatorButton("Remove", () => removeService(service), { kind: "plain bad" }),
       ),
     ),
@@ -98,6 +105,7 @@ export function serviceView(id, part) {
     tabs(base, part, [
       ["", "Tasks"],
       ["logs", "Logs"],
+      ...(hasRuns(service) ? [RUNS_TAB] : []),
       ["load", "Metrics"],
       ["settings", "Settings"],
       ["versions", "Versions"],
@@ -113,6 +121,13 @@ export function serviceView(id, part) {
 function updateProgress(service) {
   const status = service.UpdateStatus;
   if (!isUpdating(service) && !/paused/.test(status?.State ?? "")) return null;
+  // No task has changed yet.
+  if (/pre-deploy hook/.test(status.Message))
+    return h(
+      "section",
+      { key: "progress", class: "progress", "aria-label": "Update" },
+      h("pre", { class: "said" }, status.Message),
+    );
   const { fresh, old } = tasksByVersion(service);
   const done = fresh.filter((task) => task.state === "running").length;
   const total = Math.max(taskCounts(service).wanted, 1);

@@ -21,32 +21,40 @@ pub const AUDIT_FILE: &str = "dashboard-audit.log";
 #[derive(Debug)]
 pub struct Audit {
     path: PathBuf,
-    file: Mutex<File>,
 }
+
+/// The dashboard and the daemon's API write to the same file, and either may rotate it.
+static WRITING: Mutex<()> = Mutex::new(());
 
 impl Audit {
     /// Opens the log, readable for its owner alone.
     pub fn open(path: &Path) -> std::io::Result<Self> {
-        Ok(Self {
+        open(path).map(|_| Self::at(path))
+    }
+
+    /// The same without opening the file now.
+    #[must_use]
+    pub fn at(path: &Path) -> Self {
+        Self {
             path: path.to_owned(),
-            file: Mutex::new(open(path)?),
-        })
+        }
     }
 
     /// Records an action and its outcome. Request bodies are left out because they may contain secrets.
-    pub(crate) fn record(&self, who: &str, from: &str, what: &str, result: &str) {
-        tracing::info!(user = who, peer = from, what, result, "dashboard request");
+    pub fn record(&self, who: &str, from: &str, what: &str, result: &str) {
         let line = json!({"time": unix_seconds(), "who": who, "from": from, "what": what, "result": result});
-        let mut file = self.file.lock();
-        if file
+        let _turn = WRITING.lock();
+        if self
+            .path
             .metadata()
             .is_ok_and(|data| data.len() > MAX_FILE_BYTES)
-            && std::fs::rename(&self.path, self.path.with_extension("old")).is_ok()
-            && let Ok(next) = open(&self.path)
         {
-            *file = next;
+            // If this fails, the file keeps growing.
+            let _ = std::fs::rename(&self.path, self.path.with_extension("old"));
         }
-        if let Err(error) = writeln!(file, "{line}") {
+        if let Err(error) =
+            open(&self.path).and_then(|mut file| file.write_all(format!("{line}\n").as_bytes()))
+        {
             tracing::error!(%error, "writing the dashboard audit log failed");
         }
     }

@@ -30,6 +30,8 @@ const VERBS: &[(&str, &str)] = &[
     ("archive", "copied files into"),
     ("exec", "ran a command in"),
     ("attach", "attached to"),
+    ("run", "ran a one-off task of"),
+    ("forward", "connected to a port of"),
     ("connect", "connected a container to"),
     ("disconnect", "disconnected a container from"),
     ("rebalance", "rebalanced"),
@@ -104,6 +106,9 @@ pub(crate) fn describe(
         }
         ["prune"] => format!("pruned unused {noun}s"),
         ["import"] => format!("imported {noun}s"),
+        [.., "archive"] if method == Method::GET => {
+            format!("copied files from the {noun} {}", name_of(before, rest))
+        }
         ["load"] => "loaded images".to_owned(),
         [_, "update"] if *kind == "services" => {
             service_change(&name_of(before, rest), &before["Spec"], body, query)
@@ -132,6 +137,7 @@ fn other(method: &Method, path: &str) -> String {
         "swarm/init" => "created a swarm".to_owned(),
         "swarm/leave" => "made the node leave its swarm".to_owned(),
         "swarm/update" => "changed the settings of the swarm".to_owned(),
+        "system/upgrade/install" => "started the upgrade of a node".to_owned(),
         "auth" => "tested registry credentials".to_owned(),
         _ if path.starts_with("exec/") => "ran a command in a container".to_owned(),
         _ => format!("requested {method} {path}"),

@@ -101,6 +101,13 @@ impl Dashboard {
     /// Records an action, described in the past tense, and its outcome in the audit log.
     pub(crate) fn audit(&self, who: &str, from: IpAddr, what: &str, result: &str) {
         if let Some(audit) = &self.0.audit {
+            tracing::info!(
+                user = who,
+                peer = from.to_string(),
+                what,
+                result,
+                "dashboard request"
+            );
             audit.record(who, &from.to_string(), what, result);
         }
     }

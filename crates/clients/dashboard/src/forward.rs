@@ -1,10 +1,11 @@
 //! Forwards requests to the engine and returns its responses.
 
 use axum::body::Body;
-use axum::response::Response;
+use axum::response::{IntoResponse as _, Response};
 use futures::TryStreamExt as _;
 use http::{HeaderMap, HeaderValue, Request, StatusCode, header};
-use skep_client::{Client, empty, streamed};
+use hyper_util::rt::TokioIo;
+use skep_client::{Client, empty, full, streamed};
 use skep_objects::explain;
 
 use crate::responses;
@@ -21,6 +22,7 @@ const FORWARDED_HEADERS: [&str; 5] = [
 /// The most that is read of an error response.
 const MAX_REFUSAL_BYTES: usize = 64 << 10;
 
+const MAX_HIJACK_BODY_BYTES: usize = 64 << 10;
 /// Content types that a browser never renders or executes.
 const DATA_TYPES: [&str; 4] = [
     "application/json",
@@ -74,6 +76,41 @@ pub(crate) async fn forward(client: &Client, path: &str, request: Request<Body>)
     head.headers.insert(header::CONTENT_TYPE, kind);
     responses::guard_data(&mut head.headers);
     Response::from_parts(head, Body::new(body))
+}
+
+/// Forwards a POST whose connection becomes a stream, as for `exec`. The stream is closed when `revoked` completes.
+pub(crate) async fn hijack(
+    client: &Client,
+    path: &str,
+    mut request: Request<Body>,
+    revoked: impl Future<Output = ()> + Send + 'static,
+) -> Response {
+    let upgrade = hyper::upgrade::on(&mut request);
+    let Ok(body) = axum::body::to_bytes(request.into_body(), MAX_HIJACK_BODY_BYTES).await else {
+        return responses::data(responses::refusal(
+            StatusCode::BAD_REQUEST,
+            "the request's body cannot be read",
+        ));
+    };
+    let headers = [("content-type", "application/json")];
+    let engine = match client.upgrade(path, "tcp", &headers, full(body)).await {
+        Ok(engine) => engine,
+        Err(error) => return responses::failure(&error),
+    };
+    tokio::spawn(async move {
+        let Ok(user) = upgrade.await.map(TokioIo::new) else {
+            return;
+        };
+        tokio::select! {
+            () = skep_client::relay(user, engine) => {}
+            () = revoked => {}
+        }
+    });
+    (
+        StatusCode::SWITCHING_PROTOCOLS,
+        [(header::CONNECTION, "Upgrade"), (header::UPGRADE, "tcp")],
+    )
+        .into_response()
 }
 
 /// An error response of the engine, reworded for users.

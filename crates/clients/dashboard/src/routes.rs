@@ -175,8 +175,9 @@ impl PageRequest {
             return Ok(json_answer(answer));
         }
         let is_config = route.kind() == "configs";
+        let is_audited = is_change(&method) || route.name == "GET containers/**/archive";
         let object = audit_events::object_path(path);
-        let object = object.filter(|_| route.has_object() && (is_change(&method) || is_config));
+        let object = object.filter(|_| route.has_object() && (is_audited || is_config));
         let before = match object {
             Some(object) => match client.get(&object).await {
                 Ok(before) => before,
@@ -190,17 +191,34 @@ impl PageRequest {
             let message = format!("config {id} not found");
             return Err(Refusal::new(StatusCode::NOT_FOUND, message));
         }
-        if !is_change(&method) {
+        if !is_audited {
             let request = Request::from_parts(parts, content);
             return Ok(forward::forward(client, &target, request).await);
         }
         if is_credentials(&before) {
             self.require(Role::Admin, CREDENTIALS)?;
         }
+        let session = self.session(&parts, Some(route.role));
         let (request, sent) = self.inspect_spec(&route, parts, content).await?;
         let query = target.split_once('?').map_or("", |(_, query)| query);
         let audit_event = audit_events::describe(&method, path, query, &before, &sent);
-        let response = forward::forward(client, &target, request).await;
+        let response = match method == Method::POST
+            && request
+                .headers()
+                .get(header::UPGRADE)
+                .is_some_and(|it| it == "tcp")
+        {
+            true => {
+                forward::hijack(
+                    client,
+                    &target,
+                    request,
+                    async move { session.ended().await },
+                )
+                .await
+            }
+            false => forward::forward(client, &target, request).await,
+        };
         // Creating the exec was already recorded.
         if route.kind() != "exec" {
             self.audit(&audit_event, &result_of(response.status()));

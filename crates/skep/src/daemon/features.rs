@@ -11,7 +11,7 @@ use crate::http::{Api, server};
 use crate::observe::Facts;
 
 /// The services that run on the leader, and those that run on every node of a swarm.
-pub fn in_swarm(facts: &Facts) -> Features {
+pub fn in_swarm(facts: &Facts, jobs: Arc<dyn skep_jobs::Daemon>) -> Features {
     let proxies = facts.config().engine.registries.proxies.clone();
     Features::new(
         facts.supervisor.clone(),
@@ -20,6 +20,7 @@ pub fn in_swarm(facts: &Facts) -> Features {
             Arc::new(skep_replication_leader::ReplicationLeader::default()),
             Arc::new(skep_images_leader::ImagesLeader::default()),
             Arc::new(skep_csi_leader::CsiLeader),
+            Arc::new(skep_jobs::Jobs(jobs)),
             Arc::new(skep_alerts::Alerts(Box::new(move || proxies.rule()))),
             Arc::new(super::dashboard_users::DashboardUsers),
             Arc::new(super::backup_secrets::BackupSecrets::default()),

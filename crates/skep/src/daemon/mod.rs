@@ -12,6 +12,7 @@ mod docker_paths;
 mod features;
 mod heap;
 mod https;
+mod jobs;
 pub mod listener;
 mod lock;
 mod notify;
@@ -213,23 +214,21 @@ async fn daemon(
     engine.remount_sockets(sockets.collect()).await;
     let facts = Arc::new(Facts::gather(&config));
     let local_engine = LocalEngine::new(&config.engine.data_root);
+    let jobs = jobs::JobsDaemon::new(config.engine.data_root.clone());
     let assembly = Assembly {
         state_dir: config.engine.data_root.join("swarm"),
         default_advertise_addr: config.swarm_default_advertise_addr.clone(),
         prefer_local_images: config.prefer_local_images,
         extras: config.service_extras.clone(),
         engine: local_engine.clone(),
-        features: features::in_swarm(&facts),
+        features: features::in_swarm(&facts, jobs.clone()),
     };
     let swarm = log_phase("swarm node", assembly.open(&engine)).await;
     let build = log_phase("build cache", builder::open(&engine, &facts)).await?;
     let api = Api::new(engine.clone(), swarm.clone(), facts.clone(), build);
     let api = Arc::new(api);
-    let member = swarm.clone();
-    let identity = move || https::shown_to_registries(&member);
-    api.images().set_swarm(SwarmMember::new(identity));
-    let inside = api.clone();
-    local_engine.set_dial(move || server::dial(inside.clone()));
+
+    connect_parts(&api, &local_engine, &jobs);
     let stop = CancellationToken::new();
     docker_paths::spawn(docker_paths, &api, &stop);
     let dashboard = dashboard::spawn(&config, &api, &swarm, stop.clone());
@@ -282,6 +281,16 @@ async fn daemon(
         () = signals.wait_for_second_end() => tracing::warn!("daemon exits immediately after a second signal"),
     }
     Ok(())
+}
+
+/// Gives the parts that were opened before the API what they need of it.
+fn connect_parts(api: &Arc<Api>, local_engine: &LocalEngine, jobs: &jobs::JobsDaemon) {
+    let member = api.swarm.clone();
+    let identity = move || https::shown_to_registries(&member);
+    api.images().set_swarm(SwarmMember::new(identity));
+    let inside = api.clone();
+    local_engine.set_dial(move || server::dial(inside.clone()));
+    jobs.set_api(api);
 }
 
 /// Runs a part of the daemon's start. The log shows which one is under way, and how long each took.

@@ -19,7 +19,12 @@ const LAST_INPUT_TIMEOUT: Duration = Duration::from_secs(10);
 /// Answers with the streams of `attached`: hijacked when the client asked for an upgrade.
 ///
 /// The body must have been read before: hyper hands the connection over as it is.
-pub fn respond(mut call: Call, attached: AttachedStreams) -> Response {
+pub fn respond(mut call: Call, mut attached: AttachedStreams) -> Response {
+    // Without a last, empty frame, a client cannot tell a broken connection from the end of the output.
+    if call.query.flag("endFrame") {
+        let end = futures::stream::iter([Ok((StreamKind::Stdout, Bytes::new()))]);
+        attached.output = attached.output.chain(end).boxed();
+    }
     let framing = Framing::of(attached.tty);
     let kind = framing.content_type(call.version);
     if !call.headers().contains_key(header::UPGRADE) {
@@ -28,16 +33,33 @@ pub fn respond(mut call: Call, attached: AttachedStreams) -> Response {
         return call::stream(kind, frames);
     }
     let upgrade = hyper::upgrade::on(&mut call.request);
+    // Behind a tunnel, only the end of its input shows that a terminal was closed.
+    let ends_with_input = call.query.flag("hangUp") && attached.tty && attached.input.is_some();
     let socket = call.request.extensions().get::<ClientSocket>().cloned();
     tokio::spawn(async move {
         match upgrade.await {
             Ok(connection) => {
                 let connection = TokioIo::new(connection);
-                pump(connection, attached, framing, socket).await;
+                pump(connection, attached, framing, socket, ends_with_input).await;
             }
             Err(error) => tracing::debug!(%error, "upgrading the connection to a stream failed"),
         }
     });
+    switching_protocols(kind)
+}
+
+/// Connects the client with another stream, in both directions.
+pub fn relay(mut call: Call, other: impl skep_client::Io + 'static) -> Response {
+    let upgrade = hyper::upgrade::on(&mut call.request);
+    tokio::spawn(async move {
+        if let Ok(client) = upgrade.await {
+            skep_client::relay(TokioIo::new(client), other).await;
+        }
+    });
+    switching_protocols("application/octet-stream")
+}
+
+fn switching_protocols(kind: &'static str) -> Response {
     let mut response = call::empty(StatusCode::SWITCHING_PROTOCOLS);
     let headers = response.headers_mut();
     headers.insert(header::CONTENT_TYPE, header::HeaderValue::from_static(kind));
@@ -57,6 +79,7 @@ async fn pump<I: AsyncRead + AsyncWrite>(
     attached: AttachedStreams,
     framing: Framing,
     socket: Option<ClientSocket>,
+    ends_with_input: bool,
 ) {
     let (mut from_client, to_client) = tokio::io::split(connection);
     let AttachedStreams { input, output, .. } = attached;
@@ -80,7 +103,10 @@ async fn pump<I: AsyncRead + AsyncWrite>(
         tokio::select! {
             () = &mut output => return,
             () = &mut hung_up => break,
-            () = &mut input, if !is_input_over => is_input_over = true,
+            () = &mut input, if !is_input_over => match ends_with_input {
+                true => return,
+                false => is_input_over = true,
+            },
         }
     }
     if !is_input_over {

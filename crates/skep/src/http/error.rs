@@ -87,6 +87,23 @@ impl From<skep_node::SwarmError> for ApiError {
     }
 }
 
+impl From<skep_upgrade::UpgradeError> for ApiError {
+    fn from(error: skep_upgrade::UpgradeError) -> Self {
+        Self::new(error.kind(), error.to_string())
+    }
+}
+
+impl From<skep_client::CliError> for ApiError {
+    /// The answer of another node.
+    fn from(error: skep_client::CliError) -> Self {
+        let status = error.status.and_then(|it| StatusCode::from_u16(it).ok());
+        Self {
+            status: status.unwrap_or(StatusCode::SERVICE_UNAVAILABLE),
+            message: error.reason().to_owned(),
+        }
+    }
+}
+
 impl From<DecodeError> for ApiError {
     fn from(error: DecodeError) -> Self {
         Self::invalid(error.to_string())

@@ -1,5 +1,6 @@
 //! `/exec/*`, and exec creation.
 
+use futures::StreamExt as _;
 use http::StatusCode;
 use skep_objects::api::exec::{ExecCreate, ExecCreateResponse, ExecStart};
 
@@ -37,6 +38,22 @@ pub async fn create(mut call: Call, container: &str) -> Result<Response> {
 async fn start(mut call: Call, id: &str) -> Result<Response> {
     let request: ExecStart = call.json_or_default().await?;
     match call.api.engine.exec_start(id, &request).await? {
+        Some(mut attached) if call.query.flag("hangUp") => {
+            let (open, closed) = tokio::sync::oneshot::channel::<()>();
+            attached.output = attached
+                .output
+                .inspect(move |_| {
+                    let _ = &open;
+                })
+                .boxed();
+            let (engine, id) = (call.api.engine.clone(), id.to_owned());
+            tokio::spawn(async move {
+                // The output is dropped when it has ended, or the client is gone.
+                let _ = closed.await;
+                engine.exec_hang_up(&id).await;
+            });
+            Ok(attach::respond(call, attached))
+        }
         Some(attached) => Ok(attach::respond(call, attached)),
         None => Ok(call::empty(StatusCode::OK)),
     }

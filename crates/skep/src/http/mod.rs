@@ -4,6 +4,7 @@
 //! file matches method and path. Handlers only translate: JSON to the engine's or the managers'
 //! types and back. Every refusal is an [`error::ApiError`]; its status is decided in `error.rs`.
 
+pub mod audit;
 mod authorization;
 mod backup_host;
 mod backups;
@@ -15,12 +16,14 @@ mod frames;
 mod images;
 mod last_lookup;
 mod legacy;
+mod port_forward;
 pub mod query;
 pub mod server;
 pub mod socket;
 pub mod system;
 mod targets;
 pub mod tunnel;
+mod upgrade;
 pub mod upload;
 pub mod version;
 
@@ -71,6 +74,7 @@ pub struct Api {
     pub registry: skep_registry::Registry,
     /// What other nodes keep here that was pushed to their registries.
     pub copies: skep_registry::Registry,
+    pub upgrader: skep_upgrade::Upgrader,
 }
 
 /// Answers one request. Whatever is logged meanwhile has the request's span.
@@ -122,7 +126,8 @@ async fn answer_allowed(
     path: &str,
     request: Request<upload::Upload>,
 ) -> error::Result<Response> {
-    let (request, allowed) = authorization::allow(&api, path, request).await?;
+    let (mut request, allowed) = authorization::allow(&api, path, request).await?;
+    let entry = audit::Entry::attach(&mut request);
     let query = query::Query::parse(request.uri().query().unwrap_or_default());
     let call = Call {
         api: api.clone(),
@@ -131,6 +136,12 @@ async fn answer_allowed(
         request,
     };
     let answered = route(call, path).await;
+    if let Some(entry) = entry {
+        let status = answered
+            .as_ref()
+            .map_or_else(|it| it.status, Response::status);
+        entry.write(&api.engine.config().data_root, status).await;
+    }
     let Some(allowed) = allowed else {
         return answered;
     };
@@ -183,6 +194,7 @@ async fn route(call: Call, path: &str) -> error::Result<Response> {
         "swarm" | "nodes" | "services" | "tasks" | "secrets" | "configs" | "dashboard"
         | "certificates" | "routes" => cluster::route(call, &path).await,
         "events" => events::route(call, &path).await,
+        "system" if path.get(1) == Some(&"upgrade") => upgrade::route(call, &path).await,
         "_ping" | "version" | "info" | "system" | "auth" => system::route(call, &path).await,
         "build" | "session" | "grpc" => build::route(call, &path).await,
         "csi" => csi::route(call, &path).await,
@@ -202,6 +214,10 @@ impl Api {
         Self {
             registry: skep_registry::Registry::new(engine.images().clone()),
             copies: skep_registry::Registry::of_copies(engine.images().clone()),
+            upgrader: skep_upgrade::Upgrader::new(
+                &engine.config().data_root,
+                facts.supervisor.clone(),
+            ),
             backups: Backups::new(
                 engine.clone(),
                 Arc::new(backup_host::BackupHost {

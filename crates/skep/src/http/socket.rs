@@ -45,6 +45,22 @@ impl ClientSocket {
         self.user.as_deref()
     }
 
+    /// Who the client is, and where: the user of a local process, or the name in a certificate and an address.
+    pub fn identity(&self) -> (String, String) {
+        let socket = &*self.descriptor;
+        if self.is_local {
+            let uid = rustix::net::sockopt::socket_peercred(socket)
+                .map(|it| format!("uid {}", it.uid.as_raw()));
+            return (uid.unwrap_or_default(), "local socket".to_owned());
+        }
+        let peer = rustix::net::getpeername(socket).ok().flatten();
+        let address = peer.and_then(|it| std::net::SocketAddr::try_from(it).ok());
+        (
+            self.user().unwrap_or("anonymous").to_owned(),
+            address.map(|it| it.ip().to_string()).unwrap_or_default(),
+        )
+    }
+
     /// Waits, not for long, until the client has read all that was written. Over TCP nothing can be asked.
     ///
     /// Clients in Python read the head of an answer through a buffer and the stream after it around

@@ -51,7 +51,8 @@ pub(super) async fn open(dialer: &LocalDialer, node: &str) -> Result<DuplexStrea
                 ..TunnelPart::default()
             };
             if parts.send(part).await.is_err() {
-                return;
+                // The node no longer reads, but its response may still be in transit.
+                break;
             }
         }
         // All input is sent. The end of the stream tells the node so, and it still sends its response.

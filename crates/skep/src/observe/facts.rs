@@ -81,6 +81,7 @@ impl Facts {
         next.debug = config.debug;
         next.log_level.clone_from(&config.log_level);
         next.stop_containers = config.stop_containers;
+        next.allows_remote_upgrade = config.allows_remote_upgrade;
         next.authorization_plugins
             .clone_from(&config.authorization_plugins);
         next.features.clone_from(&config.features);

@@ -10,6 +10,7 @@ mod files;
 mod forms;
 mod logs;
 mod problems;
+mod runs;
 mod stacks;
 mod stateful;
 mod team;
@@ -137,6 +138,7 @@ fn problems_are_shown_in_a_browser() {
     problems::services_that_fail(&browser, &site);
     problems::newer_image(&browser, &site);
     problems::load(&browser, &site);
+    runs::of_a_job_with_a_hook(&browser, &site);
     problems::a_late_answer(&browser, manager);
     problems::a_worker_shows_no_swarm(&browser, worker);
     problems::a_manager_that_stops(&browser, manager, worker);

@@ -233,8 +233,8 @@ fn an_api_key(browser: &Browser, manager: &Host) {
     let headers =
         json!({"HttpHeaders": {"Authorization": format!("Bearer {}", key.as_str().unwrap())}});
     std::fs::write(config.join("config.json"), headers.to_string()).unwrap();
-    let docker = |args: &[&str]| {
-        let mut docker = manager.inside("docker");
+    let run = |program: &str, args: &[&str]| {
+        let mut docker = manager.inside(program);
         let address = format!("tcp://{}:8443", manager.address);
         docker
             .arg("--config")
@@ -245,6 +245,17 @@ fn an_api_key(browser: &Browser, manager: &Host) {
         let text = [done.stdout, done.stderr].concat();
         (done.status.success(), String::from_utf8(text).unwrap())
     };
+    let docker = |args: &[&str]| run("docker", args);
+    let skep = |args: &[&str]| run(manager.program.to_str().unwrap(), args);
+    assert_eq!(
+        skep(&["service", "exec", "web", "echo", "hi"]),
+        (true, "hi\n".to_owned())
+    );
+    let (is_done, text) = skep(&["swarm", "upgrade", "/bin/true"]);
+    assert!(
+        !is_done && text.contains("ci has the operator role"),
+        "{text}"
+    );
     let (is_done, text) = docker(&["service", "scale", "--detach", "web=3"]);
     assert!(is_done, "{text}");
     let (is_done, text) = docker(&["node", "update", "--availability", "drain", &manager.name]);
@@ -256,6 +267,7 @@ fn an_api_key(browser: &Browser, manager: &Host) {
     browser.click("Users");
     browser.see("ci scaled web from 4 to 3");
     browser.see("ci was denied");
+    browser.see("ci ran a command in the container web.");
 }
 
 /// A lower role takes buttons and terminals away at once, and a removal the page.

@@ -9,6 +9,7 @@ pub mod backup;
 mod ca;
 mod clock;
 mod control;
+mod control_error;
 pub mod dashboard_configs;
 mod defaults;
 mod dispatcher;
@@ -39,6 +40,7 @@ mod scheduler;
 mod service;
 mod transitions;
 mod unlock;
+mod upgrade_lock;
 mod usage;
 mod versions;
 pub mod volumes;
@@ -60,13 +62,17 @@ pub use unlock::unlock_key;
 /// What leader services use of the manager, beside [`volumes`].
 pub mod support {
     pub use crate::allocator::ingress_network;
+    pub use crate::control::service::{create as create_service, update as update_service};
+    pub use crate::control_error::ControlError;
     pub use crate::endpoints::exposed_port;
     pub use crate::engines::Engines;
     pub use crate::leader_part::LeaderPart;
     pub use crate::named::{AuthPorts, is_routed_by_domain, labels, labels_of_swarm, readers};
     pub use crate::node_change::affects_tasks;
-    pub use crate::orchestrator::service::{availability, meets_constraints};
-    pub use crate::versions::{newest_config, newest_secret};
+    pub use crate::orchestrator::Hold;
+    pub use crate::orchestrator::service::{Mode, availability, is_down, meets_constraints};
+    pub use crate::orchestrator::slot::{SlotKey, is_live, is_over};
+    pub use crate::versions::{newest_config, newest_secret, newest_secret_of};
 }
 
 /// Parts of a manager, for tests and benches that run them by themselves.

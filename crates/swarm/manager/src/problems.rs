@@ -12,6 +12,7 @@ use skep_store::{StoreObject as _, View};
 
 use crate::address_problems;
 use crate::engines::Engines;
+use crate::orchestrator::Hold;
 use crate::orchestrator::rebalance::RebalanceRequest;
 use crate::plugin_records::{Grant, Lease};
 use crate::service::LeaderServices;
@@ -28,11 +29,14 @@ impl LeaderServices {
         of_leader: Vec<Problem>,
     ) -> Vec<Problem> {
         let nodes: Vec<NodeFacts> = nodes.iter().map(|node| facts(node, loads)).collect();
-        let services: Vec<_> = view.services().map(|it| ServiceFacts::of(it)).collect();
+        // The feature that has put a service on hold reports its problems.
+        let services = view.services().filter(|it| !Hold::is_on(view, &it.id));
+        let services: Vec<_> = services.map(|it| ServiceFacts::of(it)).collect();
         let tasks: Vec<_> = view.tasks().map(|task| TaskRow::of(task)).collect();
         let mut found = problems(&nodes, &services, &tasks, now());
         found.extend(self.iter().flat_map(|service| service.problems(view)));
         found.extend(address_problems::of(view, SystemTime::now()));
+        found.extend(crate::upgrade_lock::problem(view));
         found.extend(of_leader);
         found.sort_by_key(|problem| problem.level);
         found
@@ -56,6 +60,7 @@ impl LeaderServices {
         let own = [
             Grant::unreadable(view),
             Lease::unreadable(view),
+            Hold::unreadable(view),
             RebalanceRequest::unreadable(view),
             crate::volumes::restored::RestoredNodes::unreadable(view),
         ];

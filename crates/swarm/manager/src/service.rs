@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use skep_objects::problems::Problem;
-use skep_objects::swarmkit::{Service, Task, Volume};
+use skep_objects::swarmkit::{Service, Task, UpdateServiceRequest, Volume};
 use skep_rpc::swarmkit::control_server::Control;
 use skep_store::records::UnreadableRecord;
 use skep_store::{Store, Tx, TxError, View};
@@ -14,6 +14,7 @@ use tokio_util::sync::CancellationToken;
 use tonic::Status;
 use tonic::service::RoutesBuilder;
 
+use crate::control_error::ControlError;
 use crate::dispatcher::Dispatcher;
 use crate::engines::Engines;
 use crate::leader_part::LeaderPart;
@@ -37,6 +38,34 @@ pub trait LeaderService: Debug + Send + Sync + 'static {
 
     /// Called when this manager no longer leads.
     fn end_term(&self) {}
+
+    /// Runs before a client's update of a service. With `true` the feature has taken it over, and it is not applied.
+    fn intercept_service_update(
+        &self,
+        _tx: &mut Tx,
+        _stored: &Service,
+        _request: &UpdateServiceRequest,
+    ) -> Result<bool, ControlError> {
+        Ok(false)
+    }
+
+    /// Runs in the transaction in which a client has created or updated a service. An error refuses the request.
+    fn on_service_change(
+        &self,
+        _tx: &mut Tx,
+        _id: &str,
+        _old: Option<&Service>,
+    ) -> Result<(), ControlError> {
+        Ok(())
+    }
+
+    /// Whether an intercepted update is still to be applied. Until then, no task of the service counts as up to date.
+    fn has_pending_update(&self, _view: &View, _service: &str) -> bool {
+        false
+    }
+
+    /// Adds information to a service before it is returned to a client.
+    fn describe_service(&self, _view: &View, _service: &mut Service) {}
 
     /// Runs in the transaction that removes a service.
     fn on_service_removal(&self, _tx: &mut Tx, _service: &Service) -> Result<(), TxError> {

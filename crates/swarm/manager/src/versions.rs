@@ -7,13 +7,18 @@ use skep_objects::{VERSION_LABEL, VERSION_OF_LABEL};
 use skep_store::View;
 
 pub fn newest_secret<'a>(view: &'a View, name: &str) -> Option<&'a Secret> {
-    newest(view.secrets(), name, |it| {
-        it.spec.as_ref()?.annotations.as_ref()
-    })
+    newest_secret_of(view.secrets().map(Arc::as_ref), name)
+}
+
+pub fn newest_secret_of<'a>(
+    all: impl Iterator<Item = &'a Secret>,
+    name: &str,
+) -> Option<&'a Secret> {
+    newest(all, name, |it| it.spec.as_ref()?.annotations.as_ref())
 }
 
 pub fn newest_config<'a>(view: &'a View, name: &str) -> Option<&'a Config> {
-    newest(view.configs(), name, |it| {
+    newest(view.configs().map(Arc::as_ref), name, |it| {
         it.spec.as_ref()?.annotations.as_ref()
     })
 }
@@ -53,14 +58,13 @@ fn number(object: &Annotations) -> Option<u64> {
 }
 
 fn newest<'a, T>(
-    all: impl Iterator<Item = &'a Arc<T>>,
+    all: impl Iterator<Item = &'a T>,
     name: &str,
     annotations: fn(&T) -> Option<&Annotations>,
 ) -> Option<&'a T> {
     let is_version = |it: &Annotations| {
         it.name == name || it.labels.get(VERSION_OF_LABEL).is_some_and(|of| of == name)
     };
-    all.map(Arc::as_ref)
-        .filter(|it| annotations(it).is_some_and(is_version))
+    all.filter(|it| annotations(it).is_some_and(is_version))
         .max_by_key(|it| number(annotations(it)?))
 }

@@ -1,10 +1,10 @@
 //! Checks the syntax of the values of labels. What depends on a node or a server shows in the feature's status.
 
-use skep_schedule::{RetentionPolicy, Schedule};
+use skep_schedule::{RetentionPolicy, Schedule, ZonedSchedule};
 
 use super::extras::Extras;
 use super::routes;
-use crate::{Strategy, backup_destination, go_duration};
+use crate::{Strategy, backup_destination, go_bool, go_duration};
 
 type Checked = Result<(), String>;
 
@@ -122,4 +122,53 @@ pub(super) fn retention(_: &str, value: &str) -> Checked {
 pub(super) fn destination(_: &str, value: &str) -> Checked {
     let parsed = backup_destination::parse(value.trim());
     parsed.map(drop).map_err(str::to_owned)
+}
+
+pub(super) fn boolean(_: &str, value: &str) -> Checked {
+    require(go_bool::parse(value).is_some(), "true or false")
+}
+
+pub(super) fn timeout(_: &str, value: &str) -> Checked {
+    require(
+        go_duration::parse_length(value).is_some_and(|it| it.as_secs() > 0),
+        "a duration of at least 1s, like 90s or 5m",
+    )
+}
+
+/// No shell runs it, so `a && b` would pass `&& b` to `a`, and succeed.
+pub(super) fn command(_: &str, value: &str) -> Checked {
+    let words = shell_words::split(value).map_err(|error| error.to_string())?;
+    require(
+        !words.is_empty() && !value.trim_start().starts_with("[\""),
+        "a command, such as ./migrate up",
+    )?;
+    // Outside quotes, a blank in place of an operator changes where words end.
+    let operators = ['&', '|', ';', '<', '>', '\n'];
+    let marked = shell_words::split(&value.trim().replace(operators, "x x"));
+    require(
+        marked.is_ok_and(|it| it.len() == words.len()),
+        "a single command. For shell syntax, write sh -c '...'",
+    )
+}
+
+pub(super) fn zoned_schedule(_: &str, value: &str) -> Checked {
+    ZonedSchedule::parse(value, "").map(drop)
+}
+
+pub(super) fn time_zone(_: &str, value: &str) -> Checked {
+    ZonedSchedule::parse("@daily", value).map(drop)
+}
+
+pub(super) fn overlap(_: &str, value: &str) -> Checked {
+    require(
+        matches!(value, "skip" | "wait" | "replace"),
+        "skip, wait or replace",
+    )
+}
+
+pub(super) fn schedule_labels(_: &str, value: &str) -> Checked {
+    require(
+        matches!(value, "swarm-cronjob" | "off"),
+        "swarm-cronjob or off",
+    )
 }

@@ -70,6 +70,20 @@ table! {
         AUTOSCALE_COOLDOWN_LABEL = "skep.autoscale.cooldown", [Service], duration, "", "",
             "How long the load must stay lower before replicas are removed. The default is `5m`";
     }
+    "Pre-deploy hooks", "pre-deploy-hooks.md" {
+        PRE_DEPLOY_LABEL = "skep.pre-deploy", [Service], command, "", "", "A command that runs once in the new image, before any task changes";
+        PRE_DEPLOY_TIMEOUT_LABEL = "skep.pre-deploy.timeout", [Service], timeout, "", "", "How long it may take, including the pull of the image. The default is `5m`";
+        PRE_DEPLOY_ENTRYPOINT_LABEL = "skep.pre-deploy.entrypoint", [Service], boolean, "", "", "`false` runs the command without the entrypoint";
+    }
+    "Schedules", "schedules.md" {
+        SCHEDULE_LABEL = "skep.schedule", [Service], zoned_schedule, "", "", "When to start the job or restart the service: a cron expression, `@daily` or `every 10m`";
+        SCHEDULE_TIMEZONE_LABEL = "skep.schedule.timezone", [Service], time_zone, "", "", "A time zone such as `Europe/Berlin`. The default is UTC";
+        SCHEDULE_OVERLAP_LABEL = "skep.schedule.overlap", [Service], overlap, "", "", "If the previous run has not ended: `skip` (the default), `wait` or `replace`";
+        SCHEDULE_LABELS_LABEL = "skep.schedule.labels", [Swarm], schedule_labels, "schedule-labels", "", "`swarm-cronjob` also runs services by the labels of that tool";
+    }
+    "Secrets", "secrets.md#secrets-as-environment-variables" {
+        SECRET_VARIABLES_LABEL = "skep.secret-variables", [Service], boolean, "", "", "`false` passes values that begin with `secret://` to the container unchanged";
+    }
     "Reverse proxy", "reverse-proxy.md" {
         HTTP_LABEL = "skep.http", [Service, Container], http, "http", "x-http",
             "Domains, with optional ports and paths";
@@ -181,6 +195,11 @@ table! {
             "The volume has former content of the replicated volume with this id";
         ADOPT_DRAINED_LABEL = "skep.adopt.drained", [Node], any, "", "",
             "`skep adopt` has drained the node, and will activate it again";
+        ONE_OFF_LABEL = "skep.one-off", [Service], any, "", "", "The job is a one-off task or a pre-deploy hook of the service with this id";
+        ONE_OFF_ATTACHED_LABEL = "skep.one-off.attached", [Service], any, "", "", "A client starts its container, after it has attached";
+        UPGRADE_NODE_LABEL = "skep.upgrade.node", [Config], any, "", "", "The id of the node that `swarm upgrade` is restarting";
+        UPGRADE_PROGRESS_LABEL = "skep.upgrade.progress", [Config], any, "", "", "How far `swarm upgrade` is";
+        OPERATIONS_LABEL = "skep.operations", [Engine], any, "", "", "`true` if the node supports secret variables, one-off tasks, hooks and schedules";
         OBSTACLE_LABEL = "skep.copies.obstacle", [Engine], any, "", "",
             "Why the node cannot store replicated volumes";
         DATA_PATH_LABEL = "skep.data-path-addr", [Engine], any, "", "",

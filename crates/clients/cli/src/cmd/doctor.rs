@@ -81,6 +81,11 @@ async fn doctor(context: &Context, matches: &Matches) -> Result<(), CliError> {
             )));
         }
     }
+    print(&found, matches.flag("all"))
+}
+
+/// Prints the findings, and fails if one is a problem.
+pub(super) fn print(found: &Value, shows_all: bool) -> Result<(), CliError> {
     let findings: Vec<&Value> = found.as_array().into_iter().flatten().collect();
     let mut rows = vec![vec![
         "RESULT".to_owned(),
@@ -88,7 +93,7 @@ async fn doctor(context: &Context, matches: &Matches) -> Result<(), CliError> {
         "NODE".to_owned(),
         "FINDING".to_owned(),
     ]];
-    let is_shown = |finding: &&&Value| matches.flag("all") || text(finding, "/Level") != "ok";
+    let is_shown = |finding: &&&Value| shows_all || text(finding, "/Level") != "ok";
     for finding in findings.iter().filter(is_shown) {
         let cell = |path| text(finding, path).to_owned();
         rows.push(vec![
@@ -115,7 +120,7 @@ async fn doctor(context: &Context, matches: &Matches) -> Result<(), CliError> {
         .filter(|f| text(f, "/Level") == "ok")
         .count();
     println!("\n{good} of {} checks passed.", findings.len());
-    verdict(&found)
+    verdict(found)
 }
 
 /// Fails if there are problems, for scripts.

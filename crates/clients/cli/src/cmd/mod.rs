@@ -20,10 +20,13 @@ mod prune;
 mod rollout;
 mod search;
 mod secret;
+mod servers;
 mod service;
+mod service_access;
 pub(crate) mod stack;
 mod swarm;
 mod system;
+mod upgrade;
 mod versioned;
 pub(crate) mod versions;
 mod volume;
@@ -85,6 +88,9 @@ pub(crate) fn commands() -> Vec<Command> {
         search::COMMANDS,
         secret::COMMANDS,
         service::COMMANDS,
+        service_access::COMMANDS,
+        servers::COMMANDS,
+        upgrade::COMMANDS,
         stack::COMMANDS,
         swarm::COMMANDS,
         system::COMMANDS,

@@ -102,7 +102,8 @@ impl Rollout<'_> {
         };
         for service in services.as_array().into_iter().flatten() {
             let mut spec = service["Spec"].clone();
-            if !versions::switch_references(&mut spec, self.kind, ids, version) {
+            let is_one_off = spec["Labels"][skep_objects::ONE_OFF_LABEL].is_string();
+            if is_one_off || !versions::switch_references(&mut spec, self.kind, ids, version) {
                 continue;
             }
             let name = text(service, "/Spec/Name");

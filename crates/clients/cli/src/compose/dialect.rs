@@ -140,8 +140,7 @@ impl Dialect {
     }
 }
 
-pub(super) const BUILD_ADVICE: &str =
-    "Deploying a stack does not build images: build them first with 'docker compose build'.";
+pub(super) const BUILD_ADVICE: &str = "Deploying a stack does not build images: add --build, or build them first with 'docker compose build'.";
 
 fn is_set(service: &Value, key: &str) -> bool {
     service.get(key).is_some()

@@ -100,6 +100,9 @@ impl ServiceContext<'_> {
                 let dir = parent_dir(&path);
                 let Source { file, tags } = read(&path.to_string_lossy(), budget)?;
                 let mut loaded = self.loader.checked(file, self.variables)?;
+                if self.loader.builds {
+                    super::builds::expand(&mut loaded, &dir);
+                }
                 long_forms::expand_short_forms(&mut loaded, &dir, self.loader.dialect, budget)?;
                 let services = loaded["services"].as_object().cloned().unwrap_or_default();
                 let there = ServiceContext {

@@ -186,6 +186,8 @@ fn check_arity(command: &Command, typed: &str, args: &[String]) -> Result<(), Us
     let plural = |count: usize| if count == 1 { "argument" } else { "arguments" };
     let wants = match command.arity {
         Arity::None if count > 0 => "accepts no arguments".to_owned(),
+        Arity::AfterHost(0) if count > 0 && !has_host => "accepts no arguments".to_owned(),
+        Arity::AfterHost(0) if count > 1 => "requires at most 1 argument".to_owned(),
         Arity::Exactly(wanted) if count != wanted => {
             format!("requires {wanted} {}", plural(wanted))
         }

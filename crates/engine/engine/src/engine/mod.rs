@@ -4,6 +4,7 @@
 //! `open`. Each method names a container by full id, name or unique id prefix.
 
 mod directories;
+mod exec;
 mod image_users;
 mod open;
 mod plugins;
@@ -20,7 +21,6 @@ use skep_objects::api::container::{
     self as api, Change, PathStat, PruneResponse, TopResponse, UpdateConfig, UpdateResponse,
     WaitResponse,
 };
-use skep_objects::api::exec::{ExecCreate, ExecInspect, ExecStart};
 use skep_objects::api::stats::Stats;
 use skep_objects::swarmkit;
 use skep_plugin::Plugins;
@@ -271,26 +271,6 @@ impl Engine {
     /// Reads the log of a container.
     pub async fn logs(&self, reference: &str, options: &LogOptions) -> Result<Logs> {
         self.streams.logs(reference, options).await
-    }
-
-    /// Prepares a further process in a running container; returns its id.
-    pub async fn exec_create(&self, reference: &str, request: ExecCreate) -> Result<String> {
-        self.streams.exec_create(reference, request).await
-    }
-
-    /// Starts a prepared process. Attached unless `detach`.
-    pub async fn exec_start(&self, id: &str, start: &ExecStart) -> Result<Option<AttachedStreams>> {
-        self.streams.exec_start(id, start).await
-    }
-
-    /// Describes a process that was prepared with [`Engine::exec_create`].
-    pub fn exec_inspect(&self, id: &str) -> Result<ExecInspect> {
-        self.streams.exec_inspect(id)
-    }
-
-    /// Sets the size of an exec's tty.
-    pub async fn exec_resize(&self, id: &str, height: u16, width: u16) -> Result<()> {
-        self.streams.exec_resize(id, height, width).await
     }
 
     /// Describes what is at `path` of a container.

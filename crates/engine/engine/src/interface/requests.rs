@@ -56,7 +56,7 @@ pub struct OverlayAttachment {
 /// A file that is put into a container from memory: a secret or a config.
 #[derive(Clone, Default)]
 pub struct InMemoryFile {
-    /// Absolute, inside the container.
+    /// Absolute, inside the container. With `secret://NAME` it is no file, but replaces that value of variables.
     pub path: String,
     /// Owner, numeric.
     pub uid: u32,

@@ -331,10 +331,11 @@ impl Networks {
         }
         let subnets = super::pools::host_subnets();
         labels.push((skep_objects::SUBNETS_LABEL.to_owned(), subnets));
-        labels.push((
-            skep_objects::ADDED_SUBNETS_LABEL.to_owned(),
-            "true".to_owned(),
-        ));
+        let supported = [
+            skep_objects::ADDED_SUBNETS_LABEL,
+            skep_objects::OPERATIONS_LABEL,
+        ];
+        labels.extend(supported.map(|label| (label.to_owned(), "true".to_owned())));
         labels
     }
 }

@@ -10,7 +10,7 @@ use super::lookup;
 use crate::http::call::{Call, Response};
 use crate::http::error::{ApiError, Result};
 use crate::http::socket::ClientSocket;
-use crate::http::{server, tunnel};
+use crate::http::{audit, server, tunnel};
 
 /// What the swarm has for the registry of an image that a node is to pull, if the client brings nothing.
 fn pull_credentials(call: &Call, path: &str) -> Option<HeaderValue> {
@@ -25,6 +25,29 @@ fn pull_credentials(call: &Call, path: &str) -> Option<HeaderValue> {
     Some(value)
 }
 
+/// What `service exec`, `service cp` and `swarm upgrade` do on another node.
+fn audit_event(call: &Call, target: &str) -> Option<String> {
+    let (object, verb) = target.split('?').next()?.rsplit_once('/')?;
+    let done = match (call.method().as_str(), verb) {
+        ("POST", "install") => {
+            return Some(format!(
+                "started an upgrade to the program {}",
+                call.query.get("digest")
+            ));
+        }
+        ("POST", "confirm") => return Some("confirmed the upgrade".to_owned()),
+        ("POST", "exec") => "ran a command in",
+        ("POST", "forward") => "connected to a port of",
+        ("PUT", "archive") => "copied files into",
+        ("GET", "archive") => "copied files from",
+        _ => return None,
+    };
+    Some(format!(
+        "{done} the container {}",
+        object.strip_prefix("containers/")?
+    ))
+}
+
 /// Forwards the request and its response, with any stream that follows.
 pub async fn ask(call: Call, node: &str) -> Result<Response> {
     let path = call.request.uri().path_and_query();
@@ -37,6 +60,13 @@ pub async fn ask(call: Call, node: &str) -> Result<Response> {
 /// The same for any request. `rest` is its path on that node, without the version.
 pub async fn forward(call: Call, node: &str, rest: &str) -> Result<Response> {
     let node = lookup::node(&call.api.manager()?, node).await?;
+    let name = node
+        .description
+        .as_ref()
+        .map_or(&node.id, |it| &it.hostname);
+    if let Some(what) = audit_event(&call, rest) {
+        audit::describe(&call.request, format!("{what} on the node {name}"));
+    }
     let is_own = call.api.swarm.node_id().as_ref() == Some(&node.id);
     let io = match is_own {
         true => {
@@ -74,9 +104,7 @@ pub async fn forward(call: Call, node: &str, rest: &str) -> Result<Response> {
         let theirs = hyper::upgrade::on(&mut answer);
         tokio::spawn(async move {
             if let (Ok(ours), Ok(theirs)) = tokio::join!(upgrade, theirs) {
-                let (mut ours, mut theirs) = (TokioIo::new(ours), TokioIo::new(theirs));
-                // Either side may end it at any time.
-                let _ = tokio::io::copy_bidirectional(&mut ours, &mut theirs).await;
+                skep_client::relay(TokioIo::new(ours), TokioIo::new(theirs)).await;
             }
         });
     }

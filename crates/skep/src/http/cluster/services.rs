@@ -11,7 +11,10 @@ use skep_objects::api::service as api;
 use skep_objects::labels::Kind;
 use skep_objects::swarmkit as proto;
 
-use super::{Manager, ask, filters, logs, lookup, networks, pin, rebalance, volume_names};
+use super::{
+    Manager, ask, filters, jobs, logs, lookup, networks, pin, port_forward, rebalance,
+    secret_variables, volume_names,
+};
 use crate::http::call::{self, Call, Response};
 use crate::http::error::{ApiError, Result};
 use crate::http::label_warnings;
@@ -27,6 +30,9 @@ pub async fn route(call: Call, path: &[&str]) -> Result<Response> {
         ("POST", ["services", id, "update"]) => update(call, id).await,
         ("POST", ["services", id, "check-image"]) => super::image_check::check(&call, id).await,
         ("POST", ["services", id, "rebalance"]) => rebalance::service(&call, id).await,
+        ("POST", ["services", id, "forward"]) => port_forward::to_service(call, id).await,
+        ("POST", ["services", id, "run"]) => jobs::run(call, id).await,
+        ("GET", ["services", id, "runs"]) => jobs::runs(&call, id).await,
         ("GET", ["services", id, "logs"]) => logs::of_service(&call, id).await,
         ("GET", ["services", id, "names"]) => names(&call, id).await,
         _ => Err(ApiError::no_route()),
@@ -154,6 +160,8 @@ async fn create(mut call: Call) -> Result<Response> {
         body.name = crate::http::names::random();
     }
     let mut spec = to_spec(&call, &manager, body).await?;
+    secret_variables::resolve(&manager, &mut spec, None).await?;
+    let job_warnings = jobs::check_service(&call, &spec)?;
     super::proxy::check_service(&call, &spec, None)?;
     let auth = call.header("x-registry-auth").to_owned();
     if let Some(task) = container(Some(&mut spec)).filter(|_| !auth.is_empty()) {
@@ -164,6 +172,7 @@ async fn create(mut call: Call) -> Result<Response> {
     let mut warnings = pin::pin(&call, &mut spec, None).await;
     warnings.extend(without_effect(&spec));
     warnings.extend(label_warnings);
+    warnings.extend(job_warnings);
     warnings.extend(super::proxy::domains_in_use(&call, &spec));
     let request = proto::CreateServiceRequest { spec: Some(spec) };
     let created = ask!(manager, create_service, request)?
@@ -192,6 +201,8 @@ async fn update(mut call: Call, id: &str) -> Result<Response> {
     let manager = call.api.manager()?;
     let mut current = lookup::service(&manager, id).await?;
     let mut spec = to_spec(&call, &manager, body).await?;
+    secret_variables::resolve(&manager, &mut spec, current.spec.as_ref()).await?;
+    let job_warnings = jobs::check_service(&call, &spec)?;
     volume_names::check_update(&call, &current, &spec).await?;
     let restored = current
         .previous_spec
@@ -215,6 +226,7 @@ async fn update(mut call: Call, id: &str) -> Result<Response> {
     }
     warnings.extend(without_effect(&spec));
     warnings.extend(label_warnings);
+    warnings.extend(job_warnings);
     warnings.extend(super::proxy::domains_in_use(&call, &spec));
     let request = proto::UpdateServiceRequest {
         service_id: current.id,

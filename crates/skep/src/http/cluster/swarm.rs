@@ -8,7 +8,7 @@ use skep_objects::swarmkit as proto;
 use super::{ask, backup, lookup};
 use crate::http::call::{self, Call, Response};
 use crate::http::error::{ApiError, Result};
-use crate::http::label_warnings;
+use crate::http::{audit, label_warnings};
 use skep_objects::convert::swarm;
 
 pub async fn route(mut call: Call, path: &[&str]) -> Result<Response> {
@@ -23,10 +23,12 @@ pub async fn route(mut call: Call, path: &[&str]) -> Result<Response> {
         }
         ("POST", ["swarm", "init"]) => {
             let request: InitRequest = call.json().await?;
+            audit::describe(&call.request, "created a swarm".to_owned());
             call::ok(&node.init(request).await?)
         }
         ("POST", ["swarm", "join"]) => {
             let request: JoinRequest = call.json().await?;
+            audit::describe(&call.request, "added this node to a swarm".to_owned());
             node.join(request).await?;
             Ok(call::empty(StatusCode::OK))
         }

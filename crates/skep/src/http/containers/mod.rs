@@ -124,6 +124,7 @@ async fn post(mut call: Call, id: &str, what: &str) -> Result<Response> {
         }
         "wait" => return wait(call, id).await,
         "attach" => return attach_streams(call, id).await,
+        "forward" => return super::port_forward::to_container(call, id).await,
         "exec" => return super::exec::create(call, id).await,
         "checkpoints" => {
             return Err(ApiError::not_implemented(

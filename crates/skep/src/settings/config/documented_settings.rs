@@ -29,6 +29,7 @@ const NOT_IN_FILE: &[&str] = &[
     "registry-copies",
     "registry-key",
     "service-extras",
+    "remote-upgrade",
     "stop-containers",
     "tear-down",
     "validate",

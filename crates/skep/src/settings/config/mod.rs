@@ -90,6 +90,8 @@ pub struct Config {
     pub debug: bool,
     /// Whether containers stop with the daemon.
     pub stop_containers: bool,
+    /// Whether `swarm upgrade` may replace this program.
+    pub allows_remote_upgrade: bool,
     /// Whether it says of itself that experimental features are on.
     pub experimental: bool,
     /// Clients that speak an older version of the API are refused.
@@ -207,6 +209,7 @@ impl Config {
             log_json: log_json(given)?,
             debug,
             stop_containers: engine.stop_containers,
+            allows_remote_upgrade: given.flag("remote-upgrade").unwrap_or(true),
             experimental: given.flag("experimental").unwrap_or(false),
             min_api_version: min_api_version(given)?,
             oom_score_adjust: oom_score(given)?,

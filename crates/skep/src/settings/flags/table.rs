@@ -184,6 +184,11 @@ pub const FLAGS: &[Flag] = &[
         "Seconds to wait when stopping containers (default 15)",
     ),
     applied(
+        "remote-upgrade",
+        Bool,
+        "Allow swarm upgrade to replace this program (default true)",
+    ),
+    applied(
         "stop-containers",
         Bool,
         "Stop containers when the daemon exits, as dockerd does by default",

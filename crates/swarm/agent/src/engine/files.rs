@@ -104,7 +104,11 @@ fn file(found: FileContent, context: &TaskContext<'_>) -> Result<InMemoryFile, T
     } else {
         Bytes::from(found.data)
     };
-    let path = match (target.name.starts_with('/'), found.is_secret) {
+    let is_variable = found.is_secret
+        && target
+            .name
+            .starts_with(skep_objects::secret_variables::PREFIX);
+    let path = match (is_variable || target.name.starts_with('/'), found.is_secret) {
         (true, _) => target.name,
         (false, true) => format!("{SECRETS_DIR}{}", target.name),
         (false, false) => format!("/{}", target.name),

@@ -3,7 +3,6 @@
 
 pub mod cluster;
 pub mod config;
-mod error;
 pub mod extension;
 mod filter;
 mod in_use;
@@ -21,5 +20,6 @@ pub mod volume;
 #[cfg(test)]
 mod tests;
 
+use crate::control_error as error;
 pub use members::{Member, Members};
 pub use server::ControlServer;

@@ -11,6 +11,7 @@ use skep_store::StoreObject as _;
 use skep_store::Tx;
 use tonic::{Request, Response, Status};
 
+use super::service::with_features;
 use super::{
     cluster, config, error::ControlError, extension, members::Members, network, node, secret,
     service, task, volume,
@@ -182,7 +183,12 @@ control_api! {
         };
     list_tasks(ListTasksRequest) -> ListTasksResponse =
         |s, asked| {
-            let mut found = task::list(&s.store.get()?.view(), asked)?;
+            let view = s.store.get()?.view();
+        let is_up_to_date = asked.filters.as_ref().is_some_and(|it| it.up_to_date);
+        let mut found = task::list(&view, asked)?;
+        if is_up_to_date {
+            with_features::retain_up_to_date(&view, &s.services, &mut found.tasks);
+        }
             s.explain(&mut found.tasks);
             answer(Ok(found))
         };
@@ -190,13 +196,13 @@ control_api! {
         |s, asked| s.write(|tx| task::remove(tx, &asked)).await;
 
     get_service(GetServiceRequest) -> GetServiceResponse =
-        |s, asked| answer(service::get(&s.store.get()?.view(), &asked));
+        |s, asked| answer(with_features::get(&s.store.get()?.view(), &s.services, &asked));
     list_services(ListServicesRequest) -> ListServicesResponse =
-        |s, asked| answer(service::list(&s.store.get()?.view(), asked));
+        |s, asked| answer(with_features::list(&s.store.get()?.view(), &s.services, asked));
     create_service(CreateServiceRequest) -> CreateServiceResponse =
-        |s, asked| s.write(|tx| service::create(tx, asked)).await;
+        |s, asked| s.write(|tx| with_features::create(tx, &s.services, asked)).await;
     update_service(UpdateServiceRequest) -> UpdateServiceResponse =
-        |s, asked| s.write(|tx| service::update(tx, asked)).await;
+        |s, asked| s.write(|tx| with_features::update(tx, &s.services, asked)).await;
     remove_service(RemoveServiceRequest) -> RemoveServiceResponse =
         |s, asked| s.write(|tx| service::remove(tx, &s.services, &asked)).await;
     list_service_statuses(ListServiceStatusesRequest) -> ListServiceStatusesResponse =

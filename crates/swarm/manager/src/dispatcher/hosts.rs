@@ -29,6 +29,9 @@ use super::{
 const PROBED_PORT: u16 = 7946;
 /// Connections tried in the given time, since packets get lost.
 const CONNECTION_TRIES: u32 = 7;
+/// For the host of a node that is being upgraded.
+const RESTART_PROBE_TIMEOUT: Duration = Duration::from_secs(3);
+const RESTART_PROBE_PAUSE: Duration = Duration::from_millis(500);
 
 /// Reaches the hosts of nodes.
 #[async_trait]
@@ -105,5 +108,28 @@ pub async fn watch(dispatcher: Arc<Dispatcher>, node: String, address: String, s
             // If the node sent a message meanwhile, it is probed again after its next silence.
             heard = Some(now);
         }
+    }
+}
+
+/// Returns when the host of a node has answered, and then no longer does. The node needs no session.
+pub async fn await_loss(dispatcher: Arc<Dispatcher>, node: String) {
+    let status = dispatcher
+        .store
+        .view()
+        .node(&node)
+        .and_then(|it| it.status.clone());
+    let (address, mut has_answered) = (status.unwrap_or_default().addr, false);
+    loop {
+        let asked = Instant::now();
+        if dispatcher
+            .hosts
+            .answers(&address, RESTART_PROBE_TIMEOUT)
+            .await
+        {
+            has_answered = true;
+        } else if has_answered && asked.elapsed() < RESTART_PROBE_TIMEOUT + STALL {
+            return;
+        }
+        sleep(RESTART_PROBE_PAUSE).await;
     }
 }

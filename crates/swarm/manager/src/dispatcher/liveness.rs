@@ -6,9 +6,10 @@ use std::time::Duration;
 use skep_objects::swarmkit::node_status::State;
 use skep_store::{CommitError, Tx, TxError};
 use tokio::time::{Instant, sleep_until};
+use tokio_util::task::AbortOnDropHandle;
 use tracing::{info, warn};
 
-use super::Dispatcher;
+use super::{Dispatcher, hosts};
 use crate::retry;
 
 /// The longest pause between two checks.
@@ -20,6 +21,7 @@ pub async fn run(dispatcher: Arc<Dispatcher>) {
     // Nodes that are down while the store does not say so yet.
     let mut unwritten: Vec<Arc<str>> = Vec::new();
     let mut retry_at = None;
+    let mut probe = None;
     loop {
         let rearm = dispatcher.rearm.notified();
         // The check also runs between deadlines, so that it notices when this manager itself was
@@ -41,6 +43,7 @@ pub async fn run(dispatcher: Arc<Dispatcher>) {
             () = until(retry_at) => {}
             () = until(next) => {
                 let planned = next.unwrap_or_else(Instant::now);
+                excuse_restarting_node(&dispatcher, &mut probe);
                 let down = dispatcher.sessions().expire(planned, Instant::now());
                 for node in &down {
                     warn!(node.id = %node, "node is not responding, marking it as down");
@@ -66,6 +69,24 @@ pub async fn run(dispatcher: Arc<Dispatcher>) {
                 retry_at = Some(Instant::now() + backoff.next_delay());
             }
         }
+    }
+}
+
+/// The node that `swarm upgrade` restarts is not down while its host answers.
+fn excuse_restarting_node(
+    dispatcher: &Arc<Dispatcher>,
+    probe: &mut Option<(String, AbortOnDropHandle<()>)>,
+) {
+    let view = dispatcher.store.view();
+    let node = crate::upgrade_lock::restarting_node(&view);
+    probe.take_if(|(probed, _)| Some(probed.as_str()) != node);
+    let Some(node) = node else { return };
+    let (_, loss) = probe.get_or_insert_with(|| {
+        let task = tokio::spawn(hosts::await_loss(dispatcher.clone(), node.to_owned()));
+        (node.to_owned(), AbortOnDropHandle::new(task))
+    });
+    if !loss.is_finished() {
+        dispatcher.sessions().excuse(node, Instant::now());
     }
 }
 

@@ -107,7 +107,11 @@ fn hostname_of(task: &Task, node: Option<&Node>) -> Option<String> {
 }
 
 fn stack_of(task: &Task) -> Option<&String> {
-    let labels = &task.service_annotations.as_ref()?.labels;
+    let mut labels = &task.service_annotations.as_ref()?.labels;
+    // A one-off job lacks the label, so that `stack deploy --prune` does not remove it.
+    if labels.contains_key(skep_objects::ONE_OFF_LABEL) {
+        labels = &task.spec.as_ref()?.container_spec()?.labels;
+    }
     labels.get(skep_objects::labels::STACK)
 }
 

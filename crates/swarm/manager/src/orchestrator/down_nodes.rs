@@ -6,6 +6,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use skep_objects::jobs::is_scheduled;
 use skep_objects::swarmkit::node_spec::Availability;
 use skep_objects::swarmkit::{Mount, Node, Service, Task, TaskState, mount, task_spec::Runtime};
 use skep_objects::{LOST_AFTER_LABEL, go_duration};
@@ -18,8 +19,8 @@ use crate::clock::Moment;
 use crate::named::{labels, labels_of_swarm};
 use crate::scheduler::{cluster_mounts, requirements};
 
-/// For a task with a local volume. It is enough for a reboot.
-const LOCAL_VOLUME_WAIT: Duration = Duration::from_secs(5 * 60);
+/// For a task with a local volume, and for that of a scheduled job.
+const REBOOT_WAIT: Duration = Duration::from_secs(5 * 60);
 /// How often other nodes are checked for room, which depends on all their tasks.
 const ROOM_CHECK_PERIOD: Duration = Duration::from_secs(5);
 
@@ -44,6 +45,13 @@ pub fn stay(service: &Service, task: &Task, view: &View, now: Moment) -> Option<
     if !is_kept {
         return None;
     }
+    let since = node.meta.as_ref().and_then(|meta| meta.updated_at.as_ref());
+    let waited = since.map_or(Duration::ZERO, |since| now.since(since));
+    let left = lost_after(service, task, view).saturating_sub(waited);
+    // It may have started, whatever its last status says. No other node can take it without running it twice.
+    if is_scheduled(task) && !task.has_stopped() {
+        return (!left.is_zero()).then_some(Stay::For(left));
+    }
     let mode = Mode::of(service);
     let runs = matches!(
         task.observed_state(),
@@ -55,9 +63,7 @@ pub fn stay(service: &Service, task: &Task, view: &View, now: Moment) -> Option<
     if !runs && !is_between_runs(task, mode, view) {
         return None;
     }
-    let since = node.meta.as_ref().and_then(|meta| meta.updated_at.as_ref());
-    let waited = since.map_or(Duration::ZERO, |since| now.since(since));
-    match lost_after(service, task, view).saturating_sub(waited) {
+    match left {
         Duration::ZERO if runs => stay_for_lack_of_nodes(task, view),
         Duration::ZERO => None,
         left => Some(Stay::For(left)),
@@ -95,8 +101,8 @@ fn lost_after(service: &Service, task: &Task, view: &View) -> Duration {
     let of_swarm = view.the_cluster().and_then(|it| labels_of_swarm(it));
     let [own, of_swarm] = [labels(service), of_swarm]
         .map(|labels| go_duration::parse_length(labels?.get(LOST_AFTER_LABEL)?));
-    let of_volume = has_local_volume(task).then_some(LOCAL_VOLUME_WAIT);
-    own.or(of_swarm.max(of_volume)).unwrap_or_default()
+    let of_task = (has_local_volume(task) || is_scheduled(task)).then_some(REBOOT_WAIT);
+    own.or(of_swarm.max(of_task)).unwrap_or_default()
 }
 
 /// Whether the task has a named volume on its node's disk. With options, the local driver mounts other storage, such

@@ -3,10 +3,13 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use skep_objects::ONE_OFF_LABEL;
+use skep_objects::jobs::has_service_label;
 use skep_objects::swarmkit::{Service, Task, TaskState, node_status};
 use skep_store::TxError;
 
 use super::global;
+use super::hold::Hold;
 use super::restart;
 use super::service::{self, Mode};
 use super::slot::{self, SlotKey, Tasks};
@@ -117,6 +120,15 @@ pub fn reconcile_replicated(
     }
     progress.fill(service, mode, pass)?;
     Ok(progress)
+}
+
+/// A one-off job never gets a second task, whatever happens to the first one or its node.
+pub fn hold_if_one_off(pass: &mut Pass<'_>, service: &Service) -> Result<(), TxError> {
+    let first = pass.tx.tasks_by_service(&service.id).next();
+    match first.is_some_and(|it| has_service_label(it, ONE_OFF_LABEL)) {
+        true => Hold::set(pass.tx, &service.id, "one-off", true),
+        false => Ok(()),
+    }
 }
 
 /// Creates a task on each eligible node that has none in this iteration.

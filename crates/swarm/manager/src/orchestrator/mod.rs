@@ -19,6 +19,7 @@ mod drain;
 mod enforcer;
 mod events;
 mod global;
+mod hold;
 mod jobs;
 mod node_watch;
 mod reaper;
@@ -42,6 +43,7 @@ use skep_store::{Event, Object, StoreObject as _, TxError, View};
 
 use self::drain::Drains;
 pub use self::enforcer::ConstraintEnforcer;
+pub use self::hold::Hold;
 pub use self::node_watch::NodeWatch;
 pub use self::reaper::TaskReaper;
 use self::rebalance::Rebalancer;
@@ -86,6 +88,9 @@ impl Orchestrator {
             Some(service) if !service.pending_delete => service,
             going => return self.remove_tasks(id, going.as_deref(), pass),
         };
+        if Hold::is_on(pass.tx, id) {
+            return Ok(());
+        }
         let mode = Mode::of(&service);
         let mut moving = self.drains.advance(&service, pass)?;
         let due = moving.values().min();
@@ -112,6 +117,7 @@ impl Orchestrator {
             Mode::ReplicatedJob { .. } => {
                 let progress = jobs::reconcile_replicated(pass, &service, mode)?;
                 self.jobs.insert(id.to_owned(), progress);
+                jobs::hold_if_one_off(pass, &service)?;
             }
             Mode::GlobalJob => jobs::reconcile_global(pass, &service)?,
         }
@@ -219,6 +225,7 @@ impl Stage for Orchestrator {
             _ => {
                 if let Some(service) = rebalance::RebalanceRequest::name_in(event)
                     .or(crate::named::AuthPorts::service_in(event))
+                    .or(Hold::service_in(event))
                 {
                     self.mark(service, false);
                 }

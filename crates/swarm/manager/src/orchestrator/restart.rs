@@ -102,7 +102,8 @@ pub fn is_due(task: &Task, tasks: &Tasks, mode: Mode) -> bool {
     }
     let max_attempts = policy.map_or(0, |policy| policy.max_attempts);
     if max_attempts == 0 {
-        return true;
+        // Without a limit, a run that fails would never end.
+        return !skep_objects::jobs::is_scheduled(task);
     }
     let window = policy
         .and_then(|policy| policy.window.as_ref())

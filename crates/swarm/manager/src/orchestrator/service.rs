@@ -1,6 +1,7 @@
 //! What orchestrators need to know about services, nodes and tasks.
 
 use skep_objects::ids::new_id;
+use skep_objects::jobs::CRONJOB_REPLICAS;
 use skep_objects::swarmkit::{
     Endpoint, NetworkAttachment, Node, Service, ServiceSpec, Task, TaskSpec, TaskState, TaskStatus,
     node_spec::Availability, node_status, service_spec, task_spec,
@@ -10,7 +11,7 @@ use skep_store::View;
 
 use super::slot::SlotKey;
 use crate::clock::Moment;
-use crate::named::is_proxied;
+use crate::named::{is_proxied, labels};
 use crate::scheduler::constraint::Constraint;
 use crate::scheduler::filter::has_platform;
 
@@ -33,10 +34,20 @@ pub enum Mode {
 }
 
 impl Mode {
-    /// The service's mode. A service that sets none is replicated with one replica.
+    /// The service's mode. A service that sets none is replicated with one replica. One that runs by the labels of
+    /// swarm-cronjob has a job status, and is a job whatever its spec says.
     #[must_use]
     pub fn of(service: &Service) -> Self {
         match service.spec.as_ref().and_then(|spec| spec.mode.as_ref()) {
+            Some(service_spec::Mode::Global(_)) if service.job_status.is_some() => Self::GlobalJob,
+            Some(service_spec::Mode::Replicated(_)) if service.job_status.is_some() => {
+                let replicas =
+                    labels(service).and_then(|it| it.get(CRONJOB_REPLICAS)?.parse().ok());
+                Self::ReplicatedJob {
+                    max_concurrent: 0,
+                    total: replicas.unwrap_or(1),
+                }
+            }
             Some(service_spec::Mode::Replicated(replicated)) => Self::Replicated {
                 replicas: replicated.replicas,
             },

@@ -11,6 +11,7 @@ use skep_objects::Text;
 use skep_objects::swarmkit::{Service, Task, TaskState};
 use skep_store::TxError;
 
+use super::hold::Hold;
 use super::service::Mode;
 use super::slot::{self, SlotKey, Tasks};
 use super::update::{self, UpdatableSlots};
@@ -97,7 +98,7 @@ impl Orchestrator {
         mark: &Mark,
         pass: &mut Pass<'_>,
     ) -> Result<bool, TxError> {
-        if mark.whole || !self.reconciled.contains(id) {
+        if mark.whole || !self.reconciled.contains(id) || Hold::is_on(pass.tx, id) {
             return Ok(false);
         }
         let Some(service) = pass.tx.service(id).cloned() else {

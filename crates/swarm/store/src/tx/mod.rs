@@ -87,6 +87,12 @@ impl Tx {
         }
     }
 
+    /// A copy that is never committed, to find out whether a change would be accepted.
+    #[must_use]
+    pub fn dry_run(&self) -> Self {
+        Self::new(self.view.clone(), self.version, self.now)
+    }
+
     /// The time of the transaction.
     pub fn now(&self) -> Timestamp {
         self.now

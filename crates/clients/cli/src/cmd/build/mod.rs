@@ -15,7 +15,9 @@ mod secrets;
 mod session;
 mod source;
 
-use crate::grammar::{Arity, Command, command};
+use crate::context::Context;
+use crate::error::CliError;
+use crate::grammar::{Arity, Command, command, parse};
 
 /// Flags that the classic builder had and no result depends on, and those that are refused by name.
 const FLAGS: &str = "--add-host list\n--allow list\n--annotation list\n--attest list\n--build-arg list
@@ -48,3 +50,15 @@ pub(super) const COMMANDS: &[Command] = &[
         |c, m| Box::pin(super::prune::builds(c, m)),
     ),
 ];
+
+/// Runs `build` for another command.
+pub(super) async fn with_arguments(
+    context: &Context,
+    arguments: &[String],
+    quiet: bool,
+) -> Result<(), CliError> {
+    let words = [&[format!("--quiet={quiet}")], arguments].concat();
+    let matches =
+        parse(&COMMANDS[0], "build", &words).map_err(|error| CliError::new(error.to_string()))?;
+    run::build(context, &matches).await
+}

@@ -3,15 +3,15 @@
 mod body;
 mod checks;
 mod control;
-mod copy;
+pub(super) mod copy;
 mod create;
 mod exec;
 mod flags;
 mod host;
 mod list;
 mod networking;
-mod run;
-mod session;
+pub(super) mod run;
+pub(super) mod session;
 mod show;
 mod snapshot;
 mod stats;

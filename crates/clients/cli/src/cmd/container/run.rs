@@ -87,7 +87,7 @@ where
     exit_with(waiting.await?)
 }
 
-pub(super) fn exit_with(code: i64) -> Result<(), CliError> {
+pub(in crate::cmd) fn exit_with(code: i64) -> Result<(), CliError> {
     match code {
         0 => Ok(()),
         code => Err(CliError::silent(u8::try_from(code & 0xff).unwrap_or(1))),
@@ -95,7 +95,7 @@ pub(super) fn exit_with(code: i64) -> Result<(), CliError> {
 }
 
 /// The exit code of the error is that of a shell: 127 if the program was not found, 126 if it cannot run.
-async fn start_container(context: &Context, path: &str) -> Result<(), CliError> {
+pub(in crate::cmd) async fn start_container(context: &Context, path: &str) -> Result<(), CliError> {
     let started = context.client.post_empty(&format!("{path}/start")).await;
     started.map(drop).map_err(|error| {
         let said = |texts: &[&str]| texts.iter().any(|text| error.message.contains(text));

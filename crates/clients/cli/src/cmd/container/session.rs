@@ -21,15 +21,23 @@ const FORWARDED_SIGNALS: [(SignalKind, &str); 4] = [
     (SignalKind::quit(), "QUIT"),
 ];
 
-pub(super) struct Session<'a> {
-    pub(super) context: &'a Context,
+pub(in crate::cmd) struct Session<'a> {
+    pub(in crate::cmd) context: &'a Context,
     /// `/containers/ID` or `/exec/ID`.
-    pub(super) path: String,
-    pub(super) tty: bool,
-    pub(super) stdin: bool,
+    pub(in crate::cmd) path: String,
+    pub(in crate::cmd) tty: bool,
+    pub(in crate::cmd) stdin: bool,
     /// Whether signals are forwarded to the container.
-    pub(super) proxy: bool,
-    pub(super) detach_keys: Vec<u8>,
+    pub(in crate::cmd) proxy: bool,
+    pub(in crate::cmd) detach_keys: Vec<u8>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(in crate::cmd) enum End {
+    Detached,
+    /// With the empty frame that the parameter `endFrame` asks for. A terminal's output has no frames.
+    Complete,
+    Closed,
 }
 
 /// The terminal in raw mode, until dropped.
@@ -53,7 +61,7 @@ impl Drop for RawTerminal {
 }
 
 /// Refuses `--tty` with an input that is not a terminal.
-pub(super) fn check_terminal(tty: bool, stdin: bool) -> Result<(), CliError> {
+pub(in crate::cmd) fn check_terminal(tty: bool, stdin: bool) -> Result<(), CliError> {
     if tty && stdin && !std::io::stdin().is_terminal() {
         return Err(CliError::new("the input device is not a TTY"));
     }
@@ -61,7 +69,7 @@ pub(super) fn check_terminal(tty: bool, stdin: bool) -> Result<(), CliError> {
 }
 
 /// `ctrl-p,ctrl-q` as bytes; empty gives Docker's own. They matter only at a terminal.
-pub(super) fn detach_keys(text: &str, tty: bool) -> Result<Vec<u8>, CliError> {
+pub(in crate::cmd) fn detach_keys(text: &str, tty: bool) -> Result<Vec<u8>, CliError> {
     if text.is_empty() || !tty {
         return Ok(DEFAULT_DETACH_KEYS.to_vec());
     }
@@ -77,20 +85,31 @@ pub(super) fn detach_keys(text: &str, tty: bool) -> Result<Vec<u8>, CliError> {
 }
 
 /// Rows and columns of the terminal that output goes to; zeros where it goes elsewhere.
-pub(super) fn console_size() -> [u16; 2] {
+pub(in crate::cmd) fn console_size() -> [u16; 2] {
     match tcgetwinsize(std::io::stdout()) {
         Ok(size) => [size.ws_row, size.ws_col],
         Err(_) => [0, 0],
     }
 }
 
-pub(super) fn detached() -> CliError {
+pub(in crate::cmd) fn detached() -> CliError {
     CliError::new("read escape sequence")
 }
 
 impl Session<'_> {
     /// Copies until the container's output ends; false where the user detached.
-    pub(super) async fn run(&self, connection: HijackedConnection) -> Result<bool, CliError> {
+    pub(in crate::cmd) async fn run(
+        &self,
+        connection: HijackedConnection,
+    ) -> Result<bool, CliError> {
+        Ok(self.run_to_end(connection).await? != End::Detached)
+    }
+
+    pub(in crate::cmd) async fn run_to_end(
+        &self,
+        connection: HijackedConnection,
+    ) -> Result<End, CliError> {
+        let mut end = End::Closed;
         let raw = (self.tty && self.stdin).then(RawTerminal::enter);
         let (mut outputs, mut writer) = connection.outputs(self.tty);
         let input = async {
@@ -125,11 +144,16 @@ impl Session<'_> {
         let result = loop {
             tokio::select! {
                 output = outputs.next() => match output {
-                    None => break Ok(true),
-                    Some(Ok(output)) => write(&output)?,
+                    None => break Ok(end),
+                    Some(Ok(output)) => {
+                        end = if output.bytes.is_empty() { End::Complete } else { End::Closed };
+                        write(&output)?;
+                    }
+                    // A connection that is closed with unread input is reset.
+                    Some(Err(_)) if end == End::Complete => break Ok(end),
                     Some(Err(error)) => break Err(error),
                 },
-                _ = &mut input => break Ok(false),
+                _ = &mut input => break Ok(End::Detached),
                 result = &mut signals => { let () = result?; },
             }
         };
@@ -138,13 +162,13 @@ impl Session<'_> {
     }
 
     /// Tells the daemon the size of the terminal's window.
-    pub(super) async fn resize(&self) {
+    pub(in crate::cmd) async fn resize(&self) {
         self.resize_to(console_size()).await;
     }
 
     /// Resizes the terminal twice, so that a program redraws its prompt for a client that attached
     /// later.
-    pub(super) async fn redraw(&self) {
+    pub(in crate::cmd) async fn redraw(&self) {
         let [rows, columns] = console_size();
         if rows != 0 || columns != 0 {
             let other = [rows.saturating_add(1), columns.saturating_add(1)];
@@ -208,7 +232,7 @@ fn detach_keys_pressed(keys: &[u8], matched: &mut usize, bytes: &[u8]) -> bool {
     false
 }
 
-pub(super) fn write(output: &OutputChunk) -> Result<(), CliError> {
+pub(in crate::cmd) fn write(output: &OutputChunk) -> Result<(), CliError> {
     match output.kind {
         StreamKind::Stdout => {
             let mut out = std::io::stdout().lock();

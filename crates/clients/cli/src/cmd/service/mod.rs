@@ -4,6 +4,7 @@ mod create;
 mod domains;
 mod extras;
 mod flags;
+mod history;
 pub(crate) mod image_digest;
 mod inspect;
 mod list;
@@ -107,6 +108,16 @@ pub(super) const COMMANDS: &[Command] = &[
         stops_at_argument: false,
         flags: "-d, --detach\n-q, --quiet",
         run: |context, matches| Box::pin(update::rebalance(context, matches)),
+    },
+    Command {
+        path: "service history",
+        aliases: &[],
+        usage: "[OPTIONS] SERVICE",
+        about: "Show the scheduled runs and pre-deploy hooks of a service",
+        arity: Arity::Exactly(1),
+        stops_at_argument: false,
+        flags: "--format string",
+        run: |context, matches| Box::pin(history::run(context, matches)),
     },
     Command {
         path: "service logs",

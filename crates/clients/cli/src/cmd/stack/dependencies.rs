@@ -88,6 +88,13 @@ impl ServiceState {
             .flatten()
             .find(|service| text(service, "/Spec/Name") == name)
             .ok_or_else(|| CliError::new(format!("service {name} no longer exists")))?;
+        // Its old tasks still run, but the services that depend on it may need the migration.
+        let message = text(service, "/UpdateStatus/Message");
+        if service["UpdateStatus"]["State"] == "paused"
+            && message.contains(skep_objects::jobs::HOOK_MESSAGE)
+        {
+            return Err(CliError::new(format!("service {name}: {message}")));
+        }
         let filter =
             json!({"service": {text(service, "/ID"): true}, "_up-to-date": {"true": true}});
         let path = url("/tasks", &[("filters", &filter.to_string())]);

@@ -23,6 +23,7 @@ pub(super) async fn run(context: &Context, matches: &Matches) -> Result<(), CliE
     let name = checked_name(matches.arg(0))?;
     let loaded = load(&LoadOptions {
         stack: Some(name.to_owned()),
+        builds: matches.flag("build"),
         ..load_options(matches)?
     })?;
     let quiet = matches.flag("quiet");
@@ -40,6 +41,16 @@ pub(super) async fn run(context: &Context, matches: &Matches) -> Result<(), CliE
     let stack = convert(&loaded, name)?;
     manager_only(context).await?;
     external_networks(context, &stack).await?;
+    for build in &loaded.builds {
+        context.report(&format!(
+            "{} image {}",
+            if is_dry { "Would build" } else { "Building" },
+            build.image
+        ));
+        if !is_dry {
+            crate::cmd::build::with_arguments(context, &build.arguments, quiet).await?;
+        }
+    }
     if is_dry {
         label_warnings::check_services(&stack)?;
         label_warnings::of_stack(&stack)

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 
+use crate::cmd::objects::text;
 use crate::compose::IMAGE_LABEL;
 
 /// The values that managers add to fields that a file does not set.
@@ -38,6 +39,12 @@ pub(super) fn of(known: &Value, wanted: &Value, networks: &BTreeMap<&str, &str>)
             }
         }
         attachments.sort_by_key(|attachment| attachment["Target"].to_string());
+    }
+    // The manager adds these references for variables.
+    if let Some(Value::Array(secrets)) = known.pointer_mut("/TaskTemplate/ContainerSpec/Secrets") {
+        secrets.retain(|it| {
+            !text(it, "/File/Name").starts_with(skep_objects::secret_variables::PREFIX)
+        });
     }
     let mut found = Vec::new();
     compare("", &known, wanted, &mut found);

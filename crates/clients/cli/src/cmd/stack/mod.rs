@@ -36,6 +36,7 @@ pub(super) const COMMANDS: &[Command] = &[
 -q, --quiet
 --resolve-image string=always
 --with-registry-auth
+--build
 --dialect string=auto
 --dry-run
 --env-file list
@@ -126,6 +127,7 @@ fn load_options(matches: &Matches) -> Result<LoadOptions, CliError> {
         env_files: texts("env-file"),
         variables: String::new(),
         is_shown: false,
+        builds: false,
     })
 }
 

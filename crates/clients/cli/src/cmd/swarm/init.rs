@@ -4,6 +4,7 @@ use serde_json::json;
 
 use super::unlock::print_unlock_key;
 use super::{print_firewall_ports, print_join_command, spec};
+use crate::cmd::servers;
 use crate::context::Context;
 use crate::error::CliError;
 use crate::grammar::Matches;
@@ -33,6 +34,21 @@ pub(super) async fn init(context: &Context, matches: &Matches) -> Result<(), Cli
         "DefaultAddrPool": spec::pools(matches)?,
         "SubnetSize": matches.count("default-addr-pool-mask-length").unwrap_or(24),
     });
+    if !matches.args().is_empty() {
+        let remote = servers::init(context, matches, body).await?;
+        if matches.flag("autolock") {
+            print_unlock_key(&remote).await?;
+        }
+        return servers::run_doctor(&remote).await;
+    }
+    if let Some(flag) = ["beside-docker", "context-name", "program"]
+        .iter()
+        .find(|it| matches.given(it))
+    {
+        return Err(CliError::new(format!(
+            "--{flag} needs a server, such as ssh://root@HOST"
+        )));
+    }
     let node = context
         .client
         .post("/swarm/init", &body)

@@ -39,6 +39,7 @@ const SPEC_FLAGS: &str = "
 --lost-after string
 --max-snapshots uint
 --placement-strategy string
+--schedule-labels string
 --snapshot-interval uint=10000
 --task-history-limit int=5
 --webhook string";
@@ -47,9 +48,9 @@ pub(super) const COMMANDS: &[Command] = &[
     Command {
         path: "swarm init",
         aliases: &[],
-        usage: "[OPTIONS]",
+        usage: "[OPTIONS] [ssh://[USER@]HOST[:PORT]]",
         about: "Initialize a swarm",
-        arity: Arity::None,
+        arity: Arity::AfterHost(0),
         stops_at_argument: false,
         flags: "
 --advertise-addr string
@@ -63,6 +64,9 @@ pub(super) const COMMANDS: &[Command] = &[
 --dispatcher-heartbeat duration=5s
 --external-ca external-ca
 --force-new-cluster
+--beside-docker
+--context-name string
+--program string
 --listen-addr node-addr=0.0.0.0:2377
 --max-snapshots uint
 --placement-strategy string

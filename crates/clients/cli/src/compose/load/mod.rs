@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use serde_json::{Map, Value, json};
 
 use self::checks::{check_same_version, check_services};
+use super::builds::{self, Build};
 use super::dialect::Dialect;
 use super::dotenv::Variables;
 use super::interpolate::interpolate;
@@ -41,6 +42,8 @@ pub(crate) struct LoadOptions {
     pub variables: String,
     /// Whether the file is only printed: then ignored keys stay, and images may be missing.
     pub is_shown: bool,
+    /// Whether `build` keys are used instead of ignored.
+    pub builds: bool,
 }
 
 /// A stack file after merging and validation, with all short forms expanded.
@@ -53,6 +56,7 @@ pub(crate) struct StackFile {
     pub dir: PathBuf,
     pub(super) variables: Variables,
     pub warnings: Vec<String>,
+    pub builds: Vec<Build>,
 }
 
 pub(crate) fn load(options: &LoadOptions) -> Result<StackFile, CliError> {
@@ -76,6 +80,7 @@ pub(crate) fn load(options: &LoadOptions) -> Result<StackFile, CliError> {
         dialect,
         interpolates: !options.no_interpolation,
         is_shown: options.is_shown,
+        builds: options.builds,
     };
     let mut file = loader.merged(sources, &dir, &variables, &mut Vec::new())?;
     let mut warnings: Vec<String> = variables
@@ -92,8 +97,15 @@ pub(crate) fn load(options: &LoadOptions) -> Result<StackFile, CliError> {
                 .map(|why| format!("Passing over: {why}")),
         );
     }
+    let mut builds = Vec::new();
     if let Some(Value::Object(services)) = file.get_mut("services") {
+        if options.builds {
+            builds::name_images(services, options.stack.as_deref().unwrap_or_default());
+        }
         check_services(services, options, dialect, &variables)?;
+        if options.builds {
+            builds = builds::take(services, &dir, &variables)?;
+        }
         if !options.is_shown {
             ignored_keys::refuse_host_addresses(services)?;
         }
@@ -118,6 +130,7 @@ pub(crate) fn load(options: &LoadOptions) -> Result<StackFile, CliError> {
         dir,
         variables,
         warnings,
+        builds,
     })
 }
 
@@ -191,6 +204,7 @@ pub(super) struct Loader {
     pub(super) dialect: Dialect,
     interpolates: bool,
     is_shown: bool,
+    pub(super) builds: bool,
 }
 
 impl Loader {
@@ -211,6 +225,9 @@ impl Loader {
                 if let Some(imports) = imports {
                     include::include(self, &imports, dir, variables, trail, &mut included)?;
                 }
+            }
+            if self.builds {
+                builds::expand(&mut file, dir);
             }
             long_forms::expand_short_forms(&mut file, dir, self.dialect, &variables.budget)?;
             if self.dialect == Dialect::Compose {

@@ -2,6 +2,7 @@
 //! what its shim has to know.
 
 pub(in crate::container) mod preparation;
+pub(in crate::container) mod secret_variables;
 mod shared_namespaces;
 
 use std::path::Path;

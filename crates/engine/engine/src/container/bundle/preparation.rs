@@ -7,7 +7,7 @@ use std::sync::Arc;
 use skep_image::layered_root::LayeredRoot;
 use skep_runtime::shim::{OverlaySpec, ShimSpec};
 
-use super::{Bundles, fresh_bundle, resolve_user};
+use super::{Bundles, fresh_bundle, resolve_user, secret_variables};
 use crate::config::EngineConfig;
 use crate::container::Container;
 use crate::container::confinement::{Confinement, apparmor, relabel};
@@ -60,7 +60,11 @@ impl Preparation {
         let user = resolve_user(&LayeredRoot::new(layers), &record.config.user, groups)?;
         let mut files = self.etc(&bundles.networking.linked(record))?;
         let ids = remap::map_of(host, &bundles.config);
-        files.extend(bundles.memory_files.put(&record.id, &self.files, ids)?);
+        let is_variable =
+            |it: &InMemoryFile| it.path.starts_with(skep_objects::secret_variables::PREFIX);
+        let (variables, mounted): (Vec<_>, Vec<_>) =
+            self.files.iter().cloned().partition(is_variable);
+        files.extend(bundles.memory_files.put(&record.id, &mounted, ids)?);
         let init = host.init.unwrap_or(settings.init);
         if init {
             files.push(init_file(settings));
@@ -68,7 +72,7 @@ impl Preparation {
         let confinement = bundles.confinement(record)?;
         apparmor::ensure(&confinement.profile)?;
         relabel::mounts(record, &files, &confinement.mount_label)?;
-        let spec = oci::specification(&oci::SpecInputs {
+        let mut spec = oci::specification(&oci::SpecInputs {
             record,
             rootfs: &dir.join("rootfs"),
             netns: self.netns.clone(),
@@ -86,6 +90,7 @@ impl Preparation {
             confinement: &confinement,
             is_external: settings.external_runtime(&host.runtime).is_some(),
         })?;
+        secret_variables::fill_in(&mut spec, &variables, &self.container.bundle)?;
         save_json(&self.container.bundle.join("config.json"), &spec, false)?;
         Ok(confinement)
     }

@@ -140,7 +140,7 @@ impl MemoryFiles {
     }
 }
 
-fn is_memory(dir: &Path) -> Result<bool> {
+pub(in crate::container) fn is_memory(dir: &Path) -> Result<bool> {
     let kind = statfs(dir)
         .map_err(|error| EngineError::io("look at", dir)(error.into()))?
         .filesystem_type();

@@ -234,6 +234,24 @@ impl Streams {
         }
     }
 
+    pub(crate) async fn exec_hang_up(&self, id: &str) {
+        if let Ok(exec) = self.execs.get(id)
+            && exec.running
+            && let Ok(container) = self.containers.find(&exec.container)
+            && let Ok(mut shim) = ShimConnection::open(&container.bundle).await
+        {
+            let (signal, exec) = (nix::libc::SIGHUP, Some(id.to_owned()));
+            // It may have ended meanwhile.
+            let _ = shim
+                .call(&Request::Signal {
+                    signal,
+                    exec,
+                    all: false,
+                })
+                .await;
+        }
+    }
+
     fn publish_exec(&self, container: &Container, action: &str, id: &str, code: Option<i32>) {
         let mut attributes = BTreeMap::from([("execID".to_owned(), id.to_owned())]);
         attributes.extend(code.map(|code| ("exitCode".to_owned(), code.to_string())));

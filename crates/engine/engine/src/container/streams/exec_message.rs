@@ -10,7 +10,7 @@ use skep_runtime::user::ResolvedUser;
 use super::Streams;
 use crate::background::blocking;
 use crate::container::Container;
-use crate::container::bundle::resolve_user;
+use crate::container::bundle::{resolve_user, secret_variables};
 use crate::container::confinement::Confinement;
 use crate::container::spec::oci;
 use crate::error::{EngineError, Result};
@@ -40,10 +40,9 @@ impl Streams {
             };
             let who = streams.exec_user(&container, user)?;
             let mut config = record.config.clone();
-            config
-                .env
-                .get_or_insert_default()
-                .extend(request.env.clone().unwrap_or_default());
+            let variables = config.env.get_or_insert_default();
+            secret_variables::inherit(variables, &container.bundle)?;
+            variables.extend(request.env.clone().unwrap_or_default());
             let env = oci::environment(
                 &config,
                 &record.config.hostname,

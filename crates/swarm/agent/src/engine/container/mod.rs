@@ -30,6 +30,11 @@ pub(super) fn container_spec(task: &Task) -> Option<&ContainerSpec> {
     }
 }
 
+/// Whether the task is that of `service run`, whose client attaches before the first output.
+pub(super) fn is_started_by_client(task: &Task) -> bool {
+    skep_objects::jobs::has_service_label(task, skep_objects::ONE_OFF_ATTACHED_LABEL)
+}
+
 /// Whether the network exists on single nodes only (`host`, `bridge`, …).
 pub(super) fn is_node_local(network: &Network) -> bool {
     let spec = network.spec.as_ref();
@@ -83,6 +88,7 @@ pub(super) fn container(
         ),
         tty: spec.tty,
         open_stdin: spec.open_stdin,
+        stdin_once: spec.open_stdin && is_started_by_client(task),
         env: some(env),
         cmd: some(spec.args.clone()),
         entrypoint: some(spec.command.clone()),

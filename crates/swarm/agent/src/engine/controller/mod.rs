@@ -24,7 +24,7 @@ use tracing::{Instrument, debug, warn};
 
 use self::ports::published;
 use super::Host;
-use super::container::{container, container_spec};
+use super::container::{container, container_spec, is_started_by_client};
 use super::files::files;
 use super::sockets;
 use crate::dependencies::Dependencies;
@@ -33,6 +33,7 @@ use crate::phase::log_phase;
 use skep_template::task::task_name;
 
 const DEFAULT_STOP_GRACE: Duration = Duration::from_secs(10);
+const ATTACH_TIMEOUT: Duration = Duration::from_secs(60);
 /// A shorter pause, such as that of `docker commit`, is not a problem.
 const PAUSE_GRACE: Duration = Duration::from_secs(5);
 
@@ -219,7 +220,12 @@ impl Controller for EngineController {
 
     async fn start(&self) -> Result<(), TaskError> {
         let mut status = self.watch()?;
-        if status.borrow().starts == 0 {
+        if is_started_by_client(&self.task()) {
+            let started = status.wait_for(|it| it.starts > 0 || has_ended(it));
+            if tokio::time::timeout(ATTACH_TIMEOUT, started).await.is_err() {
+                return Err(TaskError::Fatal("no client has attached".to_owned()));
+            }
+        } else if status.borrow().starts == 0 {
             // After a boot the container is there, and its volumes are not yet.
             let task = self.task();
             self.host.mounted_volumes(&task).await?;

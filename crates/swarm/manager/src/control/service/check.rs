@@ -1,5 +1,6 @@
 //! Checks a service's spec against the store: its networks, ports, secrets and configs.
 
+use skep_objects::secret_variables;
 use skep_objects::swarmkit::{
     ContainerSpec, EndpointSpec, NetworkAttachmentConfig, PortConfig, Service, ServiceSpec,
     endpoint_spec::ResolutionMode, port_config::PublishMode, task_spec::Runtime,
@@ -139,6 +140,18 @@ fn secrets(view: &View, container: &ContainerSpec) -> Answer<()> {
         return Err(ControlError::Invalid(format!(
             "secret {name} has the credentials for {registry}, which no service can read"
         )));
+    }
+    for reference in &container.secrets {
+        if let Some(name) = secret_variables::name_of(reference)
+            && let Some(secret) = view
+                .secret(&reference.secret_id)
+                .and_then(|it| it.spec.as_ref())
+            && let Err(why) = secret_variables::value(&secret.data)
+        {
+            return Err(ControlError::Invalid(format!(
+                "secret {name} cannot be a variable: {why}"
+            )));
+        }
     }
     let missing = container.secrets.iter().filter(|reference| {
         view.secret(&reference.secret_id)

@@ -4,6 +4,7 @@ mod check;
 mod defaults;
 mod status;
 mod update;
+pub mod with_features;
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -11,10 +12,9 @@ use prost_types::Timestamp;
 use skep_objects::{
     ids::new_id,
     swarmkit::{
-        Annotations, CreateServiceRequest, CreateServiceResponse, GetServiceRequest,
-        GetServiceResponse, JobStatus, ListServicesRequest, ListServicesResponse,
-        RemoveServiceRequest, RemoveServiceResponse, Service, ServiceSpec, Version,
-        list_services_request::Filters, service_spec::Mode, task_spec::Runtime,
+        Annotations, CreateServiceRequest, CreateServiceResponse, JobStatus, ListServicesRequest,
+        ListServicesResponse, RemoveServiceRequest, RemoveServiceResponse, Service, ServiceSpec,
+        Version, list_services_request::Filters, service_spec::Mode, task_spec::Runtime,
     },
 };
 use skep_store::{StoreObject, Tx, TxError, View};
@@ -62,17 +62,6 @@ pub fn create(tx: &mut Tx, request: CreateServiceRequest) -> Answer<CreateServic
     }
 }
 
-/// Returns a service by id, with defaults filled in if the request asks for them.
-pub fn get(view: &View, request: &GetServiceRequest) -> Answer<GetServiceResponse> {
-    let mut service = Service::clone(find(view, &request.service_id)?);
-    if request.insert_defaults {
-        insert_defaults(service.spec.get_or_insert_default());
-    }
-    Ok(GetServiceResponse {
-        service: Some(service),
-    })
-}
-
 /// Returns the services that pass the filters.
 pub fn list(view: &View, request: ListServicesRequest) -> Answer<ListServicesResponse> {
     let filters = request.filters.unwrap_or_default();
@@ -92,6 +81,7 @@ pub fn remove(
     features
         .iter()
         .try_for_each(|it| it.on_service_removal(tx, &service))?;
+    crate::orchestrator::Hold::clear(tx, &service.id)?;
     tx.remove_service(&request.service_id)?;
     Ok(RemoveServiceResponse {})
 }

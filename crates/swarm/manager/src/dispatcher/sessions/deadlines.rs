@@ -71,6 +71,13 @@ impl Sessions {
         expired
     }
 
+    /// Gives a node whose silence is expected another grace period.
+    pub fn excuse(&mut self, node: &str, now: Instant) {
+        if let Some(entry) = self.nodes.get_mut(node) {
+            entry.excused_until = entry.excused_until.max(now + self.timing.grace);
+        }
+    }
+
     /// Moves queued deadlines up to `until` that heartbeats have postponed, so that they cause no check of their own.
     pub fn requeue_postponed(&mut self, until: Instant) {
         while let Some(Reverse((queued, node))) = self.queue.peek().cloned()

@@ -261,7 +261,13 @@ fn fail(
     let task = progress.first_failed();
     let reason = format!("due to failure or early termination of task {task}");
     let now = pass.now.timestamp();
+    // The previous spec of a restart by schedule may be months old.
+    let is_restart = service
+        .update_status
+        .as_ref()
+        .is_some_and(|it| it.message == skep_objects::jobs::RESTART_MESSAGE);
     let rolls_back = config.on_failure == FailureAction::Rollback
+        && !is_restart
         && !config.is_rollback
         && service.previous_spec.is_some();
     pass.tx.edit_service(&service.id, |service| {

@@ -5,6 +5,7 @@ mod task_kind;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use skep_objects::secret_variables;
 use skep_objects::swarmkit::port_config::PublishMode;
 use skep_objects::swarmkit::{PortConfig, TaskSpec, task_spec};
 
@@ -29,6 +30,8 @@ pub enum Refusal {
     Plugin,
     /// A placement constraint is not satisfied.
     Constraint,
+    /// The node would pass `secret://NAME` to the container as the value.
+    SecretVariables,
     /// The image does not support the node's platform.
     Platform,
     /// Another task uses the host port.
@@ -52,6 +55,7 @@ impl Refusal {
             Self::Resources => on("insufficient resources"),
             Self::Plugin => on("missing plugin"),
             Self::Constraint => on("scheduling constraints not satisfied"),
+            Self::SecretVariables => on("secret variables not supported"),
             Self::Platform => on("unsupported platform"),
             Self::HostPort => on("host-mode port already in use"),
             Self::MaxReplicas => "max replicas per node limit exceed".to_owned(),
@@ -207,11 +211,13 @@ impl Requirements {
         }
         plugins.sort();
         plugins.dedup();
+        let mut secrets = spec.container_spec().into_iter().flat_map(|it| &it.secrets);
         Self {
             kind: TaskKind {
                 plugins,
                 constraints,
                 platforms,
+                has_secret_variables: secrets.any(|it| secret_variables::name_of(it).is_some()),
             },
             demand: Demand::of(spec, ports),
             max_replicas: placement.map_or(0, |placement| placement.max_replicas),

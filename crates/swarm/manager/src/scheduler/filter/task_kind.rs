@@ -17,6 +17,7 @@ pub struct TaskKind {
     pub(super) constraints: Vec<Constraint>,
     /// Pairs of OS and architecture, normalised. Empty parts match anything.
     pub(super) platforms: Vec<(String, String)>,
+    pub(super) has_secret_variables: bool,
 }
 
 impl TaskKind {
@@ -40,6 +41,9 @@ impl TaskKind {
             .all(|constraint| constraint.matches(node))
         {
             return Some(Refusal::Constraint);
+        }
+        if self.has_secret_variables && !skep_objects::jobs::supports_operations(node) {
+            return Some(Refusal::SecretVariables);
         }
         (!fits_platforms(node, &self.platforms)).then_some(Refusal::Platform)
     }

@@ -52,7 +52,7 @@ pub(super) async fn run(context: &Context, matches: &Matches) -> Result<(), CliE
 }
 
 /// `container:path`; what looks like a path of this host is one.
-fn split_container(arg: &str) -> (Option<&str>, &str) {
+pub(in crate::cmd) fn split_container(arg: &str) -> (Option<&str>, &str) {
     if arg.starts_with(['/', '.']) {
         return (None, arg);
     }
@@ -107,7 +107,7 @@ fn link_target(stat: &Value, path: &str) -> Option<String> {
     }
 }
 
-async fn copy_from_container(
+pub(in crate::cmd) async fn copy_from_container(
     context: &Context,
     matches: &Matches,
     container: &str,
@@ -191,7 +191,7 @@ fn local_target(target: &str) -> CopyTarget {
     }
 }
 
-async fn copy_to_container(
+pub(in crate::cmd) async fn copy_to_container(
     context: &Context,
     matches: &Matches,
     source: &str,

@@ -4,6 +4,7 @@ mod ended;
 mod job;
 mod lines;
 mod running;
+mod scheduled;
 mod why;
 
 use std::collections::BTreeSet;
@@ -11,6 +12,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 use skep_client::url;
+use skep_objects::jobs::{HOOK_MESSAGE, SCHEDULED_MESSAGE};
 
 use self::job::JobProgress;
 use self::running::ReplicaProgress;
@@ -98,7 +100,17 @@ impl ProgressView {
     ) -> Result<(), CliError> {
         let mut ended = None;
         loop {
-            let service = context.client.get(&format!("/services/{id}")).await?;
+            let service = self.after_hook(context, id).await?;
+            let message = text(&service, "/UpdateStatus/Message");
+            if message.starts_with(SCHEDULED_MESSAGE) {
+                self.lines.print(&format!("{shown} is {message}\n"));
+                return scheduled::await_manual_run(
+                    context,
+                    &service,
+                    rollback == Rollback::IsFailure,
+                )
+                .await;
+            }
             self.show_update_status(&service["UpdateStatus"])?;
             let is_changing = matches!(
                 text(&service, "/UpdateStatus/State"),
@@ -158,6 +170,23 @@ impl ProgressView {
                         left.as_secs() + 1
                     ));
                 }
+            }
+            tokio::time::sleep(POLL_PAUSE).await;
+        }
+    }
+
+    /// Returns the service once it waits for no pre-deploy hook. The leader ends a hook at its timeout.
+    async fn after_hook(&mut self, context: &Context, id: &str) -> Result<Value, CliError> {
+        let mut shown = String::new();
+        loop {
+            let service = context.client.get(&format!("/services/{id}")).await?;
+            let message = text(&service, "/UpdateStatus/Message");
+            if !message.starts_with(HOOK_MESSAGE) {
+                return Ok(service);
+            }
+            if shown != message {
+                self.lines.print(&format!("{message}\n"));
+                message.clone_into(&mut shown);
             }
             tokio::time::sleep(POLL_PAUSE).await;
         }

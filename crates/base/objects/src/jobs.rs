@@ -1,0 +1,120 @@
+//! Scheduled runs and pre-deploy hooks: what the orchestrator and clients know of them.
+
+use serde::{Deserialize, Serialize};
+
+use crate::swarmkit::{Node, Task};
+use crate::{OPERATIONS_LABEL, SCHEDULE_LABEL};
+
+/// Labels of the tool swarm-cronjob.
+pub const CRONJOB_SCHEDULE: &str = "swarm.cronjob.schedule";
+pub const CRONJOB_REPLICAS: &str = "swarm.cronjob.replicas";
+
+/// How the message of a service's update status begins while its hook has not ended.
+pub const HOOK_MESSAGE: &str = "pre-deploy hook";
+/// That of a restart by schedule.
+pub const RESTART_MESSAGE: &str = "restart by schedule in progress";
+/// How that of a scheduled job begins.
+pub const SCHEDULED_MESSAGE: &str = "scheduled";
+
+/// The answer of `GET /services/{id}/runs`. Times are seconds since 1970.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+pub struct ServiceRuns {
+    /// Empty without a schedule.
+    pub schedule: String,
+    pub time_zone: String,
+    pub overlap: String,
+    pub next_run: Option<i64>,
+    /// The newest first.
+    pub runs: Vec<Run>,
+}
+
+/// One tick of a schedule, or one run of a hook.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct Run {
+    pub trigger: Trigger,
+    pub result: RunResult,
+    pub due: i64,
+    pub started: Option<i64>,
+    pub finished: Option<i64>,
+    pub message: String,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Trigger {
+    Schedule,
+    /// `service update --force` of a scheduled job.
+    Manual,
+    PreDeploy,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum RunResult {
+    Waiting,
+    Running,
+    Succeeded,
+    Failed,
+    Skipped,
+    Replaced,
+}
+
+impl Run {
+    #[must_use]
+    pub fn new(trigger: Trigger, due: i64) -> Self {
+        Self {
+            trigger,
+            result: RunResult::Waiting,
+            due,
+            started: None,
+            finished: None,
+            message: String::new(),
+        }
+    }
+
+    #[must_use]
+    pub fn start(self, now: i64) -> Self {
+        Self {
+            result: RunResult::Running,
+            started: Some(now),
+            ..self
+        }
+    }
+
+    #[must_use]
+    pub fn finish(self, result: RunResult, message: &str, now: i64) -> Self {
+        Self {
+            result,
+            message: message.to_owned(),
+            finished: Some(now),
+            ..self
+        }
+    }
+}
+
+/// Whether the task's service had this label when the task was created.
+#[must_use]
+pub fn has_service_label(task: &Task, label: &str) -> bool {
+    let annotations = task.service_annotations.as_ref();
+    annotations
+        .and_then(|it| it.labels.get(label))
+        .is_some_and(|it| !it.is_empty())
+}
+
+/// Whether the task belongs to a run of a scheduled job.
+#[must_use]
+pub fn is_scheduled(task: &Task) -> bool {
+    task.job_iteration.is_some()
+        && [SCHEDULE_LABEL, CRONJOB_SCHEDULE]
+            .iter()
+            .any(|it| has_service_label(task, it))
+}
+
+/// False for dockerd and for older releases of skep: see [`OPERATIONS_LABEL`].
+#[must_use]
+pub fn supports_operations(node: &Node) -> bool {
+    let engine = node.description.as_ref().and_then(|it| it.engine.as_ref());
+    engine.is_some_and(|it| it.labels.contains_key(OPERATIONS_LABEL))
+}

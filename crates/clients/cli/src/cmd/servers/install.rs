@@ -1,0 +1,155 @@
+//! Checks a server, installs skep on it, and opens its firewall.
+
+use std::io::Read as _;
+use std::net::IpAddr;
+use std::path::{Path, PathBuf};
+
+use super::server::Server;
+use crate::error::{CliError, io_text};
+use crate::grammar::Matches;
+use crate::output::bytes_decimal;
+
+const SCRIPT: &str = include_str!("setup.sh");
+const SYSCTL: &str = include_str!("../../../../../../packaging/files/sysctl.conf");
+const SOCKET: &str = include_str!("../../../../../../packaging/files/skep.socket");
+const SERVICE: &str = include_str!("../../../../../../packaging/files/skep.service");
+
+/// What the script has found on a server, as lines of `key=value`.
+pub(super) struct Facts(String);
+
+impl Facts {
+    pub async fn of(server: &Server) -> Result<Self, CliError> {
+        server.run(SCRIPT, &["facts"], None).await.map(Self)
+    }
+
+    fn get(&self, key: &str) -> &str {
+        self.0
+            .lines()
+            .find_map(|it| it.strip_prefix(key)?.strip_prefix('='))
+            .unwrap_or_default()
+    }
+
+    pub fn has_firewall(&self) -> bool {
+        !self.get("firewall").is_empty()
+    }
+
+    /// The server's own address in the SSH connection.
+    pub fn address(&self) -> Option<IpAddr> {
+        let address: IpAddr = self.get("connection").split(' ').nth(2)?.parse().ok()?;
+        Some(address.to_canonical()).filter(|it| !it.is_loopback())
+    }
+}
+
+/// Returns when the server's daemon runs. An installed skep is kept.
+pub(super) async fn ensure_daemon(server: &Server, matches: &Matches) -> Result<Facts, CliError> {
+    let program = matches
+        .given_text("program")
+        .map_or_else(std::env::current_exe, |it| Ok(PathBuf::from(it)))?;
+    let machine = machine_of(&program)?;
+    server.report("checking the server");
+    let facts = Facts::of(server).await?;
+    check(&facts, machine, matches.flag("beside-docker")).map_err(|why| server.error(&why))?;
+    if facts.get("skep").is_empty() {
+        if !facts.get("docker").is_empty() {
+            server.report("Docker is installed, and is left as it is");
+        }
+        server.report(&format!(
+            "installing skep ({})",
+            bytes_decimal(program.metadata()?.len() as f64)
+        ));
+        let digest = skep_upgrade::digest_of(&program).await?;
+        server
+            .run(
+                SCRIPT,
+                &["install", &digest, SYSCTL, SOCKET, SERVICE],
+                Some(&program),
+            )
+            .await?;
+    } else {
+        server.report("skep is installed, and is kept: `skep swarm upgrade` replaces it");
+    }
+    server.run(SCRIPT, &["start"], None).await?;
+    Ok(facts)
+}
+
+fn check(facts: &Facts, machine: &str, allows_docker: bool) -> Result<(), String> {
+    let theirs = facts.get("machine");
+    if facts.get("system") != "Linux" || facts.get("systemd").is_empty() {
+        return Err(
+            "it is not Linux with systemd: start `skep daemon` there, and use `skep swarm join`"
+                .to_owned(),
+        );
+    }
+    if facts.get("skep").is_empty() && theirs != machine {
+        return Err(format!(
+            "it is {theirs}, and this program is for {machine}. Name a skep for {theirs} with --program, or install its package there first"
+        ));
+    }
+    if facts.get("skep").is_empty() && facts.get("docker") == "running" && !allows_docker {
+        return Err("Docker runs there. To migrate its containers, install skep's package there and run `skep adopt`. \
+                    To keep both, add --beside-docker; they cannot use the same ports, nor both be in a swarm"
+            .to_owned());
+    }
+    Ok(())
+}
+
+/// The architecture of an ELF file, as `uname -m` prints it.
+fn machine_of(program: &Path) -> Result<&'static str, CliError> {
+    let mut header = Vec::new();
+    let read = std::fs::File::open(program).and_then(|it| it.take(20).read_to_end(&mut header));
+    read.map_err(|error| {
+        CliError::new(format!("open {}: {}", program.display(), io_text(&error)))
+    })?;
+    match header[..] {
+        [0x7f, b'E', b'L', b'F', .., 62, 0] => Ok("x86_64"),
+        [0x7f, b'E', b'L', b'F', .., 183, 0] => Ok("aarch64"),
+        _ => Err(CliError::new(format!(
+            "{} is not a program for x86_64 or aarch64",
+            program.display()
+        ))),
+    }
+}
+
+/// A rule is `PORT/PROTOCOL`, or `PORT@ADDRESS` for UDP from one address. `own` selects firewalld's zone.
+pub(super) async fn open_ports(
+    server: &Server,
+    facts: &Facts,
+    own: &str,
+    rules: &[String],
+) -> Result<(), CliError> {
+    if facts.has_firewall() && !rules.is_empty() {
+        let firewall = facts.get("firewall");
+        server.report(&format!(
+            "opening {} in {firewall}",
+            rules.join(", ").replace('@', "/udp from ")
+        ));
+        let arguments: Vec<&str> = ["open", firewall, own]
+            .into_iter()
+            .chain(rules.iter().map(String::as_str))
+            .collect();
+        server.run(SCRIPT, &arguments, None).await?;
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_server_that_cannot_be_set_up_gets_advice() {
+        let with = |more: &str| Facts(format!("system=Linux\nmachine=aarch64\n{more}"));
+        let refusal = |more, machine| check(&with(more), machine, false).unwrap_err();
+        assert!(refusal("", "aarch64").contains("systemd"));
+        assert!(refusal("systemd=yes", "x86_64").contains("a skep for aarch64 with --program"));
+        assert!(refusal("systemd=yes\ndocker=running", "aarch64").contains("skep adopt"));
+        assert_eq!(
+            check(&with("systemd=yes\ndocker=running"), "aarch64", true),
+            Ok(())
+        );
+        assert_eq!(
+            check(&with("systemd=yes\nskep=yes"), "x86_64", false),
+            Ok(())
+        );
+    }
+}

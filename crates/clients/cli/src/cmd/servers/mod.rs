@@ -1,0 +1,127 @@
+//! `swarm init ssh://` and `node add`: make a swarm of servers that have only SSH. Each step can be repeated.
+
+mod add;
+mod install;
+mod server;
+mod swarm_context;
+
+use std::time::{Duration, Instant};
+
+use serde_json::Value;
+use skep_client::Client;
+
+pub(super) use self::server::Server;
+use super::doctor;
+use super::objects::text;
+use crate::context::Context;
+use crate::error::CliError;
+use crate::grammar::{Arity, Command, Matches, command};
+
+const READY_TIMEOUT: Duration = Duration::from_secs(60);
+const POLL_PAUSE: Duration = Duration::from_millis(500);
+
+pub(super) const COMMANDS: &[Command] = &[command(
+    "node add",
+    &[],
+    "[OPTIONS] ssh://[USER@]HOST[:PORT]",
+    "Install skep on a server, and add it to the swarm",
+    Arity::Exactly(1),
+    "--advertise-addr string\n--beside-docker\n--data-path-addr string\n--manager\n--program string",
+    |c, m| Box::pin(add::run(c, m)),
+)];
+
+/// `request` is the body of `POST /swarm/init`. Returns a context for the server.
+pub(super) async fn init(
+    context: &Context,
+    matches: &Matches,
+    mut request: Value,
+) -> Result<Context, CliError> {
+    let server = Server::new(matches.arg(0))?;
+    let mut stored =
+        swarm_context::for_first_server(context, &server, matches.given_text("context-name"))?;
+    let facts = install::ensure_daemon(&server, matches).await?;
+    let client = server.client();
+    let state = client.get("/info").await?["Swarm"].take();
+    if state["ControlAvailable"] == true && request["ForceNewCluster"] != true {
+        server.report("it is a manager already, and its swarm's settings are kept");
+    } else {
+        if let Some(address) = facts
+            .address()
+            .filter(|_| !matches.given("advertise-addr") && !matches.given("listen-addr"))
+        {
+            request["AdvertiseAddr"] = address.to_string().into();
+        }
+        server.report("creating the swarm");
+        client
+            .post("/swarm/init", &request)
+            .await
+            .map_err(|it| server.error(it.reason()))?;
+    }
+    let node = await_ready(&client, &server, true).await?;
+    let rules = public_ports(
+        &client.get("/swarm").await?,
+        text(&node, "/ManagerStatus/Addr"),
+    );
+    install::open_ports(&server, &facts, text(&node, "/Status/Addr"), &rules).await?;
+    let remote = context.with_client(client);
+    swarm_context::record(&remote, &mut stored, &server, &node, facts.has_firewall()).await?;
+    swarm_context::activate(context, &stored)?;
+    Ok(remote)
+}
+
+/// The last step of both commands.
+pub(super) async fn run_doctor(context: &Context) -> Result<(), CliError> {
+    println!("Running the doctor");
+    doctor::print(&context.client.get("/swarm/doctor").await?, false)
+}
+
+fn overlay_port(swarm: &Value) -> u64 {
+    swarm["DataPathPort"]
+        .as_u64()
+        .filter(|it| *it != 0)
+        .unwrap_or(4789)
+}
+
+/// Those of the reverse proxy, and those on which peers have to authenticate. A worker may be promoted later.
+fn public_ports(swarm: &Value, manager_address: &str) -> Vec<String> {
+    let managers = manager_address
+        .rsplit_once(':')
+        .map_or("2377", |(_, port)| port);
+    let tcp = ["80", "443", managers, "7946"].map(|port| format!("{port}/tcp"));
+    tcp.into_iter()
+        .chain([format!("{}/udp", overlay_port(swarm) + 1)])
+        .collect()
+}
+
+/// Returns the server's node, as the managers see it.
+async fn await_ready(
+    managers: &Client,
+    server: &Server,
+    as_manager: bool,
+) -> Result<Value, CliError> {
+    let path = format!(
+        "/nodes/{}",
+        text(&server.client().get("/info").await?, "/Swarm/NodeID")
+    );
+    let deadline = Instant::now() + READY_TIMEOUT;
+    while Instant::now() < deadline {
+        let node = managers.get(&path).await.unwrap_or_default();
+        if node["Status"]["State"] == "ready"
+            && (!as_manager || node["ManagerStatus"]["Reachability"] == "reachable")
+        {
+            let (name, role) = (
+                text(&node, "/Description/Hostname"),
+                text(&node, "/Spec/Role"),
+            );
+            server.report(&format!(
+                "it is the {role} {name}, at {}",
+                text(&node, "/Status/Addr")
+            ));
+            return Ok(node);
+        }
+        tokio::time::sleep(POLL_PAUSE).await;
+    }
+    Err(server.error(
+        "the node does not become ready: see `skep swarm doctor`, and `journalctl -u skep` there",
+    ))
+}

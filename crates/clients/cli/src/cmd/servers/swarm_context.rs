@@ -1,0 +1,98 @@
+//! Writes the context that lists a swarm's servers.
+
+use serde_json::Value;
+
+use super::server::Server;
+use crate::caller::env;
+use crate::cmd::objects::text;
+use crate::context::Context;
+use crate::error::CliError;
+use crate::stored_context::{KnownServer, StoredContext, check_name};
+
+/// A new context, or the one that an earlier `swarm init` has written. Nothing is stored yet.
+pub(super) fn for_first_server(
+    context: &Context,
+    server: &Server,
+    name: Option<&str>,
+) -> Result<StoredContext, CliError> {
+    let host = server
+        .host()
+        .replace(|it: char| !it.is_ascii_alphanumeric() && it != '.', "-");
+    let name = name.map_or_else(|| format!("swarm-{host}"), str::to_owned);
+    check_name(&name)?;
+    let new = StoredContext::new(&context.config_dir, &name);
+    if !new.exists() {
+        return Ok(new);
+    }
+    let stored = StoredContext::load(&context.config_dir, &name)?;
+    match stored.servers().iter().any(|it| it.url == server.url) {
+        true => Ok(stored),
+        false => Err(CliError::new(format!(
+            "context {name:?} already exists: choose another with --context-name"
+        ))),
+    }
+}
+
+/// Adds a server, takes the roles from the swarm's nodes, and drops the servers that are no longer among them.
+pub(super) async fn record(
+    managers: &Context,
+    stored: &mut StoredContext,
+    server: &Server,
+    node: &Value,
+    has_firewall: bool,
+) -> Result<(), CliError> {
+    let new = KnownServer {
+        url: server.url.clone(),
+        node: text(node, "/ID").to_owned(),
+        is_manager: false,
+        has_firewall,
+    };
+    let mut all = stored.servers();
+    match all
+        .iter_mut()
+        .find(|it| it.url == new.url || it.node == new.node)
+    {
+        Some(known) => *known = new,
+        None => all.push(new),
+    }
+    let nodes = managers.client.get("/nodes").await?;
+    all.retain_mut(|known| {
+        let node = nodes
+            .as_array()
+            .into_iter()
+            .flatten()
+            .find(|it| it["ID"] == known.node);
+        known.is_manager = node.is_some_and(|it| it["Spec"]["Role"] == "manager");
+        node.is_some()
+    });
+    stored.set_servers(&all);
+    stored.save(&[])
+}
+
+/// The same for the current context, if `swarm init` has written it.
+pub(super) async fn update(
+    context: &Context,
+    server: &Server,
+    node: &Value,
+    has_firewall: bool,
+) -> Result<(), CliError> {
+    let mut stored = StoredContext::find(context, &context.name)?;
+    if !stored.servers().is_empty() {
+        record(context, &mut stored, server, node, has_firewall).await?;
+    }
+    Ok(())
+}
+
+pub(super) fn activate(context: &Context, stored: &StoredContext) -> Result<(), CliError> {
+    let mut config = context.config_file();
+    config.set("currentContext", Some(stored.name.as_str().into()));
+    config.save()?;
+    println!("Current context is now {:?}", stored.name);
+    for variable in ["DOCKER_HOST", "DOCKER_CONTEXT"]
+        .into_iter()
+        .filter(|it| env(it).is_some())
+    {
+        eprintln!("WARNING: {variable} overrides that context. Unset it to reach the new swarm.");
+    }
+    Ok(())
+}

@@ -1,0 +1,164 @@
+//! `service run`: has the manager create a one-off job, attaches to its container, and starts it.
+
+use std::time::{Duration, Instant};
+
+use futures::StreamExt as _;
+use http::Method;
+use serde_json::{Value, json};
+use skep_client::{escape, full, json_lines};
+
+use super::streams::{self, FAILURE, Streams};
+use super::target::tasks_of;
+use crate::cmd::container::run::{exit_with, start_container};
+use crate::cmd::label_warnings;
+use crate::cmd::objects::text;
+use crate::context::Context;
+use crate::error::CliError;
+use crate::grammar::Matches;
+use crate::opts::whole_environment;
+
+/// Docker's API has no events for tasks.
+const POLL_PAUSE: Duration = Duration::from_millis(100);
+const PROGRESS_DELAY: Duration = Duration::from_secs(2);
+const PLACEMENT_TIMEOUT: Duration = Duration::from_secs(10);
+/// Includes the pull of the image.
+const START_TIMEOUT: Duration = Duration::from_secs(15 * 60);
+/// For a task's status after the end of its output, and for the election of a leader.
+const STATUS_TIMEOUT: Duration = Duration::from_secs(30);
+
+fn failure(text: impl Into<String>) -> CliError {
+    CliError::new(text).with_code(FAILURE)
+}
+
+pub(super) async fn run(context: &Context, matches: &Matches) -> Result<(), CliError> {
+    let streams = Streams::of(matches)?;
+    let entrypoint = matches.given_text("entrypoint").map(|text| {
+        shell_words::split(text).map_err(|why| CliError::bad_flag(text, "--entrypoint", why))
+    });
+    let body = json!({
+        "Cmd": streams::command(matches),
+        "Entrypoint": entrypoint.transpose()?,
+        "Env": whole_environment(matches.list("env-file"), matches.list("env"))?,
+        "User": matches.given_text("user"),
+        "WorkingDir": matches.given_text("workdir"),
+        "Node": matches.given_text("node"),
+        "Tty": streams.tty,
+        "OpenStdin": streams.stdin,
+    });
+    let (path, headers) = (
+        format!("/services/{}/run", escape(matches.arg(0))),
+        [("content-type", "application/json")],
+    );
+    // The manager removes the job when this response is closed, as by Ctrl-C.
+    let mut answer = json_lines(
+        context
+            .client
+            .stream(Method::POST, &path, &headers, Some(full(body.to_string())))
+            .await?,
+    );
+    let job = answer
+        .next()
+        .await
+        .ok_or_else(|| failure("the manager has closed the connection"))??;
+    label_warnings::print(context, &job);
+    let result = attach(context, text(&job, "/ID"), streams).await;
+    // So that it is gone when the command returns.
+    let _ = context
+        .client
+        .delete(&format!("/services/{}", text(&job, "/ID")))
+        .await;
+    result
+}
+
+async fn attach(context: &Context, job: &str, streams: Streams) -> Result<(), CliError> {
+    let task = await_container(context, job).await?;
+    let engine = context.with_client(context.client.of_node(text(&task, "/NodeID")));
+    let path = format!(
+        "/containers/{}",
+        text(&task, "/Status/ContainerStatus/ContainerID")
+    );
+    let attach = format!(
+        "{path}/attach?stream=1&stdout=1&stderr=1&endFrame=1&stdin={}",
+        streams.stdin
+    );
+    let connection = engine.client.hijack(&attach, None).await?;
+    start_container(&engine, &path).await?;
+    if streams.copy(&engine, &path, connection).await? {
+        return exit_with(await_exit(context, job, false).await?);
+    }
+    // A change of the leader must not interrupt a migration.
+    eprintln!("The connection to the task was lost. Waiting for its end; Ctrl-C stops it.");
+    let code = await_exit(context, job, true).await?;
+    Err(failure(format!(
+        "the command exited with {code}, but its input or output is incomplete"
+    )))
+}
+
+async fn await_container(context: &Context, job: &str) -> Result<Value, CliError> {
+    let (begun, mut shown) = (Instant::now(), String::new());
+    loop {
+        let task = tasks_of(context, job).await?.pop().unwrap_or_default();
+        let (state, error) = (text(&task, "/Status/State"), text(&task, "/Status/Err"));
+        let timeout = match state {
+            "ready" | "starting"
+                if !text(&task, "/Status/ContainerStatus/ContainerID").is_empty() =>
+            {
+                return Ok(task);
+            }
+            "" | "new" | "pending" => PLACEMENT_TIMEOUT,
+            "assigned" => STATUS_TIMEOUT,
+            "accepted" | "preparing" | "ready" | "starting" => START_TIMEOUT,
+            _ => Duration::ZERO,
+        };
+        if begun.elapsed() >= timeout {
+            return Err(failure(format!(
+                "the task did not start: {}",
+                if error.is_empty() { state } else { error }
+            )));
+        }
+        if begun.elapsed() > PROGRESS_DELAY && shown != state {
+            eprintln!("Waiting for the task, which is {state}");
+            state.clone_into(&mut shown);
+        }
+        tokio::time::sleep(POLL_PAUSE).await;
+    }
+}
+
+/// With `may_run`, it waits as long as the task runs on a node that is up.
+async fn await_exit(context: &Context, job: &str, may_run: bool) -> Result<i64, CliError> {
+    let mut deadline = Instant::now() + STATUS_TIMEOUT;
+    while Instant::now() < deadline {
+        let task = match tasks_of(context, job).await {
+            Err(error) if error.is_not_found() => return Err(failure("the task was removed")),
+            Err(error) if error.is_denied() => return Err(error.with_code(FAILURE)),
+            tasks => tasks.unwrap_or_default().pop().unwrap_or_default(),
+        };
+        match (
+            text(&task, "/Status/State"),
+            task["Status"]["ContainerStatus"]["ExitCode"].as_i64(),
+        ) {
+            ("complete", _) => return Ok(0),
+            ("failed", Some(code @ 1..)) => return Ok(code),
+            ("failed" | "rejected" | "shutdown", _) => {
+                return Err(failure(format!(
+                    "the task was stopped: {}",
+                    text(&task, "/Status/Err")
+                )));
+            }
+            ("starting" | "running", _) if may_run => {
+                let node = context
+                    .client
+                    .get(&format!("/nodes/{}", text(&task, "/NodeID")))
+                    .await;
+                if node.is_ok_and(|it| it["Status"]["State"] == "ready") {
+                    deadline = Instant::now() + STATUS_TIMEOUT;
+                }
+            }
+            _ => {}
+        }
+        tokio::time::sleep(if may_run { PROGRESS_DELAY } else { POLL_PAUSE }).await;
+    }
+    Err(failure(
+        "the connection to the task was lost, and its result is unknown",
+    ))
+}

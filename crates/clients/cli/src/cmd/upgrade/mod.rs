@@ -1,0 +1,149 @@
+//! `swarm upgrade`: has every node check the new program, and then restarts them with it one at a time.
+
+mod health;
+mod lock;
+mod node;
+mod plan;
+mod requests;
+
+use std::time::Duration;
+
+use futures::FutureExt as _;
+use skep_objects::go_duration;
+use tokio::signal::unix::{SignalKind, signal};
+
+use self::health::Limits;
+use self::lock::Lock;
+use self::node::{File, Node};
+use crate::context::Context;
+use crate::error::CliError;
+use crate::grammar::{Arity, Command, Matches, command};
+
+pub(super) const COMMANDS: &[Command] = &[command(
+    "swarm upgrade",
+    &[],
+    "[OPTIONS] FILE [FILE...]",
+    "Upgrade skep on all nodes, one at a time",
+    Arity::AtLeast(1),
+    "--dry-run\n--monitor duration=15s\n--sha256 list\n--ssh list\n--timeout duration=2m0s",
+    |c, m| Box::pin(run(c, m)),
+)];
+
+async fn run(context: &Context, matches: &Matches) -> Result<(), CliError> {
+    let duration = |flag| {
+        let text = matches.text(flag);
+        go_duration::parse_length(text)
+            .ok_or_else(|| CliError::bad_flag(text, &format!("--{flag}"), "must not be negative"))
+    };
+    let limits = Limits {
+        monitor: duration("monitor")?,
+        timeout: duration("timeout")?,
+    };
+    if limits.timeout < limits.monitor + Duration::from_secs(5) {
+        return Err(CliError::new(
+            "--timeout must be at least 5s longer than --monitor",
+        ));
+    }
+    let mut files = Vec::new();
+    for path in matches.args() {
+        files.push(File::open(path, matches.list("sha256")).await?);
+    }
+    let (nodes, skipped) = plan::nodes(context, matches.list("ssh")).await?;
+    let lock = Lock::take(context).await?;
+    let result = tokio::select! {
+        result = upgrade(context, &lock, &nodes, &files, (!matches.flag("dry-run")).then_some(limits)) => result,
+        never = lock.keep() => match never {},
+    };
+    for node in &nodes {
+        node.clean_up().await;
+    }
+    result.and(lock.release().await)?;
+    match skipped.is_empty() {
+        true => Ok(()),
+        false => Err(CliError::new(format!(
+            "These nodes were not upgraded:\n{}",
+            skipped.join("\n")
+        ))),
+    }
+}
+
+/// Without limits, the files are only checked.
+async fn upgrade(
+    context: &Context,
+    lock: &Lock<'_>,
+    nodes: &[Node],
+    files: &[File],
+    limits: Option<Limits>,
+) -> Result<(), CliError> {
+    let (mut interrupt, mut terminate) = (
+        signal(SignalKind::interrupt())?,
+        signal(SignalKind::terminate())?,
+    );
+    let mut hangup = signal(SignalKind::hangup())?;
+    let stop = async move {
+        tokio::select! {
+            _ = interrupt.recv() => {}
+            _ = terminate.recv() => {}
+            _ = hangup.recv() => {}
+        }
+    }
+    .shared();
+    let mut staged = tokio::select! {
+        staged = stage(context, nodes, files) => staged,
+        () = stop.clone() => Err(CliError::new("interrupted")),
+    }
+    .map_err(|error| CliError::new(format!("{error}\nNo node was changed.")))?;
+    let total = staged.len();
+    let Some(limits) = limits else {
+        println!("Nodes that would be upgraded: {total}");
+        return Ok(());
+    };
+    for done in 0..total {
+        let step = async {
+            if stop.peek().is_some() {
+                return Err(CliError::new("interrupted"));
+            }
+            let leader = health::leader_of_all_managers(context).await?;
+            staged.sort_by_key(|(node, _)| (node.id == leader, node.rank()));
+            let (node, digest) = staged.remove(0);
+            let progress = format!("{}: restarting (node {} of {total})", node.name, done + 1);
+            lock.set(&node.id, &progress).await?;
+            health::report(&progress);
+            let mut restart = health::restart(context, node, &digest, limits).boxed();
+            tokio::select! {
+                result = &mut restart => return result,
+                () = stop.clone() => health::report("Stopping after this node."),
+            }
+            restart.await
+        };
+        step.await.map_err(|error| {
+            CliError::new(format!(
+                "{error}\nThe upgrade has stopped after {done} of {total} nodes."
+            ))
+        })?;
+    }
+    health::report(&format!("Nodes upgraded: {total}"));
+    Ok(())
+}
+
+/// Returns the nodes that run another program, each with the digest of its new one.
+async fn stage<'a>(
+    context: &Context,
+    nodes: &'a [Node],
+    files: &[File],
+) -> Result<Vec<(&'a Node, String)>, CliError> {
+    for node in nodes {
+        node.discard().await?;
+    }
+    let mut staged = Vec::new();
+    for node in nodes {
+        let (file, digest) = node.stage_any(context, files).await?;
+        if digest == node.before.digest {
+            println!("{}: up to date", node.name);
+        } else {
+            println!("{}: ready for {}", node.name, file.path.display());
+            staged.push((node, digest));
+        }
+    }
+    Ok(staged)
+}

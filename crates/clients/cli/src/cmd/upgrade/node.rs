@@ -1,0 +1,242 @@
+//! The steps of an upgrade on one node: through the managers, or over SSH for a release that lacks their routes.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use http::Method;
+use skep_client::{Client, streamed};
+use skep_upgrade::{Outcome, Phase, SCRIPT, Status, digest_of};
+use tokio::sync::OnceCell;
+use tokio_util::io::ReaderStream;
+
+use super::requests::timed;
+use crate::cmd::servers::Server;
+use crate::context::Context;
+use crate::error::{CliError, io_text};
+use crate::output::bytes_decimal;
+
+const CHUNK_BYTES: usize = 256 << 10;
+
+/// A program or package on this machine.
+pub(super) struct File {
+    pub path: PathBuf,
+    digest: String,
+    /// The manager that has received it and sends it on, so that it crosses a slow link only once.
+    relay: OnceCell<Option<String>>,
+}
+
+pub(super) struct Node {
+    pub id: String,
+    pub name: String,
+    pub is_manager: bool,
+    pub engine: Client,
+    pub before: Status,
+    pub ssh: Option<OverSsh>,
+}
+
+pub(super) struct OverSsh {
+    pub server: Server,
+    pub dir: String,
+}
+
+impl File {
+    /// Its digest must be among the `expected` ones, if there are any.
+    pub async fn open(path: &str, expected: &[String]) -> Result<Self, CliError> {
+        let failed = |error| CliError::new(format!("open {path}: {}", io_text(&error)));
+        let metadata = std::fs::metadata(path).map_err(failed)?;
+        if !metadata.is_file() || metadata.len() >= skep_upgrade::MAX_FILE_BYTES {
+            return Err(CliError::new(format!(
+                "{path} must be a regular file, and smaller than 1 GiB"
+            )));
+        }
+        let digest = digest_of(path.as_ref()).await.map_err(failed)?;
+        if !expected.is_empty()
+            && !expected.iter().any(|it| {
+                it.trim_start_matches("sha256:")
+                    .eq_ignore_ascii_case(&digest)
+            })
+        {
+            return Err(CliError::new(format!(
+                "{path} has the digest {digest}, which --sha256 does not name"
+            )));
+        }
+        println!(
+            "{path}: {}, sha256:{digest}",
+            bytes_decimal(metadata.len() as f64)
+        );
+        Ok(Self {
+            path: path.into(),
+            digest,
+            relay: OnceCell::new(),
+        })
+    }
+
+    async fn upload(&self, client: &Client) -> Result<(), CliError> {
+        let content =
+            ReaderStream::with_capacity(tokio::fs::File::open(&self.path).await?, CHUNK_BYTES);
+        let path = format!("/system/upgrade/file?digest={}", self.digest);
+        client
+            .send(Method::PUT, &path, &[], streamed(content))
+            .await
+            .map(drop)
+    }
+
+    /// Returns the manager's id. `None` if it refuses upgrades.
+    async fn upload_to_manager(&self, manager: &Client) -> Option<String> {
+        manager
+            .get("/system/upgrade")
+            .await
+            .ok()
+            .filter(|it| it["Refusal"] == "")?;
+        println!("Sending {} to the manager", self.path.display());
+        self.upload(manager).await.ok()?;
+        Some(
+            manager.get("/info").await.ok()?["Swarm"]["NodeID"]
+                .as_str()?
+                .to_owned(),
+        )
+    }
+}
+
+impl OverSsh {
+    async fn store(&self, name: &str, file: &std::path::Path) -> Result<(), CliError> {
+        let script = r#"umask 077 && mkdir -p "$1" && cat >"$1/part" && mv "$1/part" "$1/$2""#;
+        self.server
+            .run(script, &[&self.dir, name], Some(file))
+            .await
+            .map(drop)
+    }
+
+    async fn step(&self, name: &str, argument: &str) -> Result<String, CliError> {
+        let script = tempfile::NamedTempFile::new()?;
+        std::fs::write(&script, SCRIPT)?;
+        self.store("upgrade.sh", script.path()).await?;
+        // A daemon that the script starts by itself would belong to this SSH connection.
+        self.server
+            .run(
+                r#"SKEP_NEEDS_SYSTEMD=1 sh "$1/upgrade.sh" "$2" "$3""#,
+                &[&self.dir, name, argument],
+                None,
+            )
+            .await
+    }
+}
+
+impl Node {
+    /// Workers go before managers, so that a broken program meets one of them first. Followers of be4ad317 go before
+    /// all, because they do not pass the reverse proxy's routes on to other nodes.
+    pub fn rank(&self) -> u8 {
+        match (self.is_manager, &self.ssh) {
+            (true, Some(_)) => 0,
+            (false, _) => 1,
+            (true, None) => 2,
+        }
+    }
+
+    pub fn error(&self, text: &str) -> CliError {
+        CliError::new(format!("{}: {text}", self.name))
+    }
+
+    pub async fn status(&self) -> Result<Status, CliError> {
+        let answer = timed(self.engine.get("/system/upgrade")).await?;
+        serde_json::from_value(answer).map_err(|error| CliError::new(error.to_string()))
+    }
+
+    /// Also for a release that has only the script's state file.
+    pub async fn status_of_any_release(&self) -> Result<Status, CliError> {
+        match (self.status().await, &self.ssh) {
+            (Err(error), Some(ssh)) if error.is_not_found() => {
+                let state = ssh
+                    .server
+                    .run(r#"cat "$1/state" 2>/dev/null || true"#, &[&ssh.dir], None)
+                    .await?;
+                Ok(Status {
+                    outcome: Outcome::parse(&state),
+                    ..Status::default()
+                })
+            }
+            (status, _) => status,
+        }
+    }
+
+    /// Stages the first file that the node accepts. Returns it with the digest of its program.
+    pub async fn stage_any<'a>(
+        &self,
+        context: &Context,
+        files: &'a [File],
+    ) -> Result<(&'a File, String), CliError> {
+        let mut reasons = Vec::new();
+        for file in files {
+            if file.digest == self.before.digest {
+                return Ok((file, file.digest.clone()));
+            }
+            match self.stage(&context.client, file).await {
+                Ok(digest) => return Ok((file, digest)),
+                Err(error) => reasons.push(format!("{}: {}", file.path.display(), error.reason())),
+            }
+        }
+        Err(self.error(&reasons.join("; ")))
+    }
+
+    async fn stage(&self, manager: &Client, file: &File) -> Result<String, CliError> {
+        let digest = &file.digest;
+        if let Some(ssh) = &self.ssh {
+            ssh.store(&format!("file-{digest}"), &file.path).await?;
+            return ssh.step("stage", digest).await;
+        }
+        match file
+            .relay
+            .get_or_init(|| file.upload_to_manager(manager))
+            .await
+        {
+            Some(relay) if *relay == self.id => {}
+            Some(_) => drop(
+                manager
+                    .post_empty(&format!(
+                        "/system/upgrade/send?digest={digest}&node={}",
+                        self.id
+                    ))
+                    .await?,
+            ),
+            None => file.upload(&self.engine).await?,
+        }
+        let answer = self
+            .engine
+            .post_empty(&format!("/system/upgrade/stage?digest={digest}"))
+            .await?;
+        Ok(answer.as_str().unwrap_or_default().to_owned())
+    }
+
+    pub async fn install(&self, digest: &str, timeout: Duration) -> Result<(), CliError> {
+        let seconds = timeout.as_secs().to_string();
+        match &self.ssh {
+            Some(ssh) => ssh.step("install", &seconds).await.map(drop),
+            None => timed(self.engine.post_empty(&format!(
+                "/system/upgrade/install?timeout={seconds}&digest={digest}"
+            )))
+            .await
+            .map(drop),
+        }
+    }
+
+    /// Removes the files and the result of an upgrade.
+    pub async fn discard(&self) -> Result<(), CliError> {
+        let discarded = match &self.ssh {
+            Some(ssh) => ssh.step("discard", "").await.map(drop),
+            None => timed(self.engine.delete("/system/upgrade")).await.map(drop),
+        };
+        discarded.map_err(|error| self.error(error.reason()))
+    }
+
+    /// The result of a rollback stays, for the doctor.
+    pub async fn clean_up(&self) {
+        if self
+            .status_of_any_release()
+            .await
+            .is_ok_and(|it| matches!(it.outcome.phase, Phase::Idle | Phase::Done))
+        {
+            // The next upgrade removes what is left.
+            let _ = self.discard().await;
+        }
+    }
+}

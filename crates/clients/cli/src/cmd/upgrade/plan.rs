@@ -1,0 +1,116 @@
+//! Finds out how each node can be upgraded, before anything is changed.
+
+use serde_json::Value;
+use skep_upgrade::{DIRECTORY, Phase, Status};
+
+use super::health::leader_of_all_managers;
+use super::node::{Node, OverSsh};
+use crate::cmd::objects::text;
+use crate::cmd::servers::Server;
+use crate::context::Context;
+use crate::error::CliError;
+
+/// The nodes to upgrade, and a line for each that is skipped. `ssh` has the values of that flag.
+pub(super) async fn nodes(
+    context: &Context,
+    ssh: &[String],
+) -> Result<(Vec<Node>, Vec<String>), CliError> {
+    if context.client.get("/swarm").await?["Spec"]["EncryptionConfig"]["AutoLockManagers"] == true {
+        return Err(CliError::new(
+            "managers would be locked after their restart: run `skep swarm update --autolock=false` first",
+        ));
+    }
+    leader_of_all_managers(context).await?;
+    let mut all = context
+        .client
+        .get("/nodes")
+        .await?
+        .as_array()
+        .cloned()
+        .unwrap_or_default();
+    all.sort_by(|a, b| crate::output::natural_cmp(name_of(a), name_of(b)));
+    for (name, url) in ssh.iter().filter_map(|it| it.split_once('=')) {
+        Server::new(url)?;
+        if !all.iter().any(|it| name_of(it) == name || it["ID"] == name) {
+            return Err(CliError::bad_flag(name, "--ssh", "no such node"));
+        }
+    }
+    let (mut nodes, mut skipped) = (Vec::new(), Vec::new());
+    for object in &all {
+        let id = text(object, "/ID");
+        let mut node = Node {
+            id: id.to_owned(),
+            name: name_of(object).to_owned(),
+            is_manager: object["ManagerStatus"].is_object(),
+            engine: context.client.of_node(id),
+            before: Status::default(),
+            ssh: None,
+        };
+        match node.status().await {
+            _ if object["Status"]["State"] == "down" => {
+                node.before.refusal = "it is down".to_owned()
+            }
+            Ok(status) if status.outcome.phase == Phase::Installing => {
+                return Err(CliError::new(format!(
+                    "another upgrade is in progress on {}",
+                    node.name
+                )));
+            }
+            Ok(status) => node.before = status,
+            Err(error) if error.is_not_found() => node.ssh = Some(over_ssh(object, ssh).await?),
+            Err(error) => {
+                node.before.refusal =
+                    format!("it runs dockerd, or does not answer: {}", error.reason())
+            }
+        }
+        if node.before.refusal.is_empty() {
+            nodes.push(node);
+        } else {
+            if node.before.outcome.phase != Phase::Idle {
+                node.discard().await?;
+            }
+            println!("{}: skipped", node.name);
+            skipped.push(format!("{}: {}", node.name, node.before.refusal));
+        }
+    }
+    Ok((nodes, skipped))
+}
+
+fn name_of(node: &Value) -> &str {
+    text(node, "/Description/Hostname")
+}
+
+/// For a release without the routes of upgrades.
+async fn over_ssh(node: &Value, ssh: &[String]) -> Result<OverSsh, CliError> {
+    let name = name_of(node);
+    let named = ssh
+        .iter()
+        .filter_map(|it| it.split_once('='))
+        .find(|(it, _)| *it == name || node["ID"] == *it);
+    let user = ssh
+        .iter()
+        .find(|it| !it.contains('='))
+        .map_or("root", String::as_str);
+    let server = Server::new(&match (named, text(node, "/Status/Addr")) {
+        (Some((_, url)), _) => url.to_owned(),
+        (None, address) if address.contains(':') => format!("ssh://{user}@[{address}]"),
+        (None, address) => format!("ssh://{user}@{address}"),
+    })?;
+    println!("{name}: its release is upgraded over {}", server.url);
+    let advice = format!("Say how to reach {name}: --ssh USER, or --ssh {name}=ssh://USER@HOST");
+    let info = server
+        .client()
+        .get("/info")
+        .await
+        .map_err(|error| CliError::new(format!("{error}\n{advice}")))?;
+    if info["Swarm"]["NodeID"] != node["ID"] {
+        return Err(server.error(&format!("it is not the node {name}.\n{advice}")));
+    }
+    if info["LiveRestoreEnabled"] != true {
+        return Err(server.error("its containers stop with its daemon (live-restore is false): drain it, and upgrade it by hand"));
+    }
+    Ok(OverSsh {
+        server,
+        dir: format!("{}/{DIRECTORY}", text(&info, "/DockerRootDir")),
+    })
+}

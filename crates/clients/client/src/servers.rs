@@ -1,0 +1,132 @@
+//! Servers that skep has set up over SSH. Their `skep` is used, through `sudo` where needed.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::StreamExt as _;
+use futures::stream::FuturesUnordered;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::sync::Mutex;
+
+use crate::error::CliError;
+use crate::ssh::{self, SshAddress, Streams};
+
+const DIAL: &str = "sh -c 's=/run/skep/skep.sock; [ -w $s ] || [ $(id -u) = 0 ] || u=\"sudo -n\"; exec $u skep -H unix://$s system dial-stdio'";
+/// How long a manager has to answer before the next one is asked too.
+const NEXT_PROBE_DELAY: Duration = Duration::from_secs(4);
+const PROBE_TIMEOUT: Duration = Duration::from_secs(40);
+/// With the 63 bytes that follow, a socket's path must stay below 108.
+const MAX_CONTROL_DIR_BYTES: usize = 44;
+
+/// One server, or the managers of a swarm: the first one that reaches the leader is used.
+#[derive(Debug, Clone)]
+pub struct Servers {
+    urls: Vec<String>,
+    chosen: Arc<Mutex<Option<usize>>>,
+}
+
+/// The arguments of `ssh` that run a command line on a server. Calls share one connection, since each request is a call.
+pub fn ssh_arguments(url: &str, line: &str) -> Result<Vec<String>, CliError> {
+    let mut all = vec!["-oServerAliveInterval=10".to_owned()];
+    let dir = std::env::var_os("HOME")
+        .map(|home| PathBuf::from(home).join(".ssh"))
+        .filter(|it| it.is_dir());
+    let is_usable = |dir: &&str| {
+        dir.len() <= MAX_CONTROL_DIR_BYTES && !dir.contains(['%', ' ', '"', '\'', '$'])
+    };
+    if let Some(dir) = dir.as_ref().and_then(|it| it.to_str()).filter(is_usable) {
+        all.extend(["-oControlMaster=auto", "-oControlPersist=30"].map(str::to_owned));
+        all.push(format!("-oControlPath={dir}/skep-%C"));
+    }
+    all.extend(SshAddress::parse(url)?.destination());
+    all.push(line.to_owned());
+    Ok(all)
+}
+
+fn dial(url: &str) -> Result<Streams, CliError> {
+    let name = url.to_owned();
+    ssh::spawn(url, &ssh_arguments(url, DIAL)?, move |how, told| {
+        format!("{name}: {} ({how})", told.trim())
+    })
+}
+
+/// Whether the server reaches the leader. An error if its daemon does not answer.
+async fn probe(url: &str) -> Result<bool, CliError> {
+    let ask = async {
+        let (mut streams, mut status) = (dial(url)?, [0; 12]);
+        streams
+            .write_all(b"GET /swarm HTTP/1.1\r\nHost: skep\r\n\r\n")
+            .await?;
+        streams.read_exact(&mut status).await?;
+        Ok(status.ends_with(b"200"))
+    };
+    let late = |_| Err(CliError::new(format!("{url}: timed out")));
+    tokio::time::timeout(PROBE_TIMEOUT, ask)
+        .await
+        .unwrap_or_else(late)
+}
+
+impl Servers {
+    #[must_use]
+    pub fn new(urls: Vec<String>) -> Self {
+        Self {
+            urls,
+            chosen: Arc::default(),
+        }
+    }
+
+    pub(crate) fn first(&self) -> &str {
+        self.urls.first().map_or("", String::as_str)
+    }
+
+    pub(crate) async fn connect(&self) -> Result<Streams, CliError> {
+        let mut chosen = self.chosen.lock().await;
+        let index = match *chosen {
+            Some(index) => index,
+            None if self.urls.len() == 1 => 0,
+            None => self.choose().await?,
+        };
+        if chosen.replace(index).is_none() && index > 0 {
+            // Commands such as `ps` and `volume rm` are about one host.
+            eprintln!(
+                "Using the manager {}, because {} is not available.",
+                self.urls[index],
+                self.first()
+            );
+        }
+        dial(&self.urls[index])
+    }
+
+    /// Makes the next connection choose again.
+    pub(crate) async fn forget_choice(&self) {
+        *self.chosen.lock().await = None;
+    }
+
+    /// Without a leader, a manager that answers can explain why.
+    async fn choose(&self) -> Result<usize, CliError> {
+        let (mut untried, mut probes) = (self.urls.iter().enumerate(), FuturesUnordered::new());
+        let (mut answering, mut errors) = (Vec::new(), Vec::new());
+        loop {
+            probes.extend(
+                untried
+                    .next()
+                    .map(|(index, url)| async move { (index, probe(url).await) }),
+            );
+            match tokio::time::timeout(NEXT_PROBE_DELAY, probes.next()).await {
+                Ok(Some((index, Ok(true)))) => return Ok(index),
+                Ok(Some((index, Ok(false)))) => answering.push(index),
+                Ok(Some((_, Err(error)))) => errors.push(error.message),
+                Ok(None) => break,
+                Err(_) => {}
+            }
+        }
+        let none = || {
+            CliError::new(format!(
+                "no manager of this context answers:\n{}",
+                errors.join("\n")
+            ))
+        };
+        answering.into_iter().min().ok_or_else(none)
+    }
+}

@@ -1,0 +1,120 @@
+//! Pre-deploy hooks: keeps a client's spec aside until its hook has succeeded.
+
+mod run;
+
+use skep_manager::support::{ControlError, Hold, update_service};
+use skep_objects::swarmkit::update_service_request::Rollback;
+use skep_objects::swarmkit::{Service, ServiceSpec, UpdateServiceRequest};
+use skep_objects::{PRE_DEPLOY_ENTRYPOINT_LABEL, PRE_DEPLOY_LABEL};
+use skep_store::{StoreObject as _, Tx};
+
+pub use self::run::advance;
+use crate::records::{HookState, PendingSpec, ServiceRecord as _};
+use crate::settings::{Hook, labels_of};
+use crate::step::Result;
+use crate::{one_off, schedules};
+
+const HOLD_REASON: &str = "pre-deploy";
+
+/// A new service gets no tasks before its hook has succeeded.
+pub fn on_creation(tx: &mut Tx, service: &Service) -> Result<()> {
+    if Hook::read(labels_of(service.spec.as_ref()))?.is_none() {
+        return Ok(());
+    }
+    if one_off::has_orphaned_hook(tx, service.name()) {
+        return Err(ControlError::Precondition(format!(
+            "the pre-deploy hook of the removed service {} has not stopped yet",
+            service.name()
+        )));
+    }
+    let mut state = HookState {
+        pending: service.spec.clone().map(PendingSpec),
+        is_first: true,
+        ..HookState::default()
+    };
+    run::start(tx, &service.id, &mut state)?;
+    save(tx, &service.id, &state)
+}
+
+/// Returns false if the update needs no hook, and is to be applied now.
+pub fn intercept(tx: &mut Tx, stored: &Service, request: &UpdateServiceRequest) -> Result<bool> {
+    let mut state = HookState::load(tx, &stored.id)?;
+    let (Some(spec), Some(current), Some(version)) =
+        (&request.spec, &stored.spec, request.service_version)
+    else {
+        return Ok(false);
+    };
+    if version.index < state.min_version {
+        return Err(ControlError::OutOfSequence);
+    }
+    let is_rollback = request.rollback() == Rollback::Previous;
+    // `update || rollback` must not undo the update before the one that was not applied.
+    let cancels = !state.is_first && (state.pending.is_some() || state.failure.is_some());
+    if is_rollback && !cancels || !is_rollback && has_unresolved_image(spec) {
+        return Ok(false);
+    }
+    let needs_hook = !is_rollback
+        && Hook::read(labels_of(Some(spec)))?.is_some()
+        && (state.is_first || needs_own_hook(current, spec));
+    let is_same = needs_hook
+        && state
+            .pending
+            .as_ref()
+            .is_some_and(|it| !needs_own_hook(&it.0, spec));
+    if let Some(job) = &mut state.job {
+        job.is_outdated |= !is_same;
+    }
+    state.failure = None;
+    let is_intercepted = needs_hook || is_rollback || state.is_first;
+    state.pending = needs_hook.then(|| PendingSpec(spec.clone()));
+    if needs_hook {
+        // A spec that would be refused must not migrate a database first.
+        let mut trial = tx.dry_run();
+        update_service(&mut trial, request.clone())?;
+        schedules::on_change(&mut trial, &stored.id, Some(stored))?;
+        run::start(tx, &stored.id, &mut state)?;
+    } else if state.is_first {
+        run::apply(tx, stored, spec)?;
+        run::end_first_deployment(tx, &stored.id, &mut state)?;
+    }
+    if is_intercepted {
+        announce(tx, &stored.id, &mut state)?;
+    }
+    save(tx, &stored.id, &state)?;
+    Ok(is_intercepted)
+}
+
+fn save(tx: &mut Tx, id: &str, state: &HookState) -> Result<()> {
+    Hold::set(tx, id, HOLD_REASON, state.is_first)?;
+    Ok(state.save(tx, id)?)
+}
+
+/// Gives the service a new version and an event, because clients now see another spec or status.
+fn announce(tx: &mut Tx, id: &str, state: &mut HookState) -> Result<()> {
+    if let Some(service) = tx.service(id).map(|it| Service::clone(it)) {
+        state.min_version = tx.update_service(service)?.version();
+    }
+    Ok(())
+}
+
+/// The control API does not apply such an update.
+fn has_unresolved_image(spec: &ServiceSpec) -> bool {
+    let container = spec.task.as_ref().and_then(|it| it.container_spec());
+    container
+        .and_then(|it| it.image_resolution.as_ref())
+        .is_some_and(|it| it.has_failed)
+}
+
+/// Whether the specs differ in their hooks or in what their tasks run.
+fn needs_own_hook(old: &ServiceSpec, new: &ServiceSpec) -> bool {
+    let essence = |spec: &ServiceSpec| {
+        let mut task = spec.task.as_deref().cloned().unwrap_or_default();
+        if let Some(container) = task.container_spec_mut() {
+            (container.pull_options, container.image_resolution) = (None, None);
+        }
+        let hook = [PRE_DEPLOY_LABEL, PRE_DEPLOY_ENTRYPOINT_LABEL]
+            .map(|it| labels_of(Some(spec)).get(it).cloned());
+        (task.runtime, task.networks, task.force_update, hook)
+    };
+    essence(old) != essence(new)
+}

@@ -1,0 +1,190 @@
+//! One-off jobs: a single task with the settings of another service, for `service run` and for hooks.
+
+use skep_lease::replica_set::{asks_for_replication, driver_of};
+use skep_manager::support::{Hold, is_live};
+use skep_manager::volumes::replicated::named;
+use skep_objects::extras::Extra;
+use skep_objects::labels::STACK;
+use skep_objects::swarmkit::restart_policy::RestartCondition;
+use skep_objects::swarmkit::service_spec::Mode;
+use skep_objects::swarmkit::{
+    Annotations, HealthConfig, Mount, ReplicatedJob, RestartPolicy, Service, ServiceSpec, TaskSpec,
+    mount,
+};
+use skep_objects::{ONE_OFF_ATTACHED_LABEL, ONE_OFF_LABEL, OPERATIONS_LABEL, ids};
+use skep_store::{Tx, TxError, View};
+
+use crate::settings::{Labels, labels_of};
+use crate::step::{Result, Step};
+use crate::tasks::has_ended;
+
+/// Leaves room for the suffix within the 63 characters of a service's name.
+const MAX_NAME_PREFIX: usize = 44;
+/// How long the client of `service run` has to read the result.
+const RESULT_RETENTION_SECONDS: i64 = 60;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Purpose {
+    Run,
+    Hook,
+}
+
+/// The spec of the job, which still has the service's command, and the names of the volumes that it cannot have.
+/// It has no ports, aliases or routes, so it gets none of the service's traffic.
+#[must_use]
+pub fn spec(
+    view: &View,
+    service_id: &str,
+    of: &ServiceSpec,
+    purpose: Purpose,
+    node: Option<String>,
+) -> (ServiceSpec, Vec<String>) {
+    let mut task = of.task.as_deref().cloned().unwrap_or_default();
+    task.restart = Some(RestartPolicy {
+        condition: RestartCondition::None.into(),
+        ..RestartPolicy::default()
+    });
+    #[allow(deprecated)] // where clients before API 1.25 list them
+    if task.networks.is_empty() {
+        task.networks.clone_from(&of.networks);
+    }
+    for network in &mut task.networks {
+        network.aliases.clear();
+        network.addresses.clear();
+    }
+    let mut left_out = Vec::new();
+    if let Some(container) = task.container_spec_mut() {
+        container.healthcheck = Some(HealthConfig {
+            test: vec!["NONE".to_owned()],
+            ..HealthConfig::default()
+        });
+        container
+            .labels
+            .retain(|key, _| key == STACK || is_container_option(key));
+        // The host name of a task is also a name in DNS.
+        container.hostname.clear();
+        left_out.extend(
+            container
+                .mounts
+                .extract_if(.., |it| is_exclusive(view, it))
+                .map(|it| it.source),
+        );
+    }
+    let node = node.or_else(|| node_with_volumes(view, service_id, &task));
+    let constraints = &mut task.placement.get_or_insert_default().constraints;
+    constraints.extend(node.map(|id| format!("node.id=={id}")));
+
+    let mut labels: Labels = labels_of(Some(of)).clone();
+    labels.retain(|key, _| is_container_option(key));
+    labels.insert(ONE_OFF_LABEL.to_owned(), service_id.to_owned());
+    if purpose == Purpose::Run {
+        labels.insert(ONE_OFF_ATTACHED_LABEL.to_owned(), "true".to_owned());
+        constraints.push(format!("engine.labels.{OPERATIONS_LABEL}==true"));
+    }
+    let name = of.annotations.as_ref().map_or("", |it| &it.name);
+    let name = format!("{}{:.6}", name_prefix(name, purpose), ids::new_id());
+    let spec = ServiceSpec {
+        annotations: Some(Annotations {
+            name,
+            labels,
+            ..Annotations::default()
+        }),
+        task: Some(task.into()),
+        mode: Some(Mode::ReplicatedJob(ReplicatedJob {
+            max_concurrent: 1,
+            total_completions: 1,
+        })),
+        ..ServiceSpec::default()
+    };
+    (spec, left_out)
+}
+
+fn name_prefix(service: &str, purpose: Purpose) -> String {
+    let word = if purpose == Purpose::Run {
+        "run"
+    } else {
+        "pre-deploy"
+    };
+    format!("{service:.MAX_NAME_PREFIX$}-{word}-")
+}
+
+/// Whether the hook of a removed service with this name may still run.
+pub(crate) fn has_orphaned_hook(view: &View, service: &str) -> bool {
+    let prefix = name_prefix(service, Purpose::Hook);
+    let mut hooks = view.tasks().filter(|it| {
+        it.service_annotations
+            .as_ref()
+            .is_some_and(|it| it.name.starts_with(&prefix))
+    });
+    hooks.any(|it| view.service(&it.service_id).is_none() && !has_ended(view, it))
+}
+
+fn is_container_option(label: &str) -> bool {
+    Extra::ALL.iter().any(|it| it.label() == label)
+}
+
+/// Whether the volume may be for one task at a time.
+fn is_exclusive(view: &View, mount: &Mount) -> bool {
+    mount.r#type() == mount::Type::Cluster
+        || named(view, &mount.source).is_some()
+        || driver_of(mount).is_some_and(asks_for_replication)
+}
+
+/// On another node than the service's, a volume of the same name would be empty.
+fn node_with_volumes(view: &View, service_id: &str, task: &TaskSpec) -> Option<String> {
+    let mut mounts = task.container_spec()?.mounts.iter();
+    mounts.find(|it| it.r#type() == mount::Type::Volume && !it.source.is_empty())?;
+    let placed = view
+        .tasks_by_service(service_id)
+        .filter(|it| view.node(&it.node_id).is_some());
+    let newest = placed.max_by_key(|it| {
+        (
+            is_live(it),
+            it.meta.as_ref().and_then(|it| Some(it.created_at?.seconds)),
+        )
+    });
+    newest.map(|it| it.node_id.to_string())
+}
+
+pub(crate) fn remove(tx: &mut Tx, id: &str) -> std::result::Result<(), TxError> {
+    if tx.service(id).is_some() {
+        Hold::clear(tx, id)?;
+        tx.remove_service(id)?;
+    }
+    Ok(())
+}
+
+/// The ids of a service's one-off jobs.
+pub(crate) fn of_service(view: &View, id: &str) -> Vec<String> {
+    let is_own = |job: &Service| {
+        labels_of(job.spec.as_ref())
+            .get(ONE_OFF_LABEL)
+            .is_some_and(|of| of == id)
+    };
+    view.services()
+        .filter(|it| is_own(it))
+        .map(|it| it.id.clone())
+        .collect()
+}
+
+/// Removes the job of a `service run` that has ended or found no node. It is left if its manager has failed.
+pub(crate) fn remove_if_abandoned(tx: &mut Tx, job: &Service, step: &mut Step) -> Result<()> {
+    let task = tx.tasks_by_service(&job.id).next().cloned();
+    if task
+        .as_ref()
+        .is_some_and(|it| !it.node_id.is_empty() && !has_ended(tx, it))
+    {
+        step.is_running = true;
+        return Ok(());
+    }
+    let meta = task
+        .as_ref()
+        .map_or(job.meta.as_ref(), |it| it.meta.as_ref());
+    let due =
+        meta.and_then(|it| it.updated_at).map_or(0, |it| it.seconds) + RESULT_RETENTION_SECONDS;
+    if tx.now().seconds < due {
+        step.wake_at(due);
+        return Ok(());
+    }
+    Ok(remove(tx, &job.id)?)
+}

@@ -1,0 +1,173 @@
+//! Shows schedules and hooks to clients: as the update status, as a history, and as problems.
+
+use prost_types::Timestamp;
+use skep_objects::api::encode::unix_time;
+use skep_objects::jobs::{HOOK_MESSAGE, Run, RunResult, SCHEDULED_MESSAGE, ServiceRuns, Trigger};
+use skep_objects::problems::{Level, Problem, Subject};
+use skep_objects::swarmkit::update_status::UpdateState;
+use skep_objects::swarmkit::{Service, UpdateStatus};
+use skep_store::{StoreObject as _, TxError, View};
+
+use crate::records::{HookState, PendingSpec, ScheduleState, ServiceRecord as _};
+use crate::settings::{Schedule, labels_of, reads_cronjob_labels};
+use crate::tasks::error_of;
+
+/// The schedule of a service, and its last runs and hooks.
+pub fn runs(view: &View, service: &Service) -> Result<ServiceRuns, TxError> {
+    let (state, hook) = (
+        ScheduleState::load(view, &service.id)?,
+        HookState::load(view, &service.id)?,
+    );
+    let running = hook
+        .job
+        .filter(|it| !it.is_lost)
+        .map(|it| Run::new(Trigger::PreDeploy, it.started).start(it.started));
+    let unfinished = [state.waiting, state.current, running]
+        .into_iter()
+        .flatten();
+    let mut runs: Vec<Run> = unfinished
+        .chain(state.history.0)
+        .chain(hook.history.0)
+        .collect();
+    runs.sort_by_key(|it| std::cmp::Reverse(it.due));
+    Ok(match Schedule::read(view, service.spec.as_ref()) {
+        Ok(Some(schedule)) => ServiceRuns {
+            time_zone: schedule.ticks.zone_name().to_owned(),
+            overlap: schedule.overlap.name().to_owned(),
+            schedule: schedule.text,
+            next_run: state.next,
+            runs,
+        },
+        _ => ServiceRuns {
+            runs,
+            ..ServiceRuns::default()
+        },
+    })
+}
+
+/// Clients see a pending spec as the service's, so that their next update is based on it. The update status is what
+/// Docker's clients wait for, and print.
+pub fn describe(view: &View, service: &mut Service) {
+    let hook = HookState::load(view, &service.id).unwrap_or_default();
+    let mut time = service.meta.as_ref().and_then(|it| it.updated_at);
+    let (state, message) = if let (Some(PendingSpec(spec)), Some(job)) = (hook.pending, hook.job) {
+        service.previous_spec = service.spec.replace(spec).filter(|_| !hook.is_first);
+        // Docker's CLI reads once which iteration it has to wait for.
+        if !hook.is_first
+            && let Some(status) = &mut service.job_status
+        {
+            status.job_iteration.get_or_insert_default().index += 1;
+        }
+        time = Some(Timestamp {
+            seconds: job.started,
+            nanos: 0,
+        });
+        let name = view.service(&job.id).map_or("", |it| it.name());
+        let unplaced = view
+            .tasks_by_service(&job.id)
+            .find(|it| it.node_id.is_empty());
+        let progress = match unplaced.map_or("", |it| error_of(it)) {
+            _ if job.is_outdated => format!("waits for the previous one, {name}"),
+            "" => format!("runs as {name}"),
+            error => format!("is pending: {error}"),
+        };
+        (UpdateState::Updating, format!("{HOOK_MESSAGE} {progress}"))
+    } else if let Some(failure) = hook.failure {
+        (
+            UpdateState::Paused,
+            format!("update not applied, because {failure}"),
+        )
+    } else if service.job_status.is_some()
+        && service.update_status.is_none()
+        && let Ok(ScheduleState {
+            next: Some(next), ..
+        }) = ScheduleState::load(view, &service.id)
+    {
+        (
+            UpdateState::Completed,
+            format!(
+                "{SCHEDULED_MESSAGE}: the next run is at {}",
+                unix_time(next, 0)
+            ),
+        )
+    } else {
+        return;
+    };
+    service.update_status = Some(UpdateStatus {
+        state: state.into(),
+        started_at: time,
+        completed_at: time.filter(|_| state == UpdateState::Completed),
+        message,
+    });
+}
+
+pub fn problems(view: &View, service: &Service) -> Vec<Problem> {
+    let name = service.name();
+    let problem = |level, source: &str, text: String, why: &str| Problem {
+        level,
+        check: "services".to_owned(),
+        source: source.to_owned(),
+        text,
+        // Without the hook's output, which does not belong in an alert.
+        why: why.lines().next().unwrap_or_default().to_owned(),
+        advice: format!("see `skep service history {name}`"),
+        about: vec![Subject::new("services", &service.id, name)],
+        ..Problem::default()
+    };
+    let mut found = Vec::new();
+    if let Some(failure) = HookState::load(view, &service.id)
+        .unwrap_or_default()
+        .failure
+    {
+        found.push(problem(
+            Level::Bad,
+            "hook",
+            format!("The last deployment of {name} was not applied"),
+            &failure,
+        ));
+    }
+    let state = ScheduleState::load(view, &service.id).unwrap_or_default();
+    let last = state
+        .history
+        .0
+        .iter()
+        .find(|it| matches!(it.result, RunResult::Succeeded | RunResult::Failed));
+    if let Err(error) = Schedule::read(view, service.spec.as_ref()) {
+        found.push(problem(
+            Level::Bad,
+            "schedule",
+            format!("The schedule of {name} is ignored"),
+            &error.to_string(),
+        ));
+    } else if let Some(run) = last.filter(|it| it.result == RunResult::Failed) {
+        found.push(problem(
+            Level::Bad,
+            "schedule",
+            format!("The last scheduled run of {name} failed"),
+            &run.message,
+        ));
+    } else if let Some(run) = state
+        .history
+        .0
+        .first()
+        .filter(|it| it.result == RunResult::Skipped && it.trigger == Trigger::Schedule)
+    {
+        found.push(problem(
+            Level::Odd,
+            "schedule",
+            format!("A scheduled run of {name} was skipped"),
+            &run.message,
+        ));
+    }
+    let query = labels_of(service.spec.as_ref()).get("swarm.cronjob.query-registry");
+    if query.is_some_and(|it| it == "true") && reads_cronjob_labels(view) {
+        let text = format!("swarm.cronjob.query-registry has no effect on {name}");
+        found.push(problem(
+            Level::Odd,
+            "labels",
+            text,
+            "each run uses the image of the last deployment",
+        ));
+    }
+    found
+}

@@ -1,0 +1,73 @@
+//! What a node reports about its program and its last upgrade.
+
+use std::io;
+use std::path::Path;
+
+use serde::{Deserialize, Serialize};
+use sha2::{Digest as _, Sha256};
+use tokio::io::AsyncReadExt as _;
+
+/// The answer of `GET /system/upgrade`.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+pub struct Status {
+    /// SHA-256 of the program that the daemon runs.
+    pub digest: String,
+    pub pid: u32,
+    /// Why the node refuses upgrades. Empty if it does not.
+    pub refusal: String,
+    /// The names of background services that keep failing.
+    pub failing: Vec<String>,
+    pub outcome: Outcome,
+}
+
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+pub struct Outcome {
+    pub phase: Phase,
+    pub message: String,
+}
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Phase {
+    #[default]
+    Idle,
+    /// The new program waits for its confirmation.
+    Installing,
+    Done,
+    RolledBack,
+    /// The script has ended without a result, as by a reboot.
+    Interrupted,
+}
+
+impl Outcome {
+    /// Reads the script's state file: a word, and a message.
+    #[must_use]
+    pub fn parse(text: &str) -> Self {
+        let (word, message) = text.trim().split_once(' ').unwrap_or((text.trim(), ""));
+        let phase = match word {
+            "" => Phase::Idle,
+            "installing" => Phase::Installing,
+            "done" => Phase::Done,
+            "rolled-back" => Phase::RolledBack,
+            _ => Phase::Interrupted,
+        };
+        Self {
+            phase,
+            message: message.to_owned(),
+        }
+    }
+}
+
+/// As `sha256sum` prints it.
+pub async fn digest_of(path: &Path) -> io::Result<String> {
+    let mut file = tokio::fs::File::open(path).await?;
+    let (mut hash, mut buffer) = (Sha256::new(), vec![0; 256 << 10]);
+    loop {
+        match file.read(&mut buffer).await? {
+            0 => return Ok(hex::encode(hash.finalize())),
+            count => hash.update(&buffer[..count]),
+        }
+    }
+}

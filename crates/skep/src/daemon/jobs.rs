@@ -1,0 +1,78 @@
+//! Gives schedules and hooks the logs of tasks, and the audit log.
+
+use std::path::PathBuf;
+use std::sync::{Arc, OnceLock, Weak};
+use std::time::Duration;
+
+use async_trait::async_trait;
+use futures::StreamExt as _;
+use http::Method;
+use skep_client::CliError;
+
+use crate::http::{Api, audit, server};
+
+const LOG_TIMEOUT: Duration = Duration::from_secs(10);
+const MAX_LINES: usize = 20;
+/// They are stored with each run in the history.
+const MAX_LOG_BYTES: usize = 4 << 10;
+
+#[derive(Debug)]
+pub struct JobsDaemon {
+    data_root: PathBuf,
+    /// The API is built after the swarm node, which has the features.
+    api: OnceLock<Weak<Api>>,
+}
+
+impl JobsDaemon {
+    pub fn new(data_root: PathBuf) -> Arc<Self> {
+        Arc::new(Self {
+            data_root,
+            api: OnceLock::new(),
+        })
+    }
+
+    pub fn set_api(&self, api: &Arc<Api>) {
+        self.api.get_or_init(|| Arc::downgrade(api));
+    }
+
+    async fn read_log(&self, task: &str) -> Result<String, CliError> {
+        let api = self
+            .api
+            .get()
+            .and_then(Weak::upgrade)
+            .ok_or_else(|| CliError::new("the daemon is starting"))?;
+        let path = format!("/tasks/{task}/logs?stdout=1&stderr=1&tail={MAX_LINES}");
+        let bytes = server::client(&api)
+            .stream(Method::GET, &path, &[], None)
+            .await?;
+        let (mut frames, mut end) = (skep_client::frames(bytes, false), Vec::new());
+        while let Some(frame) = frames.next().await {
+            end.extend(frame?.bytes);
+            end.drain(..end.len().saturating_sub(MAX_LOG_BYTES));
+        }
+        // The text ends up in messages, which must not control a terminal.
+        Ok(String::from_utf8_lossy(&end)
+            .replace(|it: char| it.is_control() && !matches!(it, '\n' | '\t'), ""))
+    }
+}
+
+#[async_trait]
+impl skep_jobs::Daemon for JobsDaemon {
+    async fn last_lines(&self, task: &str) -> String {
+        let read = tokio::time::timeout(LOG_TIMEOUT, self.read_log(task)).await;
+        let read = read.unwrap_or_else(|_| Err(CliError::new("its node does not answer")));
+        read.unwrap_or_else(|error| {
+            format!("(its output cannot be read: {})", error.reason().trim())
+        })
+    }
+
+    async fn audit(&self, what: String, result: String) {
+        audit::record(
+            &self.data_root,
+            ("skep".to_owned(), "leader".to_owned()),
+            what,
+            result,
+        )
+        .await;
+    }
+}

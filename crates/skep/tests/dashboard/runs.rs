@@ -1,0 +1,31 @@
+//! The schedule and the hooks of a service.
+
+use skep_testkit::Site;
+
+use crate::browser::Browser;
+
+pub fn of_a_job_with_a_hook(browser: &Browser, site: &Site) {
+    let manager = &site.cluster.hosts[0];
+    let create = "service create --name report --mode replicated-job -l skep.schedule=@yearly -l";
+    let more = [
+        "skep.pre-deploy=echo '<b>migrated</b>'",
+        &site.image,
+        "false",
+    ];
+    manager
+        .skep(&create.split(' ').chain(more).collect::<Vec<_>>())
+        .ok();
+    browser.run("location.hash = '#/services/report/runs'", &[]);
+    browser.see("@yearly (UTC)");
+    browser.see("<b>migrated</b>");
+    browser.click("Run now");
+    browser.click("Run");
+    browser.see("The last scheduled run of report failed");
+    browser.see("manual");
+    browser.screenshot("runs");
+    browser.click("Commands");
+    browser.see("skep service exec report");
+    browser.click("Close");
+    manager.docker(&["service", "rm", "report"]).ok();
+    browser.click("Swarm");
+}

@@ -1,0 +1,109 @@
+//! `service exec`, `cp`, `port-forward` and `run`.
+
+use skep_testkit::{Cluster, Host};
+
+use super::{
+    PROGRAM, assert_has, await_text, change_leader, contexts, secret_variables, sh, start,
+};
+
+#[test]
+fn tasks_on_any_node_are_reached_from_a_follower() {
+    let mut cluster = start();
+    let follower = &cluster.hosts[0];
+    sh(follower, "skep network create -d overlay back
+        skep $create -q --name web --replicas 2 --network back --constraint node.role==worker -e 'SLOT={{.Task.Slot}}' \\
+          box:1 sh -c 'echo $SLOT >/tmp/slot; exec httpd -f -p 127.0.0.1:80 -h /tmp'").ok();
+    exec_and_cp_pass_bytes_and_exit_codes(follower);
+    each_forwarded_connection_gets_a_live_task(follower);
+    a_one_off_task_is_attached_and_then_removed(follower);
+    let audit = follower.api("GET", "/system/audit", None).unwrap().text();
+    for event in [
+        "ran a command in the container web.2",
+        "copied files from",
+        "connected to port 80",
+        "ran a one-off task",
+        "uid 0",
+    ] {
+        assert_has(&audit, event);
+    }
+    contexts::the_first_manager_that_answers_is_used(&cluster);
+    secret_variables::reach_only_the_processes_of_a_task(&mut cluster);
+    output_that_is_cut_off_is_an_error(&mut cluster);
+}
+
+fn exec_and_cp_pass_bytes_and_exit_codes(host: &Host) {
+    let output = sh(
+        host,
+        "skep service exec --slot 2 web sh -c 'echo $SLOT; echo bad >&2; exit 7'",
+    );
+    assert_eq!(
+        (&*output.stdout, &*output.stderr, output.code),
+        ("2\n", "bad\n", 7)
+    );
+    sh(host, "head -c 3000000 /dev/urandom >blob; skep service exec --node host5 web cat <blob | cmp - blob
+        skep service cp blob web:/tmp/; skep service cp web:/tmp/blob back; cmp blob back").ok();
+    assert_eq!(
+        sh(host, "echo 'echo $SLOT' | skep service exec web").ok(),
+        "1"
+    );
+    assert_has(
+        &sh(host, "skep service exec -t -i=false web tty").ok(),
+        "/dev/pts/",
+    );
+    let unread = "for verb in exec exec exec exec run; do skep service $verb web sh -c 'head -1 >&2; exit 3' < <(yes) 2>&1 || echo $?; done | grep -v ^Waiting";
+    assert_eq!(sh(host, unread).stdout, "y\n3\n".repeat(5));
+    sh(
+        host,
+        "skep service exec web sh -c 'trap \"echo hangup >/out/signal; exit\" HUP; while sleep 0.1; do echo; done' | head -1",
+    );
+    await_text(host, "cat signal", "hangup");
+    assert_eq!(
+        sh(host, "skep service exec --slot 3 web true").refused(),
+        "service web has no running task in slot 3"
+    );
+}
+
+fn each_forwarded_connection_gets_a_live_task(host: &Host) {
+    let script = format!(
+        "{PROGRAM} service port-forward web 9000:80 >forwarding & trap \"kill $!\" EXIT
+        until [ -s forwarding ]; do sleep 0.1; done
+        ask() {{ for i in 1 2; do curl -sS http://127.0.0.1:9000/slot; done | sort | xargs; }}
+        ask; skep service update -q --force --replicas 1 web >/dev/null; ask"
+    );
+    assert_eq!(sh(host, &script).ok(), "1 2\n1 1");
+}
+
+fn a_one_off_task_is_attached_and_then_removed(host: &Host) {
+    let output = sh(
+        host,
+        "echo in | skep service run -e A=b web sh -c 'cat; echo $A; ping -c1 tasks.web >/dev/null && exit 4'",
+    );
+    assert_eq!(
+        (&*output.stdout, output.code),
+        ("in\nb\n", 4),
+        "{}",
+        output.stderr
+    );
+    assert_eq!(sh(host, "skep service run web missing").code, 127);
+    assert_eq!(sh(host, "skep service ls --format {{.Name}}").ok(), "web");
+    sh(host, &format!("{PROGRAM} service run web sh -c 'touch /out/runs; sleep 999' & until [ -e runs ]; do sleep 0.1; done; kill -9 $!")).ok();
+    await_text(host, "skep service ls -q | wc -l", "1");
+}
+
+/// `service exec db pg_dump >file` must not succeed with half a dump.
+fn output_that_is_cut_off_is_an_error(cluster: &mut Cluster) {
+    let script = "for verb in exec run; do
+          (skep service $verb web sh -c 'echo half; until [ -e /out/go ]; do sleep 0.2; done' || echo code $?) >$verb.log 2>&1 &
+          until grep -qs half $verb.log; do sleep 0.1; done
+        done";
+    let follower = (cluster.leader().unwrap() + 1) % 3;
+    sh(&cluster.hosts[follower], script).ok();
+    change_leader(cluster);
+    let host = &cluster.hosts[0];
+    await_text(host, "cat exec.log", "code 125");
+    await_text(
+        host,
+        "touch go; cat run.log",
+        "exited with 0, but its input or output is incomplete\ncode 125",
+    );
+}

@@ -1,0 +1,23 @@
+//! A context that lists several managers. A script stands in for `ssh`.
+
+use skep_testkit::Cluster;
+
+use super::{PROGRAM, assert_has, sh};
+
+pub fn the_first_manager_that_answers_is_used(cluster: &Cluster) {
+    let servers = ["off", "host4", "host2"].map(|it| {
+        format!(r#"{{"Url":"ssh://{it}","Node":"","IsManager":true,"HasFirewall":false}}"#)
+    });
+    let script = format!(
+        r#"mkdir bin; echo 'while [ "$1" != -- ]; do shift; done; exec {PROGRAM} -H unix://$PWD/../$2/skep.sock system dial-stdio' >bin/ssh
+        sed -i '1i #!/bin/sh' bin/ssh; chmod +x bin/ssh
+        skep context create all --docker host=ssh://off/run/skep/skep.sock >/dev/null
+        sed -i 's|"Metadata":{{[^}}]*|"Metadata":{{"Servers":[{}]|' $DOCKER_CONFIG/contexts/meta/*/meta.json
+        docker context inspect all >/dev/null
+        PATH=$PWD/bin:$PATH skep --context all info --format '{{{{.Name}}}}'"#,
+        servers.join(",")
+    );
+    let output = sh(&cluster.hosts[0], &script);
+    assert_has(&output.stderr, "Using the manager ssh://host2");
+    assert_eq!(output.ok(), "host2");
+}

@@ -1,0 +1,121 @@
+//! `swarm upgrade`, on nodes without a service manager.
+
+use skep_testkit::{Cluster, Host};
+
+use super::{PROGRAM, assert_has, await_text, import, sh};
+
+fn start(host: &mut Host, flags: &[&str]) -> anyhow::Result<()> {
+    host.use_own_program()?;
+    let allowed = format!("--remote-upgrade={}", host.name != "host5");
+    host.start_with(&[flags, &[&allowed]].concat())
+}
+
+#[test]
+fn nodes_are_upgraded_in_order_and_a_broken_program_is_rolled_back() {
+    let mut cluster = Cluster::standard()
+        .started_by(start)
+        .start(PROGRAM)
+        .unwrap();
+    import(&cluster);
+    let host = &cluster.hosts[0];
+    sh(
+        host,
+        "skep $create -q --name web --replicas 5 box:1 sleep 999",
+    )
+    .ok();
+    let tasks = "skep service ps --format '{{.ID}} {{.DesiredState}}' web";
+    let before = sh(host, tasks).ok();
+    bad_input_changes_nothing(host);
+    for (fault, reason) in [
+        ("exit 3", "the new daemon exited"),
+        ("exec sleep 999", "the node was not confirmed"),
+    ] {
+        let script = format!(
+            r#"printf '#!/bin/sh\ncase "$*" in *--v*) exec {PROGRAM} "$@" ;; esac\n{fault}\n' >broken
+            skep swarm upgrade --monitor 1s --timeout 7s broken"#
+        );
+        let error = sh(host, &script).refused();
+        assert_has(&error, &format!("host4: rolled back, because {reason}"));
+        assert_has(&error, "stopped after 0 of 4 nodes");
+    }
+    await_text(host, "skep swarm doctor", "was rolled back");
+
+    let leader = &cluster.hosts[cluster.leader().unwrap()].name;
+    sh(host, &format!("strip -o next {PROGRAM}; (skep swarm upgrade --monitor 0s next || echo code $?) >upgrade.log 2>&1 &")).ok();
+    await_text(host, "cat upgrade.log", "Sending next");
+    assert_has(
+        &sh(host, "skep swarm upgrade broken").refused(),
+        "another upgrade is in progress",
+    );
+    for line in [
+        "host2: ready",
+        "host4: ready",
+        "host4: upgraded",
+        "node 3 of 4",
+        &format!("{leader}: restarting (node 4 of 4)"),
+        "host5: it forbids",
+        "code 1",
+    ] {
+        await_text(host, "cat upgrade.log", line);
+    }
+    sh(
+        host,
+        "for n in 1 2 3 4; do cmp next /proc/$(cat ../host$n/skep.pid)/exe; done",
+    )
+    .ok();
+    assert_eq!(
+        sh(
+            host,
+            "ls -d ../host*/{skep.new,skep.previous,data/upgrade} || true; skep config ls -q"
+        )
+        .ok(),
+        ""
+    );
+    assert_eq!(sh(host, tasks).ok(), before);
+    assert_has(
+        &sh(host, "skep swarm upgrade next").stdout,
+        "Nodes upgraded: 0",
+    );
+    cluster
+        .hosts
+        .iter_mut()
+        .for_each(|it| it.adopt_upgraded_daemon().unwrap());
+}
+
+fn bad_input_changes_nothing(host: &Host) {
+    sh(
+        host,
+        r"echo text >text; cp /bin/true arm; printf '\xf3' | dd of=arm bs=1 seek=18 conv=notrunc",
+    )
+    .ok();
+    for (arguments, reason) in [
+        ("missing", "no such file"),
+        ("--sha256 00 text", "--sha256 does not name"),
+        ("text", "neither a program nor"),
+        ("/bin/true", "is not skep"),
+        ("arm", "one file for each architecture"),
+    ] {
+        assert_has(
+            &sh(host, &format!("skep swarm upgrade {arguments}")).refused(),
+            reason,
+        );
+    }
+    let digest = "0".repeat(64);
+    host.api(
+        "PUT",
+        &format!("/system/upgrade/file?digest={digest}"),
+        Some(&"damaged".into()),
+    )
+    .unwrap();
+    let stage = format!("/system/upgrade/stage?digest={digest}");
+    assert_has(
+        &host.api("POST", &stage, None).unwrap().text(),
+        "does not have the digest",
+    );
+    assert_eq!(
+        host.api("POST", &format!("/nodes/host5/engine{stage}"), None)
+            .unwrap()
+            .status,
+        403
+    );
+}
