@@ -81,14 +81,9 @@ fn context_name(root: &Matches, file: &ConfigFile) -> String {
 fn endpoint(root: &Matches, config_dir: &Path, name: &str) -> Result<Endpoint, CliError> {
     if name != DEFAULT {
         let stored = StoredContext::load(config_dir, name)?;
-        let managers: Vec<String> = stored
-            .servers()
-            .into_iter()
-            .filter(|it| it.is_manager)
-            .map(|it| it.url)
-            .collect();
-        if !managers.is_empty() {
-            return Ok(Endpoint::Servers(Servers::new(managers)));
+        let managers = stored.servers().into_iter().filter(|it| it.is_manager);
+        if let Some(managers) = Servers::managers(managers.map(|it| (it.url, it.node))) {
+            return Ok(Endpoint::Servers(managers));
         }
         return Endpoint::parse(&stored.host(), stored.tls_files());
     }

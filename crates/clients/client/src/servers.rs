@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
+use serde_json::Value;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::sync::Mutex;
 
@@ -16,6 +17,9 @@ const DIAL: &str = "sh -c 's=/run/skep/skep.sock; [ -w $s ] || [ $(id -u) = 0 ] 
 /// How long a manager has to answer before the next one is asked too.
 const NEXT_PROBE_DELAY: Duration = Duration::from_secs(4);
 const PROBE_TIMEOUT: Duration = Duration::from_secs(40);
+const MAX_PROBE_BYTES: u64 = 1 << 20;
+/// An empty list that only the leader gives. Nodes and the swarm are also shown without one.
+const LEADER_QUERY: &str = "/services?filters=%7B%22id%22%3A%5B%22-%22%5D%7D";
 /// With the 63 bytes that follow, a socket's path must stay below 108.
 const MAX_CONTROL_DIR_BYTES: usize = 44;
 
@@ -23,6 +27,8 @@ const MAX_CONTROL_DIR_BYTES: usize = 44;
 #[derive(Debug, Clone)]
 pub struct Servers {
     urls: Vec<String>,
+    /// The node that each has to be. Empty for a server that may be in any swarm, or none.
+    nodes: Vec<String>,
     chosen: Arc<Mutex<Option<usize>>>,
 }
 
@@ -51,15 +57,38 @@ fn dial(url: &str) -> Result<Streams, CliError> {
     })
 }
 
-/// Whether the server reaches the leader. An error if its daemon does not answer.
-async fn probe(url: &str) -> Result<bool, CliError> {
+/// The body of a successful response.
+async fn get(url: &str, path: &str) -> Result<Option<Value>, CliError> {
+    let (mut streams, mut response) = (dial(url)?, String::new());
+    streams
+        .write_all(format!("GET {path} HTTP/1.0\r\nHost: skep\r\n\r\n").as_bytes())
+        .await?;
+    streams
+        .take(MAX_PROBE_BYTES)
+        .read_to_string(&mut response)
+        .await?;
+    let success = response
+        .split_once("\r\n\r\n")
+        .filter(|(head, _)| head.split(' ').nth(1) == Some("200"));
+    Ok(success.and_then(|(_, body)| serde_json::from_str(body).ok()))
+}
+
+/// Whether the server reaches the leader. An error if it does not answer, or may belong to another swarm by now.
+async fn probe(url: &str, node: &str, is_only_one: bool) -> Result<bool, CliError> {
     let ask = async {
-        let (mut streams, mut status) = (dial(url)?, [0; 12]);
-        streams
-            .write_all(b"GET /swarm HTTP/1.1\r\nHost: skep\r\n\r\n")
-            .await?;
-        streams.read_exact(&mut status).await?;
-        Ok(status.ends_with(b"200"))
+        let info = get(url, "/info").await?.unwrap_or_default();
+        match (
+            info["Swarm"]["NodeID"].as_str(),
+            info["Swarm"]["LocalNodeState"].as_str(),
+        ) {
+            (Some(id), _) if id == node => {
+                Ok(is_only_one || get(url, LEADER_QUERY).await?.is_some())
+            }
+            (Some(""), Some("locked" | "pending" | "error")) => Ok(false),
+            _ => Err(CliError::new(format!(
+                "{url}: it is no longer the node {node}. For a context of its present swarm: skep swarm init {url}"
+            ))),
+        }
     };
     let late = |_| Err(CliError::new(format!("{url}: timed out")));
     tokio::time::timeout(PROBE_TIMEOUT, ask)
@@ -69,11 +98,22 @@ async fn probe(url: &str) -> Result<bool, CliError> {
 
 impl Servers {
     #[must_use]
-    pub fn new(urls: Vec<String>) -> Self {
+    pub fn one(url: &str) -> Self {
         Self {
-            urls,
+            urls: vec![url.to_owned()],
+            nodes: Vec::new(),
             chosen: Arc::default(),
         }
+    }
+
+    /// Takes pairs of a URL and a node id. `None` if there are none.
+    pub fn managers(all: impl Iterator<Item = (String, String)>) -> Option<Self> {
+        let (urls, nodes): (Vec<_>, _) = all.unzip();
+        (!urls.is_empty()).then(|| Self {
+            urls,
+            nodes,
+            chosen: Arc::default(),
+        })
     }
 
     pub(crate) fn first(&self) -> &str {
@@ -84,7 +124,7 @@ impl Servers {
         let mut chosen = self.chosen.lock().await;
         let index = match *chosen {
             Some(index) => index,
-            None if self.urls.len() == 1 => 0,
+            None if self.nodes.is_empty() => 0,
             None => self.choose().await?,
         };
         if chosen.replace(index).is_none() && index > 0 {
@@ -108,11 +148,12 @@ impl Servers {
         let (mut untried, mut probes) = (self.urls.iter().enumerate(), FuturesUnordered::new());
         let (mut answering, mut errors) = (Vec::new(), Vec::new());
         loop {
-            probes.extend(
-                untried
-                    .next()
-                    .map(|(index, url)| async move { (index, probe(url).await) }),
-            );
+            probes.extend(untried.next().map(|(index, url)| async move {
+                (
+                    index,
+                    probe(url, &self.nodes[index], self.urls.len() == 1).await,
+                )
+            }));
             match tokio::time::timeout(NEXT_PROBE_DELAY, probes.next()).await {
                 Ok(Some((index, Ok(true)))) => return Ok(index),
                 Ok(Some((index, Ok(false)))) => answering.push(index),

@@ -5,8 +5,18 @@ use skep_testkit::Cluster;
 use super::{PROGRAM, assert_has, sh};
 
 pub fn the_first_manager_that_answers_is_used(cluster: &Cluster) {
-    let servers = ["off", "host4", "host2"].map(|it| {
-        format!(r#"{{"Url":"ssh://{it}","Node":"","IsManager":true,"HasFirewall":false}}"#)
+    // One does not answer, one is a worker, and one is not the node that it was.
+    let servers = [
+        ("off", "host1"),
+        ("host4", "host4"),
+        ("host3", "host5"),
+        ("host2", "host2"),
+    ]
+    .map(|(host, node)| {
+        let id = cluster.hosts[0]
+            .docker(&["node", "inspect", "-f", "{{.ID}}", node])
+            .ok();
+        format!(r#"{{"Url":"ssh://{host}","Node":"{id}","IsManager":true,"HasFirewall":false}}"#)
     });
     let script = format!(
         r#"mkdir bin; echo 'while [ "$1" != -- ]; do shift; done; exec {PROGRAM} -H unix://$PWD/../$2/skep.sock system dial-stdio' >bin/ssh

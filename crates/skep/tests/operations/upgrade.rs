@@ -44,6 +44,10 @@ fn nodes_are_upgraded_in_order_and_a_broken_program_is_rolled_back() {
     sh(host, &format!("strip -o next {PROGRAM}; (skep swarm upgrade --monitor 0s next || echo code $?) >upgrade.log 2>&1 &")).ok();
     await_text(host, "cat upgrade.log", "Sending next");
     assert_has(
+        &sh(host, "skep swarm doctor").stdout,
+        "The swarm is being upgraded",
+    );
+    assert_has(
         &sh(host, "skep swarm upgrade broken").refused(),
         "another upgrade is in progress",
     );
@@ -80,6 +84,17 @@ fn nodes_are_upgraded_in_order_and_a_broken_program_is_rolled_back() {
         .hosts
         .iter_mut()
         .for_each(|it| it.adopt_upgraded_daemon().unwrap());
+    a_restarting_node_is_down_only_when_its_host_is(&mut cluster);
+}
+
+fn a_restarting_node_is_down_only_when_its_host_is(cluster: &mut Cluster) {
+    let lock = "echo | skep config create -l skep.upgrade.node=$(skep node inspect -f {{.ID}} host4) skep-upgrade -";
+    sh(&cluster.hosts[0], lock).ok();
+    cluster.hosts[3..].iter_mut().for_each(Host::kill);
+    let states = "skep node inspect -f {{.Status.State}} host4 host5 | xargs";
+    await_text(&cluster.hosts[0], states, "ready down");
+    cluster.disconnect(3).unwrap();
+    await_text(&cluster.hosts[0], states, "down down");
 }
 
 fn bad_input_changes_nothing(host: &Host) {

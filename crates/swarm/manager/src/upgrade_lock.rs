@@ -29,8 +29,8 @@ pub fn problem(view: &View) -> Option<Problem> {
     let (progress, has_expired) = label(view, UPGRADE_PROGRESS_LABEL)?;
     let problem = Problem {
         level: Level::Odd,
-        check: "nodes".to_owned(),
-        source: "upgrade".to_owned(),
+        check: "upgrade".to_owned(),
+
         text: "The swarm is being upgraded".to_owned(),
         why: progress.to_owned(),
         ..Problem::default()

@@ -26,7 +26,7 @@ pub const VOLUME_IN_USE: &str = "is in use by another task";
 pub const NO_INGRESS_ADDRESS: &str = "this node has no address on the ingress network, which is full: it serves no published ports and no domains";
 
 /// The kinds of problems, named as the checks of `swarm doctor`.
-pub const CHECKS: [&str; 9] = [
+pub const CHECKS: [&str; 10] = [
     "quorum",
     "nodes",
     "reports",
@@ -36,6 +36,7 @@ pub const CHECKS: [&str; 9] = [
     "certificates",
     "addresses",
     "volumes",
+    "upgrade",
 ];
 
 /// Whether a problem is shown in red, and sent to the webhook.

@@ -35,6 +35,7 @@ if [ "$1" = recover ]; then
     set +e
     if grep -qx installing "$dir/state" && [ -e "$program.previous" ]; then restore "its host rebooted before it was confirmed"; fi
     remove_recovery
+    systemctl daemon-reload
     exit
 fi
 

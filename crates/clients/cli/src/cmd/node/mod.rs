@@ -43,7 +43,7 @@ pub(super) const COMMANDS: &[Command] = &[
         arity: Arity::Exactly(1),
         stops_at_argument: false,
         flags: "--availability string\n--label-add list\n--label-rm list\n--role string",
-        run: |context, matches| Box::pin(update(context, matches)),
+        run: |context, matches| Box::pin(changing_roles(context, update(context, matches))),
     },
     Command {
         path: "node promote",
@@ -54,11 +54,14 @@ pub(super) const COMMANDS: &[Command] = &[
         stops_at_argument: false,
         flags: "",
         run: |context, matches| {
-            Box::pin(set_role(
+            Box::pin(changing_roles(
                 context,
-                matches,
-                "manager",
-                "promoted to a manager in the swarm.",
+                set_role(
+                    context,
+                    matches,
+                    "manager",
+                    "promoted to a manager in the swarm.",
+                ),
             ))
         },
     },
@@ -71,11 +74,9 @@ pub(super) const COMMANDS: &[Command] = &[
         stops_at_argument: false,
         flags: "",
         run: |context, matches| {
-            Box::pin(set_role(
+            Box::pin(changing_roles(
                 context,
-                matches,
-                "worker",
-                "demoted in the swarm.",
+                set_role(context, matches, "worker", "demoted in the swarm."),
             ))
         },
     },
@@ -97,7 +98,7 @@ pub(super) const COMMANDS: &[Command] = &[
         arity: Arity::AtLeast(1),
         stops_at_argument: false,
         flags: "-f, --force",
-        run: |context, matches| Box::pin(rm(context, matches)),
+        run: |context, matches| Box::pin(changing_roles(context, rm(context, matches))),
     },
 ];
 
@@ -239,6 +240,16 @@ async fn tasks_of(
     let query = Value::Object(wanted).to_string();
     let path = url("/tasks", &[("filters", &query)]);
     Ok(into_array(context.client.get(&path).await?))
+}
+
+/// Keeps a context that lists the swarm's managers up to date.
+async fn changing_roles(
+    context: &Context,
+    command: impl Future<Output = Result<(), CliError>>,
+) -> Result<(), CliError> {
+    let result = command.await;
+    super::servers::refresh_context(context).await;
+    result
 }
 
 async fn rm(context: &Context, matches: &Matches) -> Result<(), CliError> {

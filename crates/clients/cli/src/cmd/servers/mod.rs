@@ -11,6 +11,7 @@ use serde_json::Value;
 use skep_client::Client;
 
 pub(super) use self::server::Server;
+pub(super) use self::swarm_context::refresh_context;
 use super::doctor;
 use super::objects::text;
 use crate::context::Context;

@@ -45,7 +45,7 @@ impl Server {
 
     pub fn client(&self) -> Client {
         Client::new(
-            Ok(Endpoint::Servers(Servers::new(vec![self.url.clone()]))),
+            Ok(Endpoint::Servers(Servers::one(&self.url))),
             None,
             Vec::new(),
         )

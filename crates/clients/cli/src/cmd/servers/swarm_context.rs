@@ -1,6 +1,7 @@
 //! Writes the context that lists a swarm's servers.
 
 use serde_json::Value;
+use skep_client::{Client, Endpoint, Servers};
 
 use super::server::Server;
 use crate::caller::env;
@@ -33,7 +34,6 @@ pub(super) fn for_first_server(
     }
 }
 
-/// Adds a server, takes the roles from the swarm's nodes, and drops the servers that are no longer among them.
 pub(super) async fn record(
     managers: &Context,
     stored: &mut StoredContext,
@@ -55,6 +55,38 @@ pub(super) async fn record(
         Some(known) => *known = new,
         None => all.push(new),
     }
+    store(managers, stored, all).await
+}
+
+/// For a command that has changed the roles of nodes, or removed some.
+pub(in crate::cmd) async fn refresh_context(context: &Context) {
+    if let Ok(mut stored) = StoredContext::find(context, &context.name) {
+        let all = stored.servers();
+        // Its manager may be the one that was demoted.
+        let others = all
+            .iter()
+            .filter(|it| it.is_manager)
+            .map(|it| (it.url.clone(), it.node.clone()));
+        let Some(managers) = Servers::managers(others) else {
+            return;
+        };
+        let managers = context.with_client(Client::new(
+            Ok(Endpoint::Servers(managers)),
+            None,
+            Vec::new(),
+        ));
+        if let Err(error) = store(&managers, &mut stored, all).await {
+            eprintln!("WARNING: the context's list of managers was not updated: {error}");
+        }
+    }
+}
+
+/// Takes the roles from the swarm's nodes, and drops the servers that are no longer among them.
+async fn store(
+    managers: &Context,
+    stored: &mut StoredContext,
+    mut all: Vec<KnownServer>,
+) -> Result<(), CliError> {
     let nodes = managers.client.get("/nodes").await?;
     all.retain_mut(|known| {
         let node = nodes
@@ -65,6 +97,11 @@ pub(super) async fn record(
         known.is_manager = node.is_some_and(|it| it["Spec"]["Role"] == "manager");
         node.is_some()
     });
+    if !all.iter().any(|it| it.is_manager) {
+        return Err(CliError::new(
+            "none of the context's servers is a manager: run `skep swarm init ssh://` with one that is",
+        ));
+    }
     stored.set_servers(&all);
     stored.save(&[])
 }

@@ -89,6 +89,10 @@ pub(super) async fn restart(
                 return Ok(());
             }
             (Phase::Installing, true) => {}
+            (Phase::Installing, false) if status.pid != node.before.pid => {
+                "its daemon runs another program than the file".clone_into(&mut complaint);
+                continue;
+            }
             (Phase::Installing, false) | (Phase::RolledBack, true) => continue,
             (Phase::RolledBack, false) => {
                 return Err(node.error(&format!(

@@ -165,21 +165,34 @@ impl Node {
         context: &Context,
         files: &'a [File],
     ) -> Result<(&'a File, String), CliError> {
-        let mut reasons = Vec::new();
+        let (mut accepted, mut reasons) = (Vec::new(), Vec::new());
         for file in files {
-            if file.digest == self.before.digest {
-                return Ok((file, file.digest.clone()));
-            }
             match self.stage(&context.client, file).await {
-                Ok(digest) => return Ok((file, digest)),
+                Ok(digest) => accepted.push((file, digest)),
                 Err(error) => reasons.push(format!("{}: {}", file.path.display(), error.reason())),
             }
         }
-        Err(self.error(&reasons.join("; ")))
+        let (file, digest) = accepted
+            .first()
+            .ok_or_else(|| self.error(&reasons.join("; ")))?;
+        if let Some((other, _)) = accepted.iter().find(|it| it.1 != *digest) {
+            let (one, other) = (file.path.display(), other.path.display());
+            return Err(self.error(&format!(
+                "both {one} and {other} fit, and have different programs"
+            )));
+        }
+        // Each file that was tried has replaced the one before it.
+        if files.last().is_some_and(|last| last.digest != file.digest) {
+            self.stage(&context.client, file).await?;
+        }
+        Ok((file, digest.clone()))
     }
 
     async fn stage(&self, manager: &Client, file: &File) -> Result<String, CliError> {
         let digest = &file.digest;
+        if *digest == self.before.digest {
+            return Ok(digest.clone());
+        }
         if let Some(ssh) = &self.ssh {
             ssh.store(&format!("file-{digest}"), &file.path).await?;
             return ssh.step("stage", digest).await;
