@@ -1,6 +1,5 @@
 //! What an operator does. Each action leaves the swarm with its three managers and three workers.
 
-use std::collections::BTreeSet;
 use std::fs;
 
 use skep_testkit::database::IMAGE;
@@ -9,7 +8,7 @@ use skep_testkit::eventually;
 use crate::schedule::{Action, Client};
 use crate::site::{self, MANAGERS, PLUGIN_HOST, Site, get, words};
 use crate::stack::{self, Stack, WEB};
-use crate::{backups, invariants};
+use crate::{backups, invariants, operations};
 
 pub fn run(site: &mut Site, action: Action, client: Client) {
     let (Client::Docker(manager) | Client::Skep(manager)) = client;
@@ -63,13 +62,15 @@ pub fn run(site: &mut Site, action: Action, client: Client) {
             invariants::await_service(site);
         }
         Action::Upgrade(index) => upgrade(site, index),
+        Action::ReachTasks => operations::reach_tasks(site, manager),
+        Action::UpgradeSwarm => operations::upgrade_swarm(site, manager),
     }
 }
 
 /// Does nothing on a host that runs the release under test.
 pub fn upgrade(site: &mut Site, index: usize) {
     let host = &mut site.cluster.hosts[index];
-    if host.program != site::program() {
+    if Some(&host.program) == site::old_program().as_ref() {
         host.stop();
         host.program = site::program();
         site::start_daemon(host);
@@ -80,23 +81,14 @@ pub fn upgrade(site: &mut Site, index: usize) {
 }
 
 pub fn deploy_unchanged(site: &Site, client: Client) {
-    let before = tasks(site);
+    let before = invariants::task_ids(site);
     site.deploy(client, site.stack, "").ok();
     invariants::await_convergence(site);
     assert_eq!(
-        tasks(site),
+        invariants::task_ids(site),
         before,
         "an unchanged deployment has replaced tasks"
     );
-}
-
-/// The ids of the tasks that are to run.
-fn tasks(site: &Site) -> BTreeSet<String> {
-    let ids = site.run(
-        Client::Skep(0),
-        "stack ps -q --filter desired-state=running shop",
-    );
-    ids.ok().lines().map(str::to_owned).collect()
 }
 
 fn build(site: &mut Site, manager: usize, is_bad: bool) -> Stack {

@@ -10,6 +10,7 @@ use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
 
 use crate::probes::page_in;
+use crate::schedule::Client;
 use crate::site::{HOSTS, MANAGERS, Site, get};
 use crate::stack::{TRAEFIK_PORT, WEB};
 
@@ -218,4 +219,13 @@ pub fn check_safety(site: &mut Site, fault: Option<SystemTime>) {
     );
     eprintln!("  a failover has cost {} rows", gone.len());
     site.lost_rows.extend(gone.iter().map(|row| row.id));
+}
+
+/// The ids of the tasks that are to run.
+pub fn task_ids(site: &Site) -> BTreeSet<String> {
+    let ids = site.run(
+        Client::Skep(0),
+        "stack ps -q --filter desired-state=running shop",
+    );
+    ids.ok().lines().map(str::to_owned).collect()
 }

@@ -10,6 +10,7 @@ mod disks;
 mod faults;
 mod hygiene;
 mod invariants;
+mod operations;
 mod outages;
 mod peers;
 mod probes;
@@ -100,6 +101,7 @@ fn run(site: &mut Site, step: &Step) {
     let kept = (is_break && site::old_program().is_none()).then(|| traefik(site));
     match step {
         Step::Action(action, client) => actions::run(site, *action, *client),
+        Step::KillLeaderAtTick(delay) => operations::kill_leader_at_tick(site, *delay),
         Step::Fault(fault, seconds) => faults::run(site, *fault, *seconds),
     }
     invariants::await_convergence(site);
@@ -118,7 +120,7 @@ fn run(site: &mut Site, step: &Step) {
             lost_requests.is_empty(),
             "requests were lost: {lost_requests:#?}"
         ),
-        Step::Fault(..) => invariants::await_quiet_doctor(site),
+        Step::Fault(..) | Step::KillLeaderAtTick(_) => invariants::await_quiet_doctor(site),
     }
     invariants::check_safety(site, matches!(step, Step::Fault(..)).then_some(begun));
     hygiene::check_logs(site, begun.elapsed().unwrap());

@@ -13,6 +13,8 @@ pub enum Step {
     Action(Action, Client),
     /// With the seconds until it is healed.
     Fault(Fault, u64),
+    /// So many milliseconds after the tick of a schedule, and the deployment of a hook.
+    KillLeaderAtTick(u64),
 }
 
 /// The command line that an action uses, and the index of the manager that it talks to.
@@ -44,6 +46,10 @@ pub enum Action {
     /// Removes the stack, and deploys it again.
     Redeploy,
     Upgrade(usize),
+    /// `service exec`, `cp`, `port-forward` and `run`, with a secret variable.
+    ReachTasks,
+    /// `swarm upgrade`: first a broken program, then one that works.
+    UpgradeSwarm,
 }
 
 /// A host, by its index or by its role at the time of the step.
@@ -117,7 +123,21 @@ pub fn draw(seed: u64, count: u64, has_old_workers: bool) -> Vec<Step> {
         steps.insert(at, Step::Action(Action::Upgrade(worker), client(rng)));
     }
     // Whatever has happened, the swarm can still deploy.
-    steps.push(Step::Action(Action::DeployBuild, client(rng)));
+    let last = Step::Action(Action::DeployBuild, client(rng));
+    let mut operations = vec![Step::Action(Action::ReachTasks, client(rng))];
+    for _ in 0..count.div_ceil(8) {
+        operations.push(Step::KillLeaderAtTick(
+            *[0, 2, 5, 10, 20, 50, 200].choose(rng).unwrap(),
+        ));
+    }
+    // It takes minutes, and the old release would need SSH.
+    if count > 8 && !has_old_workers {
+        operations.push(Step::Action(Action::UpgradeSwarm, client(rng)));
+    }
+    for step in operations {
+        steps.insert(rng.random_range(0..=steps.len()), step);
+    }
+    steps.push(last);
     steps
 }
 

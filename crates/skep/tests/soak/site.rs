@@ -58,6 +58,8 @@ fn boot(host: &mut Host, _: &[&str]) -> anyhow::Result<()> {
         run(host.inside("nft").arg(no_names));
         if let Some(old) = old_program().filter(|_| *host.name > *format!("host{MANAGERS}")) {
             host.program = old;
+        } else {
+            host.use_own_program()?;
         }
     }
     crate::topology::configure(host, crate::seed());
