@@ -2,6 +2,7 @@
 //! and twenty deaths of its node; and backups beside restic. It fails if a row is lost that should not be, or two databases take rows at once.
 //!
 //! `SKEP_BENCH_QUICK=1` only shows that it runs. `SKEP_PROGRAM` names another program than that of the packages.
+//! `SKEP_BENCH_BACKUPS=1` measures only the backups.
 
 mod backups;
 
@@ -56,6 +57,9 @@ fn main() -> Result<()> {
     };
     let program = std::env::var_os("SKEP_PROGRAM").map(Into::into);
     let program = program.map_or_else(skep_bench::program, Ok)?;
+    if std::env::var_os("SKEP_BENCH_BACKUPS").is_some() {
+        return backups::compare(&program, size.files);
+    }
     transactions(&program, &size)?;
     backups::compare(&program, size.files)?;
     let mut swarm = Swarm::start(&program, COPIED)?;
