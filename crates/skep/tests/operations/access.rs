@@ -84,6 +84,10 @@ fn a_one_off_task_is_attached_and_then_removed(host: &Host) {
         "{}",
         output.stderr
     );
+    let in_terminal = format!(
+        "script -qec 'stty rows 40 cols 132; {PROGRAM} service run -i=false web busybox stty size' typescript"
+    );
+    assert_has(&sh(host, &in_terminal).ok(), "40 132");
     assert_eq!(sh(host, "skep service run web missing").code, 127);
     assert_eq!(sh(host, "skep service ls --format {{.Name}}").ok(), "web");
     sh(host, &format!("{PROGRAM} service run web sh -c 'touch /out/runs; sleep 999' & until [ -e runs ]; do sleep 0.1; done; kill -9 $!")).ok();

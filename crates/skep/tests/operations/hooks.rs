@@ -29,6 +29,7 @@ fn a_hook_runs_once_before_any_task_changes() {
     hooks_follow_each_other_across_a_failover(&mut cluster);
     a_stack_is_built_and_migrated_once(&cluster.hosts[0]);
     no_hook_starts_while_one_may_run_on_a_lost_node(&mut cluster);
+    hooks_run_in_a_restored_swarm(&cluster);
 }
 
 fn a_failure_changes_nothing(host: &Host) {
@@ -133,4 +134,19 @@ fn no_hook_starts_while_one_may_run_on_a_lost_node(cluster: &mut Cluster) {
         .ok(),
         "shop_app"
     );
+}
+
+fn hooks_run_in_a_restored_swarm(cluster: &Cluster) {
+    sh(
+        &cluster.hosts[0],
+        "skep swarm backup swarm.bak 2>&1 | grep -o 'SWMKEY[^ ]*' >backup.key",
+    )
+    .ok();
+    let host = &cluster.hosts[3];
+    let script =
+        format!(
+        "skep swarm leave; skep swarm restore --key-file backup.key --advertise-addr {} swarm.bak
+        skep service update -d --image box:1 --env-add V=3 shop_app", host.address);
+    sh(host, &script).ok();
+    await_text(host, "skep service history shop_app", "3 ***");
 }

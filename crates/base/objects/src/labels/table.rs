@@ -196,7 +196,7 @@ table! {
         ADOPT_DRAINED_LABEL = "skep.adopt.drained", [Node], any, "", "",
             "`skep adopt` has drained the node, and will activate it again";
         ONE_OFF_LABEL = "skep.one-off", [Service], any, "", "", "The job is a one-off task or a pre-deploy hook of the service with this id";
-        ONE_OFF_ATTACHED_LABEL = "skep.one-off.attached", [Service], any, "", "", "A client starts its container, after it has attached";
+        ONE_OFF_ATTACHED_LABEL = "skep.one-off.attached", [Service], any, "", "", "A client starts its container, after it has attached. The value is the size of its terminal, as `ROWSxCOLUMNS`";
         UPGRADE_NODE_LABEL = "skep.upgrade.node", [Config], any, "", "", "The id of the node that `swarm upgrade` is restarting";
         UPGRADE_PROGRESS_LABEL = "skep.upgrade.progress", [Config], any, "", "", "How far `swarm upgrade` is";
         OPERATIONS_LABEL = "skep.operations", [Engine], any, "", "", "`true` if the node supports secret variables, one-off tasks, hooks and schedules";

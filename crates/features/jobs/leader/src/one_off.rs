@@ -25,7 +25,8 @@ const RESULT_RETENTION_SECONDS: i64 = 60;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Purpose {
-    Run,
+    /// With the rows and columns of the client's terminal.
+    Run([u16; 2]),
     Hook,
 }
 
@@ -77,8 +78,11 @@ pub fn spec(
     let mut labels: Labels = labels_of(Some(of)).clone();
     labels.retain(|key, _| is_container_option(key));
     labels.insert(ONE_OFF_LABEL.to_owned(), service_id.to_owned());
-    if purpose == Purpose::Run {
-        labels.insert(ONE_OFF_ATTACHED_LABEL.to_owned(), "true".to_owned());
+    if let Purpose::Run([rows, columns]) = purpose {
+        labels.insert(
+            ONE_OFF_ATTACHED_LABEL.to_owned(),
+            format!("{rows}x{columns}"),
+        );
         constraints.push(format!("engine.labels.{OPERATIONS_LABEL}==true"));
     }
     let name = of.annotations.as_ref().map_or("", |it| &it.name);
@@ -100,10 +104,9 @@ pub fn spec(
 }
 
 fn name_prefix(service: &str, purpose: Purpose) -> String {
-    let word = if purpose == Purpose::Run {
-        "run"
-    } else {
-        "pre-deploy"
+    let word = match purpose {
+        Purpose::Run(_) => "run",
+        Purpose::Hook => "pre-deploy",
     };
     format!("{service:.MAX_NAME_PREFIX$}-{word}-")
 }

@@ -32,6 +32,7 @@ struct RunRequest {
     working_dir: Option<String>,
     node: Option<String>,
     tty: bool,
+    console_size: [u16; 2],
     open_stdin: bool,
 }
 
@@ -77,7 +78,7 @@ pub async fn run(mut call: Call, id: &str) -> Result<Response> {
     );
     require_support(&call, "one-off tasks")?;
     let mut wanted = service.spec.clone().unwrap_or_default();
-    let node = request.node.clone();
+    let (node, purpose) = (request.node.clone(), Purpose::Run(request.console_size));
     let container = wanted.task.as_mut().and_then(|it| it.container_spec_mut());
     request
         .apply(container.ok_or_else(|| ApiError::invalid("service does not use container tasks"))?);
@@ -86,13 +87,8 @@ pub async fn run(mut call: Call, id: &str) -> Result<Response> {
         Some(name) => Some(lookup::node(&manager, &name).await?.id),
         None => None,
     };
-    let (spec, left_out) = one_off::spec(
-        &call.api.swarm.view()?,
-        &service.id,
-        &wanted,
-        Purpose::Run,
-        node,
-    );
+    let (spec, left_out) =
+        one_off::spec(&call.api.swarm.view()?, &service.id, &wanted, purpose, node);
     let job = ask!(
         manager,
         create_service,

@@ -10,6 +10,7 @@ use skep_client::{escape, full, json_lines};
 use super::streams::{self, FAILURE, Streams};
 use super::target::tasks_of;
 use crate::cmd::container::run::{exit_with, start_container};
+use crate::cmd::container::session::console_size;
 use crate::cmd::label_warnings;
 use crate::cmd::objects::text;
 use crate::context::Context;
@@ -43,6 +44,7 @@ pub(super) async fn run(context: &Context, matches: &Matches) -> Result<(), CliE
         "WorkingDir": matches.given_text("workdir"),
         "Node": matches.given_text("node"),
         "Tty": streams.tty,
+        "ConsoleSize": console_size(),
         "OpenStdin": streams.stdin,
     });
     let (path, headers) = (

@@ -44,7 +44,8 @@ pub fn intercept(tx: &mut Tx, stored: &Service, request: &UpdateServiceRequest) 
     else {
         return Ok(false);
     };
-    if version.index < state.min_version {
+    // Versions begin again in a swarm that was restored from a backup.
+    if version.index < state.min_version.min(stored.version()) {
         return Err(ControlError::OutOfSequence);
     }
     let is_rollback = request.rollback() == Rollback::Previous;

@@ -35,6 +35,14 @@ pub(super) fn is_started_by_client(task: &Task) -> bool {
     skep_objects::jobs::has_service_label(task, skep_objects::ONE_OFF_ATTACHED_LABEL)
 }
 
+fn client_console_size(task: &Task) -> Option<[u32; 2]> {
+    let labels = &task.service_annotations.as_ref()?.labels;
+    let (rows, columns) = labels
+        .get(skep_objects::ONE_OFF_ATTACHED_LABEL)?
+        .split_once('x')?;
+    Some([rows.parse().ok()?, columns.parse().ok()?])
+}
+
 /// Whether the network exists on single nodes only (`host`, `bridge`, …).
 pub(super) fn is_node_local(network: &Network) -> bool {
     let spec = network.spec.as_ref();
@@ -104,6 +112,7 @@ pub(super) fn container(
         ..Default::default()
     };
     let mut host_config = host_config(task, spec)?;
+    host_config.console_size = client_console_size(task).unwrap_or_default();
     host_config.mounts = some(mounts(spec)?);
     host_config.port_bindings = some_map(host_ports.iter().map(binding).collect());
     let mut request = CreateContainer {
