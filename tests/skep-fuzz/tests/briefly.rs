@@ -71,6 +71,7 @@ targets! {
     dockerignore
     dashboard_request
     registry_request
+    job_label
     template
     task_template
     file_packets

@@ -142,9 +142,9 @@ pub(super) fn command(_: &str, value: &str) -> Checked {
         !words.is_empty() && !value.trim_start().starts_with("[\""),
         "a command, such as ./migrate up",
     )?;
-    // Outside quotes, a blank in place of an operator changes where words end.
+    // Outside quotes, words in place of an operator add to the number of words.
     let operators = ['&', '|', ';', '<', '>', '\n'];
-    let marked = shell_words::split(&value.trim().replace(operators, "x x"));
+    let marked = shell_words::split(&value.trim().replace(operators, " x x "));
     require(
         marked.is_ok_and(|it| it.len() == words.len()),
         "a single command. For shell syntax, write sh -c '...'",

@@ -237,8 +237,8 @@ mod tests {
     #[tokio::test]
     async fn words_are_completed_by_what_the_grammar_says() {
         check("ser", &["service"]).await;
-        check("service c", &["create"]).await;
-        check("-D service c", &["create"]).await;
+        check("service c", &["cp", "create"]).await;
+        check("-D service c", &["cp", "create"]).await;
         check("run --netw", &["--network", "--network-alias"]).await;
         check("service create --mode g", &["global", "global-job"]).await;
         check(

@@ -152,7 +152,7 @@ ${log:-}"
 
 await_confirmation() {
     end=$(($(seconds) + $1))
-    until [ "$(cat "$dir/confirmed" 2>/dev/null)" = "$pid" ]; do
+    until [ "$(cat "$dir/confirmed" 2>/dev/null)" = "${pid:-0}" ]; do
         is_alive "$pid" || roll_back "the new daemon exited"
         [ "$(seconds)" -lt "$end" ] || roll_back "the node was not confirmed as healthy within $1 s"
         sleep 0.3

@@ -48,7 +48,7 @@ pub(super) const COMMANDS: &[Command] = &[
     Command {
         path: "swarm init",
         aliases: &[],
-        usage: "[OPTIONS] [ssh://[USER@]HOST[:PORT]]",
+        usage: "[OPTIONS]",
         about: "Initialize a swarm",
         arity: Arity::AfterHost(0),
         stops_at_argument: false,
