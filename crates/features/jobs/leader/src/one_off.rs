@@ -1,7 +1,7 @@
 //! One-off jobs: a single task with the settings of another service, for `service run` and for hooks.
 
 use skep_lease::replica_set::{asks_for_replication, driver_of};
-use skep_manager::support::{Hold, is_live};
+use skep_manager::support::{Hold, is_live, meets_constraints};
 use skep_manager::volumes::replicated::named;
 use skep_objects::extras::Extra;
 use skep_objects::labels::STACK;
@@ -133,13 +133,15 @@ fn is_exclusive(view: &View, mount: &Mount) -> bool {
         || driver_of(mount).is_some_and(asks_for_replication)
 }
 
-/// On another node than the service's, a volume of the same name would be empty.
+/// On another node than the service's, a volume of the same name would be empty. A spec whose constraints
+/// move the service leaves that volume behind anyway.
 fn node_with_volumes(view: &View, service_id: &str, task: &TaskSpec) -> Option<String> {
     let mut mounts = task.container_spec()?.mounts.iter();
     mounts.find(|it| it.r#type() == mount::Type::Volume && !it.source.is_empty())?;
-    let placed = view
-        .tasks_by_service(service_id)
-        .filter(|it| view.node(&it.node_id).is_some());
+    let placed = view.tasks_by_service(service_id).filter(|it| {
+        view.node(&it.node_id)
+            .is_some_and(|node| meets_constraints(node, task))
+    });
     let newest = placed.max_by_key(|it| {
         (
             is_live(it),
