@@ -2,10 +2,11 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::OPERATIONS_LABEL;
 use crate::swarmkit::{Node, Task};
-use crate::{OPERATIONS_LABEL, SCHEDULE_LABEL};
 
 /// Labels of the tool swarm-cronjob.
+pub const CRONJOB_ENABLE: &str = "swarm.cronjob.enable";
 pub const CRONJOB_SCHEDULE: &str = "swarm.cronjob.schedule";
 pub const CRONJOB_REPLICAS: &str = "swarm.cronjob.replicas";
 
@@ -101,15 +102,6 @@ pub fn has_service_label(task: &Task, label: &str) -> bool {
     annotations
         .and_then(|it| it.labels.get(label))
         .is_some_and(|it| !it.is_empty())
-}
-
-/// Whether the task belongs to a run of a scheduled job.
-#[must_use]
-pub fn is_scheduled(task: &Task) -> bool {
-    task.job_iteration.is_some()
-        && [SCHEDULE_LABEL, CRONJOB_SCHEDULE]
-            .iter()
-            .any(|it| has_service_label(task, it))
 }
 
 /// False for dockerd and for older releases of skep: see [`OPERATIONS_LABEL`].

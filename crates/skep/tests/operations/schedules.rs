@@ -108,6 +108,10 @@ fn services_restart_and_cronjob_labels_apply_when_switched_on(host: &Host) {
         "nil",
     );
     assert_eq!(sh(host, "docker service ps -q old").ok(), "");
+    // Until then, a job with these labels is retried like any other.
+    sh(host, "docker $job -d --name retried --restart-delay 1s -l swarm.cronjob.enable=true -l swarm.cronjob.schedule=@yearly \\
+        box:1 sh -c '! mkdir /out/retried'").ok();
+    await_text(host, "docker service ls -f name=retried", "1/1 completed");
     sh(host, "docker service rm web; skep swarm update --schedule-labels swarm-cronjob
         docker $create --name all --mode global --restart-condition none -l swarm.cronjob.enable=true \\
           -l swarm.cronjob.schedule=@yearly box:1 sh -c 'echo >>/out/all'

@@ -2,15 +2,14 @@
 
 use std::collections::BTreeMap;
 
-use skep_manager::support::{ControlError, labels_of_swarm};
-use skep_objects::jobs::{CRONJOB_REPLICAS, CRONJOB_SCHEDULE};
+use skep_manager::support::{ControlError, reads_cronjob_labels};
+use skep_objects::jobs::{CRONJOB_ENABLE, CRONJOB_REPLICAS, CRONJOB_SCHEDULE};
 use skep_objects::swarmkit::ServiceSpec;
 use skep_objects::swarmkit::restart_policy::RestartCondition;
 use skep_objects::swarmkit::service_spec::Mode;
 use skep_objects::{
     PRE_DEPLOY_ENTRYPOINT_LABEL, PRE_DEPLOY_LABEL, PRE_DEPLOY_TIMEOUT_LABEL, SCHEDULE_LABEL,
-    SCHEDULE_LABELS_LABEL, SCHEDULE_OVERLAP_LABEL, SCHEDULE_TIMEZONE_LABEL, go_bool, go_duration,
-    labels,
+    SCHEDULE_OVERLAP_LABEL, SCHEDULE_TIMEZONE_LABEL, go_bool, go_duration, labels,
 };
 use skep_schedule::ZonedSchedule;
 use skep_store::View;
@@ -112,7 +111,7 @@ impl Schedule {
             .find(|it| it.name() == given);
         let (mut name, mut is_job) = (SCHEDULE_LABEL, spec.is_some_and(has_job_mode));
         if value(labels, name)?.is_empty() {
-            if !reads_cronjob_labels(view) || flag(labels, "swarm.cronjob.enable")? != Some(true) {
+            if !reads_cronjob_labels(view) || flag(labels, CRONJOB_ENABLE)? != Some(true) {
                 return Ok(None);
             }
             check_cronjob_replicas(labels)?;
@@ -130,13 +129,6 @@ impl Schedule {
             is_job,
         }))
     }
-}
-
-pub fn reads_cronjob_labels(view: &View) -> bool {
-    let labels = view.the_cluster().and_then(|it| labels_of_swarm(it));
-    labels
-        .and_then(|it| it.get(SCHEDULE_LABELS_LABEL))
-        .is_some_and(|it| it == "swarm-cronjob")
 }
 
 fn check_cronjob_replicas(labels: &Labels) -> Result<()> {

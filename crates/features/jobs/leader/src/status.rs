@@ -1,6 +1,7 @@
 //! Shows schedules and hooks to clients: as the update status, as a history, and as problems.
 
 use prost_types::Timestamp;
+use skep_manager::support::reads_cronjob_labels;
 use skep_objects::api::encode::unix_time;
 use skep_objects::jobs::{HOOK_MESSAGE, Run, RunResult, SCHEDULED_MESSAGE, ServiceRuns, Trigger};
 use skep_objects::problems::{Level, Problem, Subject};
@@ -9,7 +10,7 @@ use skep_objects::swarmkit::{Service, UpdateStatus};
 use skep_store::{StoreObject as _, TxError, View};
 
 use crate::records::{HookState, PendingSpec, ScheduleState, ServiceRecord as _};
-use crate::settings::{Schedule, labels_of, reads_cronjob_labels};
+use crate::settings::{Schedule, labels_of};
 use crate::tasks::error_of;
 
 /// The schedule of a service, and its last runs and hooks.

@@ -6,13 +6,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use skep_objects::jobs::is_scheduled;
 use skep_objects::swarmkit::node_spec::Availability;
 use skep_objects::swarmkit::{Mount, Node, Service, Task, TaskState, mount, task_spec::Runtime};
 use skep_objects::{LOST_AFTER_LABEL, go_duration};
 use skep_store::View;
 
 use super::room::has_room;
+use super::scheduled::is_scheduled;
 use super::service::{self, Mode};
 use super::slot;
 use crate::clock::Moment;
@@ -49,7 +49,7 @@ pub fn stay(service: &Service, task: &Task, view: &View, now: Moment) -> Option<
     let waited = since.map_or(Duration::ZERO, |since| now.since(since));
     let left = lost_after(service, task, view).saturating_sub(waited);
     // It may have started, whatever its last status says. No other node can take it without running it twice.
-    if is_scheduled(task) && !task.has_stopped() {
+    if is_scheduled(task, view) && !task.has_stopped() {
         return (!left.is_zero()).then_some(Stay::For(left));
     }
     let mode = Mode::of(service);
@@ -101,7 +101,7 @@ fn lost_after(service: &Service, task: &Task, view: &View) -> Duration {
     let of_swarm = view.the_cluster().and_then(|it| labels_of_swarm(it));
     let [own, of_swarm] = [labels(service), of_swarm]
         .map(|labels| go_duration::parse_length(labels?.get(LOST_AFTER_LABEL)?));
-    let of_task = (has_local_volume(task) || is_scheduled(task)).then_some(REBOOT_WAIT);
+    let of_task = (has_local_volume(task) || is_scheduled(task, view)).then_some(REBOOT_WAIT);
     own.or(of_swarm.max(of_task)).unwrap_or_default()
 }
 

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use skep_objects::ONE_OFF_LABEL;
 use skep_objects::jobs::has_service_label;
 use skep_objects::swarmkit::{Service, Task, TaskState, node_status};
-use skep_store::TxError;
+use skep_store::{TxError, View};
 
 use super::global;
 use super::hold::Hold;
@@ -35,7 +35,14 @@ enum Phase {
 
 impl JobProgress {
     /// Updates the state of a slot from its tasks.
-    pub fn note(&mut self, service: &Service, mode: Mode, key: &SlotKey, mut tasks: Tasks) {
+    pub fn note(
+        &mut self,
+        service: &Service,
+        mode: Mode,
+        key: &SlotKey,
+        mut tasks: Tasks,
+        view: &View,
+    ) {
         let SlotKey::Number(number) = *key else {
             return;
         };
@@ -47,7 +54,8 @@ impl JobProgress {
             Some(Phase::Running)
         } else {
             let newest = tasks.last();
-            let is_over = newest.is_some_and(|newest| !restart::is_due(newest, &tasks, mode));
+            let is_over =
+                newest.is_some_and(|newest| !restart::is_replaced(newest, &tasks, mode, view));
             is_over.then_some(Phase::Failed)
         };
         self.set(number, phase);
@@ -116,7 +124,7 @@ pub fn reconcile_replicated(
     remove_old_iterations(pass, service)?;
     let mut progress = JobProgress::default();
     for (key, tasks) in slot::slots(pass.tx, &service.id, mode) {
-        progress.note(service, mode, &key, tasks);
+        progress.note(service, mode, &key, tasks, pass.tx);
     }
     progress.fill(service, mode, pass)?;
     Ok(progress)
@@ -161,7 +169,7 @@ pub fn reconcile_slot(
     tasks.retain(|task| is_current(task, service));
     // The node's old tasks must stop first.
     if is_ready
-        && !is_served(&tasks)
+        && !is_served(&tasks, pass.tx)
         && tasks.iter().all(|task| slot::is_over(task))
         && global::takes_tasks(node, service)
         && !pass.is_full_for_tasks()
@@ -174,11 +182,11 @@ pub fn reconcile_slot(
 
 /// Whether the tasks of an iteration on a node are active, have completed or were given up. Tasks that were
 /// stopped because the node was unavailable do not count.
-fn is_served(tasks: &Tasks) -> bool {
+fn is_served(tasks: &Tasks, view: &View) -> bool {
     let does =
         |task: &Arc<Task>| slot::is_live(task) || task.observed_state() == TaskState::Complete;
     let given_up = |newest: &Arc<Task>| {
-        slot::ended_by_itself(newest) && !restart::is_due(newest, tasks, Mode::GlobalJob)
+        slot::ended_by_itself(newest) && !restart::is_replaced(newest, tasks, Mode::GlobalJob, view)
     };
     tasks.iter().any(does) || tasks.last().is_some_and(given_up)
 }

@@ -28,6 +28,7 @@ mod replacements;
 mod replicated;
 pub mod restart;
 mod room;
+pub mod scheduled;
 pub mod service;
 pub mod slot;
 mod slot_reconciler;

@@ -14,6 +14,7 @@ use skep_objects::swarmkit::{
 use skep_objects::timestamp::{duration, system_time, unix_nanos};
 use skep_store::{TxError, View};
 
+use super::scheduled::is_scheduled;
 use super::service::{self, Mode};
 use super::slot::{self, SlotKey, Tasks};
 use crate::clock::{Moment, MonotonicTime};
@@ -88,7 +89,13 @@ fn delay(policy: Option<&RestartPolicy>) -> Duration {
         .map_or(DEFAULT_DELAY, duration)
 }
 
-/// Whether a stopped task is replaced. `tasks` are those of its slot, oldest first.
+/// Whether a stopped task is replaced. That of a scheduled job needs a limit, or a run that fails would never end.
+pub(super) fn is_replaced(task: &Task, tasks: &Tasks, mode: Mode, view: &View) -> bool {
+    is_due(task, tasks, mode)
+        && (policy(task).is_some_and(|it| it.max_attempts > 0) || !is_scheduled(task, view))
+}
+
+/// Whether its restart policy replaces a stopped task. `tasks` are those of its slot, oldest first.
 #[must_use]
 pub fn is_due(task: &Task, tasks: &Tasks, mode: Mode) -> bool {
     let policy = policy(task);
@@ -102,8 +109,7 @@ pub fn is_due(task: &Task, tasks: &Tasks, mode: Mode) -> bool {
     }
     let max_attempts = policy.map_or(0, |policy| policy.max_attempts);
     if max_attempts == 0 {
-        // Without a limit, a run that fails would never end.
-        return !skep_objects::jobs::is_scheduled(task);
+        return true;
     }
     let window = policy
         .and_then(|policy| policy.window.as_ref())
@@ -161,7 +167,7 @@ pub fn restart(
     }
     let slot = slot::slot_of(pass.tx, task, mode);
     stop(pass, &task.id)?;
-    if !is_due(task, &slot, mode) {
+    if !is_replaced(task, &slot, mode, pass.tx) {
         return Ok(None);
     }
     // The delay slows down tasks that fail. A task that lost its node did not fail.

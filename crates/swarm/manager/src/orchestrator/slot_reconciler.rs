@@ -158,7 +158,7 @@ impl Orchestrator {
         };
         for (key, _) in slots {
             let tasks = slot::tasks_at(pass.tx, &service.id, key);
-            job.note(service, mode, key, tasks);
+            job.note(service, mode, key, tasks, pass.tx);
         }
         job.fill(service, mode, pass)?;
         Ok(true)
