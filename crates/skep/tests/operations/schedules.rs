@@ -92,6 +92,13 @@ fn runs_never_overlap(host: &Host) {
             docker service update --force {name}; until [ -e {name} ]; do sleep 0.1; done; sleep 1; docker service update --force {name}"
         )).ok();
         await_results(host, name, &during);
+        if name == "replace" {
+            await_text(
+                host,
+                "skep swarm doctor",
+                "The last run of replace did not finish",
+            );
+        }
         sh(host, &format!("echo >{name}")).ok();
         await_results(host, name, &after);
     }

@@ -159,6 +159,14 @@ pub fn problems(view: &View, service: &Service) -> Vec<Problem> {
             format!("A scheduled run of {name} was skipped"),
             &run.message,
         ));
+    } else if state
+        .history
+        .0
+        .first()
+        .is_some_and(|it| it.result == RunResult::Replaced)
+    {
+        let text = format!("The last run of {name} did not finish");
+        found.push(problem(Level::Odd, "schedule", text, "it was replaced"));
     }
     let query = labels_of(service.spec.as_ref()).get("swarm.cronjob.query-registry");
     if query.is_some_and(|it| it == "true") && reads_cronjob_labels(view) {
