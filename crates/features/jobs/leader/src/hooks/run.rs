@@ -57,6 +57,14 @@ pub(super) fn start(tx: &mut Tx, id: &str, state: &mut HookState) -> Result<()> 
     Ok(())
 }
 
+/// No client waits for this error, so it is recorded.
+fn start_next(tx: &mut Tx, id: &str, state: &mut HookState) {
+    if let Err(error) = start(tx, id, state) {
+        state.pending = None;
+        state.failure = Some(format!("the pre-deploy hook cannot start: {error}"));
+    }
+}
+
 /// `logs` has the last lines of tasks that an earlier step has asked for.
 pub fn advance(
     tx: &mut Tx,
@@ -125,6 +133,10 @@ pub fn advance(
                 failure,
                 &log.unwrap_or_default(),
             )?;
+        } else if state.pending.is_some() {
+            // It was accepted between the removal of the lost task and this step.
+            start_next(tx, &service.id, &mut state);
+            announce(tx, &service.id, &mut state)?;
         }
     }
     save(tx, &service.id, &state)
@@ -167,10 +179,7 @@ fn conclude(
         .history
         .add(run.finish(result, message.trim_end(), tx.now().seconds));
     if job.is_outdated {
-        if let Err(error) = start(tx, &service.id, state) {
-            state.pending = None;
-            state.failure = Some(format!("the pre-deploy hook cannot start: {error}"));
-        }
+        start_next(tx, &service.id, state);
     } else if let Some(PendingSpec(spec)) = state.pending.take() {
         if failure.is_some() {
             state.failure = Some(format!("the pre-deploy hook {}", message.trim_end()));
