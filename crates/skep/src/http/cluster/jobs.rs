@@ -176,7 +176,7 @@ fn volume_warnings(volumes: &[String], place: &str) -> Vec<String> {
 }
 
 /// Any manager may become the leader, and an older one would ignore the feature.
-fn require_support(call: &Call, feature: &str) -> Result<()> {
+pub(super) fn require_support(call: &Call, feature: &str) -> Result<()> {
     let view = call.api.swarm.view()?;
     let mut older = view
         .nodes()

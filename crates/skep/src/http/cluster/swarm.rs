@@ -1,6 +1,7 @@
 //! `/swarm/*`: the swarm itself, and this node's membership.
 
 use http::StatusCode;
+use skep_objects::SCHEDULE_LABELS_LABEL;
 use skep_objects::api::swarm::{InitRequest, JoinRequest, SwarmSpec, UnlockKey};
 use skep_objects::labels::Kind;
 use skep_objects::swarmkit as proto;
@@ -74,6 +75,19 @@ async fn update(mut call: Call) -> Result<Response> {
     let cluster = lookup::cluster(&manager).await?;
     // The body is the whole spec: what it leaves out goes back to its default.
     let spec = swarm::to_spec(spec, swarm::default_spec())?;
+    let schedule_labels = |spec: &proto::ClusterSpec| {
+        spec.annotations
+            .as_ref()?
+            .labels
+            .get(SCHEDULE_LABELS_LABEL)
+            .cloned()
+    };
+    let wanted = schedule_labels(&spec);
+    if wanted.as_deref() == Some("swarm-cronjob")
+        && wanted != cluster.spec.as_ref().and_then(schedule_labels)
+    {
+        super::jobs::require_support(&call, "schedules")?;
+    }
     let request = proto::UpdateClusterRequest {
         cluster_id: cluster.id,
         cluster_version: Some(proto::Version { index }),
