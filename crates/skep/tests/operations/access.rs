@@ -89,6 +89,10 @@ fn a_one_off_task_is_attached_and_then_removed(host: &Host) {
     );
     assert_has(&sh(host, &in_terminal).ok(), "40 132");
     assert_eq!(sh(host, "skep service run web missing").code, 127);
+    assert_has(
+        &sh(host, "skep service run --entrypoint '' web").refused(),
+        "no command specified",
+    );
     assert_eq!(sh(host, "skep service ls --format {{.Name}}").ok(), "web");
     sh(host, &format!("{PROGRAM} service run web sh -c 'touch /out/runs; sleep 999' & until [ -e runs ]; do sleep 0.1; done; kill -9 $!")).ok();
     await_text(host, "skep service ls -q | wc -l", "1");

@@ -77,6 +77,9 @@ pub async fn run(mut call: Call, id: &str) -> Result<Response> {
         format!("ran a one-off task of the service {}", service.name()),
     );
     require_support(&call, "one-off tasks")?;
+    if request.cmd.is_empty() && request.entrypoint.as_ref().is_some_and(Vec::is_empty) {
+        return Err(ApiError::invalid("no command specified"));
+    }
     let mut wanted = service.spec.clone().unwrap_or_default();
     let (node, purpose) = (request.node.clone(), Purpose::Run(request.console_size));
     let container = wanted.task.as_mut().and_then(|it| it.container_spec_mut());
