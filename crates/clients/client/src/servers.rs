@@ -86,7 +86,7 @@ async fn probe(url: &str, node: &str, is_only_one: bool) -> Result<bool, CliErro
             }
             (Some(""), Some("locked" | "pending" | "error")) => Ok(false),
             _ => Err(CliError::new(format!(
-                "{url}: it is no longer the node {node}. For a context of its present swarm: skep swarm init {url}"
+                "{url}: it is no longer the node {node}. For a context of its present swarm: skep swarm init --context-name NAME {url}"
             ))),
         }
     };

@@ -43,6 +43,11 @@ pub(super) async fn init(
     let facts = install::ensure_daemon(&server, matches).await?;
     let client = server.client();
     let state = client.get("/info").await?["Swarm"].take();
+    // A swarm without a quorum cannot list its nodes.
+    if !stored.servers().iter().any(|it| state["NodeID"] == it.node) {
+        let nodes = client.get("/nodes").await.unwrap_or_default();
+        swarm_context::check_same_swarm(&stored, &server, &nodes)?;
+    }
     if state["ControlAvailable"] == true && request["ForceNewCluster"] != true {
         server.report("it is a manager already, and its swarm's settings are kept");
     } else {

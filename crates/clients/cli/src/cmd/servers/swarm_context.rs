@@ -34,6 +34,22 @@ pub(super) fn for_first_server(
     }
 }
 
+/// A server that was reinstalled must not take the context from the rest of its former swarm. `nodes` are those of its
+/// present one.
+pub(super) fn check_same_swarm(
+    stored: &StoredContext,
+    server: &Server,
+    nodes: &Value,
+) -> Result<(), CliError> {
+    let known = stored.servers();
+    let mut nodes = nodes.as_array().into_iter().flatten();
+    if known.len() <= 1 || nodes.any(|node| known.iter().any(|it| node["ID"] == it.node)) {
+        return Ok(());
+    }
+    Err(server.error(&format!(
+"it is not a manager of the swarm of the context {:?}. Add it with `skep node add --manager`, or name a new context with --context-name", stored.name)))
+}
+
 pub(super) async fn record(
     managers: &Context,
     stored: &mut StoredContext,
