@@ -14,6 +14,7 @@ pub(super) use self::server::Server;
 pub(super) use self::swarm_context::refresh_context;
 use super::doctor;
 use super::objects::text;
+use super::swarm::unlock::print_unlock_key;
 use crate::context::Context;
 use crate::error::CliError;
 use crate::grammar::{Arity, Command, Matches, command};
@@ -63,13 +64,17 @@ pub(super) async fn init(
             .await
             .map_err(|it| server.error(it.reason()))?;
     }
+    let remote = context.with_client(server.client());
+    // Before any step that may fail: the next restart needs the key.
+    if matches.flag("autolock") {
+        print_unlock_key(&remote).await?;
+    }
     let node = await_ready(&client, &server, true).await?;
     let rules = public_ports(
         &client.get("/swarm").await?,
         text(&node, "/ManagerStatus/Addr"),
     );
     install::open_ports(&server, &facts, text(&node, "/Status/Addr"), &rules).await?;
-    let remote = context.with_client(client);
     swarm_context::record(&remote, &mut stored, &server, &node, facts.has_firewall()).await?;
     swarm_context::activate(context, &stored)?;
     Ok(remote)

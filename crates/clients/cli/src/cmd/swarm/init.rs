@@ -36,9 +36,6 @@ pub(super) async fn init(context: &Context, matches: &Matches) -> Result<(), Cli
     });
     if !matches.args().is_empty() {
         let remote = servers::init(context, matches, body).await?;
-        if matches.flag("autolock") {
-            print_unlock_key(&remote).await?;
-        }
         return servers::run_doctor(&remote).await;
     }
     if let Some(flag) = ["beside-docker", "context-name", "program"]

@@ -4,7 +4,7 @@ mod ca;
 mod init;
 mod rotation;
 mod spec;
-mod unlock;
+pub(super) mod unlock;
 
 use serde_json::{Value, json};
 use skep_client::url;

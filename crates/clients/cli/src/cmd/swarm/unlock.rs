@@ -50,7 +50,7 @@ pub(super) async fn unlock_key(context: &Context, matches: &Matches) -> Result<(
     print_unlock_key(context).await
 }
 
-pub(super) async fn print_unlock_key(context: &Context) -> Result<(), CliError> {
+pub(in crate::cmd) async fn print_unlock_key(context: &Context) -> Result<(), CliError> {
     let answer = context.client.get("/swarm/unlockkey").await?;
     println!(
         "To unlock a swarm manager after it restarts, run the `{} swarm unlock`\ncommand and provide the following key:\n\n    {}\n\nRemember to store this key in a password manager, since without it you\nwill not be able to restart the manager.",
