@@ -24,7 +24,7 @@ pub(super) async fn run(context: &Context, matches: &Matches) -> Result<(), CliE
     let facts = ensure_daemon(&server, matches).await?;
     let state = server.client().get("/info").await?["Swarm"].take();
     if nodes.iter().any(|it| it["ID"] == state["NodeID"]) {
-        server.report("it is a node of this swarm already");
+        server.report("it is a node of this swarm already, and its addresses are kept");
     } else if state["LocalNodeState"] == "inactive" {
         join(&server, matches, &swarm, nodes).await?;
     } else {
