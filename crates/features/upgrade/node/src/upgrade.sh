@@ -67,6 +67,8 @@ kind_of() {
 stage() {
     file=$dir/file-$1
     rm -f "$dir/staged" "$program.new"
+    # Half a program may have filled the disk.
+    trap '[ -e "$dir/staged" ] || rm -f "$program.new"' EXIT
     [ -n "$unit" ] || [ -z "${SKEP_NEEDS_SYSTEMD:-}" ] || fail "systemd does not run its daemon: upgrade it by hand"
     [ "$(digest_of "$file")" = "$1" ] || fail "the file does not have the digest $1"
     kind=$(kind_of "$file")

@@ -185,21 +185,28 @@ impl Upgrader {
         Ok(())
     }
 
-    async fn prepare(&self) -> Result<()> {
+    /// Returns the script's path. It is written before any other file, so that it can remove them from a full disk.
+    async fn prepare(&self) -> Result<PathBuf> {
         if self.outcome().phase == Phase::Installing {
             return Err(UpgradeError::Busy);
         }
-        Ok(tokio::fs::DirBuilder::new()
+        tokio::fs::DirBuilder::new()
             .recursive(true)
             .mode(0o700)
             .create(&self.dir)
-            .await?)
+            .await?;
+        let script = self.dir.join("upgrade.sh");
+        if !tokio::fs::read(&script)
+            .await
+            .is_ok_and(|it| it == SCRIPT.as_bytes())
+        {
+            skep_files::replace(&script, SCRIPT.as_bytes(), 0o600, Durability::Cached)?;
+        }
+        Ok(script)
     }
 
     async fn run(&self, args: &[&str], streams: fn() -> Stdio) -> Result<String> {
-        self.prepare().await?;
-        let script = self.dir.join("upgrade.sh");
-        skep_files::replace(&script, SCRIPT.as_bytes(), 0o600, Durability::Cached)?;
+        let script = self.prepare().await?;
         let mut command = Command::new("/bin/sh");
         command
             .arg(script)
