@@ -9,12 +9,14 @@ use skep_upgrade::{Outcome, Phase, SCRIPT, Status, digest_of};
 use tokio::sync::OnceCell;
 use tokio_util::io::ReaderStream;
 
-use super::requests::timed;
+use super::requests::{timed, within};
 use crate::cmd::servers::Server;
 use crate::context::Context;
 use crate::error::{CliError, io_text};
 use crate::output::bytes_decimal;
 
+/// Longer than the daemon's limits for receiving and checking a file.
+const STAGE_TIMEOUT: Duration = Duration::from_secs(40 * 60);
 const CHUNK_BYTES: usize = 256 << 10;
 
 /// A program or package on this machine.
@@ -189,6 +191,10 @@ impl Node {
     }
 
     async fn stage(&self, manager: &Client, file: &File) -> Result<String, CliError> {
+        within(STAGE_TIMEOUT, self.send_and_check(manager, file)).await
+    }
+
+    async fn send_and_check(&self, manager: &Client, file: &File) -> Result<String, CliError> {
         let digest = &file.digest;
         if *digest == self.before.digest {
             return Ok(digest.clone());

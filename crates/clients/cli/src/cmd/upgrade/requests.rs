@@ -13,7 +13,14 @@ pub(super) const POLL_PAUSE: Duration = Duration::from_millis(500);
 pub(super) async fn timed<T>(
     request: impl Future<Output = Result<T, CliError>>,
 ) -> Result<T, CliError> {
-    let answer = tokio::time::timeout(REQUEST_TIMEOUT, request).await;
+    within(REQUEST_TIMEOUT, request).await
+}
+
+pub(super) async fn within<T>(
+    timeout: Duration,
+    request: impl Future<Output = Result<T, CliError>>,
+) -> Result<T, CliError> {
+    let answer = tokio::time::timeout(timeout, request).await;
     answer.unwrap_or_else(|_| Err(CliError::new("the request timed out")))
 }
 
