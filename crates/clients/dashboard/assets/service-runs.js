@@ -31,9 +31,9 @@ const duration = ({ Started, Finished }) => (Started && Finished ? durationText(
 
 /** @param {any} service */
 export function runsTab(service) {
-  /** @type {Runs | null} */
-  const found = recentGet(`/services/${service.ID}/runs`, "", POLL_SECONDS).data;
-  if (!found) return emptyMessage("Loading…");
+  const { data, placeholder } = recentGet(`/services/${service.ID}/runs`, "", POLL_SECONDS);
+  if (!data) return emptyMessage(placeholder);
+  const found = /** @type {Runs} */ (data);
   const hook = found.Runs.find((run) => run.Trigger === "pre-deploy");
   const output = hook?.Message.split("\n").slice(1).join("\n");
   return [
