@@ -1,4 +1,4 @@
-//! The audit log: who changed what. Each entry is a JSON line in a file on this manager, and is also logged.
+//! The audit log: who changed what. Each entry is a JSON line in a file on this manager.
 
 use std::fs::File;
 use std::io::{Read as _, Seek as _, SeekFrom, Write as _};

@@ -172,7 +172,8 @@ pub(crate) fn of_service(view: &View, id: &str) -> Vec<String> {
         .collect()
 }
 
-/// Removes the job of a `service run` that has ended or found no node. It is left if its manager has failed.
+/// Removes the job of a `service run` that has ended or found no node. Such a job remains only if the manager that
+/// served its client has failed.
 pub(crate) fn remove_if_abandoned(tx: &mut Tx, job: &Service, step: &mut Step) -> Result<()> {
     let task = tx.tasks_by_service(&job.id).next().cloned();
     if task
