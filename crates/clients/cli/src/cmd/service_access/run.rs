@@ -113,8 +113,13 @@ async fn await_container(context: &Context, job: &str) -> Result<Value, CliError
             _ => Duration::ZERO,
         };
         if begun.elapsed() >= timeout {
+            let advice = if error.contains("scheduling constraints") {
+                "\nBesides the service's constraints, it needs the node of its local volumes, and cannot use nodes with dockerd or an older skep."
+            } else {
+                ""
+            };
             return Err(failure(format!(
-                "the task did not start: {}",
+                "the task did not start: {}{advice}",
                 if error.is_empty() { state } else { error }
             )));
         }

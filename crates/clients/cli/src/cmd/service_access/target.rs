@@ -75,9 +75,15 @@ async fn reach(context: &Context, task: &Value) -> Result<Target, CliError> {
         "/containers/{}/json",
         escape(text(task, "/Status/ContainerStatus/ContainerID"))
     );
+    let is_current = node["Description"]["Engine"]["Labels"][OPERATIONS_LABEL] == "true";
     let container = engine.client.get(&path).await.map_err(|error| {
+        let advice = if is_current {
+            ""
+        } else {
+            "\nIf that node runs dockerd, use `docker exec` or `docker cp` there."
+        };
         CliError::new(format!(
-            "the task on {} is not available: {}",
+            "the task on {} is not available: {}{advice}",
             text(&node, "/Description/Hostname"),
             error.reason()
         ))
@@ -85,6 +91,6 @@ async fn reach(context: &Context, task: &Value) -> Result<Target, CliError> {
     Ok(Target {
         engine,
         container: text(&container, "/Name").trim_start_matches('/').to_owned(),
-        sends_end_frame: node["Description"]["Engine"]["Labels"][OPERATIONS_LABEL] == "true",
+        sends_end_frame: is_current,
     })
 }
