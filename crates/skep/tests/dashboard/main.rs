@@ -139,6 +139,7 @@ fn problems_are_shown_in_a_browser() {
     problems::newer_image(&browser, &site);
     problems::load(&browser, &site);
     runs::of_a_job_with_a_hook(&browser, &site);
+    runs::of_an_upgrade(&browser, &site);
     problems::a_late_answer(&browser, manager);
     problems::a_worker_shows_no_swarm(&browser, worker);
     problems::a_manager_that_stops(&browser, manager, worker);

@@ -1,4 +1,4 @@
-//! The schedule and the hooks of a service.
+//! The schedule and the hooks of a service, and the progress of an upgrade.
 
 use skep_testkit::Site;
 
@@ -28,4 +28,18 @@ pub fn of_a_job_with_a_hook(browser: &Browser, site: &Site) {
     browser.click("Close");
     manager.docker(&["service", "rm", "report"]).ok();
     browser.click("Swarm");
+}
+
+pub fn of_an_upgrade(browser: &Browser, site: &Site) {
+    let manager = &site.cluster.hosts[0];
+    let label = "skep.upgrade.progress=node 2 of 3";
+    manager
+        .docker_with_input(
+            &["config", "create", "-l", label, "skep-upgrade", "-"],
+            b"lock",
+        )
+        .ok();
+    browser.see("The swarm is being upgraded");
+    browser.see("node 2 of 3");
+    manager.docker(&["config", "rm", "skep-upgrade"]).ok();
 }
