@@ -12,6 +12,7 @@ mod load;
 pub mod own_disk;
 mod registry;
 mod site;
+pub mod ssh;
 mod wait;
 
 pub use bucket::Bucket;

@@ -1,6 +1,6 @@
-//! A context that lists several managers. A script stands in for `ssh`.
+//! Setup over SSH, and its context of several managers. A script stands in for `ssh`.
 
-use skep_testkit::Cluster;
+use skep_testkit::{Cluster, Lab, LabSpec, ssh};
 
 use super::{PROGRAM, assert_has, sh};
 
@@ -18,16 +18,55 @@ pub fn the_first_manager_that_answers_is_used(cluster: &Cluster) {
             .ok();
         format!(r#"{{"Url":"ssh://{host}","Node":"{id}","IsManager":true,"HasFirewall":false}}"#)
     });
+    let path = ssh::install(cluster.dir(), PROGRAM.as_ref()).unwrap();
     let script = format!(
-        r#"mkdir bin; echo 'while [ "$1" != -- ]; do shift; done; exec {PROGRAM} -H unix://$PWD/../$2/skep.sock system dial-stdio' >bin/ssh
-        sed -i '1i #!/bin/sh' bin/ssh; chmod +x bin/ssh
+        r#"{path}
         skep context create all --docker host=ssh://off/run/skep/skep.sock >/dev/null
         sed -i 's|"Metadata":{{[^}}]*|"Metadata":{{"Servers":[{}]|' $DOCKER_CONFIG/contexts/meta/*/meta.json
         docker context inspect all >/dev/null
-        PATH=$PWD/bin:$PATH skep --context all info --format '{{{{.Name}}}}'"#,
+        skep --context all info --format '{{{{.Name}}}}'"#,
         servers.join(",")
     );
     let output = sh(&cluster.hosts[0], &script);
     assert_has(&output.stderr, "Using the manager ssh://host2");
     assert_eq!(output.ok(), "host2");
+}
+
+#[test]
+fn setup_prints_the_unlock_key_and_keeps_the_context_of_another_swarm() {
+    let mut lab = Lab::new(&LabSpec::new(PROGRAM, 2)).unwrap();
+    lab.hosts.iter_mut().for_each(|it| it.start().unwrap());
+    let path = ssh::install(lab.dir(), PROGRAM.as_ref()).unwrap();
+    let first = &lab.hosts[0];
+    let run = |line: &str| sh(first, &format!("{path}; unset DOCKER_HOST; {line}"));
+    let init = format!(
+        "skep swarm init --advertise-addr {} ssh://host1",
+        first.address
+    );
+    let created = run(&format!("{init} --autolock")).ok();
+    let (before_context, _) = created.split_once("Current context").unwrap();
+    assert_has(before_context, &run("skep swarm unlock-key -q").ok());
+    assert_has(
+        &run("skep node add ssh://host2").ok(),
+        "it is the worker host2",
+    );
+    assert_has(
+        &run("skep node add ssh://host2").ok(),
+        "its addresses are kept",
+    );
+    assert_has(&run(&init).ok(), "it is a manager already");
+
+    let context = run("skep context inspect").ok();
+    first.docker(&["swarm", "leave", "--force"]).ok();
+    assert_has(
+        &run(&init).refused(),
+        "it is not a manager of the swarm of the context",
+    );
+    assert_eq!(run("skep context inspect").ok(), context);
+    assert_eq!(
+        first
+            .docker(&["info", "-f", "{{.Swarm.LocalNodeState}}"])
+            .ok(),
+        "inactive"
+    );
 }

@@ -1,0 +1,33 @@
+//! A stand-in for `ssh`, by which `ssh://host2` reaches that host of a lab as a server with skep installed and no firewall.
+
+use std::fs;
+use std::os::unix::fs::PermissionsExt as _;
+use std::path::Path;
+
+use anyhow::Result;
+
+/// The hosts share one file system, so it replaces the paths in the command.
+const SSH: &str = r#"while [ "$1" != -- ]; do shift; done
+socket=$(dirname "$0")/../$2/skep.sock
+shift 2
+exec sh -c "$(printf %s "$*" | sed "s|/run/skep/skep.sock|$socket|g; s|/run/systemd/system|/|")""#;
+
+/// Writes the programs to a folder of the lab. Returns the line of a shell script that puts them on the search path.
+///
+/// # Errors
+/// The folder cannot be written.
+pub fn install(lab: &Path, skep: &Path) -> Result<String> {
+    let dir = lab.join("ssh");
+    fs::create_dir_all(&dir)?;
+    let skep = format!("exec {} \"$@\"", skep.display());
+    for (name, script) in [
+        ("ssh", SSH),
+        ("skep", &skep),
+        ("systemctl", "[ $1 != is-active ]"),
+        ("ufw", "false"),
+    ] {
+        fs::write(dir.join(name), format!("#!/bin/sh\n{script}\n"))?;
+        fs::set_permissions(dir.join(name), fs::Permissions::from_mode(0o755))?;
+    }
+    Ok(format!("export PATH={}:$PATH", dir.display()))
+}
