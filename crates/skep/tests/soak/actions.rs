@@ -47,6 +47,10 @@ pub fn run(site: &mut Site, action: Action, client: Client) {
             set_role(site, Client::Skep(0), index, true);
         }
         Action::Rejoin(index) => rejoin(site, index),
+        Action::RejoinOverSsh(index) => {
+            remove_node(site, index);
+            operations::add_node(site, index, if manager == index { 0 } else { manager });
+        }
         Action::RotateCa => drop(site.run(client, "swarm ca --rotate --quiet").ok()),
         Action::BackUp(index) => backups::make(site, index),
         Action::Restore(index) => backups::check_manual(site, site.host(index)),
@@ -154,7 +158,7 @@ fn set_role(site: &Site, client: Client, index: usize, is_manager: bool) {
 }
 
 /// In the order that the manual gives.
-fn rejoin(site: &Site, index: usize) {
+fn remove_node(site: &Site, index: usize) {
     let (client, host) = (Client::Docker(0), site.host(index));
     drain(site, client, index);
     if index < MANAGERS {
@@ -165,6 +169,11 @@ fn rejoin(site: &Site, index: usize) {
         let removed = site.run(client, &format!("node rm {}", host.name));
         (removed.code == 0).then_some(()).ok_or(removed.stderr)
     });
+}
+
+fn rejoin(site: &Site, index: usize) {
+    remove_node(site, index);
+    let (client, host) = (Client::Docker(0), site.host(index));
     let role = if index < MANAGERS {
         "manager"
     } else {

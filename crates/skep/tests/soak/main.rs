@@ -114,8 +114,8 @@ fn run(site: &mut Site, step: &Step) {
     }
     let lost_requests = site.probes.take_failures();
     match step {
-        // The first takes the service away, and the second a node with its ports.
-        Step::Action(Action::Redeploy | Action::Rejoin(_), _) => {}
+        // The first takes the service away, and the others a node with its ports.
+        Step::Action(Action::Redeploy | Action::Rejoin(_) | Action::RejoinOverSsh(_), _) => {}
         Step::Action(..) => assert!(
             lost_requests.is_empty(),
             "requests were lost: {lost_requests:#?}"

@@ -1,10 +1,10 @@
-//! Schedules, hooks, access to tasks, and upgrades of the whole swarm.
+//! Schedules, hooks, access to tasks, setup over SSH, and upgrades of the whole swarm.
 
 use std::fs;
 use std::time::Duration;
 
 use skep_testkit::database::IMAGE;
-use skep_testkit::{Host, Output, eventually, eventually_within};
+use skep_testkit::{Host, Output, eventually, eventually_within, ssh};
 use time::OffsetDateTime;
 
 use crate::schedule::Client;
@@ -99,6 +99,28 @@ pub fn reach_tasks(site: &Site, manager: usize) {
         );
         assert_eq!(sh(site, site.host(manager), &script).ok(), page);
     }
+}
+
+/// The command is repeated, which must keep the node.
+pub fn add_node(site: &Site, index: usize, manager: usize) {
+    let path = ssh::install(site.cluster.dir(), &site::program()).unwrap();
+    let (name, is_manager) = (&site.host(index).name, index < MANAGERS);
+    let add = format!("{path}; $skep node add --manager={is_manager} ssh://{name}");
+    let node = || get(site.host(manager), &format!("/nodes/{name}")).unwrap();
+    // Its exit code is that of the doctor, and the node's tasks and replicas may not be back yet.
+    let first = sh(site, site.host(manager), &add);
+    assert!(
+        first.stdout.contains("Running the doctor"),
+        "{}{}",
+        first.stdout,
+        first.stderr
+    );
+    let added = node();
+    assert_eq!(added["ManagerStatus"].is_object(), is_manager);
+    crate::invariants::await_service(site);
+    crate::invariants::await_quiet_doctor(site);
+    sh(site, site.host(manager), &add).ok();
+    assert_eq!(node()["ID"], added["ID"]);
 }
 
 pub fn upgrade_swarm(site: &mut Site, manager: usize) {

@@ -38,6 +38,8 @@ pub enum Action {
     DemoteAndPromote(usize),
     /// Removes a node from the swarm, and adds its host again.
     Rejoin(usize),
+    /// The same with `node add ssh://`.
+    RejoinOverSsh(usize),
     RotateCa,
     BackUp(usize),
     Restore(usize),
@@ -133,6 +135,10 @@ pub fn draw(seed: u64, count: u64, has_old_workers: bool) -> Vec<Step> {
     // It takes minutes, and the old release would need SSH.
     if count > 8 && !has_old_workers {
         operations.push(Step::Action(Action::UpgradeSwarm, client(rng)));
+    }
+    if count > 8 {
+        let action = Action::RejoinOverSsh(rng.random_range(1..HOSTS));
+        operations.push(Step::Action(action, client(rng)));
     }
     for step in operations {
         steps.insert(rng.random_range(0..=steps.len()), step);
