@@ -13,6 +13,7 @@ mod package;
 mod packages;
 mod peer;
 mod plugins;
+mod scripts;
 mod sim;
 mod soak;
 mod suite;
@@ -84,6 +85,7 @@ fn main() -> ExitCode {
 fn check() -> Result<()> {
     lint()?;
     dashboard::check()?;
+    scripts::check()?;
     dependencies::check()?;
     run(Command::new("cargo")
         .args(["doc", "--workspace", "--no-deps", "--quiet"])

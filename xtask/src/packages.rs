@@ -8,7 +8,7 @@ use anyhow::{Result, bail};
 use crate::run;
 
 /// A program that tests start, and the package that brings it.
-const NEEDED: [(&str, &str); 31] = [
+const NEEDED: [(&str, &str); 32] = [
     ("ip", "iproute2"),
     ("nft", "nftables"),
     ("curl", "curl"),
@@ -46,6 +46,8 @@ const NEEDED: [(&str, &str); 31] = [
     ("chromium", "chromium"),
     ("chromedriver", "chromium-driver"),
     ("tsc", "node-typescript"),
+    // The linter of shell scripts.
+    ("shellcheck", "shellcheck"),
 ];
 
 /// What programs for ARM64 are linked and run with.

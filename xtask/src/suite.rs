@@ -8,7 +8,7 @@ use std::process::{Command, Stdio};
 use anyhow::{Context as _, Result, anyhow, ensure};
 
 use crate::compiler::{self, Purpose};
-use crate::{FAKES, arm, cargo, dashboard, dependencies, install, run};
+use crate::{FAKES, arm, cargo, dashboard, dependencies, install, run, scripts};
 
 const WORKSPACE: [&str; 3] = ["--workspace", "--features", FAKES];
 /// The tests that start daemons, as a filter of nextest.
@@ -32,6 +32,7 @@ pub fn test(filter: &[String]) -> Result<()> {
     }
     cargo(&["fmt", "--all", "--check"])?;
     dashboard::check()?;
+    scripts::check()?;
     dependencies::check()?;
     if has_nextest {
         host_tests_first()?;
