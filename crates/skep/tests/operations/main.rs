@@ -4,6 +4,7 @@
 
 mod access;
 mod contexts;
+mod election;
 mod hooks;
 mod schedules;
 mod secret_variables;

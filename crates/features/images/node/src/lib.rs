@@ -3,7 +3,9 @@
 //! - `service`: answers nodes by the distribution API, and asks the managers who may have what.
 //! - `report`: tells the managers what is here.
 //! - `neighbours`: asks them who has what, for pulls of this host.
+//! - `leader`: repeats such requests during an election.
 
+mod leader;
 mod neighbours;
 mod report;
 mod service;

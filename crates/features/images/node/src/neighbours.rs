@@ -15,8 +15,6 @@ use tokio::time::timeout;
 
 use super::{ImageExchange, part_of};
 
-/// How long the managers may take, with an election and the nodes' reports to its winner. Then the registry is asked.
-const LOCATE_TIMEOUT: Duration = Duration::from_secs(6);
 /// How long it may take until the managers know of an image that was made here.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -31,25 +29,12 @@ impl ImageExchange {
         self.neighbour(self.locate_part(request).await?.holder?)
     }
 
-    /// Repeats the request during a change of leader: an image that was built in the swarm has no other source.
     async fn locate_part(&self, request: LocateRequest) -> Option<LocateResponse> {
-        let mut sessions = self.managers.subscribe();
-        let is_electing = || self.session_ended.lock().elapsed() < LOCATE_TIMEOUT;
-        let attempts = async {
-            while !self.is_dockerd.load(Ordering::Relaxed) {
-                let managers = sessions.borrow_and_update().clone();
-                if let Some(managers) = managers {
-                    if let Ok(answer) = ImagesClient::new(managers).locate(request.clone()).await {
-                        return Some(answer.into_inner());
-                    }
-                } else if !is_electing() {
-                    break;
-                }
-                sessions.changed().await.ok()?;
-            }
-            None
-        };
-        timeout(LOCATE_TIMEOUT, attempts).await.ok()?
+        self.ask_leader(
+            request,
+            |mut client, it| async move { client.locate(it).await },
+        )
+        .await
     }
 
     fn neighbour(&self, holder: PartHolder) -> Option<Neighbour> {

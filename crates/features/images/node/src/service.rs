@@ -15,7 +15,6 @@ use skep_image::{OWN_REGISTRY, PROOF_HEADER};
 use skep_objects::reference::Reference;
 use skep_objects::skep_v1::AdmitRequest;
 use skep_registry::{Access, Action, RegistryError, Response};
-use skep_rpc::{CALL_TIMEOUT, skep_v1::images_client::ImagesClient};
 use tokio::time::Instant;
 use tracing::debug;
 
@@ -85,16 +84,15 @@ impl ImageExchange {
         if known.is_some_and(|until| Instant::now() < until) {
             return true;
         }
-        let Some(managers) = self.managers.borrow().clone() else {
-            return false;
-        };
         let request = AdmitRequest {
             node_id: key.0.clone(),
             images: key.1.clone(),
         };
-        let mut client = ImagesClient::new(managers);
-        let asked = tokio::time::timeout(CALL_TIMEOUT, client.admit(request)).await;
-        let is_admitted = matches!(asked, Ok(Ok(answer)) if answer.get_ref().admitted);
+        let answer = self.ask_leader(
+            request,
+            |mut client, it| async move { client.admit(it).await },
+        );
+        let is_admitted = answer.await.is_some_and(|it| it.admitted);
         if is_admitted {
             let mut admitted = self.admitted.lock();
             if admitted.len() >= MAX_ADMITTED {

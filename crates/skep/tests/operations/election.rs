@@ -1,0 +1,31 @@
+//! A hook or a scheduled run is not repeated, so the pull of its image has to outlast an election.
+
+use skep_testkit::{Cluster, images};
+
+use super::{PROGRAM, assert_has, sh};
+
+/// No registry has it.
+const IMAGE: &str = "127.0.0.1:1/built:1";
+
+#[test]
+fn a_node_serves_an_image_that_is_requested_during_an_election() {
+    let cluster = Cluster::standard().start(PROGRAM).unwrap();
+    let (source, target) = (&cluster.hosts[3], &cluster.hosts[4]);
+    source
+        .docker_with_input(&["import", "-", IMAGE], &images::busybox().unwrap())
+        .ok();
+    let leader = cluster.leader().unwrap();
+    let [leader, follower, paused] =
+        [leader, (leader + 1) % 3, 3].map(|it| cluster.hosts[it].pid().unwrap());
+    // The source reads the request only when there is no quorum.
+    let script = format!(
+        "kill -STOP {paused}; trap 'kill -CONT {paused} {follower}' EXIT
+        docker pull {IMAGE} &
+        timeout 20 sh -c 'until ss -Ht dst {}:7946 | grep -q ESTAB; do sleep 0.01; done'
+        kill -STOP {follower}; kill -KILL {leader}; sleep 0.2
+        kill -CONT {paused}; sleep 0.5
+        kill -CONT {follower}; wait $!",
+        source.address
+    );
+    assert_has(&sh(target, &script).ok(), "from node host4");
+}
