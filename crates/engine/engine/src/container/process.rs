@@ -13,13 +13,14 @@ use crate::error::{EngineError, Result};
 use crate::signal;
 
 impl Container {
-    /// Sends a signal and publishes an event. If the shim does not answer, the signal is sent without
-    /// it.
-    pub(super) async fn signal(&self, signal: i32) -> Result<(), ShimConnectionError> {
+    /// Sends a signal to the run after `exits` earlier ones, and publishes an event. If the shim does not answer, the
+    /// signal is sent without it.
+    pub(super) async fn signal(&self, signal: i32, exits: u64) -> Result<(), ShimConnectionError> {
         let connection = match ShimConnection::open(&self.bundle).await {
             Err(ShimConnectionError::Silent) => None,
             connection => Some(connection?),
         };
+        self.check_same_run(exits)?;
         if signal == signal::KILL {
             self.live().kills += 1;
             if self.state().paused {
@@ -37,7 +38,7 @@ impl Container {
             None => Err(ShimConnectionError::Silent),
         };
         match sent {
-            Err(ShimConnectionError::Silent) => self.signal_without_shim(signal).await?,
+            Err(ShimConnectionError::Silent) => self.signal_without_shim(signal, exits).await?,
             sent => drop(sent?),
         }
         self.publish_event(
@@ -48,7 +49,12 @@ impl Container {
     }
 
     /// Sends the signal without the shim, and resumes the shim in case it was stopped.
-    pub(crate) async fn signal_without_shim(&self, signal: i32) -> Result<(), ShimConnectionError> {
+    pub(crate) async fn signal_without_shim(
+        &self,
+        signal: i32,
+        exits: u64,
+    ) -> Result<(), ShimConnectionError> {
+        self.check_same_run(exits)?;
         let bundle = self.bundle.clone();
         let send = move || {
             let state = skep_runtime::shim::ShimState::load(&bundle).ok().flatten();
@@ -58,6 +64,16 @@ impl Container {
         match blocking(send).await {
             Ok(true) => Ok(()),
             Ok(false) | Err(_) => Err(ShimConnectionError::Silent),
+        }
+    }
+
+    /// The shim of the next run has the same socket, and must not get a signal that was meant for this one.
+    fn check_same_run(&self, exits: u64) -> Result<(), ShimConnectionError> {
+        match self.state().exits == exits {
+            true => Ok(()),
+            false => Err(ShimConnectionError::Disconnected(
+                "the container has exited".to_owned(),
+            )),
         }
     }
 

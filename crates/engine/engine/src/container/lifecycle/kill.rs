@@ -57,7 +57,7 @@ impl Lifecycle {
         if signal == signal::KILL || signal == own_stop_signal {
             container.note_state(|state| state.manually_stopped = true);
         }
-        let sent = container.signal(signal).await;
+        let sent = container.signal(signal, state.exits).await;
         sent.or_else(|error| if waited { Ok(()) } else { Err(error) })
             .map_err(|error| match error {
                 ShimConnectionError::Disconnected(_) | ShimConnectionError::Silent => {
@@ -131,7 +131,11 @@ impl Lifecycle {
         };
         let timeout = timeout.or(own_timeout);
         let timeout = timeout.unwrap_or(self.config.stop_timeout_seconds);
-        let exits = container.state().exits;
+        let state = container.state();
+        if !state.running {
+            return Ok(());
+        }
+        let exits = state.exits;
         container.note_state(|state| state.manually_stopped = true);
         if container.state().restarting {
             let _operation = container.operation.lock().await;
@@ -146,7 +150,7 @@ impl Lifecycle {
         if container.state().paused {
             let _ = container.thaw().await;
         }
-        let sent = container.signal(signal).await;
+        let sent = container.signal(signal, exits).await;
         let grace_period = match u64::try_from(timeout) {
             Ok(seconds) => Duration::from_secs(seconds),
             // -1 waits for ever.
@@ -167,11 +171,11 @@ impl Lifecycle {
         container: &Arc<Container>,
         exits: u64,
     ) -> Result<()> {
-        let _ = container.signal(signal::KILL).await;
+        let _ = container.signal(signal::KILL, exits).await;
         if container.wait_for_end(exits, KILL_TIMEOUT).await {
             return Ok(());
         }
-        let _ = container.signal_without_shim(signal::KILL).await;
+        let _ = container.signal_without_shim(signal::KILL, exits).await;
         if container.wait_for_end(exits, KILL_TIMEOUT).await {
             return Ok(());
         }
