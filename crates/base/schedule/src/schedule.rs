@@ -49,7 +49,7 @@ impl FromStr for Schedule {
             return Ok(Self::Every(pause));
         }
         let fields: Vec<&str> = expand_name(text).split_whitespace().collect();
-        let schedule = parse(&fields).filter(|_| fields.len() == 5);
+        let schedule = parse(&fields).filter(|it| fields.len() == 5 && it.is_ever_due());
         let schedule = schedule.map(Self::At);
         schedule.ok_or_else(|| InvalidSchedule(text.to_owned()))
     }
@@ -88,7 +88,7 @@ pub(crate) fn parse(fields: &[&str]) -> Option<Fields> {
         .build();
     let fields: Option<Vec<String>> = fields.iter().map(|field| normalize(field)).collect();
     let cron = parser.parse(&fields?.join(" ")).ok()?;
-    Some(Fields(Box::new(cron))).filter(Fields::is_ever_due)
+    Some(Fields(Box::new(cron)))
 }
 
 /// Checks that a field has only numbers, names, `*`, ranges, steps and lists. The parser's extensions (`L`, `W`, `#`,
@@ -115,7 +115,7 @@ fn normalize(field: &str) -> Option<String> {
 impl Fields {
     /// False for February 30. The parser searches day by day up to its last year, so this begins shortly before that:
     /// 28 years have every combination of date and weekday.
-    fn is_ever_due(&self) -> bool {
+    pub(crate) fn is_ever_due(&self) -> bool {
         let year = i16::try_from(croner::YEAR_UPPER_LIMIT - 30).unwrap_or(2000);
         let start = jiff::civil::date(year, 1, 1).at(0, 0, 0, 0);
         self.0.find_next_occurrence(&start, true).is_ok()

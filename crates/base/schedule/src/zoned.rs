@@ -8,6 +8,8 @@ use crate::schedule::{expand_name, parse, parse_pause};
 
 const SECOND: SignedDuration = SignedDuration::from_secs(1);
 const MAX_INTERVAL_SECONDS: i64 = 10 * 366 * 24 * 60 * 60;
+const SYNTAX: &str =
+    "must be a cron expression such as \"0 3 * * *\", a name such as @daily, or \"every 10m\"";
 
 /// All times are seconds since 1970.
 #[derive(Debug, Clone)]
@@ -39,8 +41,7 @@ impl ZonedSchedule {
                 format!("unknown time zone {name:?}: must be a name such as Europe/Berlin")
             })?,
         };
-        let rule = Rule::parse(text.trim())
-            .ok_or("must be a cron expression such as \"0 3 * * *\", a name such as @daily, or \"every 10m\"")?;
+        let rule = Rule::parse(text.trim())?;
         Ok(Self { rule, zone })
     }
 
@@ -92,22 +93,26 @@ impl ZonedSchedule {
 }
 
 impl Rule {
-    fn parse(text: &str) -> Option<Self> {
+    fn parse(text: &str) -> Result<Self, &'static str> {
         if let Some(length) = text.strip_prefix("every ").or(text.strip_prefix("@every ")) {
             let seconds = match length.trim().parse::<SignedDuration>() {
                 Ok(length) if length.subsec_nanos() == 0 => length.as_secs(),
-                _ => parse_pause(length.trim())?.whole_seconds(),
+                _ => parse_pause(length.trim()).ok_or(SYNTAX)?.whole_seconds(),
             };
             return (1..=MAX_INTERVAL_SECONDS)
                 .contains(&seconds)
-                .then_some(Self::Interval(seconds));
+                .then_some(Self::Interval(seconds))
+                .ok_or(SYNTAX);
         }
         let fields = expand_name(text).split_whitespace();
         let fields: Vec<&str> = fields.map(|it| if it == "?" { "*" } else { it }).collect();
-        let cron = parse(&fields)?.0;
-        Some(match fields[fields.len() - 4] {
-            "*" | "*/1" => Self::EveryHour(cron),
-            _ => Self::TimeOfDay(cron),
+        let cron = parse(&fields).ok_or(SYNTAX)?;
+        if !cron.is_ever_due() {
+            return Err("no date matches it");
+        }
+        Ok(match fields[fields.len() - 4] {
+            "*" | "*/1" => Self::EveryHour(cron.0),
+            _ => Self::TimeOfDay(cron.0),
         })
     }
 }
@@ -188,12 +193,15 @@ mod tests {
 
     #[test]
     fn what_is_never_due_is_refused() {
+        assert_eq!(
+            ZonedSchedule::parse("0 0 30 2 *", "").unwrap_err(),
+            "no date matches it"
+        );
         for text in [
             "",
             "every 0s",
             "every -5m",
             "every 1500ms",
-            "0 0 30 2 *",
             "* * * *",
             "61 * * * *",
             "TZ=Mars @daily",
