@@ -1,4 +1,4 @@
-//! A hook or a scheduled run is not repeated, so the pull of its image has to outlast an election.
+//! The pull of an image from another node outlasts an election.
 
 use skep_testkit::{Cluster, images};
 

@@ -6,6 +6,7 @@ mod access;
 mod contexts;
 mod election;
 mod hooks;
+mod rejections;
 mod schedules;
 mod secret_variables;
 mod upgrade;

@@ -34,6 +34,7 @@ mod problems;
 mod raft;
 mod records;
 pub mod registries;
+pub mod rejections;
 mod resource;
 mod retry;
 mod scheduler;

@@ -103,6 +103,9 @@ pub struct HookJob {
     pub is_outdated: bool,
     /// It counts as failed, but its node is down, so it may still run.
     pub is_lost: bool,
+    /// How many of its tasks were rejected and replaced.
+    #[serde(default)]
+    pub retries: usize,
 }
 
 impl Record for HookState {

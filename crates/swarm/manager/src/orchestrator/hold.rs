@@ -37,7 +37,7 @@ impl Hold {
         }
     }
 
-    /// For the transaction that removes the service.
+    /// Removes all reasons, as the transaction that removes the service must.
     pub fn clear(tx: &mut Tx, service: &str) -> Result<(), TxError> {
         Self::remove_named(tx, &format!("{PREFIX}{service}"))
     }

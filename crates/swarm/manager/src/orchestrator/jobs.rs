@@ -130,7 +130,7 @@ pub fn reconcile_replicated(
     Ok(progress)
 }
 
-/// A one-off job never gets a second task, whatever happens to the first one or its node.
+/// The task of a one-off job is not replaced, whatever happens to it or its node.
 pub fn hold_if_one_off(pass: &mut Pass<'_>, service: &Service) -> Result<(), TxError> {
     let first = pass.tx.tasks_by_service(&service.id).next();
     match first.is_some_and(|it| has_service_label(it, ONE_OFF_LABEL)) {

@@ -11,10 +11,12 @@ use skep_objects::timestamp::unix_nanos;
 use skep_store::{Event, Object, TxError, View};
 
 use super::jobs;
+use super::scheduled::is_scheduled;
 use super::service::Mode;
 use super::slot;
 use crate::clock::{Moment, MonotonicTime};
 use crate::pass::{Pass, Stage};
+use crate::rejections::{MAX_ATTEMPTS, has_never_started};
 
 /// Tasks to keep for each slot if the cluster does not say.
 const DEFAULT_TASK_HISTORY: i64 = 5;
@@ -100,9 +102,16 @@ impl TaskReaper {
             .as_ref()
             .and_then(|spec| spec.task.as_ref()?.restart.as_ref())
             .map_or(0, |restart| restart.max_attempts);
-        let Some(keep) = history_limit(pass.tx, max_attempts) else {
+        let Some(mut keep) = history_limit(pass.tx, max_attempts) else {
             return Ok(());
         };
+        // Retries are counted from these tasks too.
+        if tasks
+            .iter()
+            .any(|it| has_never_started(it) && is_scheduled(it, pass.tx))
+        {
+            keep = keep.max(MAX_ATTEMPTS);
+        }
         if tasks.len() <= keep {
             return Ok(());
         }

@@ -19,6 +19,7 @@ use super::service::{self, Mode};
 use super::slot::{self, SlotKey, Tasks};
 use crate::clock::{Moment, MonotonicTime};
 use crate::pass::Pass;
+use crate::rejections::{MAX_ATTEMPTS, RETRY_DELAY, has_never_started};
 
 /// Delay of a policy that sets none.
 const DEFAULT_DELAY: Duration = Duration::from_secs(5);
@@ -91,8 +92,14 @@ fn delay(policy: Option<&RestartPolicy>) -> Duration {
 
 /// Whether a stopped task is replaced. That of a scheduled job needs a limit, or a run that fails would never end.
 pub(super) fn is_replaced(task: &Task, tasks: &Tasks, mode: Mode, view: &View) -> bool {
-    is_due(task, tasks, mode)
-        && (policy(task).is_some_and(|it| it.max_attempts > 0) || !is_scheduled(task, view))
+    if !is_scheduled(task, view) {
+        return is_due(task, tasks, mode);
+    }
+    let attempts = tasks
+        .iter()
+        .filter(|it| it.job_iteration == task.job_iteration);
+    has_never_started(task) && attempts.count() < MAX_ATTEMPTS
+        || policy(task).is_some_and(|it| it.max_attempts > 0) && is_due(task, tasks, mode)
 }
 
 /// Whether its restart policy replaces a stopped task. `tasks` are those of its slot, oldest first.
@@ -175,6 +182,8 @@ pub fn restart(
     let lost_its_node = !task.node_id.is_empty() && service::is_invalid(node.map(Arc::as_ref));
     let delay = if lost_its_node {
         Duration::ZERO
+    } else if has_never_started(task) && is_scheduled(task, pass.tx) {
+        delay(policy(task)).max(RETRY_DELAY)
     } else {
         delay(policy(task))
     };

@@ -36,6 +36,7 @@ use crate::clock::Moment;
 use crate::node_change;
 use crate::oversized;
 use crate::pass::{Pass, Stage};
+use crate::rejections::has_never_started;
 
 /// Service id and spec version. A task without a service is a group of its own.
 type GroupKey = (Text, u64);
@@ -194,15 +195,20 @@ impl Stage for Scheduler {
             new: Object::Task(new),
         } = event
             && !old.has_stopped()
-            && new.slot != 0
             && matches!(
                 new.observed_state(),
                 TaskState::Failed | TaskState::Rejected
             )
         {
-            let version = group_key(new).1;
-            self.cluster
-                .note_failure(&new.service_id, version, &new.node_id, now.monotonic);
+            let (service, version, node) = (&new.service_id, group_key(new).1, &new.node_id);
+            if new.job_iteration.is_some() && has_never_started(new) {
+                // A job may have too few attempts to reach the threshold.
+                self.cluster
+                    .mark_faulty(service, version, node, now.monotonic);
+            } else if new.slot != 0 {
+                self.cluster
+                    .note_failure(service, version, node, now.monotonic);
+            }
         }
         match event.object() {
             Some(Object::Task(task)) => match view.task(&task.id) {

@@ -19,7 +19,7 @@ fn history_follows_the_clusters_limit() {
 }
 
 /// Sets `--task-history-limit`.
-fn keep(sim: &Sim, limit: i64) {
+pub fn keep(sim: &Sim, limit: i64) {
     sim.write(|tx| {
         let id = tx.the_cluster().unwrap().id.clone();
         tx.edit_cluster(&id, |cluster| {

@@ -177,3 +177,61 @@ fn a_global_job_that_was_given_up_is_not_tried_again() {
     sim.advance(Duration::from_secs(60));
     assert_eq!(sim.tasks("job").len(), 2, "{:#?}", sim.summary());
 }
+
+fn scheduled(image: &str, mode: Mode) -> Service {
+    let mut job = job(image, mode);
+    let labels = &mut job
+        .spec
+        .as_mut()
+        .unwrap()
+        .annotations
+        .as_mut()
+        .unwrap()
+        .labels;
+    labels.insert(skep_objects::SCHEDULE_LABEL.to_owned(), "@daily".to_owned());
+    job
+}
+
+#[test]
+fn a_rejected_run_has_five_attempts_whatever_the_history_limit_and_the_leader() {
+    for case in 0..24 {
+        let mut sim = Sim::new(1);
+        crate::history::keep(&sim, case % 3 * 3);
+        let mode = if case % 2 == 0 {
+            replicated(1, 1)
+        } else {
+            Mode::GlobalJob(GlobalJob {})
+        };
+        sim.write(|tx| tx.create_service(scheduled("missing", mode)));
+        let mut seen = std::collections::BTreeSet::new();
+        for run in 1..=2 {
+            for second in 0..40 {
+                sim.advance(Duration::from_secs(1));
+                seen.extend(sim.tasks("job").iter().map(|it| it.id.clone()));
+                if second == case {
+                    sim.change_leader();
+                }
+            }
+            assert_eq!(seen.len(), 5 * run, "case {case}");
+            run_again(&sim);
+        }
+    }
+}
+
+#[test]
+fn a_run_that_a_manager_rejects_may_have_started_and_is_not_retried() {
+    let mut sim = Sim::new(2);
+    let mut job = scheduled("hangs", replicated(1, 1));
+    let task = job.spec.as_mut().unwrap().task.get_or_insert_default();
+    task.placement.get_or_insert_default().constraints = vec!["node.labels.a!=b".to_owned()];
+    sim.write(|tx| tx.create_service(job));
+    sim.settle();
+    sim.set_label(&sim.tasks("job")[0].node_id, "a", "b");
+    sim.advance(Duration::from_secs(60));
+    let states: Vec<_> = sim
+        .tasks("job")
+        .iter()
+        .map(|it| it.observed_state())
+        .collect();
+    assert_eq!(states, [TaskState::Rejected]);
+}

@@ -61,6 +61,7 @@ fn print(found: &Value) {
             between("Started", "Finished").unwrap_or_default(),
             text(run, "/Result").to_owned(),
             text(run, "/Message")
+                .trim_start_matches("failed: ")
                 .lines()
                 .next()
                 .unwrap_or_default()

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use skep_manager::rejections::{MAX_ATTEMPTS, RETRY_DELAY, has_never_started};
 use skep_manager::support::{ControlError, Hold, create_service, update_service};
 use skep_objects::go_duration;
 use skep_objects::jobs::{Run, RunResult, Trigger};
@@ -53,6 +54,7 @@ pub(super) fn start(tx: &mut Tx, id: &str, state: &mut HookState) -> Result<()> 
         has_timed_out: false,
         is_outdated: false,
         is_lost: false,
+        retries: 0,
     });
     Ok(())
 }
@@ -63,6 +65,31 @@ fn start_next(tx: &mut Tx, id: &str, state: &mut HookState) {
         state.pending = None;
         state.failure = Some(format!("the pre-deploy hook cannot start: {error}"));
     }
+}
+
+/// Returns true if the job's task was rejected, and is replaced now or after a delay.
+fn retry(tx: &mut Tx, job: &mut HookJob, step: &mut Step) -> Result<bool> {
+    let task = tx.tasks_by_service(&job.id).next();
+    let Some(task) = task.filter(|it| has_never_started(it)).cloned() else {
+        return Ok(false);
+    };
+    let (now, rejected_at) = (
+        tx.now().seconds,
+        task.meta.as_ref().and_then(|it| it.updated_at),
+    );
+    let due = rejected_at.unwrap_or_default().seconds + RETRY_DELAY.as_secs().cast_signed();
+    let is_wanted = !job.is_outdated && !job.has_timed_out && tx.service(&job.id).is_some();
+    let has_time = due.max(now) < job.started + job.timeout_seconds;
+    if !is_wanted || !has_time || job.retries + 1 >= MAX_ATTEMPTS {
+        return Ok(false);
+    }
+    step.wake_at(due);
+    if now >= due {
+        job.retries += 1;
+        tx.remove_task(&task.id)?;
+        Hold::clear(tx, &job.id)?;
+    }
+    Ok(true)
 }
 
 /// `logs` has the last lines of tasks that an earlier step has asked for.
@@ -77,6 +104,9 @@ pub fn advance(
         return Ok(());
     };
     step.is_running = true;
+    if retry(tx, job, step)? {
+        return save(tx, &service.id, &state);
+    }
     let (deadline, exists) = (
         job.started + job.timeout_seconds,
         tx.service(&job.id).is_some(),
@@ -110,6 +140,7 @@ pub fn advance(
             && !job.is_lost
             && !is_unreachable
             && !task.node_id.is_empty()
+            && !has_never_started(task)
         {
             step.wanted_log = Some(task.id.clone());
             return save(tx, &service.id, &state);

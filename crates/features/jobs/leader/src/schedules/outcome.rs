@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use skep_manager::rejections::has_never_started;
 use skep_manager::support::{Hold, Mode, SlotKey, is_live, is_over};
 use skep_objects::jobs::{Run, RunResult};
 use skep_objects::swarmkit::update_status::UpdateState;
@@ -87,7 +88,9 @@ pub fn of(
         .filter(|it| has_succeeded(it))
         .map(slot)
         .collect();
-    Some(match tasks.iter().find(|it| !done.contains(&slot(it))) {
+    let failed = tasks.iter().filter(|it| !done.contains(&slot(it)));
+    // The command's own error matters more than a rejection before it.
+    Some(match failed.min_by_key(|it| has_never_started(it)) {
         Some(task) => (RunResult::Failed, failure(tx, task)),
         None => (RunResult::Succeeded, String::new()),
     })

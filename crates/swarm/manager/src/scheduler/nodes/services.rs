@@ -144,6 +144,13 @@ impl Cluster {
         }
     }
 
+    /// Records a failure that makes the node the last choice at once.
+    pub fn mark_faulty(&mut self, service: &str, version: u64, node: &str, now: MonotonicTime) {
+        for _ in 0..FAULTY_AFTER {
+            self.note_failure(service, version, node, now);
+        }
+    }
+
     /// Nodes where the service's spec version failed often lately, with the number of failures.
     pub fn faulty_nodes(
         &mut self,

@@ -250,6 +250,9 @@ impl Sim {
                 tx.edit_task(&task.id, |task| {
                     let status = task.status.get_or_insert_default();
                     status.set_state(state);
+                    if !state.is_terminal() {
+                        status.message = state.name().into();
+                    }
                     status.err = error.into();
                     status.timestamp = Some(stamp);
                     status.applied_at = Some(stamp);
