@@ -13,6 +13,7 @@ use crate::body::{Body, data, empty, full};
 use crate::connect::Endpoint;
 use crate::connection::Connection;
 use crate::error::{CliError, LOST};
+use crate::pool::Pool;
 
 /// The newest API version that this command line speaks.
 const NEWEST: &str = "1.50";
@@ -40,6 +41,7 @@ pub struct Client {
     agreed: Mutex<Option<String>>,
     /// The path that leads through this daemon to the engine of another node. Otherwise empty.
     prefix: String,
+    pool: Pool,
 }
 
 impl Client {
@@ -55,6 +57,7 @@ impl Client {
             headers,
             agreed: Mutex::default(),
             prefix: String::new(),
+            pool: Pool::default(),
         }
     }
 
@@ -64,6 +67,7 @@ impl Client {
         Self {
             agreed: Mutex::new(agreed),
             prefix: self.prefix.clone(),
+            pool: self.pool.clone(),
             ..Self::new(
                 self.endpoint.clone(),
                 self.pinned.clone(),
@@ -233,12 +237,32 @@ impl Client {
         headers: &[(&str, &str)],
         body: Body,
     ) -> Result<Response<Incoming>, CliError> {
-        let mut connection = self.open(&method, path).await?;
-        let answer = connection.send(method, path, headers, body).await;
-        if let (Err(_), Ok(Endpoint::Servers(servers))) = (&answer, &self.endpoint) {
-            servers.forget_choice().await;
+        if !matches!(self.endpoint()?, Endpoint::Ssh(_) | Endpoint::Servers(_)) {
+            let mut connection = self.open(&method, path).await?;
+            return connection.send(method, path, headers, body).await;
         }
-        answer
+        let (mut idle, mut body) = (self.pool.take().await, Some(body));
+        loop {
+            // The daemon may have closed an idle connection just now.
+            let may_repeat = idle.is_some() && method.is_safe();
+            let mut connection = match idle.take() {
+                Some(connection) => connection,
+                None => self.open(&method, path).await?,
+            };
+            let body = body.take().unwrap_or_else(empty);
+            let answer = connection.send(method.clone(), path, headers, body).await;
+            if answer.is_ok() {
+                self.pool.put(connection);
+                return answer;
+            }
+            self.pool.clear();
+            if let Ok(Endpoint::Servers(servers)) = &self.endpoint {
+                servers.forget_choice().await;
+            }
+            if !may_repeat {
+                return answer;
+            }
+        }
     }
 
     /// A connection for several requests, one after the other: one by ssh takes a while to open.

@@ -46,6 +46,11 @@ impl Connection {
         })
     }
 
+    /// Whether it is open, and its last response has ended.
+    pub(crate) fn is_idle(&self) -> bool {
+        self.sender.is_ready()
+    }
+
     /// Sends a request; gives the answer as it is, refusals too.
     pub async fn send(
         &mut self,

@@ -9,6 +9,7 @@ mod connection_error;
 mod distribution;
 mod error;
 mod hijack;
+mod pool;
 mod relay;
 mod servers;
 mod ssh;

@@ -32,7 +32,7 @@ pub struct Servers {
     chosen: Arc<Mutex<Option<usize>>>,
 }
 
-/// The arguments of `ssh` that run a command line on a server. Calls share one connection, since each request is a call.
+/// The arguments of `ssh` that run a command line on a server. Calls share one SSH connection.
 pub fn ssh_arguments(url: &str, line: &str) -> Result<Vec<String>, CliError> {
     let mut all = vec!["-oServerAliveInterval=10".to_owned()];
     let dir = std::env::var_os("HOME")
