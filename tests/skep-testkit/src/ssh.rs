@@ -6,11 +6,12 @@ use std::path::Path;
 
 use anyhow::Result;
 
-/// The hosts share one file system, so it replaces the paths in the command.
+/// The hosts share one file system, so it replaces the paths in the command. `ssh.log` beside it has a line for each call.
 const SSH: &str = r#"while [ "$1" != -- ]; do shift; done
-socket=$(dirname "$0")/../$2/skep.sock
+host=$(dirname "$0")/../$2
+echo "$2" >>"$0.log"
 shift 2
-exec sh -c "$(printf %s "$*" | sed "s|/run/skep/skep.sock|$socket|g; s|/run/systemd/system|/|")""#;
+exec sh -c "$(printf %s "$*" | sed "s|/run/skep/skep.sock|$host/skep.sock|g; s|/var/lib/skep|$host/data|g; s|/run/systemd/system|/|")""#;
 
 /// Writes the programs to a folder of the lab. Returns the line of a shell script that puts them on the search path.
 ///
@@ -23,7 +24,10 @@ pub fn install(lab: &Path, skep: &Path) -> Result<String> {
     for (name, script) in [
         ("ssh", SSH),
         ("skep", &skep),
-        ("systemctl", "[ $1 != is-active ]"),
+        (
+            "systemctl",
+            "[ $1 != show ] || echo ${MAIN_PID:-1}; [ $1 != is-active ]",
+        ),
         ("ufw", "false"),
     ] {
         fs::write(dir.join(name), format!("#!/bin/sh\n{script}\n"))?;

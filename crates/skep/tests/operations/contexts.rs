@@ -30,6 +30,12 @@ pub fn the_first_manager_that_answers_is_used(cluster: &Cluster) {
     let output = sh(&cluster.hosts[0], &script);
     assert_has(&output.stderr, "Using the manager ssh://host2");
     assert_eq!(output.ok(), "host2");
+
+    let calls = format!(
+        "{path}; rm ../ssh/ssh.log
+        skep -H ssh://host2/run/skep/skep.sock node inspect host{{1..5}} host{{1..5}} >/dev/null; wc -l <../ssh/ssh.log"
+    );
+    assert_eq!(sh(&cluster.hosts[0], &calls).ok(), "1");
 }
 
 #[test]
@@ -43,6 +49,10 @@ fn setup_prints_the_unlock_key_and_keeps_the_context_of_another_swarm() {
         "skep swarm init --advertise-addr {} ssh://host1",
         first.address
     );
+    assert_has(
+        &run(&format!("MAIN_PID=0 {init}")).refused(),
+        "was not started by systemd",
+    );
     let created = run(&format!("{init} --autolock")).ok();
     let (before_context, _) = created.split_once("Current context").unwrap();
     assert_has(before_context, &run("skep swarm unlock-key -q").ok());
@@ -54,7 +64,12 @@ fn setup_prints_the_unlock_key_and_keeps_the_context_of_another_swarm() {
         &run("skep node add ssh://host2").ok(),
         "its addresses are kept",
     );
-    assert_has(&run(&init).ok(), "it is a manager already");
+    let repeated = run(&format!(
+        "skep swarm update --autolock=false; {init} --autolock"
+    ))
+    .ok();
+    assert_has(&repeated, "it is a manager already");
+    assert_has(&repeated, "autolock stays off");
 
     let context = run("skep context inspect").ok();
     first.docker(&["swarm", "leave", "--force"]).ok();

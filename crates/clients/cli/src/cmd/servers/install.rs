@@ -80,6 +80,9 @@ fn check(facts: &Facts, machine: &str, allows_docker: bool) -> Result<(), String
                 .to_owned(),
         );
     }
+    if !facts.get("unmanaged").is_empty() {
+        return Err("a skep daemon that was not started by systemd runs there: stop it, and repeat this command".to_owned());
+    }
     if facts.get("skep").is_empty() && theirs != machine {
         return Err(format!(
             "it is {theirs}, and this program is for {machine}. Name a skep for {theirs} with --program, or install its package there first"

@@ -44,6 +44,9 @@ pub(super) async fn init(
     let facts = install::ensure_daemon(&server, matches).await?;
     let client = server.client();
     let state = client.get("/info").await?["Swarm"].take();
+    if state["LocalNodeState"] == "locked" {
+        return Err(server.error("it is a locked manager: run `skep swarm unlock` there first"));
+    }
     // A swarm without a quorum cannot list its nodes.
     if !stored.servers().iter().any(|it| state["NodeID"] == it.node) {
         let nodes = client.get("/nodes").await.unwrap_or_default();
@@ -67,7 +70,10 @@ pub(super) async fn init(
     let remote = context.with_client(server.client());
     // Before any step that may fail: the next restart needs the key.
     if matches.flag("autolock") {
-        print_unlock_key(&remote).await?;
+        match text(&client.get("/swarm/unlockkey").await?, "/UnlockKey") {
+            "" => server.report("autolock stays off: `skep swarm update --autolock` turns it on"),
+            _ => print_unlock_key(&remote).await?,
+        }
     }
     let node = await_ready(&client, &server, true).await?;
     let rules = public_ports(

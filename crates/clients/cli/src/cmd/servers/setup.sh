@@ -25,6 +25,10 @@ facts)
     echo "firewall=$(firewall)"
     [ ! -d /run/systemd/system ] || echo systemd=yes
     ! has skep || ! systemctl cat skep.service >/dev/null 2>&1 || echo skep=yes
+    lock=/var/lib/skep/daemon.lock
+    if [ -e $lock ] && [ "$(systemctl show --value -p MainPID skep.service 2>/dev/null)" = 0 ]; then
+        flock -n $lock true || echo unmanaged=yes
+    fi
     if grep -qsx dockerd /proc/[0-9]*/comm; then echo docker=running; elif has dockerd; then echo docker=installed; fi
     ;;
 install) # DIGEST SYSCTL SOCKET SERVICE, with the program as input. The paths are those of the packages.
