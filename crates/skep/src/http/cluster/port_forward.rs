@@ -45,14 +45,18 @@ pub async fn to_service(call: Call, id: &str) -> Result<Response> {
             skep_client::escape(container)
         );
         let connecting = engine.upgrade(&path, "tcp", &[], skep_client::empty());
-        reason = match tokio::time::timeout(ATTEMPT_TIMEOUT, connecting).await {
+        let cause = match tokio::time::timeout(ATTEMPT_TIMEOUT, connecting).await {
             Ok(Ok(stream)) => return Ok(attach::relay(call, stream)),
             Ok(Err(error)) if error.reason() == ApiError::no_route().message => {
-                format!("node {node} needs a newer skep")
+                "that node needs a newer skep".to_owned()
             }
             Ok(Err(error)) => error.reason().to_owned(),
-            Err(_) => format!("node {node} does not answer"),
+            Err(_) => "that node does not answer".to_owned(),
         };
+        let view = call.api.swarm.view()?;
+        let description = view.node(node).and_then(|it| it.description.as_ref());
+        let name = description.map_or(node, |it| &it.hostname);
+        reason = format!("the task on {name} is not available: {cause}");
     }
     Err(ApiError::unavailable(format!(
         "service {}: {reason}",

@@ -57,14 +57,18 @@ pub(super) async fn choose(
             text(it, "/NodeID").to_owned(),
         )
     });
-    let mut error = CliError::new(format!("service {name} has no running task{place}"));
+    let mut error = None;
     for task in &tasks {
+        if let Some(error) = &error {
+            eprintln!("WARNING: using another task, because {error}");
+        }
         match reach(context, task).await {
             Ok(target) => return Ok(target),
-            Err(cause) => error = cause,
+            Err(cause) => error = Some(cause),
         }
     }
-    Err(error)
+    Err(error
+        .unwrap_or_else(|| CliError::new(format!("service {name} has no running task{place}"))))
 }
 
 async fn reach(context: &Context, task: &Value) -> Result<Target, CliError> {
