@@ -133,6 +133,6 @@ fn a_full_disk_is_remembered_and_a_primary_recovers_from_one() {
         let touched = docker(&cluster.hosts[4], &format!("exec {id} touch /n/again"));
         (touched.code == 0 && status["Problem"].is_null())
             .then_some(())
-            .ok_or(format!("{touched:?} {status}"))
+            .ok_or_else(|| format!("{touched:?} {status}\n{}", docker(client, tasks).stdout))
     });
 }

@@ -9,6 +9,7 @@ mod existing;
 mod failed_replica;
 mod fencing;
 mod group;
+mod kernel;
 mod nodes;
 mod postgres;
 mod swarm_restore;

@@ -111,3 +111,44 @@ fn a_former_primary_waits_after_a_restore_for_the_node_that_took_over() {
     cluster.reconnect(2).unwrap();
     assert_eq!(exec(&cluster.hosts[1], "moved", "cat~/n/file"), "new\n");
 }
+
+#[test]
+fn what_a_manager_wrote_as_the_primary_can_be_promoted_after_a_restore() {
+    let mut cluster = Cluster::standard().start(SKEP).unwrap();
+    let manager = &cluster.hosts[0];
+    for host in &cluster.hosts {
+        let image = images::busybox().unwrap();
+        host.docker_with_input(&["import", "-", "box"], &image).ok();
+    }
+    for host in ["host1", "host3", "host5"] {
+        docker(manager, &format!("node update --availability drain {host}")).ok();
+    }
+    create(manager, "moved", "host2");
+    docker(manager, "node update --label-add moved=yes host4").ok();
+    let backup = back_up(&cluster);
+    cluster.hosts[3].stop();
+    exec(
+        &cluster.hosts[1],
+        "moved",
+        "echo~new~>/n/file;busybox~sync~/n/file",
+    );
+    cluster.hosts[..3].iter_mut().for_each(Host::kill);
+    cluster.hosts[1].lose_power();
+
+    restore(&mut cluster, &backup);
+    cluster.hosts[3].start().unwrap();
+    exec(&cluster.hosts[3], "moved", "[~!~-e~/n/file~]");
+    cluster.hosts[1].start().unwrap();
+    let (manager, former) = (&cluster.hosts[0], &cluster.hosts[1]);
+    docker(former, "swarm leave --force").ok();
+    let token = docker(manager, "swarm join-token -q worker").ok();
+    docker(
+        former,
+        &format!("swarm join --token {token} {}", manager.address),
+    )
+    .ok();
+    manager
+        .skep(&["volume", "promote", &set_aside(former)])
+        .ok();
+    assert_eq!(exec(&cluster.hosts[3], "moved", "cat~/n/file"), "new\n");
+}

@@ -1,0 +1,44 @@
+//! Nodes whose kernel cannot track the writes to a volume.
+
+use std::fs;
+use std::os::unix::fs::PermissionsExt as _;
+
+use skep_testkit::{Cluster, Host, images};
+
+use crate::{SKEP, await_text, docker};
+
+/// Three of the five daemons see no BTF, as on Raspberry Pi OS.
+fn start(host: &mut Host, flags: &[&str]) -> anyhow::Result<()> {
+    if matches!(&*host.name, "host3" | "host4" | "host5") {
+        let hide = r#"mount -t tmpfs none /sys/kernel/btf && exec "$0" "$@""#;
+        host.program = host.dir.join("without-btf");
+        let script = format!(
+            "#!/bin/sh\nexec unshare --mount --propagation slave sh -c '{hide}' {SKEP} \"$@\"\n"
+        );
+        fs::write(&host.program, script)?;
+        fs::set_permissions(&host.program, fs::Permissions::from_mode(0o755))?;
+    }
+    host.start_with(flags)
+}
+
+#[test]
+fn a_node_without_btf_gets_no_replica_and_is_named_in_the_refusal() {
+    let cluster = Cluster::standard().started_by(start).start(SKEP).unwrap();
+    let client = &cluster.hosts[0];
+    let refusal = docker(client, "volume create -d skep -o copies=3 notes").refused();
+    assert!(
+        refusal.contains("host4: its kernel has no BTF"),
+        "{refusal}"
+    );
+    client
+        .docker_with_input(&["import", "-", "box"], &images::busybox().unwrap())
+        .ok();
+    let create = "service create -d --name one --constraint node.role==worker \
+        --mount source=notes,target=/n,volume-driver=skep,volume-opt=copies=2,volume-opt=size=32m box sleep 1000";
+    docker(client, create).ok();
+    await_text(
+        client,
+        "service ps --no-trunc one",
+        "replicated volume unavailable",
+    );
+}
