@@ -86,6 +86,9 @@ pub(crate) fn describe(
     body: &Value,
 ) -> String {
     let asked = engine_path(path);
+    if asked == "system/upgrade/failure" {
+        return upgrade_failure_event(&parameter(query, "reason"));
+    }
     let parts: Vec<&str> = asked.split('/').collect();
     let (kind, rest) = parts.split_first().unwrap_or((&"", &[]));
     let Some((_, noun)) = KINDS.iter().find(|(known, _)| known == kind) else {
@@ -122,6 +125,12 @@ pub(crate) fn describe(
     }
 }
 
+/// The client drives an upgrade, so only it knows why that has failed.
+#[must_use]
+pub fn upgrade_failure_event(reason: &str) -> String {
+    format!("reported a failed upgrade: {reason:.500}")
+}
+
 /// The first value of a query parameter, decoded as the engine does.
 fn parameter(query: &str, name: &str) -> String {
     let mut pairs = url::form_urlencoded::parse(query.as_bytes());
@@ -137,6 +146,7 @@ fn other(method: &Method, path: &str) -> String {
         "swarm/init" => "created a swarm".to_owned(),
         "swarm/leave" => "made the node leave its swarm".to_owned(),
         "swarm/update" => "changed the settings of the swarm".to_owned(),
+        "system/upgrade/stage" => "checked a file for an upgrade".to_owned(),
         "system/upgrade/install" => "started the upgrade of a node".to_owned(),
         "auth" => "tested registry credentials".to_owned(),
         _ if path.starts_with("exec/") => "ran a command in a container".to_owned(),

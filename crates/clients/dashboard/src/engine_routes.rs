@@ -124,6 +124,8 @@ const ADMINISTRATOR: &[&str] = &[
     "POST system/dump",
     "GET system/upgrade",
     "DELETE system/upgrade",
+    "DELETE system/upgrade/result",
+    "POST system/upgrade/failure",
     "PUT system/upgrade/file",
     "POST system/upgrade/send",
     "POST system/upgrade/stage",

@@ -53,6 +53,7 @@ pub mod users;
 mod users_page;
 
 pub use audit::{AUDIT_FILE, Audit};
+pub use audit_events::upgrade_failure_event;
 pub use client_address::TrustedProxies;
 pub use command::COMMANDS;
 pub use dashboard::Dashboard;

@@ -1,6 +1,7 @@
 //! `/system/upgrade`: the steps by which `swarm upgrade` replaces this node's program.
 
 use http::{Method, StatusCode};
+use skep_dashboard::upgrade_failure_event;
 use skep_objects::ErrorKind;
 use skep_upgrade::{Status, UpgradeError};
 use tokio_util::io::ReaderStream;
@@ -23,6 +24,13 @@ pub async fn route(call: Call, path: &[&str]) -> Result<Response> {
             });
         }
         ("DELETE", ["system", "upgrade"]) => upgrader.discard().await?,
+        ("DELETE", ["system", "upgrade", "result"]) => upgrader.forget_result().await?,
+        ("POST", ["system", "upgrade", "failure"]) => {
+            audit::describe(
+                &call.request,
+                upgrade_failure_event(call.query.get("reason")),
+            );
+        }
         _ if refusal.is_some() => {
             return Err(ApiError::new(
                 ErrorKind::NotAllowed,
@@ -47,6 +55,10 @@ pub async fn route(call: Call, path: &[&str]) -> Result<Response> {
             .await?;
         }
         ("POST", ["system", "upgrade", "stage"]) => {
+            audit::describe(
+                &call.request,
+                format!("checked the file {digest:.64} for an upgrade"),
+            );
             return call::ok(&upgrader.stage(&digest).await?);
         }
         ("POST", ["system", "upgrade", "install"]) => {

@@ -38,7 +38,7 @@ fn nodes_are_upgraded_in_order_and_a_broken_program_is_rolled_back() {
         assert_has(&error, &format!("host4: rolled back, because {reason}"));
         assert_has(&error, "stopped after 0 of 4 nodes");
     }
-    await_text(host, "skep swarm doctor", "was rolled back");
+    failures_stay_in_the_doctor_and_the_audit_log(host);
 
     let leader = &cluster.hosts[cluster.leader().unwrap()].name;
     sh(host, &format!("strip -o next {PROGRAM}; (skep swarm upgrade --monitor 0s next || echo code $?) >upgrade.log 2>&1 &")).ok();
@@ -85,6 +85,31 @@ fn nodes_are_upgraded_in_order_and_a_broken_program_is_rolled_back() {
         .iter_mut()
         .for_each(|it| it.adopt_upgraded_daemon().unwrap());
     a_restarting_node_is_down_only_when_its_host_is(&mut cluster);
+}
+
+fn failures_stay_in_the_doctor_and_the_audit_log(host: &Host) {
+    assert_has(
+        &sh(host, "skep swarm upgrade text").refused(),
+        "No node was changed",
+    );
+    assert_has(
+        &sh(host, "skep swarm upgrade --dry-run broken").stdout,
+        "would be upgraded: 4",
+    );
+    let status = host
+        .api("GET", "/nodes/host4/engine/system/upgrade", None)
+        .unwrap();
+    assert_eq!(status.json()["Outcome"]["Phase"], "rolled-back");
+    await_text(host, "skep swarm doctor", "was rolled back");
+    let audit = host.api("GET", "/system/audit", None).unwrap().text();
+    for event in [
+        "failed upgrade: host4: rolled back, because the new daemon exited",
+        "failed upgrade: host1: text: the file is neither a program nor",
+        "which --sha256 does not name",
+        "for an upgrade on the node host5",
+    ] {
+        assert_has(&audit, event);
+    }
 }
 
 fn a_restarting_node_is_down_only_when_its_host_is(cluster: &mut Cluster) {

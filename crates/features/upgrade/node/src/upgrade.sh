@@ -6,7 +6,8 @@
 #                     to ./confirmed within that time, PROGRAM.previous is restored. The result is in ./state
 #   recover PROGRAM UNIT
 #                     rolls back an install that a reboot has interrupted. systemd runs it before the daemon
-#   discard           removes all files
+#   discard           removes all files but the result of an upgrade that has failed
+#   forget            removes that result
 set -eu
 dir=$(dirname "$0")
 PATH=$PATH:/usr/sbin:/usr/bin:/sbin:/bin
@@ -20,7 +21,12 @@ seconds() { cut -d . -f 1 /proc/uptime; }
 set_state() { printf '%s\n' "$*" >"$dir/state.new" && sync "$dir/state.new" && mv "$dir/state.new" "$dir/state" && sync "$dir"; }
 property() { systemctl show --value -p "$1" "$unit" 2>/dev/null; }
 remove_files() { rm -f "$dir"/file-* "$dir/staged" "$dir/confirmed" "$program.new"; }
-remove_recovery() { rm -f "/etc/systemd/system/$unit.d/skep-upgrade.conf"; }
+await_lock() { flock -w 5 "$dir/lock" true || fail "an upgrade of this node is in progress"; }
+
+remove_recovery() {
+    rm -f "/etc/systemd/system/$unit.d/skep-upgrade.conf"
+    rmdir "/etc/systemd/system/$unit.d" 2>/dev/null || true
+}
 
 restore() {
     mv -f "$program.previous" "$program"
@@ -215,9 +221,11 @@ stage) stage "$2" ;;
 install) install "$2" ;;
 watch) watch "$2" ;;
 discard)
-    flock -w 5 "$dir/lock" true || fail "an upgrade of this node is in progress"
+    await_lock
     remove_files
-    rm -rf "$dir"
+    rm -rf "$dir/tree"
+    grep -qsvx "done" "$dir/state" || rm -rf "$dir"
     ;;
+forget) await_lock && rm -f "$dir/state" ;;
 *) fail "unknown step $1" ;;
 esac

@@ -178,9 +178,14 @@ impl Upgrader {
         Ok(tokio::fs::write(self.dir.join("confirmed"), std::process::id().to_string()).await?)
     }
 
-    /// Removes received and staged files, and the result of the last upgrade.
+    /// Removes received and staged files. The result of a failed upgrade stays.
     pub async fn discard(&self) -> Result<()> {
-        self.run(&["discard"], Stdio::piped).await?;
+        self.run(&["discard"], Stdio::piped).await.map(drop)
+    }
+
+    /// Removes the result of the last upgrade.
+    pub async fn forget_result(&self) -> Result<()> {
+        self.run(&["forget"], Stdio::piped).await?;
         *self.failure.lock() = None;
         Ok(())
     }

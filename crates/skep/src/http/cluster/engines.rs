@@ -35,6 +35,12 @@ fn audit_event(call: &Call, target: &str) -> Option<String> {
                 call.query.get("digest")
             ));
         }
+        ("POST", "stage") => {
+            return Some(format!(
+                "checked the file {:.64} for an upgrade",
+                call.query.get("digest")
+            ));
+        }
         ("POST", "confirm") => return Some("confirmed the upgrade".to_owned()),
         ("POST", "exec") => "ran a command in",
         ("POST", "forward") => "connected to a port of",

@@ -44,6 +44,32 @@ async fn run(context: &Context, matches: &Matches) -> Result<(), CliError> {
             "--timeout must be at least 5s longer than --monitor",
         ));
     }
+    let limits = (!matches.flag("dry-run")).then_some(limits);
+    let result = plan_and_upgrade(context, matches, limits).await;
+    if let Err(error) = &result
+        && limits.is_some()
+    {
+        audit_failure(context, error).await;
+    }
+    result
+}
+
+async fn audit_failure(context: &Context, error: &CliError) {
+    // Unless they are a list, further lines may quote a daemon's log.
+    let reason = match error.reason().lines().next() {
+        Some(first) if !first.ends_with(':') => first.to_owned(),
+        _ => error.reason().replace('\n', " "),
+    };
+    let path = skep_client::url("/system/upgrade/failure", &[("reason", &reason)]);
+    // The manager may be down, or of a release without this route. The user gets the error anyway.
+    let _ = requests::timed(context.client.post_empty(&path)).await;
+}
+
+async fn plan_and_upgrade(
+    context: &Context,
+    matches: &Matches,
+    limits: Option<Limits>,
+) -> Result<(), CliError> {
     let mut files = Vec::new();
     for path in matches.args() {
         files.push(File::open(path, matches.list("sha256")).await?);
@@ -51,18 +77,22 @@ async fn run(context: &Context, matches: &Matches) -> Result<(), CliError> {
     let (nodes, skipped) = plan::nodes(context, matches.list("ssh")).await?;
     let lock = Lock::take(context).await?;
     let result = tokio::select! {
-        result = upgrade(context, &lock, &nodes, &files, (!matches.flag("dry-run")).then_some(limits)) => result,
+        result = upgrade(context, &lock, &nodes, &skipped, &files, limits) => result,
         never = lock.keep() => match never {},
     };
     for node in &nodes {
         node.clean_up().await;
     }
     result.and(lock.release().await)?;
-    match skipped.is_empty() {
+    let reasons: Vec<String> = skipped
+        .iter()
+        .map(|it| it.error(&it.before.refusal).to_string())
+        .collect();
+    match reasons.is_empty() {
         true => Ok(()),
         false => Err(CliError::new(format!(
             "These nodes were not upgraded:\n{}",
-            skipped.join("\n")
+            reasons.join("\n")
         ))),
     }
 }
@@ -72,6 +102,7 @@ async fn upgrade(
     context: &Context,
     lock: &Lock<'_>,
     nodes: &[Node],
+    skipped: &[Node],
     files: &[File],
     limits: Option<Limits>,
 ) -> Result<(), CliError> {
@@ -98,6 +129,9 @@ async fn upgrade(
         println!("Nodes that would be upgraded: {total}");
         return Ok(());
     };
+    for node in nodes.iter().chain(skipped) {
+        node.forget_failure().await?;
+    }
     for done in 0..total {
         let step = async {
             if stop.peek().is_some() {

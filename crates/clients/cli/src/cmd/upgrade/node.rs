@@ -238,21 +238,39 @@ impl Node {
         }
     }
 
-    /// Removes the files and the result of an upgrade.
+    /// Removes the files of an upgrade. The result of a failure stays, for the doctor.
     pub async fn discard(&self) -> Result<(), CliError> {
-        let discarded = match &self.ssh {
-            Some(ssh) => ssh.step("discard", "").await.map(drop),
-            None => timed(self.engine.delete("/system/upgrade")).await.map(drop),
-        };
-        discarded.map_err(|error| self.error(error.reason()))
+        self.remove("discard", "/system/upgrade").await
     }
 
-    /// The result of a rollback stays, for the doctor.
+    /// Removes the result of an earlier upgrade that has failed.
+    pub async fn forget_failure(&self) -> Result<(), CliError> {
+        let has_failed = matches!(
+            self.before.outcome.phase,
+            Phase::RolledBack | Phase::Interrupted
+        );
+        match has_failed || self.ssh.is_some() {
+            true => self.remove("forget", "/system/upgrade/result").await,
+            false => Ok(()),
+        }
+    }
+
+    async fn remove(&self, step: &str, path: &str) -> Result<(), CliError> {
+        let removed = match &self.ssh {
+            Some(ssh) => ssh.step(step, "").await.map(drop),
+            None => timed(self.engine.delete(path)).await.map(drop),
+        };
+        match removed {
+            Err(error) if !error.is_not_found() => Err(self.error(error.reason())),
+            _ => Ok(()),
+        }
+    }
+
     pub async fn clean_up(&self) {
         if self
             .status_of_any_release()
             .await
-            .is_ok_and(|it| matches!(it.outcome.phase, Phase::Idle | Phase::Done))
+            .is_ok_and(|it| it.outcome.phase != Phase::Installing)
         {
             // The next upgrade removes what is left.
             let _ = self.discard().await;

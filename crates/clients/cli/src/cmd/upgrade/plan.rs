@@ -10,11 +10,11 @@ use crate::cmd::servers::Server;
 use crate::context::Context;
 use crate::error::CliError;
 
-/// The nodes to upgrade, and a line for each that is skipped. `ssh` has the values of that flag.
+/// The nodes to upgrade, and those that are skipped. `ssh` has the values of that flag.
 pub(super) async fn nodes(
     context: &Context,
     ssh: &[String],
-) -> Result<(Vec<Node>, Vec<String>), CliError> {
+) -> Result<(Vec<Node>, Vec<Node>), CliError> {
     if context.client.get("/swarm").await?["Spec"]["EncryptionConfig"]["AutoLockManagers"] == true {
         return Err(CliError::new(
             "managers would be locked after their restart: run `skep swarm update --autolock=false` first",
@@ -66,11 +66,8 @@ pub(super) async fn nodes(
         if node.before.refusal.is_empty() {
             nodes.push(node);
         } else {
-            if node.before.outcome.phase != Phase::Idle {
-                node.discard().await?;
-            }
             println!("{}: skipped", node.name);
-            skipped.push(format!("{}: {}", node.name, node.before.refusal));
+            skipped.push(node);
         }
     }
     Ok((nodes, skipped))
