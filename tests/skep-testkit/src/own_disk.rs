@@ -1,7 +1,7 @@
 //! An ext4 file system of its own as a host's data root, so that it can fail alone.
 
 use std::fs;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::{Result, ensure};
@@ -20,20 +20,23 @@ pub fn disk_of(host: &Host) -> PathBuf {
 
 /// Mounts a host's disk as its data root. Returns whether the disk is new.
 pub fn mount(host: &Host) -> Result<bool> {
+    mount_at(host, &host.data_root(), 3 << 30)
+}
+
+/// The same for another folder and size.
+pub fn mount_at(host: &Host, folder: &Path, bytes: u64) -> Result<bool> {
     let disk = disk_of(host);
     let (image, is_new) = (disk.with_extension("img"), !disk.exists());
     if is_new {
-        fs::File::create(&image)?.set_len(3 << 30)?;
+        fs::File::create(&image)?.set_len(bytes)?;
         fs::create_dir_all(&disk)?;
         run(Command::new("mkfs.ext4").args(["-q", "-m0"]).arg(&image))?;
     }
-    fs::create_dir_all(host.data_root())?;
+    fs::create_dir_all(folder)?;
     run(Command::new("mount")
         .args(["--make-private", "-o", "loop"])
         .args([&image, &disk]))?;
-    run(Command::new("mount")
-        .arg("--bind")
-        .args([&disk, &host.data_root()]))?;
+    run(Command::new("mount").arg("--bind").args([&disk, folder]))?;
     Ok(is_new)
 }
 

@@ -1,12 +1,11 @@
 //! A node that cannot store a volume gets no task with it.
 
-use std::io::Write as _;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 use std::time::Duration;
 
+use rustix::fs::{FallocateFlags, fallocate};
 use skep_testkit::database::{copy_in, status};
-use skep_testkit::{Cluster, Host, eventually, images};
+use skep_testkit::{Cluster, Host, eventually, images, own_disk};
 
 use crate::{SKEP, await_text, docker};
 
@@ -63,17 +62,18 @@ fn a_task_leaves_a_node_on_which_its_volume_fails() {
 /// Gives a host a small disk for its volumes. Returns the path of a file on it.
 fn small_disk(host: &Host) -> PathBuf {
     let volumes = host.data_root().join("volumes");
-    let mut mount = Command::new("mount");
-    mount
-        .args(["-t", "tmpfs", "-o", "size=256m", "tmpfs"])
-        .arg(&volumes);
-    assert!(mount.status().unwrap().success());
+    // A node with a tmpfs would report within 20 s that it cannot have replicated volumes.
+    own_disk::mount_at(host, &volumes, 512 << 20).unwrap();
     volumes.join("filler")
 }
 
 fn fill(file: &Path) {
-    let mut file = std::fs::File::create(file).unwrap();
-    while file.write_all(&[1; 1 << 16]).is_ok() {}
+    let (file, mut length) = (std::fs::File::create(file).unwrap(), 0);
+    for step in [1 << 20, 1 << 12] {
+        while fallocate(&file, FallocateFlags::empty(), length, step).is_ok() {
+            length += step;
+        }
+    }
 }
 
 #[test]

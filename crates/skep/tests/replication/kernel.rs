@@ -39,6 +39,6 @@ fn a_node_without_btf_gets_no_replica_and_is_named_in_the_refusal() {
     await_text(
         client,
         "service ps --no-trunc one",
-        "replicated volume unavailable",
+        "cannot store replicated volumes: its kernel has no BTF",
     );
 }

@@ -17,6 +17,8 @@ pub struct ReplicatedChoice {
     name: String,
     replica_set: ReplicaSet,
     architectures: Vec<String>,
+    /// Names a node that cannot have replicated volumes, and says why.
+    obstacle: Option<String>,
 }
 
 impl ReplicatedChoice {
@@ -45,6 +47,7 @@ impl ReplicatedChoice {
             },
             architectures: architectures.map_err(|why| format!("volume {name}: {why}"))?,
             name: name.to_owned(),
+            obstacle: obstacle(view, &replica_set),
             replica_set,
         })
     }
@@ -92,11 +95,26 @@ impl ReplicatedChoice {
             && self.replica_set.unusable().all(|it| it.node != node.id)
     }
 
-    /// Names a node that is excluded because its replica has failed.
+    /// Names a node that is excluded, and says why.
     pub fn exclusion(&self) -> Option<String> {
-        let member = self.replica_set.unusable().next()?;
-        Some(nodes::failed_on(&self.name, member))
+        let failed = self.replica_set.unusable().next();
+        failed
+            .map(|member| nodes::failed_on(&self.name, member))
+            .or_else(|| self.obstacle.clone())
     }
+}
+
+/// Once the volume exists, only its members are checked.
+fn obstacle(view: &View, replica_set: &ReplicaSet) -> Option<String> {
+    let members = replica_set
+        .members
+        .iter()
+        .filter_map(|it| view.node(&it.node));
+    let others = view.nodes().take_while(|_| !replica_set.is_made);
+    members.chain(others).find_map(|node| {
+        let (host, why) = (nodes::host(node), nodes::blocker(node)?);
+        Some(format!("{host} cannot store replicated volumes: {why}"))
+    })
 }
 
 /// The nodes to try first, the best set first: primaries, standbys, nodes with a replica.
