@@ -1,4 +1,4 @@
-//! The pull of an image from another node outlasts an election.
+//! Requests that outlast an election.
 
 use skep_testkit::{Cluster, images};
 
@@ -28,4 +28,19 @@ fn a_node_serves_an_image_that_is_requested_during_an_election() {
         source.address
     );
     assert_has(&sh(target, &script).ok(), "from node host4");
+}
+
+/// Docker's CLI polls while it waits for a hook or an update, and gives up at the first error.
+#[test]
+fn a_read_is_answered_although_the_leader_dies_with_it() {
+    let cluster = Cluster::standard().start(PROGRAM).unwrap();
+    let leader = cluster.leader().unwrap();
+    let (pid, follower) = (
+        cluster.hosts[leader].pid().unwrap(),
+        &cluster.hosts[(leader + 1) % 3],
+    );
+    let script = format!(
+        "docker service ls >/dev/null; kill -STOP {pid}; docker service ls & sleep 0.3; kill -KILL {pid}; wait $!"
+    );
+    assert_has(&sh(follower, &script).ok(), "REPLICAS");
 }

@@ -18,8 +18,8 @@ use crate::{control::ControlServer, metrics::Counters, raft::Quorum};
 /// The service's name in the protocol.
 const SERVICE_NAME: &str = "docker.swarmkit.v1.Control";
 /// Tries for a request that reaches no leader.
-const MAX_TRIES: usize = 5;
-/// Pause between two tries.
+const MAX_TRIES: usize = 6;
+/// The pause after the first try. It doubles, so that the tries outlast an election timeout.
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
 /// The control API, wherever the leader is.
@@ -95,6 +95,11 @@ fn was_not_taken(status: &Status) -> bool {
                 || status.message().contains("Connection refused"))
 }
 
+/// A read is also repeated after its connection broke. A status that the leader has sent has no source.
+fn can_be_repeated(method: &str, status: &Status) -> bool {
+    was_not_taken(status) || is_read(method) && std::error::Error::source(status).is_some()
+}
+
 /// The error for a request that a leader did not answer before another manager was elected. Reads are
 /// retried. For a write it is unknown whether it took effect.
 fn unanswered(method: &str) -> Status {
@@ -128,7 +133,7 @@ impl ForwardingControl {
     {
         Box::pin(async move {
             let _timer = Timer(&self.counters, Instant::now());
-            let mut failed = false;
+            let (mut failed, mut pause) = (false, RETRY_PAUSE);
             for tries_left in (0..MAX_TRIES).rev() {
                 let leader = match self.quorum.leader(failed).await {
                     Ok(found) => found,
@@ -148,9 +153,10 @@ impl ForwardingControl {
                     }
                 };
                 match answer {
-                    Err(status) if tries_left > 0 && was_not_taken(&status) => {
+                    Err(status) if tries_left > 0 && can_be_repeated(method, &status) => {
                         failed = true;
-                        tokio::time::sleep(RETRY_PAUSE).await;
+                        tokio::time::sleep(pause).await;
+                        pause *= 2;
                     }
                     Err(status) if was_not_taken(&status) => {
                         return Err(self.name_disk_trouble(status));
