@@ -34,6 +34,7 @@ fn services_run_by_the_clock() {
     }
     a_deployment_runs_nothing_and_a_failure_is_not_retried(host);
     runs_never_overlap(host);
+    a_local_volume_needs_a_constraint(host);
     services_restart_and_cronjob_labels_apply_when_switched_on(host);
     a_tick_without_a_leader_is_made_up(&mut cluster);
 }
@@ -72,6 +73,22 @@ fn a_deployment_runs_nothing_and_a_failure_is_not_retried(host: &Host) {
     await_results(host, "report", &["failed", "succeeded"]);
     assert_eq!(sh(host, "xargs <report").ok(), "3 0");
     assert!(!sh(host, "skep swarm doctor").stdout.contains("report"));
+}
+
+fn a_local_volume_needs_a_constraint(host: &Host) {
+    sh(
+        host,
+        &format!("{JOB} --name dump -l skep.schedule=@yearly --mount src=dumps,dst=/d box:1 true"),
+    )
+    .ok();
+    let warning = "The scheduled job dump has a local volume";
+    assert_has(&sh(host, "skep swarm doctor").stdout, warning);
+    sh(
+        host,
+        "docker service update --constraint-add node.hostname==host4 dump",
+    )
+    .ok();
+    assert!(!sh(host, "skep swarm doctor").stdout.contains(warning));
 }
 
 fn runs_never_overlap(host: &Host) {

@@ -70,10 +70,10 @@ pub mod support {
     pub use crate::leader_part::LeaderPart;
     pub use crate::named::{AuthPorts, is_routed_by_domain, labels, labels_of_swarm, readers};
     pub use crate::node_change::affects_tasks;
-    pub use crate::orchestrator::Hold;
     pub use crate::orchestrator::scheduled::reads_cronjob_labels;
     pub use crate::orchestrator::service::{Mode, availability, is_down, meets_constraints};
     pub use crate::orchestrator::slot::{SlotKey, is_live, is_over};
+    pub use crate::orchestrator::{Hold, has_local_volume};
     pub use crate::versions::{newest_config, newest_secret, newest_secret_of};
 }
 

@@ -107,7 +107,8 @@ fn lost_after(service: &Service, task: &Task, view: &View) -> Duration {
 
 /// Whether the task has a named volume on its node's disk. With options, the local driver mounts other storage, such
 /// as NFS.
-fn has_local_volume(task: &Task) -> bool {
+#[must_use]
+pub fn has_local_volume(task: &Task) -> bool {
     let runtime = task.spec.as_ref().and_then(|spec| spec.runtime.as_ref());
     let Some(Runtime::Container(container)) = runtime else {
         return false;

@@ -42,6 +42,7 @@ use skep_objects::swarmkit::{Service, Task, TaskState};
 use skep_store::records::Record as _;
 use skep_store::{Event, Object, StoreObject as _, TxError, View};
 
+pub use self::down_nodes::has_local_volume;
 use self::drain::Drains;
 pub use self::enforcer::ConstraintEnforcer;
 pub use self::hold::Hold;
