@@ -7,9 +7,11 @@ use std::path::Path;
 use anyhow::Result;
 
 /// The hosts share one file system, so it replaces the paths in the command. `ssh.log` beside it has a line for each call.
+/// The first `DROPPED_LOGINS` calls fail.
 const SSH: &str = r#"while [ "$1" != -- ]; do shift; done
 host=$(dirname "$0")/../$2
 echo "$2" >>"$0.log"
+[ "$(wc -l <"$0.log")" -gt "${DROPPED_LOGINS:-0}" ] || { echo Connection reset by peer >&2; exit 255; }
 shift 2
 exec sh -c "$(printf %s "$*" | sed "s|/run/skep/skep.sock|$host/skep.sock|g; s|/var/lib/skep|$host/data|g; s|/run/systemd/system|/|")""#;
 

@@ -7,13 +7,19 @@ use std::time::Duration;
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
 use serde_json::Value;
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::sync::Mutex;
 
 use crate::error::CliError;
 use crate::ssh::{self, SshAddress, Streams};
 
-const DIAL: &str = "sh -c 's=/run/skep/skep.sock; [ -w $s ] || [ $(id -u) = 0 ] || u=\"sudo -n\"; exec $u skep -H unix://$s system dial-stdio'";
+const DIAL: &str = "sh -c 's=/run/skep/skep.sock; [ -w $s ] || [ $(id -u) = 0 ] || u=\"sudo -n\"; echo skep-connected; exec $u skep -H unix://$s system dial-stdio'";
+/// Nothing is sent before this line, so a login that fails until then can be repeated.
+const CONNECTED: &[u8] = b"skep-connected\n";
+/// Includes the time for a passphrase.
+const LOGIN_TIMEOUT: Duration = Duration::from_secs(120);
+/// Servers drop logins while too many others are in progress. The pauses end before the next manager is asked.
+const LOGIN_PAUSES_MILLIS: [u64; 4] = [200, 400, 800, 1200];
 /// How long a manager has to answer before the next one is asked too.
 const NEXT_PROBE_DELAY: Duration = Duration::from_secs(4);
 const PROBE_TIMEOUT: Duration = Duration::from_secs(40);
@@ -50,16 +56,63 @@ pub fn ssh_arguments(url: &str, line: &str) -> Result<Vec<String>, CliError> {
     Ok(all)
 }
 
-fn dial(url: &str) -> Result<Streams, CliError> {
+/// Skips what the user's shell prints when it starts.
+async fn log_in(url: &str) -> Result<BufReader<Streams>, CliError> {
     let name = url.to_owned();
-    ssh::spawn(url, &ssh_arguments(url, DIAL)?, move |how, told| {
-        format!("{name}: {} ({how})", told.trim())
-    })
+    let streams = ssh::spawn(
+        url,
+        &ssh_arguments(url, DIAL)?,
+        move |how, told| match told.trim() {
+            "" => format!("{name}: Connection closed ({how})"),
+            told => format!("{name}: {told} ({how})"),
+        },
+    )?;
+    let (mut streams, mut output) = (BufReader::new(streams).take(MAX_PROBE_BYTES), Vec::new());
+    while !output.ends_with(CONNECTED) {
+        if streams.read_until(b'\n', &mut output).await? == 0 {
+            return Err(CliError::new(format!(
+                "{url}: its login shell did not run the command"
+            )));
+        }
+    }
+    Ok(streams.into_inner())
+}
+
+async fn dial(url: &str) -> Result<BufReader<Streams>, CliError> {
+    let is_dropped = |error: &CliError| {
+        ["Connection closed", "Connection reset", "mux_client"]
+            .iter()
+            .any(|it| error.message.contains(it))
+    };
+    let attempts = async {
+        for pause in LOGIN_PAUSES_MILLIS {
+            match log_in(url).await {
+                Err(error) if is_dropped(&error) => {}
+                result => return result,
+            }
+            // Commands that were started together must not retry together.
+            let jitter = u64::from(std::process::id()) * 37 % 200;
+            tokio::time::sleep(Duration::from_millis(pause + jitter)).await;
+        }
+        log_in(url).await
+    };
+    within(LOGIN_TIMEOUT, url, attempts).await
+}
+
+async fn within<T>(
+    timeout: Duration,
+    url: &str,
+    work: impl Future<Output = Result<T, CliError>>,
+) -> Result<T, CliError> {
+    let late = |_| Err(CliError::new(format!("{url}: timed out")));
+    tokio::time::timeout(timeout, work)
+        .await
+        .unwrap_or_else(late)
 }
 
 /// The body of a successful response.
 async fn get(url: &str, path: &str) -> Result<Option<Value>, CliError> {
-    let (mut streams, mut response) = (dial(url)?, String::new());
+    let (mut streams, mut response) = (dial(url).await?, String::new());
     streams
         .write_all(format!("GET {path} HTTP/1.0\r\nHost: skep\r\n\r\n").as_bytes())
         .await?;
@@ -90,10 +143,7 @@ async fn probe(url: &str, node: &str, is_only_one: bool) -> Result<bool, CliErro
             ))),
         }
     };
-    let late = |_| Err(CliError::new(format!("{url}: timed out")));
-    tokio::time::timeout(PROBE_TIMEOUT, ask)
-        .await
-        .unwrap_or_else(late)
+    within(PROBE_TIMEOUT, url, ask).await
 }
 
 impl Servers {
@@ -116,11 +166,16 @@ impl Servers {
         })
     }
 
+    #[must_use]
+    pub fn urls(&self) -> &[String] {
+        &self.urls
+    }
+
     pub(crate) fn first(&self) -> &str {
         self.urls.first().map_or("", String::as_str)
     }
 
-    pub(crate) async fn connect(&self) -> Result<Streams, CliError> {
+    pub(crate) async fn connect(&self) -> Result<BufReader<Streams>, CliError> {
         let mut chosen = self.chosen.lock().await;
         let index = match *chosen {
             Some(index) => index,
@@ -135,7 +190,12 @@ impl Servers {
                 self.first()
             );
         }
-        dial(&self.urls[index])
+        drop(chosen);
+        let streams = dial(&self.urls[index]).await;
+        if streams.is_err() {
+            self.forget_choice().await;
+        }
+        streams
     }
 
     /// Makes the next connection choose again.

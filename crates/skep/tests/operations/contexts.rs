@@ -1,8 +1,8 @@
 //! Setup over SSH, and its context of several managers. A script stands in for `ssh`.
 
-use skep_testkit::{Cluster, Lab, LabSpec, ssh};
+use skep_testkit::{Cluster, Host, Lab, LabSpec, ssh};
 
-use super::{PROGRAM, assert_has, sh};
+use super::{PROGRAM, assert_has, await_text, sh};
 
 pub fn the_first_manager_that_answers_is_used(cluster: &Cluster) {
     // One does not answer, one is a worker, and one is not the node that it was.
@@ -84,4 +84,44 @@ fn setup_prints_the_unlock_key_and_keeps_the_context_of_another_swarm() {
             .ok(),
         "inactive"
     );
+}
+
+#[test]
+fn a_context_retries_dropped_logins_and_unlocks_all_managers() {
+    let mut cluster = Cluster::standard().start(PROGRAM).unwrap();
+    let path = ssh::install(cluster.dir(), PROGRAM.as_ref()).unwrap();
+    let run = |cluster: &Cluster, line: &str| {
+        sh(
+            &cluster.hosts[0],
+            &format!("{path}; unset DOCKER_HOST; {line}"),
+        )
+    };
+    let setup = "skep swarm init ssh://host1; skep node add ssh://host2; skep node add ssh://host3
+        skep swarm update --autolock; skep swarm unlock-key -q >key";
+    run(&cluster, setup).ok();
+    let dropped =
+        "rm ../ssh/ssh.log; DROPPED_LOGINS=1 skep info >/dev/null; head -2 ../ssh/ssh.log | xargs";
+    assert_eq!(run(&cluster, dropped).ok(), "host1 host1");
+
+    let lock = |host: &mut Host| {
+        let key = host.data_root().join("swarm/certificates/swarm-node.key");
+        await_text(
+            host,
+            &format!("grep -o ENCRYPTED {}", key.display()),
+            "ENCRYPTED",
+        );
+        host.stop();
+        host.start().unwrap();
+    };
+    lock(&mut cluster.hosts[2]);
+    await_text(&cluster.hosts[0], "skep service ls", "NAME");
+    for command in ["swarm init", "node add"] {
+        let refusal = run(&cluster, &format!("skep {command} ssh://host3")).refused();
+        assert_has(&refusal, "it is a locked manager");
+    }
+    lock(&mut cluster.hosts[1]);
+    let unlocked = run(&cluster, "skep swarm unlock <key").ok();
+    assert_has(&unlocked, "Unlocked ssh://host2");
+    assert_has(&unlocked, "Unlocked ssh://host3");
+    await_text(&cluster.hosts[2], "skep service ls", "NAME");
 }

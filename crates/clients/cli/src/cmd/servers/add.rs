@@ -6,7 +6,9 @@ use serde_json::{Value, json};
 use skep_objects::DATA_PATH_LABEL;
 
 use super::install::{Facts, ensure_daemon, open_ports};
-use super::{Server, await_ready, overlay_port, public_ports, run_doctor, swarm_context};
+use super::{
+    Server, await_ready, overlay_port, public_ports, run_doctor, swarm_context, unlocked_state,
+};
 use crate::cmd::objects::text;
 use crate::cmd::versioned::Update;
 use crate::context::Context;
@@ -22,7 +24,7 @@ pub(super) async fn run(context: &Context, matches: &Matches) -> Result<(), CliE
     );
     let nodes = nodes.as_array().map_or(&[][..], Vec::as_slice);
     let facts = ensure_daemon(&server, matches).await?;
-    let state = server.client().get("/info").await?["Swarm"].take();
+    let state = unlocked_state(&server).await?;
     if nodes.iter().any(|it| it["ID"] == state["NodeID"]) {
         server.report("it is a node of this swarm already, and its addresses are kept");
     } else if state["LocalNodeState"] == "inactive" {

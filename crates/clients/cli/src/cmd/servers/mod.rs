@@ -43,10 +43,7 @@ pub(super) async fn init(
         swarm_context::for_first_server(context, &server, matches.given_text("context-name"))?;
     let facts = install::ensure_daemon(&server, matches).await?;
     let client = server.client();
-    let state = client.get("/info").await?["Swarm"].take();
-    if state["LocalNodeState"] == "locked" {
-        return Err(server.error("it is a locked manager: run `skep swarm unlock` there first"));
-    }
+    let state = unlocked_state(&server).await?;
     // A swarm without a quorum cannot list its nodes.
     if !stored.servers().iter().any(|it| state["NodeID"] == it.node) {
         let nodes = client.get("/nodes").await.unwrap_or_default();
@@ -84,6 +81,15 @@ pub(super) async fn init(
     swarm_context::record(&remote, &mut stored, &server, &node, facts.has_firewall()).await?;
     swarm_context::activate(context, &stored)?;
     Ok(remote)
+}
+
+/// The `Swarm` of its `/info`. A locked manager cannot tell which node it is.
+async fn unlocked_state(server: &Server) -> Result<Value, CliError> {
+    let state = server.client().get("/info").await?["Swarm"].take();
+    match state["LocalNodeState"] == "locked" {
+        true => Err(server.error("it is a locked manager: run `skep swarm unlock` first")),
+        false => Ok(state),
+    }
 }
 
 /// The last step of both commands.

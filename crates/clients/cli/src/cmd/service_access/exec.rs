@@ -61,11 +61,19 @@ pub(super) async fn run(context: &Context, matches: &Matches) -> Result<(), CliE
         .hijack(&format!("{path}/start?endFrame=1&hangUp=1"), Some(&start))
         .await?;
     let is_complete = streams.copy(&target.engine, &path, connection).await?;
-    if (is_complete || !target.sends_end_frame)
-        && let Ok(ended) = client.get(&format!("{path}/json")).await
-        && let Some(code) = ended["ExitCode"].as_i64()
-    {
-        return exit_with(code);
+    if is_complete || !target.sends_end_frame {
+        let ended = client.get(&format!("{path}/json")).await;
+        match ended.map(|it| it["ExitCode"].as_i64()) {
+            Ok(Some(code)) => return exit_with(code),
+            Err(error) if is_complete && !streams.tty => {
+                let text = format!(
+                    "the command has ended, but its exit code cannot be read: {}",
+                    error.reason()
+                );
+                return Err(CliError::new(text).with_code(FAILURE));
+            }
+            _ => {}
+        }
     }
     let text = format!(
         "the connection to {} was lost: the output may be incomplete, and the command may still run",

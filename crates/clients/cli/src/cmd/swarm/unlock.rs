@@ -1,6 +1,8 @@
 //! `swarm unlock` and `swarm unlock-key`.
 
-use serde_json::json;
+use futures::future::join_all;
+use serde_json::{Value, json};
+use skep_client::{Client, Endpoint, Servers};
 
 use super::update_swarm;
 use crate::cmd::objects::{read_hidden_line, text};
@@ -10,18 +12,49 @@ use crate::grammar::Matches;
 use crate::program;
 
 pub(super) async fn unlock(context: &Context, _: &Matches) -> Result<(), CliError> {
+    if let Endpoint::Servers(managers) = context.client.endpoint()? {
+        return unlock_all(managers).await;
+    }
     let info = context.client.get("/info").await?;
     match text(&info, "/Swarm/LocalNodeState") {
         "inactive" => return Err(CliError::new("Error: This node is not part of a swarm")),
         "locked" => {}
         _ => return Err(CliError::new("Error: swarm is not locked")),
     }
-    let key = read_hidden_line("Enter unlock key: ")?;
     context
         .client
-        .post("/swarm/unlock", &json!({"UnlockKey": key.trim()}))
-        .await?;
-    Ok(())
+        .post("/swarm/unlock", &read_key()?)
+        .await
+        .map(drop)
+}
+
+fn read_key() -> Result<Value, CliError> {
+    Ok(json!({"UnlockKey": read_hidden_line("Enter unlock key: ")?.trim()}))
+}
+
+/// All at once, because each may wait for a quorum.
+async fn unlock_all(managers: &Servers) -> Result<(), CliError> {
+    let if_locked = async |url: &String| {
+        let client = Client::new(Ok(Endpoint::Servers(Servers::one(url))), None, Vec::new());
+        let info = client
+            .get("/info")
+            .await
+            .inspect_err(|error| eprintln!("WARNING: {error}"))
+            .ok()?;
+        (info["Swarm"]["LocalNodeState"] == "locked").then(|| (url.clone(), client))
+    };
+    let locked = join_all(managers.urls().iter().map(if_locked)).await;
+    if locked.iter().all(Option::is_none) {
+        return Err(CliError::new("Error: no manager that answers is locked"));
+    }
+    let key = read_key()?;
+    let unlocks = locked.iter().flatten().map(async |(url, client)| {
+        let answer = client.post("/swarm/unlock", &key).await;
+        answer.map_err(|error| CliError::new(format!("{url}: {}", error.reason())))?;
+        println!("Unlocked {url}");
+        Ok(())
+    });
+    join_all(unlocks).await.into_iter().collect()
 }
 
 pub(super) async fn unlock_key(context: &Context, matches: &Matches) -> Result<(), CliError> {
