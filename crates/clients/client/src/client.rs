@@ -241,7 +241,16 @@ impl Client {
             let mut connection = self.open(&method, path).await?;
             return connection.send(method, path, headers, body).await;
         }
-        let (mut idle, mut body) = (self.pool.take().await, Some(body));
+        // A hijacked connection does not return, and `exec` needs one for its exit code.
+        let hijacks = headers
+            .iter()
+            .any(|(name, _)| *name == http::header::UPGRADE);
+        let mut idle = if hijacks {
+            None
+        } else {
+            self.pool.take().await
+        };
+        let mut body = Some(body);
         loop {
             // The daemon may have closed an idle connection just now.
             let may_repeat = idle.is_some() && method.is_safe();

@@ -6,10 +6,15 @@ use std::time::Duration;
 
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
+use http_body_util::{BodyExt as _, Limited};
+use hyper::client::conn::http1::{SendRequest, handshake};
+use hyper_util::rt::TokioIo;
 use serde_json::Value;
-use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
+use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, BufReader};
 use tokio::sync::Mutex;
 
+use crate::body::{Body, empty};
+use crate::connection_error::cause;
 use crate::error::CliError;
 use crate::ssh::{self, SshAddress, Streams};
 
@@ -18,12 +23,12 @@ const DIAL: &str = "sh -c 's=/run/skep/skep.sock; [ -w $s ] || [ $(id -u) = 0 ] 
 const CONNECTED: &[u8] = b"skep-connected\n";
 /// Includes the time for a passphrase.
 const LOGIN_TIMEOUT: Duration = Duration::from_secs(120);
-/// Servers drop logins while too many others are in progress. The pauses end before the next manager is asked.
-const LOGIN_PAUSES_MILLIS: [u64; 4] = [200, 400, 800, 1200];
+/// Servers drop logins while too many others are in progress.
+const LOGIN_PAUSES_MILLIS: [u64; 6] = [200, 400, 800, 1200, 2400, 4800];
 /// How long a manager has to answer before the next one is asked too.
 const NEXT_PROBE_DELAY: Duration = Duration::from_secs(4);
 const PROBE_TIMEOUT: Duration = Duration::from_secs(40);
-const MAX_PROBE_BYTES: u64 = 1 << 20;
+const MAX_PROBE_BYTES: usize = 1 << 20;
 /// An empty list that only the leader gives. Nodes and the swarm are also shown without one.
 const LEADER_QUERY: &str = "/services?filters=%7B%22id%22%3A%5B%22-%22%5D%7D";
 /// With the 63 bytes that follow, a socket's path must stay below 108.
@@ -67,7 +72,10 @@ async fn log_in(url: &str) -> Result<BufReader<Streams>, CliError> {
             told => format!("{name}: {told} ({how})"),
         },
     )?;
-    let (mut streams, mut output) = (BufReader::new(streams).take(MAX_PROBE_BYTES), Vec::new());
+    let (mut streams, mut output) = (
+        BufReader::new(streams).take(MAX_PROBE_BYTES as u64),
+        Vec::new(),
+    );
     while !output.ends_with(CONNECTED) {
         if streams.read_until(b'\n', &mut output).await? == 0 {
             return Err(CliError::new(format!(
@@ -111,32 +119,41 @@ async fn within<T>(
 }
 
 /// The body of a successful response.
-async fn get(url: &str, path: &str) -> Result<Option<Value>, CliError> {
-    let (mut streams, mut response) = (dial(url).await?, String::new());
-    streams
-        .write_all(format!("GET {path} HTTP/1.0\r\nHost: skep\r\n\r\n").as_bytes())
-        .await?;
-    streams
-        .take(MAX_PROBE_BYTES)
-        .read_to_string(&mut response)
-        .await?;
-    let success = response
-        .split_once("\r\n\r\n")
-        .filter(|(head, _)| head.split(' ').nth(1) == Some("200"));
-    Ok(success.and_then(|(_, body)| serde_json::from_str(body).ok()))
+async fn get(sender: &mut SendRequest<Body>, path: &'static str) -> hyper::Result<Option<Value>> {
+    let mut request = http::Request::new(empty());
+    *request.uri_mut() = http::Uri::from_static(path);
+    request
+        .headers_mut()
+        .insert(http::header::HOST, http::HeaderValue::from_static("skep"));
+    sender.ready().await?;
+    let (head, body) = sender.send_request(request).await?.into_parts();
+    let body = Limited::new(body, MAX_PROBE_BYTES).collect().await.ok();
+    Ok(body
+        .filter(|_| head.status.is_success())
+        .and_then(|it| serde_json::from_slice(&it.to_bytes()).ok()))
 }
 
 /// Whether the server reaches the leader. An error if it does not answer, or may belong to another swarm by now.
 async fn probe(url: &str, node: &str, is_only_one: bool) -> Result<bool, CliError> {
+    let lost = |error: hyper::Error| CliError::new(cause(&error));
     let ask = async {
-        let info = get(url, "/info").await?.unwrap_or_default();
+        let (mut sender, connection) = handshake(TokioIo::new(dial(url).await?))
+            .await
+            .map_err(lost)?;
+        tokio::spawn(connection);
+        let info = get(&mut sender, "/info")
+            .await
+            .map_err(lost)?
+            .unwrap_or_default();
         match (
             info["Swarm"]["NodeID"].as_str(),
             info["Swarm"]["LocalNodeState"].as_str(),
         ) {
-            (Some(id), _) if id == node => {
-                Ok(is_only_one || get(url, LEADER_QUERY).await?.is_some())
-            }
+            (Some(id), _) if id == node => Ok(is_only_one
+                || get(&mut sender, LEADER_QUERY)
+                    .await
+                    .map_err(lost)?
+                    .is_some()),
             (Some(""), Some("locked" | "pending" | "error")) => Ok(false),
             _ => Err(CliError::new(format!(
                 "{url}: it is no longer the node {node}. For a context of its present swarm: skep swarm init --context-name NAME {url}"
@@ -176,6 +193,16 @@ impl Servers {
     }
 
     pub(crate) async fn connect(&self) -> Result<BufReader<Streams>, CliError> {
+        let earlier = *self.chosen.lock().await;
+        if let Some(index) = earlier.filter(|_| self.urls.len() > 1) {
+            // A command such as `port-forward` outlives a manager.
+            if let Ok(Ok(streams)) =
+                tokio::time::timeout(NEXT_PROBE_DELAY, dial(&self.urls[index])).await
+            {
+                return Ok(streams);
+            }
+            self.chosen.lock().await.take_if(|it| *it == index);
+        }
         let mut chosen = self.chosen.lock().await;
         let index = match *chosen {
             Some(index) => index,
@@ -185,17 +212,13 @@ impl Servers {
         if chosen.replace(index).is_none() && index > 0 {
             // Commands such as `ps` and `volume rm` are about one host.
             eprintln!(
-                "Using the manager {}, because {} is not available.",
+                "Using the manager {}, because {} is slow or not available.",
                 self.urls[index],
                 self.first()
             );
         }
         drop(chosen);
-        let streams = dial(&self.urls[index]).await;
-        if streams.is_err() {
-            self.forget_choice().await;
-        }
-        streams
+        dial(&self.urls[index]).await
     }
 
     /// Makes the next connection choose again.
