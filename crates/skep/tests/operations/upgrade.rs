@@ -118,6 +118,10 @@ fn a_restarting_node_is_down_only_when_its_host_is(cluster: &mut Cluster) {
     cluster.hosts[3..].iter_mut().for_each(Host::kill);
     let states = "skep node inspect -f {{.Status.State}} host4 host5 | xargs";
     await_text(&cluster.hosts[0], states, "ready down");
+    assert_has(
+        &sh(&cluster.hosts[0], "skep swarm doctor").stdout,
+        "host4: not checked",
+    );
     cluster.disconnect(3).unwrap();
     await_text(&cluster.hosts[0], states, "down down");
 }
