@@ -91,7 +91,7 @@ stage() {
     [ "$(bytes_of "$program.new" 0 2)" = 2321 ] || [ "$(bytes_of "$program.new" 18 2)" = "$(bytes_of "/proc/$pid/exe" 18 2)" ] ||
         fail "the program is not for $(uname -m): name one file for each architecture"
     said=$(timeout 60 "$program.new" daemon --version 2>&1) || said="exit code $?. $said"
-    case $said in "skep version"*) ;; *) fail "the program is not skep, or does not run here: $(echo "$said" | head -n 1)" ;; esac
+    case $said in "skep version"*) ;; *) fail "the program is not skep, or does not run here: $(echo "${said:-it prints no version}" | head -n 1)" ;; esac
     said=$(arguments=$(printf '%s\n--validate' "$arguments"); exec_with_arguments timeout 60 "$program.new" 2>&1) ||
         fail "the program refuses this node's settings: $said"
     sync "$program.new"
@@ -151,7 +151,8 @@ restart() {
 }
 
 roll_back() {
-    [ -z "$unit" ] || log=$(journalctl -q -o cat -n 5 --since "@$started" "_SYSTEMD_UNIT=$unit")
+    [ -z "$unit" ] || log=$(journalctl -q -o short-unix -n 5 --since "@$started" "_SYSTEMD_UNIT=$unit" |
+        sed "/\[$previous_pid]: /d; s/^[^]]*]: //")
     restore "$1
 ${log:-}"
     restart 5
@@ -193,7 +194,7 @@ add_recovery() {
 watch() {
     exec 9>"$dir/lock"
     flock -w 10 9
-    kind=$(kind_of "$dir/staged") started=$(date +%s)
+    kind=$(kind_of "$dir/staged") started=$(date +%s) previous_pid=$pid
     set_state installing
     # From here on, no error may end the script before a daemon runs.
     set +e
