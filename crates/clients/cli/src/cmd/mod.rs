@@ -12,6 +12,7 @@ mod image;
 mod label_warnings;
 mod listing;
 mod login;
+mod manager_support;
 mod network;
 mod node;
 mod objects;

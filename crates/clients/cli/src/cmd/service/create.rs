@@ -12,6 +12,7 @@ use crate::opts::{pinned_image, service_auth_header, service_headers};
 
 pub(super) async fn run(context: &Context, matches: &Matches) -> Result<(), CliError> {
     let mut spec = spec::from_flags(context, matches).await?;
+    crate::cmd::manager_support::check_service(context, &spec).await?;
     let image = &tagged(matches.arg(0));
     let with_auth = matches.flag("with-registry-auth");
     let auth = service_auth_header(context, image, with_auth)?;

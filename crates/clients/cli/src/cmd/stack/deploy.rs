@@ -41,6 +41,9 @@ pub(super) async fn run(context: &Context, matches: &Matches) -> Result<(), CliE
     let stack = convert(&loaded, name)?;
     manager_only(context).await?;
     external_networks(context, &stack).await?;
+    for spec in &stack.services {
+        crate::cmd::manager_support::check_service(context, spec).await?;
+    }
     for build in &loaded.builds {
         context.report(&format!(
             "{} image {}",
