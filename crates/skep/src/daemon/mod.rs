@@ -229,7 +229,7 @@ async fn daemon(
     let api = Arc::new(api);
 
     connect_parts(&api, &local_engine, &jobs);
-    let stop = CancellationToken::new();
+    let stop = api.stopping.clone();
     docker_paths::spawn(docker_paths, &api, &stop);
     let dashboard = dashboard::spawn(&config, &api, &swarm, stop.clone());
     log_phase("dashboard", dashboard).await?;

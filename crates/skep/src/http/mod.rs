@@ -75,6 +75,8 @@ pub struct Api {
     /// What other nodes keep here that was pushed to their registries.
     pub copies: skep_registry::Registry,
     pub upgrader: skep_upgrade::Upgrader,
+    /// Cancelled when the daemon begins to shut down.
+    pub stopping: tokio_util::sync::CancellationToken,
 }
 
 /// Answers one request. Whatever is logged meanwhile has the request's span.
@@ -230,6 +232,7 @@ impl Api {
             swarm,
             facts,
             usage_history: UsageHistory::default(),
+            stopping: tokio_util::sync::CancellationToken::new(),
             build,
         }
     }

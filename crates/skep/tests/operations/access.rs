@@ -29,6 +29,7 @@ fn tasks_on_any_node_are_reached_from_a_follower() {
     contexts::the_first_manager_that_answers_is_used(&cluster);
     secret_variables::reach_only_the_processes_of_a_task(&mut cluster);
     output_that_is_cut_off_is_an_error(&mut cluster);
+    a_one_off_task_outlives_the_manager_of_its_client(&mut cluster);
 }
 
 fn exec_and_cp_pass_bytes_and_exit_codes(host: &Host) {
@@ -114,4 +115,22 @@ fn output_that_is_cut_off_is_an_error(cluster: &mut Cluster) {
         "touch go; cat run.log",
         "exited with 0, but its input or output is incomplete\ncode 125",
     );
+}
+
+fn a_one_off_task_outlives_the_manager_of_its_client(cluster: &mut Cluster) {
+    let host = &mut cluster.hosts[0];
+    let script = format!(
+        "rm go; for file in go never; do
+          {PROGRAM} service run web sh -c \"echo half; until [ -e /out/$file ]; do sleep 0.2; done\" >$file.log 2>&1 &
+          echo $! >$file.pid
+        done"
+    );
+    sh(host, &script).ok();
+    await_text(host, "cat go.log never.log | grep -c half", "2");
+    host.stop();
+    host.start().unwrap();
+    await_text(host, "cat never.log", "Ctrl-C stops it");
+    await_text(host, "touch go; cat go.log", "exited with 0");
+    sh(host, "kill -INT $(cat never.pid)").ok();
+    await_text(host, "skep service ls -qf name=web-run | wc -l", "0");
 }

@@ -173,7 +173,7 @@ pub(crate) fn of_service(view: &View, id: &str) -> Vec<String> {
 }
 
 /// Removes the job of a `service run` that has ended or found no node. Such a job remains only if the manager that
-/// served its client has failed.
+/// served its client has failed or restarted.
 pub(crate) fn remove_if_abandoned(tx: &mut Tx, job: &Service, step: &mut Step) -> Result<()> {
     let task = tx.tasks_by_service(&job.id).next().cloned();
     if task

@@ -12,6 +12,7 @@ use skep_objects::swarmkit::{
 };
 use skep_objects::{PRE_DEPLOY_LABEL, SCHEDULE_LABEL};
 use skep_store::StoreObject as _;
+use tokio_util::sync::CancellationToken;
 
 use super::{Manager, ask, lookup, secret_variables};
 use crate::http::audit;
@@ -56,11 +57,19 @@ impl RunRequest {
 }
 
 /// Removes a job when its client has disconnected.
-struct JobGuard(Manager, String);
+struct JobGuard {
+    manager: Manager,
+    id: String,
+    stopping: CancellationToken,
+}
 
 impl Drop for JobGuard {
     fn drop(&mut self) {
-        let (manager, service_id) = (self.0.clone(), self.1.clone());
+        // A restart of this daemon closes the connection too, and must not interrupt a migration.
+        if self.stopping.is_cancelled() {
+            return;
+        }
+        let (manager, service_id) = (self.manager.clone(), self.id.clone());
         // If this fails, the leader removes the job after its end.
         tokio::spawn(
             async move { ask!(manager, remove_service, RemoveServiceRequest { service_id }) },
@@ -100,7 +109,11 @@ pub async fn run(mut call: Call, id: &str) -> Result<Response> {
     .service
     .unwrap_or_default();
     let line = json!({"ID": job.id, "Warnings": volume_warnings(&left_out, "a one-off task")});
-    let guard = JobGuard(manager, job.id);
+    let guard = JobGuard {
+        manager,
+        id: job.id,
+        stopping: call.api.stopping.clone(),
+    };
     let lines = futures::stream::iter([line]).chain(futures::stream::pending());
     Ok(call::json_lines(lines.inspect(move |_| {
         let _ = &guard;

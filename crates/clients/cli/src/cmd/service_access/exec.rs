@@ -60,7 +60,14 @@ pub(super) async fn run(context: &Context, matches: &Matches) -> Result<(), CliE
     let connection = client
         .hijack(&format!("{path}/start?endFrame=1&hangUp=1"), Some(&start))
         .await?;
-    let is_complete = streams.copy(&target.engine, &path, connection).await?;
+    let is_complete = match streams.copy(&target.engine, &path, connection).await {
+        Err(error) if error.code == FAILURE => {
+            let text =
+                format!("{error}\nThe output may be incomplete, and the command may still run.");
+            return Err(CliError::new(text).with_code(FAILURE));
+        }
+        copied => copied?,
+    };
     if is_complete || !target.sends_end_frame {
         let ended = client.get(&format!("{path}/json")).await;
         match ended.map(|it| it["ExitCode"].as_i64()) {

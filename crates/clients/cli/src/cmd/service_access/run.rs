@@ -11,8 +11,8 @@ use super::streams::{self, FAILURE, Streams};
 use super::target::tasks_of;
 use crate::cmd::container::run::{exit_with, start_container};
 use crate::cmd::container::session::console_size;
-use crate::cmd::label_warnings;
 use crate::cmd::objects::text;
+use crate::cmd::{label_warnings, manager_support};
 use crate::context::Context;
 use crate::error::CliError;
 use crate::grammar::Matches;
@@ -33,6 +33,7 @@ fn failure(text: impl Into<String>) -> CliError {
 
 pub(super) async fn run(context: &Context, matches: &Matches) -> Result<(), CliError> {
     let streams = Streams::of(matches)?;
+    manager_support::require(context, "one-off tasks").await?;
     let entrypoint = matches.given_text("entrypoint").map(|text| {
         shell_words::split(text).map_err(|why| CliError::bad_flag(text, "--entrypoint", why))
     });
@@ -65,10 +66,8 @@ pub(super) async fn run(context: &Context, matches: &Matches) -> Result<(), CliE
     label_warnings::print(context, &job);
     let result = attach(context, text(&job, "/ID"), streams).await;
     // So that it is gone when the command returns.
-    let _ = context
-        .client
-        .delete(&format!("/services/{}", text(&job, "/ID")))
-        .await;
+    let path = format!("/services/{}", text(&job, "/ID"));
+    let _ = tokio::time::timeout(STATUS_TIMEOUT, context.client.delete(&path)).await;
     result
 }
 
@@ -85,12 +84,19 @@ async fn attach(context: &Context, job: &str, streams: Streams) -> Result<(), Cl
     );
     let connection = engine.client.hijack(&attach, None).await?;
     start_container(&engine, &path).await?;
-    if streams.copy(&engine, &path, connection).await? {
-        return exit_with(await_exit(context, job, false).await?);
+    match streams.copy(&engine, &path, connection).await {
+        Ok(true) => return exit_with(await_exit(context, job, false).await?),
+        Ok(false) => {}
+        Err(error) if error.code == FAILURE && !streams.tty => eprintln!("{error}"),
+        Err(error) => return Err(error),
     }
     // A change of the leader must not interrupt a migration.
     eprintln!("The connection to the task was lost. Waiting for its end; Ctrl-C stops it.");
-    let code = await_exit(context, job, true).await?;
+    let code = tokio::select! {
+        code = await_exit(context, job, true) => code?,
+        // A manager that has restarted no longer notices that this client is gone.
+        _ = tokio::signal::ctrl_c() => return Err(failure("interrupted")),
+    };
     Err(failure(format!(
         "the command exited with {code}, but its input or output is incomplete"
     )))
