@@ -2,7 +2,7 @@
 
 use skep_testkit::Cluster;
 
-use super::{assert_has, await_text, sh};
+use super::{assert_has, await_text, sh, start};
 
 pub fn reach_only_the_processes_of_a_task(cluster: &mut Cluster) {
     let host = &cluster.hosts[0];
@@ -60,4 +60,20 @@ pub fn reach_only_the_processes_of_a_task(cluster: &mut Cluster) {
     );
     let literal = "docker service update -d --label-add skep.secret-variables=false db; skep service run db env; docker service rm db";
     assert_has(&sh(host, literal).ok(), "PASSWORD=secret://password");
+}
+
+#[test]
+fn a_task_gets_its_secret_and_network_although_the_daemon_restarts_before_its_start() {
+    let mut cluster = start();
+    // The first task fails, and the container of the second waits for the restart delay.
+    let create = "echo key | docker secret create password -; docker network create -d overlay back
+        docker $job -d --name late --network back --constraint node.hostname==host4 -e PASSWORD=secret://password --restart-delay 8s \
+          box:1 sh -c 'echo $PASSWORD >>/out/seen; ! mkdir /out/first'";
+    sh(&cluster.hosts[0], create).ok();
+    await_text(&cluster.hosts[3], "docker ps -aq | wc -l", "2");
+    cluster.hosts[3].kill();
+    cluster.hosts[3].start().unwrap();
+    await_text(&cluster.hosts[0], "xargs <seen", "key key");
+    let tasks = sh(&cluster.hosts[0], "docker service ps --no-trunc late").ok();
+    assert!(!tasks.contains("starting container failed"), "{tasks}");
 }

@@ -368,6 +368,12 @@ impl Engine {
         }
     }
 
+    /// Gives a task's container its secrets and configs again, which a restart of the daemon loses.
+    pub fn set_files(&self, reference: &str, files: Vec<crate::InMemoryFile>) -> Result<()> {
+        self.containers.find(reference)?.live().files = files;
+        Ok(())
+    }
+
     /// The id of the container that a link leads to, by the link's name: `web/db`.
     pub fn container_of_link(&self, name: &str) -> Result<String> {
         Ok(self.networking.find_link(name)?.id.clone())

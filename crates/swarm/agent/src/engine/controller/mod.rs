@@ -45,6 +45,8 @@ pub(super) struct EngineController {
     dependencies: Dependencies,
     /// Whether the container exists. Log readers wait for it.
     is_created: watch::Sender<bool>,
+    /// An earlier daemon has created the container, and had its networks and secrets only in memory.
+    is_inherited: bool,
     /// The last reported reason for waiting for a replicated volume.
     waits_for: Mutex<String>,
 }
@@ -60,6 +62,7 @@ impl EngineController {
             name,
             dependencies: dependencies.clone(),
             is_created: watch::Sender::new(is_created),
+            is_inherited: is_created,
             waits_for: Mutex::default(),
         }
     }
@@ -229,6 +232,15 @@ impl Controller for EngineController {
             // After a boot the container is there, and its volumes are not yet.
             let task = self.task();
             self.host.mounted_volumes(&task).await?;
+            if let Some(spec) = container_spec(&task).filter(|_| self.is_inherited) {
+                self.host.use_networks(&task).await?;
+                let node = self.host.engine.describe_host();
+                let files = files(&task, spec, &node, &self.dependencies)?;
+                self.host
+                    .engine
+                    .set_files(&self.name, files)
+                    .map_err(fatal)?;
+            }
             self.host
                 .await_replicated(&task, true, &self.waits_for)
                 .await?;
