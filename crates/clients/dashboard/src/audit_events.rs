@@ -3,6 +3,7 @@
 use http::Method;
 use serde_json::Value;
 
+use crate::audit_upgrades::upgrade_event;
 use crate::roles::engine_path;
 
 /// Object kinds: the path segment, and the noun for the log.
@@ -68,6 +69,9 @@ const SETTINGS: &[(&str, &str)] = &[
 /// The path of the object that a request is about, to be asked for its name before it changes.
 pub(crate) fn object_path(path: &str) -> Option<String> {
     let asked = engine_path(path);
+    if asked.starts_with("system/upgrade") {
+        return Some(format!("/{}", path.split_once("/engine/")?.0));
+    }
     let mut parts = asked.split('/');
     let (kind, id) = (parts.next()?, parts.next()?);
     let is_named = matches!(kind, "volumes" | "images");
@@ -86,8 +90,12 @@ pub(crate) fn describe(
     body: &Value,
 ) -> String {
     let asked = engine_path(path);
-    if asked == "system/upgrade/failure" {
-        return upgrade_failure_event(&parameter(query, "reason"));
+    if let Some(what) = upgrade_event(method, asked, |name| parameter(query, name)) {
+        let node: Vec<&str> = path.split('/').skip(1).take(1).collect();
+        return match asked == path {
+            true => what,
+            false => format!("{what} on the node {}", name_of(before, &node)),
+        };
     }
     let parts: Vec<&str> = asked.split('/').collect();
     let (kind, rest) = parts.split_first().unwrap_or((&"", &[]));
@@ -125,12 +133,6 @@ pub(crate) fn describe(
     }
 }
 
-/// The client drives an upgrade, so only it knows why that has failed.
-#[must_use]
-pub fn upgrade_failure_event(reason: &str) -> String {
-    format!("reported a failed upgrade: {reason:.500}")
-}
-
 /// The first value of a query parameter, decoded as the engine does.
 fn parameter(query: &str, name: &str) -> String {
     let mut pairs = url::form_urlencoded::parse(query.as_bytes());
@@ -146,8 +148,6 @@ fn other(method: &Method, path: &str) -> String {
         "swarm/init" => "created a swarm".to_owned(),
         "swarm/leave" => "made the node leave its swarm".to_owned(),
         "swarm/update" => "changed the settings of the swarm".to_owned(),
-        "system/upgrade/stage" => "checked a file for an upgrade".to_owned(),
-        "system/upgrade/install" => "started the upgrade of a node".to_owned(),
         "auth" => "tested registry credentials".to_owned(),
         _ if path.starts_with("exec/") => "ran a command in a container".to_owned(),
         _ => format!("requested {method} {path}"),
@@ -337,6 +337,17 @@ mod tests {
             "drained the node h1"
         );
         assert_eq!(object_path("nodes/n/update").as_deref(), Some("/nodes/n"));
+        let install = "nodes/n/engine/system/upgrade/install";
+        assert_eq!(object_path(install).as_deref(), Some("/nodes/n"));
+        assert_eq!(
+            said(
+                Method::POST,
+                &format!("{install}?digest=4c"),
+                &node,
+                &Value::Null
+            ),
+            "started an upgrade to the program 4c on the node h1"
+        );
         assert_eq!(object_path("volumes/v"), None);
     }
 }

@@ -14,6 +14,7 @@ mod assets;
 mod audit;
 mod audit_events;
 mod audit_page;
+mod audit_upgrades;
 mod client_address;
 pub mod command;
 mod dashboard;
@@ -53,7 +54,7 @@ pub mod users;
 mod users_page;
 
 pub use audit::{AUDIT_FILE, Audit};
-pub use audit_events::upgrade_failure_event;
+pub use audit_upgrades::upgrade_event;
 pub use client_address::TrustedProxies;
 pub use command::COMMANDS;
 pub use dashboard::Dashboard;

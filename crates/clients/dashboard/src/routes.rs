@@ -177,7 +177,9 @@ impl PageRequest {
         let is_config = route.kind() == "configs";
         let is_audited = is_change(&method) || route.name == "GET containers/**/archive";
         let object = audit_events::object_path(path);
-        let object = object.filter(|_| route.has_object() && (is_audited || is_config));
+        // The object of an upgrade is its node.
+        let has_object = route.has_object() || route.kind() == "system";
+        let object = object.filter(|_| has_object && (is_audited || is_config));
         let before = match object {
             Some(object) => match client.get(&object).await {
                 Ok(before) => before,

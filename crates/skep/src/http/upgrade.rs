@@ -1,7 +1,7 @@
 //! `/system/upgrade`: the steps by which `swarm upgrade` replaces this node's program.
 
 use http::{Method, StatusCode};
-use skep_dashboard::upgrade_failure_event;
+use skep_dashboard::upgrade_event;
 use skep_objects::ErrorKind;
 use skep_upgrade::{Status, UpgradeError};
 use tokio_util::io::ReaderStream;
@@ -15,6 +15,11 @@ const CHUNK_BYTES: usize = 256 << 10;
 pub async fn route(call: Call, path: &[&str]) -> Result<Response> {
     let (api, digest) = (call.api.clone(), call.query.get("digest").to_owned());
     let (upgrader, refusal) = (&api.upgrader, refusal(&api));
+    if let Some(what) = upgrade_event(&call.method(), &path.join("/"), |it| {
+        call.query.get(it).to_owned()
+    }) {
+        audit::describe(&call.request, what);
+    }
     match (call.method().as_str(), path) {
         ("GET", ["system", "upgrade"]) => {
             let refusal = refusal.unwrap_or_default().to_owned();
@@ -25,12 +30,8 @@ pub async fn route(call: Call, path: &[&str]) -> Result<Response> {
         }
         ("DELETE", ["system", "upgrade"]) => upgrader.discard().await?,
         ("DELETE", ["system", "upgrade", "result"]) => upgrader.forget_result().await?,
-        ("POST", ["system", "upgrade", "failure"]) => {
-            audit::describe(
-                &call.request,
-                upgrade_failure_event(call.query.get("reason")),
-            );
-        }
+        // It is only for the audit log.
+        ("POST", ["system", "upgrade", "failure"]) => {}
         _ if refusal.is_some() => {
             return Err(ApiError::new(
                 ErrorKind::NotAllowed,
@@ -55,17 +56,9 @@ pub async fn route(call: Call, path: &[&str]) -> Result<Response> {
             .await?;
         }
         ("POST", ["system", "upgrade", "stage"]) => {
-            audit::describe(
-                &call.request,
-                format!("checked the file {digest:.64} for an upgrade"),
-            );
             return call::ok(&upgrader.stage(&digest).await?);
         }
         ("POST", ["system", "upgrade", "install"]) => {
-            audit::describe(
-                &call.request,
-                format!("restarted this daemon with the program {digest}"),
-            );
             let timeout = call
                 .query
                 .strict("timeout")?

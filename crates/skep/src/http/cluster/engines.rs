@@ -27,21 +27,13 @@ fn pull_credentials(call: &Call, path: &str) -> Option<HeaderValue> {
 
 /// What `service exec`, `service cp` and `swarm upgrade` do on another node.
 fn audit_event(call: &Call, target: &str) -> Option<String> {
-    let (object, verb) = target.split('?').next()?.rsplit_once('/')?;
+    let path = target.split('?').next()?;
+    let parameter = |name: &str| call.query.get(name).to_owned();
+    if let Some(what) = skep_dashboard::upgrade_event(&call.method(), path, parameter) {
+        return Some(what);
+    }
+    let (object, verb) = path.rsplit_once('/')?;
     let done = match (call.method().as_str(), verb) {
-        ("POST", "install") => {
-            return Some(format!(
-                "started an upgrade to the program {}",
-                call.query.get("digest")
-            ));
-        }
-        ("POST", "stage") => {
-            return Some(format!(
-                "checked the file {:.64} for an upgrade",
-                call.query.get("digest")
-            ));
-        }
-        ("POST", "confirm") => return Some("confirmed the upgrade".to_owned()),
         ("POST", "exec") => "ran a command in",
         ("POST", "forward") => "connected to a port of",
         ("PUT", "archive") => "copied files into",
