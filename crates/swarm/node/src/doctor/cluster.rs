@@ -92,7 +92,7 @@ fn managers(nodes: &[Node]) -> Vec<Finding> {
                 "quorum",
                 &name(node),
                 "manager is not reachable",
-                "start its daemon or fix its network; if it is permanently lost: docker node demote, \
+                "start or unlock its daemon, or fix its network; if it is permanently lost: docker node demote, \
                  then docker node rm",
             )
         })

@@ -13,7 +13,14 @@ pub(super) async fn run(context: &Context, matches: &Matches) -> Result<(), CliE
     let found = context
         .client
         .get(&format!("/services/{}/runs", escape(matches.arg(0))))
-        .await?;
+        .await;
+    if found
+        .as_ref()
+        .is_err_and(|it| it.reason() == "page not found")
+    {
+        crate::cmd::manager_support::require(context, "schedules and hooks").await?;
+    }
+    let found = found?;
     match matches.text("format") {
         "" | "table" => print(&found),
         "json" => println!("{found}"),

@@ -226,6 +226,9 @@ async fn leave(context: &Context, matches: &Matches) -> Result<(), CliError> {
 }
 
 async fn update(context: &Context, matches: &Matches) -> Result<(), CliError> {
+    if matches.text("schedule-labels") == "swarm-cronjob" {
+        super::manager_support::require(context, "schedules").await?;
+    }
     let before = context.client.get("/swarm").await?;
     let was_locked = before["Spec"]["EncryptionConfig"]["AutoLockManagers"] == true;
     let root = text(&before, "/TLSInfo/TrustRoot").to_owned();
