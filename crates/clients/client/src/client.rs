@@ -84,6 +84,18 @@ impl Client {
         }
     }
 
+    /// A client for requests that any manager of a context can answer.
+    pub fn of_any_manager(&self) -> Self {
+        let endpoint = match self.endpoint.clone() {
+            Ok(Endpoint::Servers(servers)) => Ok(Endpoint::Servers(servers.with_failover())),
+            other => other,
+        };
+        Self {
+            endpoint,
+            ..self.another()
+        }
+    }
+
     pub fn endpoint(&self) -> Result<&Endpoint, CliError> {
         self.endpoint.as_ref().map_err(Clone::clone)
     }
@@ -237,41 +249,36 @@ impl Client {
         headers: &[(&str, &str)],
         body: Body,
     ) -> Result<Response<Incoming>, CliError> {
-        if !matches!(self.endpoint()?, Endpoint::Ssh(_) | Endpoint::Servers(_)) {
-            let mut connection = self.open(&method, path).await?;
-            return connection.send(method, path, headers, body).await;
-        }
-        // A hijacked connection does not return, and `exec` needs one for its exit code.
-        let hijacks = headers
-            .iter()
-            .any(|(name, _)| *name == http::header::UPGRADE);
-        let mut idle = if hijacks {
-            None
-        } else {
-            self.pool.take().await
+        // A hijacked connection cannot be reused, and `exec` needs the idle one for its exit code.
+        let is_pooled = matches!(self.endpoint()?, Endpoint::Ssh(_) | Endpoint::Servers(_))
+            && headers
+                .iter()
+                .all(|(name, _)| *name != http::header::UPGRADE);
+        let idle = match is_pooled {
+            true => self.pool.take().await,
+            false => None,
         };
-        let mut body = Some(body);
-        loop {
-            // The daemon may have closed an idle connection just now.
-            let may_repeat = idle.is_some() && method.is_safe();
-            let mut connection = match idle.take() {
-                Some(connection) => connection,
-                None => self.open(&method, path).await?,
-            };
-            let body = body.take().unwrap_or_else(empty);
-            let answer = connection.send(method.clone(), path, headers, body).await;
-            if answer.is_ok() {
-                self.pool.put(connection);
-                return answer;
-            }
+        // The daemon may have closed an idle connection just now.
+        let may_repeat = idle.is_some() && method.is_safe();
+        let mut connection = match idle {
+            Some(connection) => connection,
+            None => self.open(&method, path).await?,
+        };
+        let mut answer = connection.send(method.clone(), path, headers, body).await;
+        if answer.is_err() && may_repeat {
             self.pool.clear();
-            if let Ok(Endpoint::Servers(servers)) = &self.endpoint {
+            connection = self.open(&method, path).await?;
+            answer = connection.send(method, path, headers, empty()).await;
+        }
+        match (&answer, &self.endpoint) {
+            (Ok(_), _) if is_pooled => self.pool.put(connection),
+            (Err(_), Ok(Endpoint::Servers(servers))) => {
+                self.pool.clear();
                 servers.forget_choice().await;
             }
-            if !may_repeat {
-                return answer;
-            }
+            _ => {}
         }
+        answer
     }
 
     /// A connection for several requests, one after the other: one by ssh takes a while to open.

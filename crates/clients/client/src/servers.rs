@@ -41,6 +41,7 @@ pub struct Servers {
     /// The node that each has to be. Empty for a server that may be in any swarm, or none.
     nodes: Vec<String>,
     chosen: Arc<Mutex<Option<usize>>>,
+    fails_over: bool,
 }
 
 /// The arguments of `ssh` that run a command line on a server. Calls share one SSH connection.
@@ -170,6 +171,7 @@ impl Servers {
             urls: vec![url.to_owned()],
             nodes: Vec::new(),
             chosen: Arc::default(),
+            fails_over: false,
         }
     }
 
@@ -180,6 +182,7 @@ impl Servers {
             urls,
             nodes,
             chosen: Arc::default(),
+            fails_over: false,
         })
     }
 
@@ -192,10 +195,18 @@ impl Servers {
         self.urls.first().map_or("", String::as_str)
     }
 
+    /// Chooses again if the chosen manager does not answer. Not for a command about one host, such as `volume rm`.
+    #[must_use]
+    pub(crate) fn with_failover(self) -> Self {
+        Self {
+            fails_over: true,
+            ..self
+        }
+    }
+
     pub(crate) async fn connect(&self) -> Result<BufReader<Streams>, CliError> {
         let earlier = *self.chosen.lock().await;
-        if let Some(index) = earlier.filter(|_| self.urls.len() > 1) {
-            // A command such as `port-forward` outlives a manager.
+        if let Some(index) = earlier.filter(|_| self.fails_over && self.urls.len() > 1) {
             if let Ok(Ok(streams)) =
                 tokio::time::timeout(NEXT_PROBE_DELAY, dial(&self.urls[index])).await
             {
@@ -218,7 +229,11 @@ impl Servers {
             );
         }
         drop(chosen);
-        dial(&self.urls[index]).await
+        let streams = dial(&self.urls[index]).await;
+        if streams.is_err() {
+            self.forget_choice().await;
+        }
+        streams
     }
 
     /// Makes the next connection choose again.

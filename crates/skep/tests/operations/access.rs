@@ -120,8 +120,8 @@ fn output_that_is_cut_off_is_an_error(cluster: &mut Cluster) {
 fn a_one_off_task_outlives_the_manager_of_its_client(cluster: &mut Cluster) {
     let host = &mut cluster.hosts[0];
     let script = format!(
-        "rm go; for file in go never; do
-          {PROGRAM} service run web sh -c \"echo half; until [ -e /out/$file ]; do sleep 0.2; done\" >$file.log 2>&1 &
+        "rm go; for pair in ignore:go default:never; do file=${{pair#*:}}
+          env --${{pair%:*}}-signal=HUP {PROGRAM} service run web sh -c \"echo half; until [ -e /out/$file ]; do sleep 0.2; done\" >$file.log 2>&1 &
           echo $! >$file.pid
         done"
     );
@@ -129,8 +129,12 @@ fn a_one_off_task_outlives_the_manager_of_its_client(cluster: &mut Cluster) {
     await_text(host, "cat go.log never.log | grep -c half", "2");
     host.stop();
     host.start().unwrap();
-    await_text(host, "cat never.log", "Ctrl-C stops it");
+    await_text(
+        host,
+        "cat go.log never.log | grep -c 'Ctrl-C stops it'",
+        "2",
+    );
+    sh(host, "kill -HUP $(cat go.pid never.pid)").ok();
     await_text(host, "touch go; cat go.log", "exited with 0");
-    sh(host, "kill -INT $(cat never.pid)").ok();
     await_text(host, "skep service ls -qf name=web-run | wc -l", "0");
 }

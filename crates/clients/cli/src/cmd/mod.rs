@@ -25,6 +25,7 @@ mod servers;
 mod service;
 mod service_access;
 pub(crate) mod stack;
+mod stop_signal;
 mod swarm;
 mod system;
 mod upgrade;

@@ -20,6 +20,7 @@ const SHELL: [&str; 3] = [
 ];
 
 pub(super) async fn run(context: &Context, matches: &Matches) -> Result<(), CliError> {
+    let context = &context.with_client(context.client.of_any_manager());
     let (streams, command) = (Streams::of(matches)?, streams::command(matches));
     if let Some(flag) = command.first().filter(|it| it.starts_with('-')) {
         return Err(CliError::new(format!(

@@ -67,7 +67,7 @@ async fn serve(client: &Client, listener: TcpListener, path: String) -> Result<(
     loop {
         tokio::select! {
             accepted = listener.accept() => match accepted {
-                Ok((local, _)) => drop(connections.spawn(forward(client.another(), local, path.clone()))),
+                Ok((local, _)) => drop(connections.spawn(forward(client.of_any_manager(), local, path.clone()))),
                 Err(error) => {
                     eprintln!("accept a connection: {error}");
                     tokio::time::sleep(ACCEPT_PAUSE).await;

@@ -12,7 +12,7 @@ use super::target::tasks_of;
 use crate::cmd::container::run::{exit_with, start_container};
 use crate::cmd::container::session::console_size;
 use crate::cmd::objects::text;
-use crate::cmd::{label_warnings, manager_support};
+use crate::cmd::{label_warnings, manager_support, stop_signal};
 use crate::context::Context;
 use crate::error::CliError;
 use crate::grammar::Matches;
@@ -32,6 +32,7 @@ fn failure(text: impl Into<String>) -> CliError {
 }
 
 pub(super) async fn run(context: &Context, matches: &Matches) -> Result<(), CliError> {
+    let context = &context.with_client(context.client.of_any_manager());
     let streams = Streams::of(matches)?;
     manager_support::require(context, "one-off tasks").await?;
     let entrypoint = matches.given_text("entrypoint").map(|text| {
@@ -66,9 +67,20 @@ pub(super) async fn run(context: &Context, matches: &Matches) -> Result<(), CliE
     label_warnings::print(context, &job);
     let result = attach(context, text(&job, "/ID"), streams).await;
     // So that it is gone when the command returns.
-    let path = format!("/services/{}", text(&job, "/ID"));
-    let _ = tokio::time::timeout(STATUS_TIMEOUT, context.client.delete(&path)).await;
+    remove(context, text(&job, "/ID")).await;
     result
+}
+
+/// Tries twice, because Ctrl-C also ends the `ssh` of an open connection.
+async fn remove(context: &Context, job: &str) {
+    let path = format!("/services/{job}");
+    for _ in 0..2 {
+        let answer = tokio::time::timeout(STATUS_TIMEOUT, context.client.delete(&path)).await;
+        if answer.is_ok_and(|it| it.err().is_none_or(|it| it.is_not_found())) {
+            return;
+        }
+    }
+    eprintln!("WARNING: the job may still exist. To remove it: skep service rm {job}");
 }
 
 async fn attach(context: &Context, job: &str, streams: Streams) -> Result<(), CliError> {
@@ -90,12 +102,13 @@ async fn attach(context: &Context, job: &str, streams: Streams) -> Result<(), Cl
         Err(error) if error.code == FAILURE && !streams.tty => eprintln!("{error}"),
         Err(error) => return Err(error),
     }
+    // A manager that has restarted no longer notices when this client is gone.
+    let stop = stop_signal::listen()?;
     // A change of the leader must not interrupt a migration.
-    eprintln!("The connection to the task was lost. Waiting for its end; Ctrl-C stops it.");
+    eprintln!("The connection to the job {job} was lost. Waiting for its end; Ctrl-C stops it.");
     let code = tokio::select! {
         code = await_exit(context, job, true) => code?,
-        // A manager that has restarted no longer notices that this client is gone.
-        _ = tokio::signal::ctrl_c() => return Err(failure("interrupted")),
+        () = stop => return Err(failure("interrupted")),
     };
     Err(failure(format!(
         "the command exited with {code}, but its input or output is incomplete"

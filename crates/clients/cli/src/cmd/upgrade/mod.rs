@@ -10,7 +10,6 @@ use std::time::Duration;
 
 use futures::FutureExt as _;
 use skep_objects::go_duration;
-use tokio::signal::unix::{SignalKind, signal};
 
 use self::health::Limits;
 use self::lock::Lock;
@@ -106,19 +105,7 @@ async fn upgrade(
     files: &[File],
     limits: Option<Limits>,
 ) -> Result<(), CliError> {
-    let (mut interrupt, mut terminate) = (
-        signal(SignalKind::interrupt())?,
-        signal(SignalKind::terminate())?,
-    );
-    let mut hangup = signal(SignalKind::hangup())?;
-    let stop = async move {
-        tokio::select! {
-            _ = interrupt.recv() => {}
-            _ = terminate.recv() => {}
-            _ = hangup.recv() => {}
-        }
-    }
-    .shared();
+    let stop = super::stop_signal::listen()?.shared();
     let mut staged = tokio::select! {
         staged = stage(context, nodes, files) => staged,
         () = stop.clone() => Err(CliError::new("interrupted")),
