@@ -330,6 +330,10 @@ mod tests {
             said(Method::DELETE, "images/a/b:1", &Value::Null, &Value::Null),
             "removed the image a/b:1"
         );
+    }
+
+    #[test]
+    fn nodes_are_named_by_their_hosts() {
         let node = json!({"Description": {"Hostname": "h1"}, "Spec": {"Availability": "active", "Role": "worker"}});
         let drained = json!({"Availability": "drain", "Role": "worker"});
         assert_eq!(
