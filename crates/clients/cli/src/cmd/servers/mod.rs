@@ -21,6 +21,8 @@ use crate::grammar::{Arity, Command, Matches, command};
 
 const READY_TIMEOUT: Duration = Duration::from_secs(60);
 const POLL_PAUSE: Duration = Duration::from_millis(500);
+/// A node that has just become a manager opens a new session, and misses a check that runs at that moment.
+const RECONNECT_TIME: Duration = Duration::from_secs(3);
 
 pub(super) const COMMANDS: &[Command] = &[command(
     "node add",
@@ -95,7 +97,17 @@ async fn unlocked_state(server: &Server) -> Result<Value, CliError> {
 /// The last step of both commands.
 pub(super) async fn run_doctor(context: &Context) -> Result<(), CliError> {
     println!("Running the doctor");
-    doctor::print(&context.client.get("/swarm/doctor").await?, false)
+    let mut findings = context.client.get("/swarm/doctor").await?;
+    if may_be_reconnecting(&findings) {
+        tokio::time::sleep(RECONNECT_TIME).await;
+        findings = context.client.get("/swarm/doctor").await?;
+    }
+    doctor::print(&findings, false)
+}
+
+fn may_be_reconnecting(findings: &Value) -> bool {
+    let mut all = findings.as_array().into_iter().flatten();
+    all.any(|it| it["Level"] != "ok" && matches!(text(it, "/Check"), "path" | "nodes"))
 }
 
 fn overlay_port(swarm: &Value) -> u64 {
@@ -147,4 +159,19 @@ async fn await_ready(
     Err(server.error(
         "the node does not become ready: see `skep swarm doctor`, and `journalctl -u skep` there",
     ))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn the_doctor_runs_again_only_if_a_node_was_not_reached() {
+        let repeats =
+            |check, level| may_be_reconnecting(&json!([{"Check": check, "Level": level}]));
+        assert!(repeats("path", "problem") && repeats("nodes", "warning"));
+        assert!(!repeats("path", "ok") && !repeats("quorum", "warning"));
+    }
 }
