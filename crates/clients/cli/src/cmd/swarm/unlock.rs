@@ -1,5 +1,7 @@
 //! `swarm unlock` and `swarm unlock-key`.
 
+use std::time::Duration;
+
 use futures::future::join_all;
 use serde_json::{Value, json};
 use skep_client::{Client, Endpoint, Servers};
@@ -10,6 +12,9 @@ use crate::context::Context;
 use crate::error::CliError;
 use crate::grammar::Matches;
 use crate::program;
+
+/// A manager that hangs must not keep the others locked.
+const INFO_TIMEOUT: Duration = Duration::from_secs(30);
 
 pub(super) async fn unlock(context: &Context, _: &Matches) -> Result<(), CliError> {
     if let Endpoint::Servers(managers) = context.client.endpoint()? {
@@ -36,9 +41,9 @@ fn read_key() -> Result<Value, CliError> {
 async fn unlock_all(managers: &Servers) -> Result<(), CliError> {
     let if_locked = async |url: &String| {
         let client = Client::new(Ok(Endpoint::Servers(Servers::one(url))), None, Vec::new());
-        let info = client
-            .get("/info")
+        let info = tokio::time::timeout(INFO_TIMEOUT, client.get("/info"))
             .await
+            .unwrap_or_else(|_| Err(CliError::new(format!("{url}: timed out"))))
             .inspect_err(|error| eprintln!("WARNING: {error}"))
             .ok()?;
         (info["Swarm"]["LocalNodeState"] == "locked").then(|| (url.clone(), client))
