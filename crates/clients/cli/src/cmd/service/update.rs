@@ -204,7 +204,13 @@ async fn send(
     unpinned: Option<String>,
 ) -> Result<Value, CliError> {
     let path = format!("/services/{}", text(service, "/ID"));
-    crate::cmd::manager_support::check_service(context, spec).await?;
+    // Scaling and rollbacks run no hook.
+    if ["Labels", "TaskTemplate"]
+        .iter()
+        .any(|it| service["Spec"][it] != spec[it])
+    {
+        crate::cmd::manager_support::check_service(context, spec).await?;
+    }
     let update = Update::of(&path, service).query(query).headers(headers);
     let answer = update.send(context, spec).await?;
     for warning in warnings(&answer, unpinned) {
