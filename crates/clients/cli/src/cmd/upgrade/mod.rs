@@ -18,6 +18,8 @@ use crate::context::Context;
 use crate::error::CliError;
 use crate::grammar::{Arity, Command, Matches, command};
 
+const SKIPPED_HEADING: &str = "These nodes were not upgraded:";
+
 pub(super) const COMMANDS: &[Command] = &[command(
     "swarm upgrade",
     &[],
@@ -54,9 +56,9 @@ async fn run(context: &Context, matches: &Matches) -> Result<(), CliError> {
 }
 
 async fn audit_failure(context: &Context, error: &CliError) {
-    // Unless they are a list, further lines may quote a daemon's log.
+    // Unless they list skipped nodes, further lines may quote a daemon's log.
     let reason = match error.reason().lines().next() {
-        Some(first) if !first.ends_with(':') => first.to_owned(),
+        Some(first) if first != SKIPPED_HEADING => first.to_owned(),
         _ => error.reason().replace('\n', " "),
     };
     let path = skep_client::url("/system/upgrade/failure", &[("reason", &reason)]);
@@ -90,7 +92,7 @@ async fn plan_and_upgrade(
     match reasons.is_empty() {
         true => Ok(()),
         false => Err(CliError::new(format!(
-            "These nodes were not upgraded:\n{}",
+            "{SKIPPED_HEADING}\n{}",
             reasons.join("\n")
         ))),
     }
