@@ -81,6 +81,7 @@ export const ONE_OFF_LABEL = "skep.one-off";
 export const ONE_OFF_ATTACHED_LABEL = "skep.one-off.attached";
 export const UPGRADE_NODE_LABEL = "skep.upgrade.node";
 export const UPGRADE_PROGRESS_LABEL = "skep.upgrade.progress";
+export const UPGRADE_FAILURE_LABEL = "skep.upgrade.failure";
 export const OPERATIONS_LABEL = "skep.operations";
 export const COPIES_OBSTACLE_LABEL = "skep.copies.obstacle";
 export const DATA_PATH_ADDR_LABEL = "skep.data-path-addr";

@@ -133,6 +133,14 @@ pub(crate) fn describe(
     }
 }
 
+/// Describes a request that the user's role does not allow.
+pub(crate) fn denied(method: &Method, path: &str) -> String {
+    match path {
+        "system/upgrade" => format!("swarm upgrade ({method} {path})"),
+        _ => format!("{method} {path}"),
+    }
+}
+
 /// The first value of a query parameter, decoded as the engine does.
 fn parameter(query: &str, name: &str) -> String {
     let mut pairs = url::form_urlencoded::parse(query.as_bytes());

@@ -21,6 +21,7 @@ pub fn upgrade_event(
         ("POST", "/confirm") => "confirmed the upgrade".to_owned(),
         // The client drives an upgrade, so only it knows the reason.
         ("POST", "/failure") => format!("reported a failed upgrade: {:.500}", parameter("reason")),
+        ("POST", "/step") => format!("reported a step of an upgrade: {:.500}", parameter("event")),
         ("DELETE", "") => "removed the files of an upgrade".to_owned(),
         ("DELETE", "/result") => "cleared the report of a failed upgrade".to_owned(),
         _ => return None,

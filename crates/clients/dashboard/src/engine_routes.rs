@@ -126,6 +126,7 @@ const ADMINISTRATOR: &[&str] = &[
     "DELETE system/upgrade",
     "DELETE system/upgrade/result",
     "POST system/upgrade/failure",
+    "POST system/upgrade/step",
     "PUT system/upgrade/file",
     "POST system/upgrade/send",
     "POST system/upgrade/stage",

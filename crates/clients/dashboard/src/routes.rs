@@ -139,7 +139,10 @@ impl PageRequest {
     ) -> Result<(EngineRoute, String), Refusal> {
         let route = EngineRoute::find(&request.method, path)
             .ok_or_else(|| Refusal::new(StatusCode::NOT_FOUND, "page not found"))?;
-        let allowed = self.require(route.role, &format!("{} {path}", request.method));
+        let allowed = self.require(
+            route.role,
+            &audit_events::denied(&request.method, &path.to_string()),
+        );
         // `docker inspect NAME` asks for every kind of object, and goes on only after a 404.
         if allowed.is_err() && route.name == "GET plugins/**/json" {
             let text = "plugin not found: only admins can see plugins";

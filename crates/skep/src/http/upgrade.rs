@@ -30,8 +30,8 @@ pub async fn route(call: Call, path: &[&str]) -> Result<Response> {
         }
         ("DELETE", ["system", "upgrade"]) => upgrader.discard().await?,
         ("DELETE", ["system", "upgrade", "result"]) => upgrader.forget_result().await?,
-        // It is only for the audit log.
-        ("POST", ["system", "upgrade", "failure"]) => {}
+        // They are only for the audit log.
+        ("POST", ["system", "upgrade", "failure" | "step"]) => {}
         _ if refusal.is_some() => {
             return Err(ApiError::new(
                 ErrorKind::NotAllowed,

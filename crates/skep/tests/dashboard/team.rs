@@ -266,7 +266,7 @@ fn an_api_key(browser: &Browser, manager: &Host) {
     browser.click("Swarm");
     browser.click("Users");
     browser.see("ci scaled web from 4 to 3");
-    browser.see("ci was denied");
+    browser.see("ci was denied: swarm upgrade");
     browser.see("ci ran a command in the container web.");
 }
 

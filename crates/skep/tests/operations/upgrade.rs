@@ -76,6 +76,8 @@ fn nodes_are_upgraded_in_order_and_a_broken_program_is_rolled_back() {
         ""
     );
     assert_eq!(sh(host, tasks).ok(), before);
+    let labels = "skep node inspect -f {{.Spec.Labels}} host2";
+    assert_eq!(sh(host, labels).ok(), "map[zone:a]");
     assert_has(
         &sh(host, "skep swarm upgrade next").stdout,
         "Nodes upgraded: 0",
@@ -101,11 +103,25 @@ fn failures_stay_in_the_doctor_and_the_audit_log(host: &Host) {
         .unwrap();
     assert_eq!(status.json()["Outcome"]["Phase"], "rolled-back");
     await_text(host, "skep swarm doctor", "was rolled back");
+    // What the command stores for a node that it upgrades over SSH.
+    sh(
+        host,
+        "skep node update --label-add skep.upgrade.failure=exited --label-add zone=a host2",
+    )
+    .ok();
+    await_text(
+        host,
+        "skep swarm doctor",
+        "The upgrade of host2 has failed: exited",
+    );
+    host.api("POST", "/system/upgrade/step?event=over+SSH", None)
+        .unwrap();
     let audit = host.api("GET", "/system/audit", None).unwrap().text();
     for event in [
         "failed upgrade: host4: rolled back, because the new daemon exited",
         "failed upgrade: host1: text: the file is neither a program nor",
         "which --sha256 does not name",
+        "a step of an upgrade: over SSH",
         "for an upgrade on the node host5",
     ] {
         assert_has(&audit, event);

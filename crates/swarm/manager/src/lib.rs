@@ -41,7 +41,7 @@ mod scheduler;
 mod service;
 mod transitions;
 mod unlock;
-mod upgrade_lock;
+mod upgrade;
 mod usage;
 mod versions;
 pub mod volumes;

@@ -199,6 +199,7 @@ table! {
         ONE_OFF_ATTACHED_LABEL = "skep.one-off.attached", [Service], any, "", "", "A client starts its container, after it has attached. The value is the size of its terminal, as `ROWSxCOLUMNS`";
         UPGRADE_NODE_LABEL = "skep.upgrade.node", [Config], any, "", "", "The id of the node that `swarm upgrade` is restarting";
         UPGRADE_PROGRESS_LABEL = "skep.upgrade.progress", [Config], any, "", "", "How far `swarm upgrade` is";
+        UPGRADE_FAILURE_LABEL = "skep.upgrade.failure", [Node], any, "", "", "Why its upgrade over SSH has failed, for the doctor";
         OPERATIONS_LABEL = "skep.operations", [Engine], any, "", "", "`true` if the node supports secret variables, one-off tasks, hooks and schedules";
         OBSTACLE_LABEL = "skep.copies.obstacle", [Engine], any, "", "",
             "Why the node cannot store replicated volumes";

@@ -6,6 +6,7 @@ mod facts;
 mod groups;
 mod nodes;
 mod services;
+pub mod upgrade;
 
 use std::collections::BTreeMap;
 

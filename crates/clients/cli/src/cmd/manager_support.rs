@@ -22,7 +22,7 @@ pub(super) async fn require(context: &Context, feature: &str) -> Result<(), CliE
     }
 }
 
-fn older_manager(managers: &Value) -> Option<&str> {
+pub(super) fn older_manager(managers: &Value) -> Option<&str> {
     let all = managers.as_array()?.iter();
     let older = all.filter(|it| it["Description"]["Engine"]["Labels"][OPERATIONS_LABEL].is_null());
     // A node that has just joined has no description.

@@ -29,6 +29,7 @@ mod stop_signal;
 mod swarm;
 mod system;
 mod upgrade;
+mod upgrade_findings;
 mod versioned;
 pub(crate) mod versions;
 mod volume;

@@ -78,7 +78,7 @@ fn excuse_restarting_node(
     probe: &mut Option<(String, AbortOnDropHandle<()>)>,
 ) {
     let view = dispatcher.store.view();
-    let node = crate::upgrade_lock::restarting_node(&view);
+    let node = crate::upgrade::restarting_node(&view);
     probe.take_if(|(probed, _)| Some(probed.as_str()) != node);
     let Some(node) = node else { return };
     let (_, loss) = probe.get_or_insert_with(|| {

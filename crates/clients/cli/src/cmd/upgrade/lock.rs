@@ -1,10 +1,10 @@
 //! The lock of an upgrade. It also tells the leader which node restarts, so that this keeps its tasks.
 
 use std::convert::Infallible;
-use std::time::Duration;
 
 use serde_json::{Value, json};
 use skep_objects::labels::UPGRADE_LOCK;
+use skep_objects::problems::upgrade::RENEWAL_PERIOD;
 use skep_objects::{UPGRADE_NODE_LABEL, UPGRADE_PROGRESS_LABEL};
 use tokio::sync::Mutex;
 
@@ -13,8 +13,6 @@ use crate::cmd::objects::text;
 use crate::cmd::versioned::Update;
 use crate::context::Context;
 use crate::error::CliError;
-
-const RENEWAL_PERIOD: Duration = Duration::from_secs(20);
 
 pub(super) struct Lock<'a> {
     context: &'a Context,

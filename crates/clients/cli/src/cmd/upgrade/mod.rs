@@ -1,5 +1,6 @@
 //! `swarm upgrade`: has every node check the new program, and then restarts them with it one at a time.
 
+mod audit;
 mod health;
 mod lock;
 mod node;
@@ -11,14 +12,14 @@ use std::time::Duration;
 use futures::FutureExt as _;
 use skep_objects::go_duration;
 
+use self::audit::{AuditLog, SKIPPED_HEADING};
 use self::health::Limits;
 use self::lock::Lock;
-use self::node::{File, Node};
+use self::node::Node;
+use self::plan::Plan;
 use crate::context::Context;
 use crate::error::CliError;
 use crate::grammar::{Arity, Command, Matches, command};
-
-const SKIPPED_HEADING: &str = "These nodes were not upgraded:";
 
 pub(super) const COMMANDS: &[Command] = &[command(
     "swarm upgrade",
@@ -46,46 +47,40 @@ async fn run(context: &Context, matches: &Matches) -> Result<(), CliError> {
         ));
     }
     let limits = (!matches.flag("dry-run")).then_some(limits);
-    let result = plan_and_upgrade(context, matches, limits).await;
+    // First, so that a denied request is in the audit log as an upgrade.
+    if let Err(error) = context.client.get("/system/upgrade").await
+        && !error.is_not_found()
+    {
+        return Err(error);
+    }
+    let (result, nodes) = match Plan::make(context, matches).await {
+        Ok(plan) => (upgrade_with_lock(context, &plan, limits).await, plan.nodes),
+        Err(error) => (Err(error), Vec::new()),
+    };
     if let Err(error) = &result
         && limits.is_some()
     {
-        audit_failure(context, error).await;
+        AuditLog::new(context, &nodes).failure(error).await;
     }
     result
 }
 
-async fn audit_failure(context: &Context, error: &CliError) {
-    // Unless they list skipped nodes, further lines may quote a daemon's log.
-    let reason = match error.reason().lines().next() {
-        Some(first) if first != SKIPPED_HEADING => first.to_owned(),
-        _ => error.reason().replace('\n', " "),
-    };
-    let path = skep_client::url("/system/upgrade/failure", &[("reason", &reason)]);
-    // The manager may be down, or of a release without this route. The user gets the error anyway.
-    let _ = requests::timed(context.client.post_empty(&path)).await;
-}
-
-async fn plan_and_upgrade(
+async fn upgrade_with_lock(
     context: &Context,
-    matches: &Matches,
+    plan: &Plan,
     limits: Option<Limits>,
 ) -> Result<(), CliError> {
-    let mut files = Vec::new();
-    for path in matches.args() {
-        files.push(File::open(path, matches.list("sha256")).await?);
-    }
-    let (nodes, skipped) = plan::nodes(context, matches.list("ssh")).await?;
     let lock = Lock::take(context).await?;
     let result = tokio::select! {
-        result = upgrade(context, &lock, &nodes, &skipped, &files, limits) => result,
+        result = upgrade(context, &lock, plan, limits) => result,
         never = lock.keep() => match never {},
     };
-    for node in &nodes {
+    for node in &plan.nodes {
         node.clean_up().await;
     }
     result.and(lock.release().await)?;
-    let reasons: Vec<String> = skipped
+    let reasons: Vec<String> = plan
+        .skipped
         .iter()
         .map(|it| it.error(&it.before.refusal).to_string())
         .collect();
@@ -102,14 +97,13 @@ async fn plan_and_upgrade(
 async fn upgrade(
     context: &Context,
     lock: &Lock<'_>,
-    nodes: &[Node],
-    skipped: &[Node],
-    files: &[File],
+    plan: &Plan,
     limits: Option<Limits>,
 ) -> Result<(), CliError> {
+    let audit = AuditLog::new(context, &plan.nodes);
     let stop = super::stop_signal::listen()?.shared();
     let mut staged = tokio::select! {
-        staged = stage(context, nodes, files) => staged,
+        staged = stage(context, &audit, plan) => staged,
         () = stop.clone() => Err(CliError::new("interrupted")),
     }
     .map_err(|error| CliError::new(format!("{error}\nNo node was changed.")))?;
@@ -118,8 +112,8 @@ async fn upgrade(
         println!("Nodes that would be upgraded: {total}");
         return Ok(());
     };
-    for node in nodes.iter().chain(skipped) {
-        node.forget_failure().await?;
+    for node in plan.nodes.iter().chain(&plan.skipped) {
+        node.forget_failure(context).await?;
     }
     for done in 0..total {
         let step = async {
@@ -132,7 +126,7 @@ async fn upgrade(
             let progress = format!("{}: restarting (node {} of {total})", node.name, done + 1);
             lock.set(&node.id, &progress).await?;
             health::report(&progress);
-            let mut restart = health::restart(context, node, &digest, limits).boxed();
+            let mut restart = restart(context, &audit, node, &digest, limits).boxed();
             tokio::select! {
                 result = &mut restart => return result,
                 () = stop.clone() => health::report("Stopping after this node."),
@@ -149,18 +143,53 @@ async fn upgrade(
     Ok(())
 }
 
+async fn restart(
+    context: &Context,
+    audit: &AuditLog<'_>,
+    node: &Node,
+    digest: &str,
+    limits: Limits,
+) -> Result<(), CliError> {
+    audit
+        .step(
+            node,
+            &format!("started an upgrade to the program {digest}"),
+            true,
+        )
+        .await;
+    let result = health::restart(context, node, digest, limits).await;
+    match &result {
+        Ok(()) => audit.step(node, "confirmed the upgrade", true).await,
+        Err(error) if node.ssh.is_some() => {
+            let summary = audit::summary(error);
+            let reason = summary.trim_start_matches(&format!("{}: ", node.name));
+            if let Err(why) = node.set_failure_label(context, Some(reason)).await {
+                return Err(CliError::new(format!(
+                    "{error}\nThe doctor will not report this: {why}"
+                )));
+            }
+        }
+        Err(_) => {}
+    }
+    result
+}
+
 /// Returns the nodes that run another program, each with the digest of its new one.
 async fn stage<'a>(
     context: &Context,
-    nodes: &'a [Node],
-    files: &[File],
+    audit: &AuditLog<'_>,
+    Plan { files, nodes, .. }: &'a Plan,
 ) -> Result<Vec<(&'a Node, String)>, CliError> {
     for node in nodes {
         node.discard().await?;
     }
     let mut staged = Vec::new();
+    let digests: Vec<&str> = files.iter().map(|it| it.digest.as_str()).collect();
+    let event = format!("checked the file {} for an upgrade", digests.join(" and "));
     for node in nodes {
-        let (file, digest) = node.stage_any(context, files).await?;
+        let result = node.stage_any(context, files).await;
+        audit.step(node, &event, result.is_ok()).await;
+        let (file, digest) = result?;
         if digest == node.before.digest {
             println!("{}: up to date", node.name);
         } else {

@@ -5,12 +5,14 @@ use std::time::Duration;
 
 use http::Method;
 use skep_client::{Client, streamed};
-use skep_upgrade::{Outcome, Phase, SCRIPT, Status, digest_of};
+use skep_objects::UPGRADE_FAILURE_LABEL;
+use skep_upgrade::{DIRECTORY, Outcome, Phase, SCRIPT, Status, digest_of};
 use tokio::sync::OnceCell;
 use tokio_util::io::ReaderStream;
 
-use super::requests::{timed, within};
+use super::requests::{eventually, timed, within};
 use crate::cmd::servers::Server;
+use crate::cmd::versioned::Update;
 use crate::context::Context;
 use crate::error::{CliError, io_text};
 use crate::output::bytes_decimal;
@@ -22,7 +24,7 @@ const CHUNK_BYTES: usize = 256 << 10;
 /// A program or package on this machine.
 pub(super) struct File {
     pub path: PathBuf,
-    digest: String,
+    pub digest: String,
     /// The manager that has received it and sends it on, so that it crosses a slow link only once.
     relay: OnceCell<Option<String>>,
 }
@@ -38,7 +40,7 @@ pub(super) struct Node {
 
 pub(super) struct OverSsh {
     pub server: Server,
-    pub dir: String,
+    pub data_root: String,
 }
 
 impl File {
@@ -101,10 +103,14 @@ impl File {
 }
 
 impl OverSsh {
+    fn dir(&self) -> String {
+        format!("{}/{DIRECTORY}", self.data_root)
+    }
+
     async fn store(&self, name: &str, file: &std::path::Path) -> Result<(), CliError> {
         let script = r#"umask 077 && mkdir -p "$1" && cat >"$1/part" && mv "$1/part" "$1/$2""#;
         self.server
-            .run(script, &[&self.dir, name], Some(file))
+            .run(script, &[&self.dir(), name], Some(file))
             .await
             .map(drop)
     }
@@ -117,7 +123,7 @@ impl OverSsh {
         self.server
             .run(
                 r#"SKEP_NEEDS_SYSTEMD=1 sh "$1/upgrade.sh" "$2" "$3""#,
-                &[&self.dir, name, argument],
+                &[&self.dir(), name, argument],
                 None,
             )
             .await
@@ -150,7 +156,7 @@ impl Node {
             (Err(error), Some(ssh)) if error.is_not_found() => {
                 let state = ssh
                     .server
-                    .run(r#"cat "$1/state" 2>/dev/null || true"#, &[&ssh.dir], None)
+                    .run(r#"cat "$1/state" 2>/dev/null || true"#, &[&ssh.dir()], None)
                     .await?;
                 Ok(Status {
                     outcome: Outcome::parse(&state),
@@ -243,8 +249,34 @@ impl Node {
         self.remove("discard", "/system/upgrade").await
     }
 
+    /// A release that is upgraded over SSH cannot report its own rollback to the doctor.
+    pub async fn set_failure_label(
+        &self,
+        context: &Context,
+        reason: Option<&str>,
+    ) -> Result<(), CliError> {
+        let path = format!("/nodes/{}", self.id);
+        eventually(|| async {
+            let node = context.client.get(&path).await?;
+            let mut spec = node["Spec"].clone();
+            if spec["Labels"][UPGRADE_FAILURE_LABEL].as_str() == reason {
+                return Ok(());
+            }
+            let mut labels = spec["Labels"].as_object().cloned().unwrap_or_default();
+            labels.remove(UPGRADE_FAILURE_LABEL);
+            labels.extend(reason.map(|it| (UPGRADE_FAILURE_LABEL.to_owned(), it.into())));
+            spec["Labels"] = labels.into();
+            Update::of(&path, &node)
+                .send(context, &spec)
+                .await
+                .map(drop)
+        })
+        .await
+    }
+
     /// Removes the result of an earlier upgrade that has failed.
-    pub async fn forget_failure(&self) -> Result<(), CliError> {
+    pub async fn forget_failure(&self, context: &Context) -> Result<(), CliError> {
+        self.set_failure_label(context, None).await?;
         let has_failed = matches!(
             self.before.outcome.phase,
             Phase::RolledBack | Phase::Interrupted

@@ -1,20 +1,39 @@
 //! Finds out how each node can be upgraded, before anything is changed.
 
 use serde_json::Value;
-use skep_upgrade::{DIRECTORY, Phase, Status};
+use skep_upgrade::{Phase, Status};
 
 use super::health::leader_of_all_managers;
-use super::node::{Node, OverSsh};
+use super::node::{File, Node, OverSsh};
 use crate::cmd::objects::text;
 use crate::cmd::servers::Server;
 use crate::context::Context;
 use crate::error::CliError;
+use crate::grammar::Matches;
+
+pub(super) struct Plan {
+    pub files: Vec<File>,
+    pub nodes: Vec<Node>,
+    pub skipped: Vec<Node>,
+}
+
+impl Plan {
+    pub async fn make(context: &Context, matches: &Matches) -> Result<Self, CliError> {
+        let mut files = Vec::new();
+        for path in matches.args() {
+            files.push(File::open(path, matches.list("sha256")).await?);
+        }
+        let (nodes, skipped) = nodes(context, matches.list("ssh")).await?;
+        Ok(Self {
+            files,
+            nodes,
+            skipped,
+        })
+    }
+}
 
 /// The nodes to upgrade, and those that are skipped. `ssh` has the values of that flag.
-pub(super) async fn nodes(
-    context: &Context,
-    ssh: &[String],
-) -> Result<(Vec<Node>, Vec<Node>), CliError> {
+async fn nodes(context: &Context, ssh: &[String]) -> Result<(Vec<Node>, Vec<Node>), CliError> {
     if context.client.get("/swarm").await?["Spec"]["EncryptionConfig"]["AutoLockManagers"] == true {
         return Err(CliError::new(
             "managers would be locked after their restart: run `skep swarm update --autolock=false` first",
@@ -108,6 +127,6 @@ async fn over_ssh(node: &Value, ssh: &[String]) -> Result<OverSsh, CliError> {
     }
     Ok(OverSsh {
         server,
-        dir: format!("{}/{DIRECTORY}", text(&info, "/DockerRootDir")),
+        data_root: text(&info, "/DockerRootDir").to_owned(),
     })
 }
