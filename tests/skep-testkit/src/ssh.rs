@@ -7,11 +7,13 @@ use std::path::Path;
 use anyhow::Result;
 
 /// The hosts share one file system, so it replaces the paths in the command. `ssh.log` beside it has a line for each call.
-/// The first `DROPPED_LOGINS` calls fail.
-const SSH: &str = r#"while [ "$1" != -- ]; do shift; done
+/// The first `DROPPED_LOGINS` calls fail, and those to `SLOW_HOST` take 5 s. `ALIVE_INTERVAL` is the user's setting.
+const SSH: &str = r#"[ "$1" != -G ] || exec echo "serveraliveinterval ${ALIVE_INTERVAL:-0}"
+while [ "$1" != -- ]; do shift; done
 host=$(dirname "$0")/../$2
 echo "$2" >>"$0.log"
-[ "$(wc -l <"$0.log")" -gt "${DROPPED_LOGINS:-0}" ] || { echo Connection reset by peer >&2; exit 255; }
+[ "$(wc -l <"$0.log")" -gt "${DROPPED_LOGINS:-0}" ] || { echo kex_exchange_identification: Connection reset by peer >&2; exit 255; }
+[ "$2" != "${SLOW_HOST:-}" ] || sleep 5
 shift 2
 exec sh -c "$(printf %s "$*" | sed "s|/run/skep/skep.sock|$host/skep.sock|g; s|/var/lib/skep|$host/data|g; s|/run/systemd/system|/|")""#;
 

@@ -29,6 +29,7 @@ mod program;
 mod prompt;
 mod root;
 mod root_flags;
+mod scope;
 mod stored_context;
 #[doc(hidden)]
 pub mod surface;

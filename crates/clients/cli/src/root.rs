@@ -73,7 +73,10 @@ async fn run_command(
         println!("Flag --{old} has been deprecated, use --{new} instead");
     }
     daemon_support::refuse_signature_checks(command, &matches)?;
-    let context = open_context(root)?;
+    let mut context = open_context(root)?;
+    context.client = context
+        .client
+        .with_scope(crate::scope::of(command.path, &matches));
     daemon_support::check(&context, command, shown, &matches).await?;
     let result = (command.run)(&context, &matches).await;
     result.map_err(|error| match error.is_about_flags() {

@@ -14,6 +14,7 @@ use crate::connect::Endpoint;
 use crate::connection::Connection;
 use crate::error::{CliError, LOST};
 use crate::pool::Pool;
+use crate::servers::{Scope, Servers};
 
 /// The newest API version that this command line speaks.
 const NEWEST: &str = "1.50";
@@ -86,8 +87,17 @@ impl Client {
 
     /// A client for requests that any manager of a context can answer.
     pub fn of_any_manager(&self) -> Self {
+        self.with_servers(Servers::with_failover)
+    }
+
+    /// Limits which manager of a context is chosen at the first request.
+    pub fn with_scope(&self, scope: Scope) -> Self {
+        self.with_servers(|it| it.with_scope(scope))
+    }
+
+    fn with_servers(&self, change: impl FnOnce(Servers) -> Servers) -> Self {
         let endpoint = match self.endpoint.clone() {
-            Ok(Endpoint::Servers(servers)) => Ok(Endpoint::Servers(servers.with_failover())),
+            Ok(Endpoint::Servers(servers)) => Ok(Endpoint::Servers(change(servers))),
             other => other,
         };
         Self {

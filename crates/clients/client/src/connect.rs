@@ -169,7 +169,7 @@ impl Endpoint {
         let io: Box<dyn Io> = match self {
             Self::Inside(Dialer(dial)) => Box::new(dial()),
             Self::Servers(servers) => Box::new(servers.connect().await?),
-            Self::Ssh(host) => Box::new(crate::ssh::connect(host)?),
+            Self::Ssh(host) => Box::new(crate::ssh_login::to_docker(host).await?),
             Self::Unix(path) => Box::new(UnixStream::connect(path).await.map_err(refused)?),
             Self::Tcp { address, tls, .. } => {
                 let late = || std::io::Error::from(std::io::ErrorKind::TimedOut);

@@ -13,6 +13,7 @@ mod pool;
 mod relay;
 mod servers;
 mod ssh;
+mod ssh_login;
 mod tls;
 mod url;
 
@@ -25,6 +26,7 @@ pub use distribution::{Blob, ImageSender, WholeAnswer};
 pub use error::{BROKEN_PIPE, CliError, io_text};
 pub use hijack::{HijackedConnection, OutputChunk, StreamKind, frame, frames};
 pub use relay::relay;
-pub use servers::{Servers, ssh_arguments};
+pub use servers::{Scope, Servers, ssh_arguments};
+pub use ssh_login::retry_login;
 pub use tls::{TlsFiles, must_be_readable};
 pub use url::{escape, escape_query, filters, url, url_of};

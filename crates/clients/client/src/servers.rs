@@ -10,21 +10,18 @@ use http_body_util::{BodyExt as _, Limited};
 use hyper::client::conn::http1::{SendRequest, handshake};
 use hyper_util::rt::TokioIo;
 use serde_json::Value;
-use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, BufReader};
+use tokio::io::BufReader;
 use tokio::sync::Mutex;
 
 use crate::body::{Body, empty};
 use crate::connection_error::cause;
 use crate::error::CliError;
 use crate::ssh::{self, SshAddress, Streams};
+use crate::ssh_login::{KEEPALIVE, LOGIN_TIMEOUT, read_through, retry_login, was_dropped};
 
 const DIAL: &str = "sh -c 's=/run/skep/skep.sock; [ -w $s ] || [ $(id -u) = 0 ] || u=\"sudo -n\"; echo skep-connected; exec $u skep -H unix://$s system dial-stdio'";
 /// Nothing is sent before this line, so a login that fails until then can be repeated.
 const CONNECTED: &[u8] = b"skep-connected\n";
-/// Includes the time for a passphrase.
-const LOGIN_TIMEOUT: Duration = Duration::from_secs(120);
-/// Servers drop logins while too many others are in progress.
-const LOGIN_PAUSES_MILLIS: [u64; 6] = [200, 400, 800, 1200, 2400, 4800];
 /// How long a manager has to answer before the next one is asked too.
 const NEXT_PROBE_DELAY: Duration = Duration::from_secs(4);
 const PROBE_TIMEOUT: Duration = Duration::from_secs(40);
@@ -34,19 +31,31 @@ const LEADER_QUERY: &str = "/services?filters=%7B%22id%22%3A%5B%22-%22%5D%7D";
 /// With the 63 bytes that follow, a socket's path must stay below 108.
 const MAX_CONTROL_DIR_BYTES: usize = 44;
 
-/// One server, or the managers of a swarm: the first one that reaches the leader is used.
+/// Which manager may serve a command.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Scope {
+    /// The first one that reaches the leader in time.
+    Swarm,
+    /// The first one that answers, however slowly.
+    AnyHost,
+    /// Only the first one. On another, a container or volume of the same name is a different one.
+    FirstHost,
+}
+
+/// One server, or the managers of a swarm.
 #[derive(Debug, Clone)]
 pub struct Servers {
     urls: Vec<String>,
     /// The node that each has to be. Empty for a server that may be in any swarm, or none.
     nodes: Vec<String>,
     chosen: Arc<Mutex<Option<usize>>>,
+    scope: Scope,
     fails_over: bool,
 }
 
 /// The arguments of `ssh` that run a command line on a server. Calls share one SSH connection.
 pub fn ssh_arguments(url: &str, line: &str) -> Result<Vec<String>, CliError> {
-    let mut all = vec!["-oServerAliveInterval=10".to_owned()];
+    let mut all = vec![KEEPALIVE.to_owned()];
     let dir = std::env::var_os("HOME")
         .map(|home| PathBuf::from(home).join(".ssh"))
         .filter(|it| it.is_dir());
@@ -73,39 +82,17 @@ async fn log_in(url: &str) -> Result<BufReader<Streams>, CliError> {
             told => format!("{name}: {told} ({how})"),
         },
     )?;
-    let (mut streams, mut output) = (
-        BufReader::new(streams).take(MAX_PROBE_BYTES as u64),
-        Vec::new(),
-    );
-    while !output.ends_with(CONNECTED) {
-        if streams.read_until(b'\n', &mut output).await? == 0 {
-            return Err(CliError::new(format!(
-                "{url}: its login shell did not run the command"
-            )));
-        }
+    let mut streams = BufReader::new(streams);
+    match read_through(&mut streams, CONNECTED).await? {
+        Some(_) => Ok(streams),
+        None => Err(CliError::new(format!(
+            "{url}: its login shell did not run the command"
+        ))),
     }
-    Ok(streams.into_inner())
 }
 
 async fn dial(url: &str) -> Result<BufReader<Streams>, CliError> {
-    let is_dropped = |error: &CliError| {
-        ["Connection closed", "Connection reset", "mux_client"]
-            .iter()
-            .any(|it| error.message.contains(it))
-    };
-    let attempts = async {
-        for pause in LOGIN_PAUSES_MILLIS {
-            match log_in(url).await {
-                Err(error) if is_dropped(&error) => {}
-                result => return result,
-            }
-            // Commands that were started together must not retry together.
-            let jitter = u64::from(std::process::id()) * 37 % 200;
-            tokio::time::sleep(Duration::from_millis(pause + jitter)).await;
-        }
-        log_in(url).await
-    };
-    within(LOGIN_TIMEOUT, url, attempts).await
+    within(LOGIN_TIMEOUT, url, retry_login(|| log_in(url), was_dropped)).await
 }
 
 async fn within<T>(
@@ -134,8 +121,8 @@ async fn get(sender: &mut SendRequest<Body>, path: &'static str) -> hyper::Resul
         .and_then(|it| serde_json::from_slice(&it.to_bytes()).ok()))
 }
 
-/// Whether the server reaches the leader. An error if it does not answer, or may belong to another swarm by now.
-async fn probe(url: &str, node: &str, is_only_one: bool) -> Result<bool, CliError> {
+/// Whether the server is an active manager. An error if it does not answer, or may belong to another swarm by now.
+async fn probe(url: &str, node: &str, needs_leader: bool) -> Result<bool, CliError> {
     let lost = |error: hyper::Error| CliError::new(cause(&error));
     let ask = async {
         let (mut sender, connection) = handshake(TokioIo::new(dial(url).await?))
@@ -150,11 +137,11 @@ async fn probe(url: &str, node: &str, is_only_one: bool) -> Result<bool, CliErro
             info["Swarm"]["NodeID"].as_str(),
             info["Swarm"]["LocalNodeState"].as_str(),
         ) {
-            (Some(id), _) if id == node => Ok(is_only_one
-                || get(&mut sender, LEADER_QUERY)
-                    .await
-                    .map_err(lost)?
-                    .is_some()),
+            (Some(id), _) if id == node && needs_leader => Ok(get(&mut sender, LEADER_QUERY)
+                .await
+                .map_err(lost)?
+                .is_some()),
+            (Some(id), _) if id == node => Ok(info["Swarm"]["ControlAvailable"] == true),
             (Some(""), Some("locked" | "pending" | "error")) => Ok(false),
             _ => Err(CliError::new(format!(
                 "{url}: it is no longer the node {node}. For a context of its present swarm: skep swarm init --context-name NAME {url}"
@@ -164,6 +151,13 @@ async fn probe(url: &str, node: &str, is_only_one: bool) -> Result<bool, CliErro
     within(PROBE_TIMEOUT, url, ask).await
 }
 
+fn none_answers(errors: &[String]) -> CliError {
+    CliError::new(format!(
+        "no manager of this context answers:\n{}",
+        errors.join("\n")
+    ))
+}
+
 impl Servers {
     #[must_use]
     pub fn one(url: &str) -> Self {
@@ -171,6 +165,7 @@ impl Servers {
             urls: vec![url.to_owned()],
             nodes: Vec::new(),
             chosen: Arc::default(),
+            scope: Scope::Swarm,
             fails_over: false,
         }
     }
@@ -182,6 +177,7 @@ impl Servers {
             urls,
             nodes,
             chosen: Arc::default(),
+            scope: Scope::Swarm,
             fails_over: false,
         })
     }
@@ -193,6 +189,11 @@ impl Servers {
 
     pub(crate) fn first(&self) -> &str {
         self.urls.first().map_or("", String::as_str)
+    }
+
+    #[must_use]
+    pub(crate) fn with_scope(self, scope: Scope) -> Self {
+        Self { scope, ..self }
     }
 
     /// Chooses again if the chosen manager does not answer. Not for a command about one host, such as `volume rm`.
@@ -218,10 +219,10 @@ impl Servers {
         let index = match *chosen {
             Some(index) => index,
             None if self.nodes.is_empty() => 0,
-            None => self.choose().await?,
+            None if self.scope == Scope::Swarm => self.choose().await?,
+            None => self.choose_host().await?,
         };
         if chosen.replace(index).is_none() && index > 0 {
-            // Commands such as `ps` and `volume rm` are about one host.
             eprintln!(
                 "Using the manager {}, because {} is slow or not available.",
                 self.urls[index],
@@ -241,6 +242,23 @@ impl Servers {
         *self.chosen.lock().await = None;
     }
 
+    async fn choose_host(&self) -> Result<usize, CliError> {
+        let (mut answering, mut errors) = (None, Vec::new());
+        for (index, (url, node)) in self.urls.iter().zip(&self.nodes).enumerate() {
+            match (probe(url, node, false).await, self.urls.get(1)) {
+                (Ok(false), _) if index > 0 => answering = answering.or(Some(index)),
+                (Ok(_), _) => return Ok(index),
+                (Err(error), Some(next)) if self.scope == Scope::FirstHost => {
+                    return Err(CliError::new(format!(
+                        "{error}\nThis command acts on one host, so it uses only the context's first manager. To use another: -H {next}/run/skep/skep.sock"
+                    )));
+                }
+                (Err(error), _) => errors.push(error.message),
+            }
+        }
+        answering.ok_or_else(|| none_answers(&errors))
+    }
+
     /// Without a leader, a manager that answers can explain why.
     async fn choose(&self) -> Result<usize, CliError> {
         let (mut untried, mut probes) = (self.urls.iter().enumerate(), FuturesUnordered::new());
@@ -249,7 +267,7 @@ impl Servers {
             probes.extend(untried.next().map(|(index, url)| async move {
                 (
                     index,
-                    probe(url, &self.nodes[index], self.urls.len() == 1).await,
+                    probe(url, &self.nodes[index], self.urls.len() > 1).await,
                 )
             }));
             match tokio::time::timeout(NEXT_PROBE_DELAY, probes.next()).await {
@@ -260,12 +278,9 @@ impl Servers {
                 Err(_) => {}
             }
         }
-        let none = || {
-            CliError::new(format!(
-                "no manager of this context answers:\n{}",
-                errors.join("\n")
-            ))
-        };
-        answering.into_iter().min().ok_or_else(none)
+        answering
+            .into_iter()
+            .min()
+            .ok_or_else(|| none_answers(&errors))
     }
 }

@@ -85,7 +85,7 @@ impl SshAddress {
     }
 
     /// The arguments of `ssh`, as Docker has them.
-    fn arguments(&self) -> Vec<String> {
+    pub(super) fn arguments(&self) -> Vec<String> {
         let mut all = self.destination();
         all.push("docker".to_owned());
         if let Some(socket) = &self.socket {
@@ -123,10 +123,9 @@ pub(super) struct Streams {
 
 type End = Pin<Box<dyn Future<Output = Option<String>> + Send>>;
 
-pub(super) fn connect(url: &str) -> Result<Streams, CliError> {
-    let arguments = SshAddress::parse(url)?.arguments();
+pub(super) fn connect(url: &str, arguments: &[String]) -> Result<Streams, CliError> {
     let line = arguments.join(" ");
-    spawn(url, &arguments, move |how, told| {
+    spawn(url, arguments, move |how, told| {
         format!(
             "command [ssh {line}] has exited with {how}, make sure the URL is valid, and Docker 18.09 or later is installed on the remote host: stderr={told}"
         )

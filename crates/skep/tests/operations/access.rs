@@ -27,6 +27,7 @@ fn tasks_on_any_node_are_reached_from_a_follower() {
         assert_has(&audit, event);
     }
     contexts::the_first_manager_that_answers_is_used(&cluster);
+    contexts::a_plain_ssh_host_has_retries_and_a_keepalive(&cluster);
     secret_variables::reach_only_the_processes_of_a_task(&mut cluster);
     output_that_is_cut_off_is_an_error(&mut cluster);
     a_one_off_task_outlives_the_manager_of_its_client(&mut cluster);

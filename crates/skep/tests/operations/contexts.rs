@@ -1,6 +1,6 @@
 //! Setup over SSH, and its context of several managers. A script stands in for `ssh`.
 
-use skep_testkit::{Cluster, Host, Lab, LabSpec, ssh};
+use skep_testkit::{Cluster, Host, Lab, LabSpec, Output, ssh};
 
 use super::{PROGRAM, assert_has, await_text, sh};
 
@@ -24,18 +24,41 @@ pub fn the_first_manager_that_answers_is_used(cluster: &Cluster) {
         skep context create all --docker host=ssh://off/run/skep/skep.sock >/dev/null
         sed -i 's|"Metadata":{{[^}}]*|"Metadata":{{"Servers":[{}]|' $DOCKER_CONFIG/contexts/meta/*/meta.json
         docker context inspect all >/dev/null
-        skep --context all info --format '{{{{.Name}}}}'"#,
+        skep --context all service ls --format '{{{{.Name}}}}'"#,
         servers.join(",")
     );
     let output = sh(&cluster.hosts[0], &script);
     assert_has(&output.stderr, "Using the manager ssh://host2");
-    assert_eq!(output.ok(), "host2");
+    assert_eq!(output.ok(), "web");
+    let info = format!("{path}; skep --context all info --format {{{{.Name}}}}");
+    assert_eq!(sh(&cluster.hosts[0], &info).ok(), "host2");
 
     let calls = format!(
         "{path}; rm ../ssh/ssh.log
         skep -H ssh://host2/run/skep/skep.sock node inspect host{{1..5}} host{{1..5}} >/dev/null; wc -l <../ssh/ssh.log"
     );
     assert_eq!(sh(&cluster.hosts[0], &calls).ok(), "1");
+}
+
+pub fn a_plain_ssh_host_has_retries_and_a_keepalive(cluster: &Cluster) {
+    let path = ssh::install(cluster.dir(), PROGRAM.as_ref()).unwrap();
+    let run = |line: &str| {
+        sh(
+            &cluster.hosts[0],
+            &format!("{path}; rm -f ../ssh/ssh.log; {line}"),
+        )
+    };
+    // With a fixed version, the first request is the one with a body.
+    let create = "echo a | DOCKER_API_VERSION=1.50 DROPPED_LOGINS=3 skep -H ssh://host2/run/skep/skep.sock config create once - >/dev/null
+        skep config rm once";
+    assert_eq!(run(create).ok(), "once");
+    for (interval, call) in [
+        (0, "[ssh -oServerAliveInterval=10 "),
+        (60, "[ssh -o ConnectTimeout=30 -T --"),
+    ] {
+        let line = format!("ALIVE_INTERVAL={interval} skep -H ssh://off/run/skep/skep.sock ps");
+        assert_has(&run(&line).refused(), call);
+    }
 }
 
 #[test]
@@ -96,12 +119,13 @@ fn a_context_retries_dropped_logins_and_unlocks_all_managers() {
             &format!("{path}; unset DOCKER_HOST; {line}"),
         )
     };
-    let setup = "skep swarm init ssh://host1; skep node add ssh://host2; skep node add ssh://host3
+    let setup = "DROPPED_LOGINS=1 skep swarm init ssh://host1; skep node add ssh://host2; skep node add ssh://host3
         skep swarm update --autolock; skep swarm unlock-key -q >key";
     run(&cluster, setup).ok();
     let dropped =
         "rm ../ssh/ssh.log; DROPPED_LOGINS=1 skep info >/dev/null; head -2 ../ssh/ssh.log | xargs";
     assert_eq!(run(&cluster, dropped).ok(), "host1 host1");
+    a_volume_is_removed_only_on_the_first_manager(&cluster, |line| run(&cluster, line));
 
     let lock = |host: &mut Host| {
         let key = host.data_root().join("swarm/certificates/swarm-node.key");
@@ -124,4 +148,31 @@ fn a_context_retries_dropped_logins_and_unlocks_all_managers() {
     assert_has(&unlocked, "Unlocked ssh://host2");
     assert_has(&unlocked, "Unlocked ssh://host3");
     await_text(&cluster.hosts[2], "skep service ls", "NAME");
+}
+
+fn a_volume_is_removed_only_on_the_first_manager(cluster: &Cluster, run: impl Fn(&str) -> Output) {
+    let (first, second) = (&cluster.hosts[0], &cluster.hosts[1]);
+    for host in [first, second] {
+        host.docker(&["volume", "create", "data"]).ok();
+    }
+    assert_eq!(run("SLOW_HOST=host1 skep volume rm data").ok(), "data");
+    assert_eq!(first.docker(&["volume", "ls", "-q"]).ok(), "");
+
+    let without_first = |line: &str| {
+        run(&format!(
+            "cd ../host1; mv skep.sock away; trap 'mv away skep.sock' EXIT; {line}"
+        ))
+    };
+    assert_eq!(without_first("skep volume ls -q").ok(), "data");
+    for line in [
+        "skep volume rm data",
+        "skep volume prune -af",
+        "skep swarm leave -f",
+    ] {
+        assert_has(
+            &without_first(line).refused(),
+            "To use another: -H ssh://host2/",
+        );
+    }
+    assert_eq!(second.docker(&["volume", "ls", "-q"]).ok(), "data");
 }

@@ -1,10 +1,10 @@
 //! A server that is reached through the system's `ssh`.
 
 use std::path::Path;
-use std::process::Stdio;
+use std::process::{Output, Stdio};
 use std::time::Duration;
 
-use skep_client::{Client, Endpoint, Servers, ssh_arguments};
+use skep_client::{Client, Endpoint, Servers, retry_login, ssh_arguments};
 
 use crate::error::CliError;
 
@@ -59,6 +59,21 @@ impl Server {
         CliError::new(format!("{}: {text}", self.host()))
     }
 
+    async fn ssh(&self, line: &str, input: Option<&Path>) -> Result<Output, CliError> {
+        let (stdin, timeout) = match input {
+            Some(file) => (std::fs::File::open(file)?.into(), UPLOAD_TIMEOUT),
+            None => (Stdio::null(), COMMAND_TIMEOUT),
+        };
+        let mut ssh = tokio::process::Command::new("ssh");
+        ssh.args(ssh_arguments(&self.url, line)?)
+            .stdin(stdin)
+            .kill_on_drop(true);
+        let output = tokio::time::timeout(timeout, ssh.output())
+            .await
+            .map_err(|_| self.error("a command timed out"))?;
+        output.map_err(|error| CliError::new(format!("run ssh: {error}")))
+    }
+
     /// Runs a script as root, and returns its output.
     pub async fn run(
         &self,
@@ -73,18 +88,14 @@ impl Server {
             ]
             .concat(),
         );
-        let (stdin, timeout) = match input {
-            Some(file) => (std::fs::File::open(file)?.into(), UPLOAD_TIMEOUT),
-            None => (Stdio::null(), COMMAND_TIMEOUT),
+        // Only a login that ends before the key exchange has certainly not run the script.
+        let was_dropped = |result: &Result<Output, CliError>| {
+            result.as_ref().is_ok_and(|it| {
+                it.stdout.is_empty()
+                    && String::from_utf8_lossy(&it.stderr).contains("kex_exchange_identification")
+            })
         };
-        let mut ssh = tokio::process::Command::new("ssh");
-        ssh.args(ssh_arguments(&self.url, &line)?)
-            .stdin(stdin)
-            .kill_on_drop(true);
-        let output = tokio::time::timeout(timeout, ssh.output())
-            .await
-            .map_err(|_| self.error("a command timed out"))?;
-        let output = output.map_err(|error| CliError::new(format!("run ssh: {error}")))?;
+        let output = retry_login(|| self.ssh(&line, input), was_dropped).await?;
         let stdout = String::from_utf8_lossy(&output.stdout);
         match stdout.split_once(MARK) {
             Some((_, text)) if output.status.success() => Ok(text.trim().to_owned()),
