@@ -59,6 +59,8 @@ const OPERATOR: &[&str] = &[
     "POST services/*/check-image",
     "POST services/*/rebalance",
     "POST services/*/run",
+    "POST services/*/attach",
+    "GET services/*/forward",
     "POST services/*/forward",
     "DELETE services/*",
     "POST certificates/import",
@@ -121,6 +123,7 @@ const OPERATOR: &[&str] = &[
 const ADMINISTRATOR: &[&str] = &[
     "POST auth",
     "GET system/audit",
+    "GET swarm/attached-jobs",
     "POST system/dump",
     "GET system/upgrade",
     "DELETE system/upgrade",

@@ -75,6 +75,8 @@ pub struct Api {
     /// What other nodes keep here that was pushed to their registries.
     pub copies: skep_registry::Registry,
     pub upgrader: skep_upgrade::Upgrader,
+    /// The id of a one-off job for each open response to a client of `service run`.
+    pub attached_jobs: parking_lot::Mutex<Vec<String>>,
     /// Cancelled when the daemon begins to shut down.
     pub stopping: tokio_util::sync::CancellationToken,
 }
@@ -232,6 +234,7 @@ impl Api {
             swarm,
             facts,
             usage_history: UsageHistory::default(),
+            attached_jobs: parking_lot::Mutex::default(),
             stopping: tokio_util::sync::CancellationToken::new(),
             build,
         }

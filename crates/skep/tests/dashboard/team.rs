@@ -268,6 +268,19 @@ fn an_api_key(browser: &Browser, manager: &Host) {
     browser.see("ci scaled web from 4 to 3");
     browser.see("ci was denied: swarm upgrade");
     browser.see("ci ran a command in the container web.");
+
+    assert_eq!(
+        asked(browser, "/people", &json!({"name": "ci", "role": "viewer"})).0,
+        200
+    );
+    let (is_done, text) = skep(&["service", "port-forward", "web", ":80"]);
+    assert!(
+        !is_done
+            && text.starts_with(
+                "Error response from daemon: permission denied: ci has the viewer role"
+            ),
+        "{text}"
+    );
 }
 
 /// A lower role takes buttons and terminals away at once, and a removal the page.

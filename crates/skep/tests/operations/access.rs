@@ -1,6 +1,6 @@
 //! `service exec`, `cp`, `port-forward` and `run`.
 
-use skep_testkit::{Cluster, Host};
+use skep_testkit::{Cluster, Host, eventually};
 
 use super::{
     PROGRAM, assert_has, await_text, change_leader, contexts, secret_variables, sh, start,
@@ -31,6 +31,7 @@ fn tasks_on_any_node_are_reached_from_a_follower() {
     secret_variables::reach_only_the_processes_of_a_task(&mut cluster);
     output_that_is_cut_off_is_an_error(&mut cluster);
     a_one_off_task_outlives_the_manager_of_its_client(&mut cluster);
+    a_killed_client_leaves_no_task_unnoticed(&mut cluster);
 }
 
 fn exec_and_cp_pass_bytes_and_exit_codes(host: &Host) {
@@ -138,4 +139,45 @@ fn a_one_off_task_outlives_the_manager_of_its_client(cluster: &mut Cluster) {
     sh(host, "kill -HUP $(cat go.pid never.pid)").ok();
     await_text(host, "touch go; cat go.log", "exited with 0");
     await_text(host, "skep service ls -qf name=web-run | wc -l", "0");
+}
+
+/// One client is killed while its manager is down, and one after the restart.
+fn a_killed_client_leaves_no_task_unnoticed(cluster: &mut Cluster) {
+    let [host, other, ..] = &mut cluster.hosts[..] else {
+        unreachable!()
+    };
+    let script = format!(
+        "for name in late early; do
+          {PROGRAM} service run web sh -c 'echo half; exec sleep 999' >$name.log 2>&1 &
+          echo $! >$name.pid; until grep -qs half $name.log; do sleep 0.1; done
+        done"
+    );
+    sh(host, &script).ok();
+    host.kill();
+    sh(host, "kill -9 $(cat early.pid)").ok();
+    host.start().unwrap();
+    let attached = eventually("the client has attached again", || {
+        let jobs = host
+            .api("GET", "/swarm/attached-jobs", None)
+            .unwrap()
+            .json();
+        jobs[0].as_str().map(str::to_owned).ok_or(jobs.to_string())
+    });
+    let orphan = format!(
+        "skep service ls -f name=web-run --format '{{{{.ID}}}} {{{{.Name}}}}' | grep -v {attached:.12} | cut -d ' ' -f 2"
+    );
+    let orphan = sh(other, &orphan).ok();
+    let reported = "echo \"<$(skep swarm doctor | grep -o 'service rm web-run-[a-z0-9]*')>\"";
+    await_text(other, reported, &format!("<service rm {orphan}>"));
+
+    sh(host, "kill -9 $(cat late.pid)").ok();
+    let jobs = "echo \"<$(skep service ls -f name=web-run --format {{.Name}})>\"";
+    await_text(other, jobs, &format!("<{orphan}>"));
+    // Closing the response would remove the service.
+    assert_eq!(
+        host.api("POST", "/services/web/attach", None)
+            .unwrap()
+            .status,
+        400
+    );
 }

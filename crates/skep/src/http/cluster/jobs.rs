@@ -2,19 +2,15 @@
 
 use std::time::{Duration, Instant};
 
-use futures::StreamExt as _;
 use serde::Deserialize;
 use serde_json::json;
 use skep_jobs::one_off::{self, Purpose};
 use skep_objects::jobs::supports_operations;
-use skep_objects::swarmkit::{
-    ContainerSpec, CreateServiceRequest, NodeRole, RemoveServiceRequest, ServiceSpec,
-};
+use skep_objects::swarmkit::{ContainerSpec, CreateServiceRequest, NodeRole, ServiceSpec};
 use skep_objects::{PRE_DEPLOY_LABEL, SCHEDULE_LABEL};
 use skep_store::StoreObject as _;
-use tokio_util::sync::CancellationToken;
 
-use super::{Manager, ask, lookup, secret_variables};
+use super::{ask, attached_jobs, lookup, secret_variables};
 use crate::http::audit;
 use crate::http::call::{self, Call, Response};
 use crate::http::error::{ApiError, Result};
@@ -56,27 +52,6 @@ impl RunRequest {
     }
 }
 
-/// Removes a job when its client has disconnected.
-struct JobGuard {
-    manager: Manager,
-    id: String,
-    stopping: CancellationToken,
-}
-
-impl Drop for JobGuard {
-    fn drop(&mut self) {
-        // A restart of this daemon closes the connection too, and must not interrupt a migration.
-        if self.stopping.is_cancelled() {
-            return;
-        }
-        let (manager, service_id) = (self.manager.clone(), self.id.clone());
-        // If this fails, the leader removes the job after its end.
-        tokio::spawn(
-            async move { ask!(manager, remove_service, RemoveServiceRequest { service_id }) },
-        );
-    }
-}
-
 /// Answers with one line, and keeps the response open: the job exists until the client closes it.
 pub async fn run(mut call: Call, id: &str) -> Result<Response> {
     let (request, manager): (RunRequest, _) = (call.json().await?, call.api.manager()?);
@@ -109,15 +84,7 @@ pub async fn run(mut call: Call, id: &str) -> Result<Response> {
     .service
     .unwrap_or_default();
     let line = json!({"ID": job.id, "Warnings": volume_warnings(&left_out, "a one-off task")});
-    let guard = JobGuard {
-        manager,
-        id: job.id,
-        stopping: call.api.stopping.clone(),
-    };
-    let lines = futures::stream::iter([line]).chain(futures::stream::pending());
-    Ok(call::json_lines(lines.inspect(move |_| {
-        let _ = &guard;
-    })))
+    Ok(attached_jobs::response(&call, job.id, line))
 }
 
 pub async fn runs(call: &Call, id: &str) -> Result<Response> {

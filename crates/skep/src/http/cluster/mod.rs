@@ -2,6 +2,7 @@
 //! manager on this host, which forwards requests to the leader.
 
 pub mod addresses;
+mod attached_jobs;
 mod backup;
 mod configs;
 pub mod engines;

@@ -1,4 +1,4 @@
-//! `POST /services/{id}/forward`: the connection becomes one to a port of a running task.
+//! `/services/{id}/forward`: the connection becomes one to a port of a running task.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
@@ -8,12 +8,18 @@ use skep_objects::swarmkit::{Task, TaskState};
 use skep_store::StoreObject as _;
 
 use super::lookup;
-use crate::http::call::{Call, Response};
+use crate::http::call::{self, Call, Response};
 use crate::http::error::{ApiError, Result};
 use crate::http::{attach, audit, port_forward, server};
 
 const MAX_ATTEMPTS: usize = 5;
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Needs the role of a connection, so a client can check that before it listens.
+pub async fn check(call: &Call, id: &str) -> Result<Response> {
+    lookup::service(&call.api.manager()?, id).await?;
+    Ok(call::empty(http::StatusCode::NO_CONTENT))
+}
 
 /// Tasks take turns. One that does not accept the connection is passed over.
 pub async fn to_service(call: Call, id: &str) -> Result<Response> {

@@ -12,8 +12,8 @@ use skep_objects::labels::Kind;
 use skep_objects::swarmkit as proto;
 
 use super::{
-    Manager, ask, filters, jobs, logs, lookup, networks, pin, port_forward, rebalance,
-    secret_variables, volume_names,
+    Manager, ask, attached_jobs, filters, jobs, logs, lookup, networks, pin, port_forward,
+    rebalance, secret_variables, volume_names,
 };
 use crate::http::call::{self, Call, Response};
 use crate::http::error::{ApiError, Result};
@@ -30,8 +30,10 @@ pub async fn route(call: Call, path: &[&str]) -> Result<Response> {
         ("POST", ["services", id, "update"]) => update(call, id).await,
         ("POST", ["services", id, "check-image"]) => super::image_check::check(&call, id).await,
         ("POST", ["services", id, "rebalance"]) => rebalance::service(&call, id).await,
+        ("GET", ["services", id, "forward"]) => port_forward::check(&call, id).await,
         ("POST", ["services", id, "forward"]) => port_forward::to_service(call, id).await,
         ("POST", ["services", id, "run"]) => jobs::run(call, id).await,
+        ("POST", ["services", id, "attach"]) => attached_jobs::attach(&call, id).await,
         ("GET", ["services", id, "runs"]) => jobs::runs(&call, id).await,
         ("GET", ["services", id, "logs"]) => logs::of_service(&call, id).await,
         ("GET", ["services", id, "names"]) => names(&call, id).await,

@@ -6,7 +6,7 @@ use skep_objects::api::swarm::{InitRequest, JoinRequest, SwarmSpec, UnlockKey};
 use skep_objects::labels::Kind;
 use skep_objects::swarmkit as proto;
 
-use super::{ask, backup, lookup};
+use super::{ask, attached_jobs, backup, lookup};
 use crate::http::call::{self, Call, Response};
 use crate::http::error::{ApiError, Result};
 use crate::http::{audit, label_warnings};
@@ -44,9 +44,8 @@ pub async fn route(mut call: Call, path: &[&str]) -> Result<Response> {
         }
         ("POST", ["swarm", "update"]) => update(call).await,
         ("GET", ["swarm", "tasks"]) => super::feed::follow(&call),
-        ("GET", ["swarm", "doctor"]) => {
-            call::ok(&[super::proxy::findings(&node), node.doctor().await?].concat())
-        }
+        ("GET", ["swarm", "doctor"]) => doctor(&call).await,
+        ("GET", ["swarm", "attached-jobs"]) => call::ok(&*call.api.attached_jobs.lock()),
         ("GET", ["swarm", "firewall"]) => call::ok(&node.firewall().await),
         ("POST", ["swarm", "backup"]) => backup::make(call).await,
         ("POST", ["swarm", "restore"]) => backup::restore(call).await,
@@ -107,4 +106,18 @@ fn rotates(call: &Call, name: &str) -> Result<bool> {
             "invalid value for {name}: strconv.ParseBool: parsing {other:?}: invalid syntax"
         ))),
     }
+}
+
+async fn doctor(call: &Call) -> Result<Response> {
+    let node = &call.api.swarm;
+    let (found, of_jobs) = tokio::join!(node.doctor(), attached_jobs::findings(&call.api));
+    // A worker knows no jobs.
+    let mut found = [
+        super::proxy::findings(node),
+        found?,
+        of_jobs.unwrap_or_default(),
+    ]
+    .concat();
+    found.sort_by_key(|it| std::cmp::Reverse(it.level));
+    call::ok(&found)
 }

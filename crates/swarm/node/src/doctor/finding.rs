@@ -31,12 +31,7 @@ impl Finding {
         Self::new(check, node, Level::Ok, text, "")
     }
 
-    pub(super) fn warning(
-        check: &'static str,
-        node: &str,
-        text: impl Into<String>,
-        advice: &str,
-    ) -> Self {
+    pub fn warning(check: &'static str, node: &str, text: impl Into<String>, advice: &str) -> Self {
         Self::new(check, node, Level::Warning, text, advice)
     }
 

@@ -6,6 +6,7 @@ use std::time::Duration;
 use skep_client::{Client, empty, escape};
 use tokio::net::{TcpListener, TcpStream};
 
+use crate::cmd::manager_support;
 use crate::cmd::objects::text;
 use crate::context::Context;
 use crate::error::CliError;
@@ -29,6 +30,16 @@ pub(super) async fn run(context: &Context, matches: &Matches) -> Result<(), CliE
         .get(&format!("/services/{}", escape(matches.arg(0))))
         .await?;
     let (name, address) = (text(&service, "/Spec/Name"), matches.text("address"));
+    match context
+        .client
+        .get(&format!("/services/{name}/forward"))
+        .await
+    {
+        Err(error) if error.is_not_found() => {
+            manager_support::require(context, "port forwarding").await?
+        }
+        answer => drop(answer?),
+    }
     let mut listeners = Vec::new();
     for (local, remote) in ports {
         let listener = TcpListener::bind((address, local)).await;

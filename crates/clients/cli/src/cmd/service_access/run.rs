@@ -1,5 +1,6 @@
 //! `service run`: has the manager create a one-off job, attaches to its container, and starts it.
 
+use std::convert::Infallible;
 use std::time::{Duration, Instant};
 
 use futures::StreamExt as _;
@@ -20,6 +21,7 @@ use crate::opts::whole_environment;
 
 /// Docker's API has no events for tasks.
 const POLL_PAUSE: Duration = Duration::from_millis(100);
+const REATTACH_PAUSE: Duration = Duration::from_secs(1);
 const PROGRESS_DELAY: Duration = Duration::from_secs(2);
 const PLACEMENT_TIMEOUT: Duration = Duration::from_secs(10);
 /// Includes the pull of the image.
@@ -65,10 +67,32 @@ pub(super) async fn run(context: &Context, matches: &Matches) -> Result<(), CliE
         .await
         .ok_or_else(|| failure("the manager has closed the connection"))??;
     label_warnings::print(context, &job);
-    let result = attach(context, text(&job, "/ID"), streams).await;
-    // So that it is gone when the command returns.
-    remove(context, text(&job, "/ID")).await;
-    result
+    let job = text(&job, "/ID");
+    let stay_attached = async {
+        while let Some(Ok(_)) = answer.next().await {}
+        reattach(context, job).await
+    };
+    let run_and_remove = async {
+        let result = attach(context, job, streams).await;
+        // So that it is gone when the command returns.
+        remove(context, job).await;
+        result
+    };
+    tokio::select! {
+        result = run_and_remove => result,
+        never = stay_attached => match never {},
+    }
+}
+
+/// Replaces a lost response, so that a manager still notices when this client is killed.
+async fn reattach(context: &Context, job: &str) -> Infallible {
+    let path = format!("/services/{job}/attach");
+    loop {
+        if let Ok(mut answer) = context.client.stream(Method::POST, &path, &[], None).await {
+            while let Some(Ok(_)) = answer.next().await {}
+        }
+        tokio::time::sleep(REATTACH_PAUSE).await;
+    }
 }
 
 /// Tries twice, because Ctrl-C also ends the `ssh` of an open connection.
@@ -102,7 +126,7 @@ async fn attach(context: &Context, job: &str, streams: Streams) -> Result<(), Cl
         Err(error) if error.code == FAILURE && !streams.tty => eprintln!("{error}"),
         Err(error) => return Err(error),
     }
-    // A manager that has restarted no longer notices when this client is gone.
+    // Until this client has attached again, no manager notices when it is gone.
     let stop = stop_signal::listen()?;
     // A change of the leader must not interrupt a migration.
     eprintln!("The connection to the job {job} was lost. Waiting for its end; Ctrl-C stops it.");
