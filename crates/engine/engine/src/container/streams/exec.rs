@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 
 use futures::FutureExt;
 use skep_objects::ErrorKind;
@@ -57,7 +56,6 @@ impl Streams {
         let record = ExecRecord {
             container: container.id.clone(),
             request,
-            created: self.execs.created.fetch_add(1, Ordering::Relaxed),
             running: false,
             exit_code: None,
             pid: 0,
