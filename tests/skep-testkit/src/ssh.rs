@@ -8,14 +8,16 @@ use anyhow::Result;
 
 /// The hosts share one file system, so it replaces the paths in the command. `ssh.log` beside it has a line for each call.
 /// The first `DROPPED_LOGINS` calls fail, and those to `SLOW_HOST` take 5 s. `ALIVE_INTERVAL` is the user's setting.
+/// `SSH_SERVER` is the server's program. `ssh.unshared` has a line for each call that shares no connection.
 const SSH: &str = r#"[ "$1" != -G ] || exec echo "serveraliveinterval ${ALIVE_INTERVAL:-0}"
+case $* in *ControlPath*) ;; *) echo call >>"$0.unshared" ;; esac
 while [ "$1" != -- ]; do shift; done
 host=$(dirname "$0")/../$2
 echo "$2" >>"$0.log"
 [ "$(wc -l <"$0.log")" -gt "${DROPPED_LOGINS:-0}" ] || { echo kex_exchange_identification: Connection reset by peer >&2; exit 255; }
 [ "$2" != "${SLOW_HOST:-}" ] || sleep 5
 shift 2
-exec sh -c "$(printf %s "$*" | sed "s|/run/skep/skep.sock|$host/skep.sock|g; s|/var/lib/skep|$host/data|g; s|/run/systemd/system|/|")""#;
+exec sh -c "$(printf %s "$*" | sed "s|/run/skep/skep.sock|$host/skep.sock|g; s|/var/lib/skep|$host/data|g; s|/run/systemd/system|/|; s|cat /proc/.PPID/comm|echo ${SSH_SERVER:-sshd}|")""#;
 
 /// Writes the programs to a folder of the lab. Returns the line of a shell script that puts them on the search path.
 ///

@@ -6,6 +6,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use hyper_util::rt::TokioIo;
+use rustix::net::sockopt;
 use tokio::io::{AsyncRead, AsyncWrite, DuplexStream};
 use tokio::net::{TcpStream, UnixStream};
 
@@ -17,6 +18,7 @@ use crate::tls::{TlsFiles, secure};
 use crate::url::escape;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(30);
+const KEEPALIVE_PERIOD: Duration = Duration::from_secs(10);
 
 static START_HINT: OnceLock<&str> = OnceLock::new();
 
@@ -176,7 +178,7 @@ impl Endpoint {
                 let stream = tokio::time::timeout(CONNECT_TIMEOUT, TcpStream::connect(address))
                     .await
                     .map_err(|_| late())
-                    .and_then(|result| result)
+                    .and_then(|result| with_keepalive(result?))
                     .map_err(refused)?;
                 match tls {
                     None => Box::new(stream),
@@ -198,6 +200,14 @@ impl fmt::Display for Endpoint {
             Self::Tcp { address, base, .. } => write!(f, "tcp://{address}{base}"),
         }
     }
+}
+
+/// Without it, a client that only reads would wait for ever on a link that has failed.
+fn with_keepalive(stream: TcpStream) -> std::io::Result<TcpStream> {
+    sockopt::set_socket_keepalive(&stream, true)?;
+    sockopt::set_tcp_keepidle(&stream, KEEPALIVE_PERIOD)?;
+    sockopt::set_tcp_keepintvl(&stream, KEEPALIVE_PERIOD)?;
+    Ok(stream)
 }
 
 /// The text in the port's position, if it is not a valid port.

@@ -37,10 +37,10 @@ pub(super) fn cause(error: &(dyn Error + 'static)) -> String {
     if let Some(io) = error.downcast_ref::<std::io::Error>() {
         // The wrapped error is not reported as a separate source.
         return match (io.get_ref(), io.kind()) {
+            (_, ErrorKind::UnexpectedEof) => "EOF".to_owned(),
             (Some(inner), _) => cause(inner),
             (None, ErrorKind::ConnectionReset) => "read: connection reset by peer".to_owned(),
             (None, ErrorKind::BrokenPipe) => "write: broken pipe".to_owned(),
-            (None, ErrorKind::UnexpectedEof) => "EOF".to_owned(),
             (None, _) => io.to_string(),
         };
     }
@@ -103,6 +103,10 @@ mod tests {
         let alert = rustls::Error::AlertReceived(AlertDescription::CertificateRequired);
         assert_eq!(cause(&alert), "remote error: tls: certificate required");
         assert_eq!(cause(&io::Error::from(ErrorKind::UnexpectedEof)), "EOF");
+        assert_eq!(
+            cause(&io::Error::new(ErrorKind::UnexpectedEof, "no close_notify")),
+            "EOF"
+        );
         assert_eq!(cause(&io::Error::other("command [ssh]")), "command [ssh]");
     }
 }

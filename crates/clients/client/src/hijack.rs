@@ -95,8 +95,13 @@ fn outputs(
     reader: impl AsyncRead + Send + Unpin + 'static,
     tty: bool,
 ) -> impl Stream<Item = Result<OutputChunk, CliError>> + Unpin {
+    // The TLS library's own message is for programmers.
+    let describe = |error: std::io::Error| match error.kind() {
+        std::io::ErrorKind::UnexpectedEof => CliError::new("unexpected EOF"),
+        _ => error.into(),
+    };
     frames(
-        ReaderStream::new(reader).map(|part| part.map_err(CliError::from)),
+        ReaderStream::new(reader).map(move |part| part.map_err(describe)),
         tty,
     )
 }

@@ -1,6 +1,5 @@
-//! Servers that skep has set up over SSH. Their `skep` is used, through `sudo` where needed.
+//! Chooses among the servers that skep has set up over SSH.
 
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -16,20 +15,15 @@ use tokio::sync::Mutex;
 use crate::body::{Body, empty};
 use crate::connection_error::cause;
 use crate::error::CliError;
-use crate::ssh::{self, SshAddress, Streams};
-use crate::ssh_login::{KEEPALIVE, LOGIN_TIMEOUT, read_through, retry_login, was_dropped};
+use crate::server_login::{dial, within};
+use crate::ssh::Streams;
 
-const DIAL: &str = "sh -c 's=/run/skep/skep.sock; [ -w $s ] || [ $(id -u) = 0 ] || u=\"sudo -n\"; echo skep-connected; exec $u skep -H unix://$s system dial-stdio'";
-/// Nothing is sent before this line, so a login that fails until then can be repeated.
-const CONNECTED: &[u8] = b"skep-connected\n";
 /// How long a manager has to answer before the next one is asked too.
 const NEXT_PROBE_DELAY: Duration = Duration::from_secs(4);
 const PROBE_TIMEOUT: Duration = Duration::from_secs(40);
 const MAX_PROBE_BYTES: usize = 1 << 20;
 /// An empty list that only the leader gives. Nodes and the swarm are also shown without one.
 const LEADER_QUERY: &str = "/services?filters=%7B%22id%22%3A%5B%22-%22%5D%7D";
-/// With the 63 bytes that follow, a socket's path must stay below 108.
-const MAX_CONTROL_DIR_BYTES: usize = 44;
 
 /// Which manager may serve a command.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -51,59 +45,6 @@ pub struct Servers {
     chosen: Arc<Mutex<Option<usize>>>,
     scope: Scope,
     fails_over: bool,
-}
-
-/// The arguments of `ssh` that run a command line on a server. Calls share one SSH connection.
-pub fn ssh_arguments(url: &str, line: &str) -> Result<Vec<String>, CliError> {
-    let mut all = vec![KEEPALIVE.to_owned()];
-    let dir = std::env::var_os("HOME")
-        .map(|home| PathBuf::from(home).join(".ssh"))
-        .filter(|it| it.is_dir());
-    let is_usable = |dir: &&str| {
-        dir.len() <= MAX_CONTROL_DIR_BYTES && !dir.contains(['%', ' ', '"', '\'', '$'])
-    };
-    if let Some(dir) = dir.as_ref().and_then(|it| it.to_str()).filter(is_usable) {
-        all.extend(["-oControlMaster=auto", "-oControlPersist=30"].map(str::to_owned));
-        all.push(format!("-oControlPath={dir}/skep-%C"));
-    }
-    all.extend(SshAddress::parse(url)?.destination());
-    all.push(line.to_owned());
-    Ok(all)
-}
-
-/// Skips what the user's shell prints when it starts.
-async fn log_in(url: &str) -> Result<BufReader<Streams>, CliError> {
-    let name = url.to_owned();
-    let streams = ssh::spawn(
-        url,
-        &ssh_arguments(url, DIAL)?,
-        move |how, told| match told.trim() {
-            "" => format!("{name}: Connection closed ({how})"),
-            told => format!("{name}: {told} ({how})"),
-        },
-    )?;
-    let mut streams = BufReader::new(streams);
-    match read_through(&mut streams, CONNECTED).await? {
-        Some(_) => Ok(streams),
-        None => Err(CliError::new(format!(
-            "{url}: its login shell did not run the command"
-        ))),
-    }
-}
-
-async fn dial(url: &str) -> Result<BufReader<Streams>, CliError> {
-    within(LOGIN_TIMEOUT, url, retry_login(|| log_in(url), was_dropped)).await
-}
-
-async fn within<T>(
-    timeout: Duration,
-    url: &str,
-    work: impl Future<Output = Result<T, CliError>>,
-) -> Result<T, CliError> {
-    let late = |_| Err(CliError::new(format!("{url}: timed out")));
-    tokio::time::timeout(timeout, work)
-        .await
-        .unwrap_or_else(late)
 }
 
 /// The body of a successful response.

@@ -117,27 +117,28 @@ pub(super) struct Streams {
     /// Until there is nothing more to write: the program sees the end only when it is closed.
     stdin: Option<ChildStdin>,
     stdout: ChildStdout,
-    /// Waits for the program to exit, and returns the reason if it failed.
     end: Option<End>,
+    url: String,
+    /// While it is set, a failure has Docker's message, which quotes these arguments and suspects the address.
+    pub docker_arguments: Option<String>,
 }
 
-type End = Pin<Box<dyn Future<Output = Option<String>> + Send>>;
+/// Waits for the program to exit. Returns its status and error output if it has failed.
+type End = Pin<Box<dyn Future<Output = Option<(String, String)>> + Send>>;
 
-pub(super) fn connect(url: &str, arguments: &[String]) -> Result<Streams, CliError> {
-    let line = arguments.join(" ");
-    spawn(url, arguments, move |how, told| {
-        format!(
-            "command [ssh {line}] has exited with {how}, make sure the URL is valid, and Docker 18.09 or later is installed on the remote host: stderr={told}"
-        )
-    })
+impl Streams {
+    fn failure(&self, how: &str, told: &str) -> std::io::Error {
+        std::io::Error::other(match (&self.docker_arguments, told.trim()) {
+            (Some(line), _) => format!(
+                "command [ssh {line}] has exited with {how}, make sure the URL is valid, and Docker 18.09 or later is installed on the remote host: stderr={told}"
+            ),
+            (None, "") => format!("{}: Connection closed ({how})", self.url),
+            (None, told) => format!("{}: {told} ({how})", self.url),
+        })
+    }
 }
 
-/// `explain` gets the exit status and the error output of an `ssh` that fails.
-pub(super) fn spawn(
-    url: &str,
-    arguments: &[String],
-    explain: impl FnOnce(&str, &str) -> String + Send + 'static,
-) -> Result<Streams, CliError> {
+pub(super) fn spawn(url: &str, arguments: &[String]) -> Result<Streams, CliError> {
     let mut child = Command::new("ssh")
         .args(arguments)
         .stdin(Stdio::piped())
@@ -166,12 +167,14 @@ pub(super) fn spawn(
             Some(code) => format!("exit status {code}"),
             None => status.to_string(),
         };
-        Some(explain(&how, &told))
+        Some((how, told))
     };
     Ok(Streams {
         stdin: Some(stdin),
         stdout,
         end: Some(Box::pin(end)),
+        url: url.to_owned(),
+        docker_arguments: None,
     })
 }
 
@@ -191,7 +194,7 @@ impl AsyncRead for Streams {
         };
         let why = ready!(end.as_mut().poll(task));
         self.end = None;
-        Poll::Ready(why.map_or(Ok(()), |why| Err(std::io::Error::other(why))))
+        Poll::Ready(why.map_or(Ok(()), |(how, told)| Err(self.failure(&how, &told))))
     }
 }
 

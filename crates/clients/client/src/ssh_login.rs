@@ -64,13 +64,15 @@ pub(crate) async fn to_docker(url: &str) -> Result<BufReader<Streams>, NoConnect
     if lacks_keepalive(&arguments).await {
         arguments.insert(0, KEEPALIVE.to_owned());
     }
-    let connect = || ssh::connect(url, &arguments).map(BufReader::new);
+    let connect = || ssh::spawn(url, &arguments).map(BufReader::new);
     let attempt = || async {
         let mut streams = connect()?;
+        streams.get_mut().docker_arguments = Some(arguments.join(" "));
         streams.write_all(PING).await?;
         let head = read_through(&mut streams, b"\r\n\r\n").await?;
         let head =
             String::from_utf8_lossy(&head.ok_or_else(|| CliError::new("EOF"))?).to_lowercase();
+        streams.get_mut().docker_arguments = None;
         // A proxy in front of the daemon may serve one request for each connection.
         match head.starts_with("http/1.0") || head.contains("\nconnection: close") {
             true => connect(),

@@ -125,6 +125,13 @@ fn a_context_retries_dropped_logins_and_unlocks_all_managers() {
     let dropped =
         "rm ../ssh/ssh.log; DROPPED_LOGINS=1 skep info >/dev/null; head -2 ../ssh/ssh.log | xargs";
     assert_eq!(run(&cluster, dropped).ok(), "host1 host1");
+    for (server, is_shared) in [("sshd", true), ("dropbear", false)] {
+        let line = format!(
+            "export HOME=$(mktemp -d -p /tmp); trap \"rm -r $HOME\" EXIT; mkdir $HOME/.ssh; : >../ssh/ssh.unshared
+            SSH_SERVER={server} skep info >/dev/null; cat ../ssh/ssh.unshared"
+        );
+        assert_eq!(run(&cluster, &line).ok().is_empty(), is_shared, "{server}");
+    }
     a_volume_is_removed_only_on_the_first_manager(&cluster, |line| run(&cluster, line));
 
     let lock = |host: &mut Host| {
