@@ -135,10 +135,15 @@ pub(crate) fn describe(
 
 /// Describes a request that the user's role does not allow.
 pub(crate) fn denied(method: &Method, path: &str) -> String {
-    match path {
-        "system/upgrade" => format!("swarm upgrade ({method} {path})"),
-        _ => format!("{method} {path}"),
-    }
+    let operation = match engine_path(path).split('/').collect::<Vec<_>>()[..] {
+        ["system", "upgrade", ..] => "swarm upgrade".to_owned(),
+        ["services", name, "forward"] => format!("port forwarding to {name}"),
+        ["services", name, "run"] => format!("a one-off task of {name}"),
+        ["containers", name, "exec"] => format!("a command in {name}"),
+        ["containers", name, "archive"] => format!("copying files of {name}"),
+        _ => return format!("{method} {path}"),
+    };
+    format!("{operation} ({method} {path})")
 }
 
 /// The first value of a query parameter, decoded as the engine does.

@@ -101,6 +101,7 @@ pub fn a_team(browser: &Browser, site: &Site) {
         !log.contains(PASSWORD) && log.contains("invalid user name or password"),
         "{log}"
     );
+    assert!(log.contains("port forwarding to web (GET"), "{log}");
 }
 
 /// Sees no button for what is not allowed, and is refused all the same.

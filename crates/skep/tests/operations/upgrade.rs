@@ -118,8 +118,8 @@ fn failures_stay_in_the_doctor_and_the_audit_log(host: &Host) {
         .unwrap();
     let audit = host.api("GET", "/system/audit", None).unwrap().text();
     for event in [
-        "failed upgrade: host4: rolled back, because the new daemon exited",
-        "failed upgrade: host1: text: the file is neither a program nor",
+        "stopped upgrade: host4: rolled back, because the new daemon exited",
+        "stopped upgrade: host1: text: the file is neither a program nor",
         "which --sha256 does not name",
         "a step of an upgrade: over SSH",
         "for an upgrade on the node host5",

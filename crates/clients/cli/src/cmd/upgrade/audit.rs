@@ -41,14 +41,11 @@ impl<'a> AuditLog<'a> {
             None => format!("{what} on the node {}", node.name),
         };
         let result = if has_succeeded { "done" } else { "failed" };
-        if self.append(&what, result).await {
-            return;
-        }
         let path = skep_client::url(
             "/system/upgrade/step",
             &[("event", &format!("{what}: {result}"))],
         );
-        if let Err(error) = eventually(|| self.context.client.post_empty(&path)).await {
+        if let Err(error) = eventually(|| self.write(&path, &what, result)).await {
             // The terminal may be closed.
             let _ = writeln!(
                 std::io::stderr(),
@@ -59,18 +56,22 @@ impl<'a> AuditLog<'a> {
 
     pub async fn failure(&self, error: &CliError) {
         let reason = summary(error);
-        if !self
-            .append(&format!("reported a failed upgrade: {reason}"), "done")
-            .await
-        {
-            let path = skep_client::url("/system/upgrade/failure", &[("reason", &reason)]);
-            // The manager may be down. The user gets the error anyway.
-            let _ = timed(self.context.client.post_empty(&path)).await;
-        }
+        let path = skep_client::url("/system/upgrade/failure", &[("reason", &reason)]);
+        // The managers may be down. The user gets the error anyway.
+        let _ = self
+            .write(
+                &path,
+                &format!("reported a stopped upgrade: {reason}"),
+                "done",
+            )
+            .await;
     }
 
-    /// Whether an older manager has taken the entry.
-    async fn append(&self, what: &str, result: &str) -> bool {
+    /// Prefers the client's manager, which has the upgrade's other entries.
+    async fn write(&self, path: &str, what: &str, result: &str) -> Result<(), CliError> {
+        let Err(error) = timed(self.context.client.post_empty(path)).await else {
+            return Ok(());
+        };
         let what = Value::from(what).to_string();
         for ssh in &self.older_managers {
             let arguments = [&ssh.data_root, &what, result];
@@ -78,10 +79,10 @@ impl<'a> AuditLog<'a> {
                 .await
                 .is_ok()
             {
-                return true;
+                return Ok(());
             }
         }
-        false
+        Err(error)
     }
 }
 

@@ -104,7 +104,7 @@ async fn upgrade(
     let stop = super::stop_signal::listen()?.shared();
     let mut staged = tokio::select! {
         staged = stage(context, &audit, plan) => staged,
-        () = stop.clone() => Err(CliError::new("interrupted")),
+        _ = stop.clone() => Err(CliError::new("interrupted")),
     }
     .map_err(|error| CliError::new(format!("{error}\nNo node was changed.")))?;
     let total = staged.len();
@@ -129,7 +129,7 @@ async fn upgrade(
             let mut restart = restart(context, &audit, node, &digest, limits).boxed();
             tokio::select! {
                 result = &mut restart => return result,
-                () = stop.clone() => health::report("Stopping after this node."),
+                _ = stop.clone() => health::report("Stopping after this node."),
             }
             restart.await
         };
@@ -159,7 +159,7 @@ async fn restart(
         .await;
     let result = health::restart(context, node, digest, limits).await;
     match &result {
-        Ok(()) => audit.step(node, "confirmed the upgrade", true).await,
+        Ok(()) => audit.step(node, "finished the upgrade", true).await,
         Err(error) if node.ssh.is_some() => {
             let summary = audit::summary(error);
             let reason = summary.trim_start_matches(&format!("{}: ", node.name));

@@ -218,8 +218,9 @@ impl Node {
             Some(_) => drop(
                 manager
                     .post_empty(&format!(
-                        "/system/upgrade/send?digest={digest}&node={}",
-                        self.id
+                        "/system/upgrade/send?digest={digest}&node={}&name={}",
+                        self.id,
+                        skep_client::escape_query(&self.name)
                     ))
                     .await?,
             ),
