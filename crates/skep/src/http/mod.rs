@@ -75,7 +75,7 @@ pub struct Api {
     /// What other nodes keep here that was pushed to their registries.
     pub copies: skep_registry::Registry,
     pub upgrader: skep_upgrade::Upgrader,
-    /// The id of a one-off job for each open response to a client of `service run`.
+    /// The id of a one-off job for each response to a client of `service run` that is open, or was just closed.
     pub attached_jobs: parking_lot::Mutex<Vec<String>>,
     /// Cancelled when the daemon begins to shut down.
     pub stopping: tokio_util::sync::CancellationToken,

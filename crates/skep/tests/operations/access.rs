@@ -1,6 +1,6 @@
 //! `service exec`, `cp`, `port-forward` and `run`.
 
-use skep_testkit::{Cluster, Host, eventually};
+use skep_testkit::{Cluster, Host, eventually, ssh};
 
 use super::{
     PROGRAM, assert_has, await_text, change_leader, contexts, secret_variables, sh, start,
@@ -26,6 +26,7 @@ fn tasks_on_any_node_are_reached_from_a_follower() {
     ] {
         assert_has(&audit, event);
     }
+    a_reset_connection_does_not_count_as_a_killed_client(&cluster);
     contexts::the_first_manager_that_answers_is_used(&cluster);
     contexts::a_plain_ssh_host_has_retries_and_a_keepalive(&cluster);
     secret_variables::reach_only_the_processes_of_a_task(&mut cluster);
@@ -97,8 +98,31 @@ fn a_one_off_task_is_attached_and_then_removed(host: &Host) {
         "no command specified",
     );
     assert_eq!(sh(host, "skep service ls --format {{.Name}}").ok(), "web");
-    sh(host, &format!("{PROGRAM} service run web sh -c 'touch /out/runs; sleep 999' & until [ -e runs ]; do sleep 0.1; done; kill -9 $!")).ok();
-    await_text(host, "skep service ls -q | wc -l", "1");
+    let terminated = format!(
+        "{PROGRAM} service run web sh -c 'touch /out/runs; sleep 999' & until [ -e runs ]; do sleep 0.1; done
+        kill $!; wait $! || echo $?; skep service ls -q | wc -l"
+    );
+    assert_eq!(sh(host, &terminated).ok(), "143\n1");
+}
+
+/// The killed client's job is removed after the grace period, so that of the reset has passed too.
+fn a_reset_connection_does_not_count_as_a_killed_client(cluster: &Cluster) {
+    let path = ssh::install(cluster.dir(), PROGRAM.as_ref()).unwrap();
+    let script = format!(
+        "{path}; command='echo half; until [ -e /out/end ]; do sleep 0.2; done'
+        {PROGRAM} -H ssh://host2/run/skep/skep.sock service run web sh -c \"$command\" >reset.log 2>&1 &
+        until grep -qs half reset.log; do sleep 0.1; done
+        calls=$(pgrep -d, -P $!); kill -9 $(pgrep -P $calls) ${{calls//,/ }} || true
+        {PROGRAM} service run web sh -c \"$command\" >killed.log 2>&1 &
+        until grep -qs half killed.log; do sleep 0.1; done; kill -9 $!"
+    );
+    let host = &cluster.hosts[0];
+    sh(host, &script).ok();
+    let jobs = "skep service ls -qf name=web-run | wc -l";
+    await_text(host, jobs, "1");
+    await_text(host, "touch end; cat reset.log", "exited with 0, but");
+    await_text(host, jobs, "0");
+    assert!(!sh(host, "cat reset.log").ok().contains("Docker 18.09"));
 }
 
 /// `service exec db pg_dump >file` must not succeed with half a dump.

@@ -1,4 +1,4 @@
-//! Ties the job of a `service run` to an open response: the job is removed when its client's last one is closed.
+//! Ties the job of a `service run` to an open response: the job is removed soon after its client's last one is closed.
 //!
 //! A manager that stops removes nothing, because its restart must not interrupt a migration. The client then attaches
 //! again, to any manager. If it does not, the doctor reports the job.
@@ -23,6 +23,8 @@ use crate::http::{Api, server};
 const MANAGER_TIMEOUT: Duration = Duration::from_secs(2);
 /// A connection whose other end is gone fails only when it is written to.
 const HEARTBEAT_PERIOD: Duration = Duration::from_secs(10);
+/// A reset by a firewall looks the same as a killed client. A client notices one at its next keepalive, within 10 s.
+const GRACE_PERIOD: Duration = Duration::from_secs(15);
 /// A job is stored shortly before its response begins.
 const ATTACH_TIME: Duration = Duration::from_secs(5);
 
@@ -33,19 +35,25 @@ struct Attachment {
 
 impl Drop for Attachment {
     fn drop(&mut self) {
-        let mut all = self.api.attached_jobs.lock();
-        if let Some(index) = all.iter().position(|it| *it == self.job) {
-            all.swap_remove(index);
-        }
         if !self.api.stopping.is_cancelled() {
             // If this fails, the doctor reports the job, and the leader removes it after its end.
-            tokio::spawn(remove_unless_attached(self.api.clone(), self.job.clone()));
+            tokio::spawn(detach(self.api.clone(), self.job.clone()));
         }
     }
 }
 
-/// A manager may notice a failed link long after the client has attached again.
-async fn remove_unless_attached(api: Arc<Api>, service_id: String) -> Result<()> {
+/// Removes the job, unless its client attaches again.
+async fn detach(api: Arc<Api>, service_id: String) -> Result<()> {
+    tokio::time::sleep(GRACE_PERIOD).await;
+    {
+        let mut all = api.attached_jobs.lock();
+        if let Some(index) = all.iter().position(|it| *it == service_id) {
+            all.swap_remove(index);
+        }
+    }
+    if api.swarm.view()?.service(&service_id).is_none() {
+        return Ok(());
+    }
     if !of_all_managers(&api).await?.contains(&service_id) && !api.stopping.is_cancelled() {
         let manager = api.manager()?;
         ask!(manager, remove_service, RemoveServiceRequest { service_id })?;

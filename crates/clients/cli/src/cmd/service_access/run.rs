@@ -28,6 +28,8 @@ const PLACEMENT_TIMEOUT: Duration = Duration::from_secs(10);
 const START_TIMEOUT: Duration = Duration::from_secs(15 * 60);
 /// For a task's status after the end of its output, and for the election of a leader.
 const STATUS_TIMEOUT: Duration = Duration::from_secs(30);
+/// How long the end of a task is awaited while no manager answers.
+const OUTAGE_TIMEOUT: Duration = Duration::from_secs(10 * 60);
 
 fn failure(text: impl Into<String>) -> CliError {
     CliError::new(text).with_code(FAILURE)
@@ -55,7 +57,7 @@ pub(super) async fn run(context: &Context, matches: &Matches) -> Result<(), CliE
         format!("/services/{}/run", escape(matches.arg(0))),
         [("content-type", "application/json")],
     );
-    // The manager removes the job when this response is closed, as by Ctrl-C.
+    // The manager removes the job soon after this response is closed, as by SIGKILL.
     let mut answer = json_lines(
         context
             .client
@@ -73,9 +75,15 @@ pub(super) async fn run(context: &Context, matches: &Matches) -> Result<(), CliE
         reattach(context, job).await
     };
     let run_and_remove = async {
-        let result = attach(context, job, streams).await;
-        // So that it is gone when the command returns.
-        remove(context, job).await;
+        let result = tokio::select! {
+            code = stop_signal::listen()? => Err(CliError::silent(code)),
+            result = attach(context, job, streams) => result,
+        };
+        // So that it is gone when the command returns, unless the user does not wait for that.
+        tokio::select! {
+            _ = stop_signal::listen()? => {}
+            () = remove(context, job) => {}
+        }
         result
     };
     tokio::select! {
@@ -126,14 +134,9 @@ async fn attach(context: &Context, job: &str, streams: Streams) -> Result<(), Cl
         Err(error) if error.code == FAILURE && !streams.tty => eprintln!("{error}"),
         Err(error) => return Err(error),
     }
-    // Until this client has attached again, no manager notices when it is gone.
-    let stop = stop_signal::listen()?;
     // A change of the leader must not interrupt a migration.
     eprintln!("The connection to the job {job} was lost. Waiting for its end; Ctrl-C stops it.");
-    let code = tokio::select! {
-        code = await_exit(context, job, true) => code?,
-        () = stop => return Err(failure("interrupted")),
-    };
+    let code = await_exit(context, job, true).await?;
     Err(failure(format!(
         "the command exited with {code}, but its input or output is incomplete"
     )))
@@ -177,11 +180,21 @@ async fn await_container(context: &Context, job: &str) -> Result<Value, CliError
 /// With `may_run`, it waits as long as the task runs on a node that is up.
 async fn await_exit(context: &Context, job: &str, may_run: bool) -> Result<i64, CliError> {
     let mut deadline = Instant::now() + STATUS_TIMEOUT;
+    let mut last_answer = Instant::now();
     while Instant::now() < deadline {
         let task = match tasks_of(context, job).await {
             Err(error) if error.is_not_found() => return Err(failure("the task was removed")),
             Err(error) if error.is_denied() => return Err(error.with_code(FAILURE)),
-            tasks => tasks.unwrap_or_default().pop().unwrap_or_default(),
+            Err(_) => {
+                if may_run && last_answer.elapsed() < OUTAGE_TIMEOUT {
+                    deadline = Instant::now() + STATUS_TIMEOUT;
+                }
+                Value::Null
+            }
+            Ok(mut tasks) => {
+                last_answer = Instant::now();
+                tasks.pop().unwrap_or_default()
+            }
         };
         match (
             text(&task, "/Status/State"),
@@ -200,7 +213,7 @@ async fn await_exit(context: &Context, job: &str, may_run: bool) -> Result<i64, 
                     .client
                     .get(&format!("/nodes/{}", text(&task, "/NodeID")))
                     .await;
-                if node.is_ok_and(|it| it["Status"]["State"] == "ready") {
+                if !node.is_ok_and(|it| it["Status"]["State"] == "down") {
                     deadline = Instant::now() + STATUS_TIMEOUT;
                 }
             }
