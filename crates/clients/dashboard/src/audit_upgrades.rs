@@ -19,6 +19,9 @@ pub fn upgrade_event(
         ),
         ("POST", "/stage") => format!("checked the file {digest:.64} for an upgrade"),
         ("POST", "/install") => format!("started an upgrade to the program {digest:.64}"),
+        ("POST", "/confirm") if parameter("package") == "true" => {
+            "confirmed the installed package".to_owned()
+        }
         ("POST", "/confirm") => "confirmed the upgrade".to_owned(),
         // The client drives an upgrade, so only it knows the reason.
         ("POST", "/failure") => format!("reported a stopped upgrade: {:.500}", parameter("reason")),

@@ -18,7 +18,15 @@ pub async fn route(call: Call, path: &[&str]) -> Result<Response> {
     if let Some(what) = upgrade_event(&call.method(), &path.join("/"), |it| {
         call.query.get(it).to_owned()
     }) {
-        audit::describe(&call.request, what);
+        let place = match path.last() {
+            // They name their nodes themselves.
+            Some(&("failure" | "step" | "send")) => String::new(),
+            _ => format!(
+                " on the node {}",
+                rustix::system::uname().nodename().to_string_lossy()
+            ),
+        };
+        audit::describe(&call.request, what + &place);
     }
     match (call.method().as_str(), path) {
         ("GET", ["system", "upgrade"]) => {

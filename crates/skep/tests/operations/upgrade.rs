@@ -76,8 +76,7 @@ fn nodes_are_upgraded_in_order_and_a_broken_program_is_rolled_back() {
         ""
     );
     assert_eq!(sh(host, tasks).ok(), before);
-    let labels = "skep node inspect -f {{.Spec.Labels}} host2";
-    assert_eq!(sh(host, labels).ok(), "map[zone:a]");
+    success_clears_failures_and_is_audited_once_for_each_node(host);
     assert_has(
         &sh(host, "skep swarm upgrade next").stdout,
         "Nodes upgraded: 0",
@@ -126,6 +125,13 @@ fn failures_stay_in_the_doctor_and_the_audit_log(host: &Host) {
     ] {
         assert_has(&audit, event);
     }
+}
+
+fn success_clears_failures_and_is_audited_once_for_each_node(host: &Host) {
+    let labels = "skep node inspect -f {{.Spec.Labels}} host2";
+    assert_eq!(sh(host, labels).ok(), "map[zone:a]");
+    let confirmed = r#"grep -v '"failed' ../host1/data/dashboard-audit.log | grep -o '"confirmed the[^"]*' | sed 's/.* //' | sort | xargs"#;
+    assert_eq!(sh(host, confirmed).ok(), "host1 host2 host3 host4");
 }
 
 fn a_restarting_node_is_down_only_when_its_host_is(cluster: &mut Cluster) {

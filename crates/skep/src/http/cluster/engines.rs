@@ -26,11 +26,12 @@ fn pull_credentials(call: &Call, path: &str) -> Option<HeaderValue> {
 }
 
 /// What `service exec`, `service cp` and `swarm upgrade` do on another node.
-fn audit_event(call: &Call, target: &str) -> Option<String> {
+fn audit_event(call: &Call, target: &str, is_own: bool) -> Option<String> {
     let path = target.split('?').next()?;
     let parameter = |name: &str| call.query.get(name).to_owned();
     if let Some(what) = skep_dashboard::upgrade_event(&call.method(), path, parameter) {
-        return Some(what);
+        // This node's own route records it.
+        return (!is_own).then_some(what);
     }
     let (object, verb) = path.rsplit_once('/')?;
     let done = match (call.method().as_str(), verb) {
@@ -62,10 +63,10 @@ pub async fn forward(call: Call, node: &str, rest: &str) -> Result<Response> {
         .description
         .as_ref()
         .map_or(&node.id, |it| &it.hostname);
-    if let Some(what) = audit_event(&call, rest) {
+    let is_own = call.api.swarm.node_id().as_ref() == Some(&node.id);
+    if let Some(what) = audit_event(&call, rest, is_own) {
         audit::describe(&call.request, format!("{what} on the node {name}"));
     }
-    let is_own = call.api.swarm.node_id().as_ref() == Some(&node.id);
     let io = match is_own {
         true => {
             let client = call.request.extensions().get::<ClientSocket>().cloned();

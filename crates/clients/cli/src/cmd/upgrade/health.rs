@@ -121,8 +121,10 @@ pub(super) async fn restart(
             >= limits.monitor
             && confirmed != Some(status.pid)
         {
-            let sent = timed(node.engine.post_empty("/system/upgrade/confirm")).await;
-            confirmed = sent.is_ok().then_some(status.pid);
+            let path = format!("/system/upgrade/confirm?package={}", confirmed.is_some());
+            if timed(node.engine.post_empty(&path)).await.is_ok() {
+                confirmed = Some(status.pid);
+            }
         }
     }
     Err(node.error(
