@@ -3,7 +3,7 @@
 use std::sync::Mutex;
 
 use bytes::Bytes;
-use futures::Stream;
+use futures::{Stream, TryStreamExt as _};
 use http::{Method, Response};
 use http_body_util::BodyExt as _;
 use hyper::body::Incoming;
@@ -226,7 +226,13 @@ impl Client {
         let answer = self
             .send(method, path, headers, body.unwrap_or_else(empty))
             .await?;
-        Ok(data(answer.into_body()))
+        let daemon = match self.endpoint()? {
+            // Any of its managers may have served the request.
+            Endpoint::Servers(_) => "the manager".to_owned(),
+            other => other.to_string(),
+        };
+        Ok(data(answer.into_body())
+            .map_err(move |_| CliError::new(format!("{LOST}the connection to {daemon} was lost"))))
     }
 
     /// A request whose answer's head matters.

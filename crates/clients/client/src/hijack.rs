@@ -97,7 +97,9 @@ fn outputs(
 ) -> impl Stream<Item = Result<OutputChunk, CliError>> + Unpin {
     // The TLS library's own message is for programmers.
     let describe = |error: std::io::Error| match error.kind() {
-        std::io::ErrorKind::UnexpectedEof => CliError::new("unexpected EOF"),
+        std::io::ErrorKind::UnexpectedEof => {
+            CliError::new("the daemon has closed the connection: unexpected EOF")
+        }
         _ => error.into(),
     };
     frames(

@@ -134,12 +134,11 @@ pub fn problems(view: &View, service: &Service) -> Vec<Problem> {
         .iter()
         .find(|it| matches!(it.result, RunResult::Succeeded | RunResult::Failed));
     if let Err(error) = Schedule::read(view, service.spec.as_ref()) {
-        found.push(problem(
-            Level::Bad,
-            "schedule",
-            format!("The schedule of {name} is ignored"),
-            &error.to_string(),
-        ));
+        let text = format!("The schedule of {name} is ignored");
+        found.push(Problem {
+            advice: format!("correct the label: skep service update --label-add KEY=VALUE {name}"),
+            ..problem(Level::Bad, "schedule", text, &error.to_string())
+        });
     } else if let Some(run) = last.filter(|it| it.result == RunResult::Failed) {
         found.push(problem(
             Level::Bad,
