@@ -9,6 +9,7 @@ pub(crate) fn of(path: &str, matches: &Matches) -> Scope {
     match path.split_once(' ').unwrap_or((path, "")) {
         ("swarm", "init" | "join" | "leave" | "move" | "restore") => Scope::FirstHost,
         ("node", _) if matches.args().iter().any(|it| it == "self") => Scope::FirstHost,
+        ("image", _) if matches.given("swarm") && matches.flag("swarm") => Scope::Swarm,
         ("volume", _) if matches.given("node") => Scope::Swarm,
         (
             "swarm" | "node" | "service" | "stack" | "secret" | "config" | "certificate"
@@ -44,7 +45,7 @@ mod tests {
             ),
             (
                 Scope::Swarm,
-                "service ls,stack rm s,node rm n,swarm doctor,volume promote v,volume restore --node n v",
+                "service ls,stack rm s,node rm n,swarm doctor,rmi --swarm i,volume promote v,volume restore --node n v",
             ),
         ] {
             let all = commands();
