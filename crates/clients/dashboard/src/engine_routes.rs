@@ -60,6 +60,7 @@ const OPERATOR: &[&str] = &[
     "POST services/*/rebalance",
     "POST services/*/run",
     "POST services/*/attach",
+    "POST services/*/heartbeat",
     "GET services/*/forward",
     "POST services/*/forward",
     "DELETE services/*",

@@ -178,7 +178,8 @@ impl PageRequest {
             return Ok(json_answer(answer));
         }
         let is_config = route.kind() == "configs";
-        let is_audited = is_change(&method) || route.name == "GET containers/**/archive";
+        let is_audited = (is_change(&method) && route.name != "POST services/*/heartbeat")
+            || route.name == "GET containers/**/archive";
         let object = audit_events::object_path(path);
         // The object of an upgrade is its node.
         let has_object = route.has_object() || route.kind() == "system";

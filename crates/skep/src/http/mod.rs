@@ -14,6 +14,7 @@ pub mod cluster;
 pub mod error;
 mod frames;
 mod images;
+mod job_clients;
 mod last_lookup;
 mod legacy;
 mod port_forward;
@@ -75,8 +76,7 @@ pub struct Api {
     /// What other nodes keep here that was pushed to their registries.
     pub copies: skep_registry::Registry,
     pub upgrader: skep_upgrade::Upgrader,
-    /// The id of a one-off job for each response to a client of `service run` that is open, or was just closed.
-    pub attached_jobs: parking_lot::Mutex<Vec<String>>,
+    job_clients: parking_lot::Mutex<job_clients::JobClients>,
     /// Cancelled when the daemon begins to shut down.
     pub stopping: tokio_util::sync::CancellationToken,
 }
@@ -234,7 +234,7 @@ impl Api {
             swarm,
             facts,
             usage_history: UsageHistory::default(),
-            attached_jobs: parking_lot::Mutex::default(),
+            job_clients: parking_lot::Mutex::default(),
             stopping: tokio_util::sync::CancellationToken::new(),
             build,
         }

@@ -98,21 +98,23 @@ fn a_one_off_task_is_attached_and_then_removed(host: &Host) {
         "no command specified",
     );
     assert_eq!(sh(host, "skep service ls --format {{.Name}}").ok(), "web");
+    // As process 1, the shell ignores the stop signal.
     let terminated = format!(
-        "{PROGRAM} service run web sh -c 'touch /out/runs; sleep 999' & until [ -e runs ]; do sleep 0.1; done
-        kill $!; wait $! || echo $?; skep service ls -q | wc -l"
+        "skep $create -d --name slow --replicas 0 --constraint node.hostname==host1 --stop-signal TERM --stop-grace-period 2s box:1 true >/dev/null
+        {PROGRAM} service run slow sh -c 'touch /out/runs; sleep 999' & until [ -e runs ]; do sleep 0.1; done
+        kill $!; wait $! || echo $?; skep ps -qf name=slow-run; skep service ls -qf name=slow-run; skep service rm slow"
     );
-    assert_eq!(sh(host, &terminated).ok(), "143\n1");
+    assert_eq!(sh(host, &terminated).ok(), "143\nslow");
 }
 
-/// The killed client's job is removed after the grace period, so that of the reset has passed too.
+/// The remote client cannot reconnect until the job of a killed local one is removed.
 fn a_reset_connection_does_not_count_as_a_killed_client(cluster: &Cluster) {
     let path = ssh::install(cluster.dir(), PROGRAM.as_ref()).unwrap();
     let script = format!(
         "{path}; command='echo half; until [ -e /out/end ]; do sleep 0.2; done'
-        {PROGRAM} -H ssh://host2/run/skep/skep.sock service run web sh -c \"$command\" >reset.log 2>&1 &
+        setsid {PROGRAM} -H ssh://host2/run/skep/skep.sock service run web sh -c \"$command\" >reset.log 2>&1 &
         until grep -qs half reset.log; do sleep 0.1; done
-        calls=$(pgrep -d, -P $!); kill -9 $(pgrep -P $calls) ${{calls//,/ }} || true
+        echo $! >reset.pid; kill -STOP $!; calls=$(pgrep -d, -P $!); kill -9 $(pgrep -P $calls) ${{calls//,/ }} || true
         {PROGRAM} service run web sh -c \"$command\" >killed.log 2>&1 &
         until grep -qs half killed.log; do sleep 0.1; done; kill -9 $!"
     );
@@ -120,6 +122,13 @@ fn a_reset_connection_does_not_count_as_a_killed_client(cluster: &Cluster) {
     sh(host, &script).ok();
     let jobs = "skep service ls -qf name=web-run | wc -l";
     await_text(host, jobs, "1");
+    await_text(host, "skep swarm doctor", "has lost its client");
+    sh(host, "kill -CONT $(cat reset.pid)").ok();
+    await_text(
+        host,
+        "skep swarm doctor | grep -c 'has lost its client'",
+        "0",
+    );
     await_text(host, "touch end; cat reset.log", "exited with 0, but");
     await_text(host, jobs, "0");
     assert!(!sh(host, "cat reset.log").ok().contains("Docker 18.09"));
@@ -185,7 +194,10 @@ fn a_killed_client_leaves_no_task_unnoticed(cluster: &mut Cluster) {
             .api("GET", "/swarm/attached-jobs", None)
             .unwrap()
             .json();
-        jobs[0].as_str().map(str::to_owned).ok_or(jobs.to_string())
+        jobs["Attached"][0]
+            .as_str()
+            .map(str::to_owned)
+            .ok_or(jobs.to_string())
     });
     let orphan = format!(
         "skep service ls -f name=web-run --format '{{{{.ID}}}} {{{{.Name}}}}' | grep -v {attached:.12} | cut -d ' ' -f 2"

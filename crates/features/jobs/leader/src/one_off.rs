@@ -20,8 +20,8 @@ use crate::tasks::has_ended;
 
 /// Leaves room for the suffix within the 63 characters of a service's name.
 const MAX_NAME_PREFIX: usize = 44;
-/// How long the client of `service run` has to read the result.
-const RESULT_RETENTION_SECONDS: i64 = 60;
+/// How long the client of `service run` has to reconnect and read the result.
+const RESULT_RETENTION_SECONDS: i64 = 10 * 60;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Purpose {
@@ -172,8 +172,8 @@ pub(crate) fn of_service(view: &View, id: &str) -> Vec<String> {
         .collect()
 }
 
-/// Removes the job of a `service run` that has ended or found no node. Such a job remains only if the manager that
-/// served its client has failed or restarted.
+/// Removes the job of a `service run` that has ended or found no node. Such a job remains only while its client is
+/// disconnected.
 pub(crate) fn remove_if_abandoned(tx: &mut Tx, job: &Service, step: &mut Step) -> Result<()> {
     let task = tx.tasks_by_service(&job.id).next().cloned();
     if task

@@ -1,11 +1,10 @@
-//! Ties the job of a `service run` to an open response: the job is removed soon after its client's last one is closed.
+//! Ties the job of a `service run` to an open response: the job is removed a grace period after the last one is closed.
 //!
 //! A manager that stops removes nothing, because its restart must not interrupt a migration. The client then attaches
-//! again, to any manager. If it does not, the doctor reports the job.
+//! again, to any manager. Missing heartbeats are only reported by the doctor, because the client may be suspended.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use futures::StreamExt as _;
 use serde_json::{Value, json};
@@ -18,56 +17,55 @@ use skep_store::StoreObject as _;
 use super::{ask, lookup};
 use crate::http::call::{self, Call, Response};
 use crate::http::error::{ApiError, Result};
+use crate::http::job_clients::{HEARTBEAT_TIMEOUT, Report};
 use crate::http::{Api, server};
 
 const MANAGER_TIMEOUT: Duration = Duration::from_secs(2);
 /// A connection whose other end is gone fails only when it is written to.
-const HEARTBEAT_PERIOD: Duration = Duration::from_secs(10);
-/// A reset by a firewall looks the same as a killed client. A client notices one at its next keepalive, within 10 s.
-const GRACE_PERIOD: Duration = Duration::from_secs(15);
-/// A job is stored shortly before its response begins.
-const ATTACH_TIME: Duration = Duration::from_secs(5);
+const WRITE_PERIOD: Duration = Duration::from_secs(10);
 
 struct Attachment {
     api: Arc<Api>,
     job: String,
+    grace: Duration,
 }
 
 impl Drop for Attachment {
     fn drop(&mut self) {
         if !self.api.stopping.is_cancelled() {
             // If this fails, the doctor reports the job, and the leader removes it after its end.
-            tokio::spawn(detach(self.api.clone(), self.job.clone()));
+            tokio::spawn(detach(self.api.clone(), self.job.clone(), self.grace));
         }
     }
 }
 
 /// Removes the job, unless its client attaches again.
-async fn detach(api: Arc<Api>, service_id: String) -> Result<()> {
-    tokio::time::sleep(GRACE_PERIOD).await;
-    {
-        let mut all = api.attached_jobs.lock();
-        if let Some(index) = all.iter().position(|it| *it == service_id) {
-            all.swap_remove(index);
-        }
-    }
+async fn detach(api: Arc<Api>, service_id: String, grace: Duration) -> Result<()> {
+    tokio::time::sleep(grace).await;
+    api.job_clients.lock().detach(&service_id);
     if api.swarm.view()?.service(&service_id).is_none() {
         return Ok(());
     }
-    if !of_all_managers(&api).await?.contains(&service_id) && !api.stopping.is_cancelled() {
+    let reports = of_all_managers(&api).await?;
+    if !reports.iter().any(|it| it.attached.contains(&service_id)) && !api.stopping.is_cancelled() {
         let manager = api.manager()?;
         ask!(manager, remove_service, RemoveServiceRequest { service_id })?;
     }
     Ok(())
 }
 
+pub fn grace_period(call: &Call) -> Result<Duration> {
+    let seconds: Option<u16> = call.query.strict("grace")?;
+    Ok(Duration::from_secs(seconds.unwrap_or(0).into()))
+}
+
 /// Answers with one line, and stays open.
-pub fn response(call: &Call, job: String, line: Value) -> Response {
+pub fn response(call: &Call, job: String, grace: Duration, line: Value) -> Response {
     let api = call.api.clone();
-    api.attached_jobs.lock().push(job.clone());
-    let attachment = Attachment { api, job };
-    let heartbeats = futures::stream::repeat(()).then(|()| tokio::time::sleep(HEARTBEAT_PERIOD));
-    let lines = futures::stream::iter([line]).chain(heartbeats.map(|()| json!({})));
+    api.job_clients.lock().attach(&job);
+    let attachment = Attachment { api, job, grace };
+    let ticks = futures::stream::repeat(()).then(|()| tokio::time::sleep(WRITE_PERIOD));
+    let lines = futures::stream::iter([line]).chain(ticks.map(|()| json!({})));
     call::json_lines(lines.inspect(move |_| {
         let _ = &attachment;
     }))
@@ -82,7 +80,33 @@ pub async fn attach(call: &Call, id: &str) -> Result<Response> {
             job.name()
         )));
     }
-    Ok(response(call, job.id.clone(), json!({"ID": job.id})))
+    Ok(response(
+        call,
+        job.id.clone(),
+        grace_period(call)?,
+        json!({"ID": job.id}),
+    ))
+}
+
+/// `POST /services/{id}/heartbeat`. It needs no leader.
+pub fn heartbeat(call: &Call, id: &str) -> Result<Response> {
+    if !call
+        .api
+        .swarm
+        .view()?
+        .service(id)
+        .is_some_and(|it| needs_client(it))
+    {
+        return Err(ApiError::invalid(format!(
+            "{id} is not the id of a one-off job"
+        )));
+    }
+    call.api.job_clients.lock().heartbeat(id, Instant::now());
+    Ok(call::empty(http::StatusCode::NO_CONTENT))
+}
+
+pub fn report(api: &Api) -> Report {
+    api.job_clients.lock().report(Instant::now())
 }
 
 fn needs_client(service: &Service) -> bool {
@@ -92,8 +116,8 @@ fn needs_client(service: &Service) -> bool {
     })
 }
 
-/// The ids of the jobs that have a client at a manager that answers.
-async fn of_all_managers(api: &Arc<Api>) -> Result<BTreeSet<String>> {
+/// Leaves out managers that do not answer.
+async fn of_all_managers(api: &Arc<Api>) -> Result<Vec<Report>> {
     let view = api.swarm.view()?;
     let managers = view.nodes().filter(|it| it.role() == NodeRole::Manager);
     let clients: Vec<_> = managers
@@ -102,16 +126,13 @@ async fn of_all_managers(api: &Arc<Api>) -> Result<BTreeSet<String>> {
     let answers = clients.into_iter().map(|client| async move {
         let answer =
             tokio::time::timeout(MANAGER_TIMEOUT, client.get("/swarm/attached-jobs")).await;
-        serde_json::from_value::<Vec<String>>(answer.ok()?.ok()?).ok()
+        serde_json::from_value::<Report>(answer.ok()?.ok()?).ok()
     });
     let answers = futures::future::join_all(answers)
         .await
         .into_iter()
         .flatten();
-    Ok(answers
-        .flatten()
-        .chain(api.attached_jobs.lock().clone())
-        .collect())
+    Ok(answers.chain([report(api)]).collect())
 }
 
 /// The jobs that run without a client.
@@ -124,18 +145,20 @@ pub async fn findings(api: &Arc<Api>) -> Result<Vec<Finding>> {
     };
     let mut jobs: Vec<_> = view
         .services()
-        .filter(|job| needs_client(job) && age(job) > Some(ATTACH_TIME))
+        .filter(|job| needs_client(job) && age(job) > Some(HEARTBEAT_TIMEOUT))
         .collect();
     if !jobs.is_empty() {
-        let attached = of_all_managers(api).await?;
+        let reports = of_all_managers(api).await?;
         let view = api.swarm.view()?;
         jobs.retain(|job| {
-            !attached.contains(&job.id)
+            !reports.iter().any(|it| it.alive.contains(&job.id))
                 && view.tasks_by_service(&job.id).any(|it| !it.has_stopped())
         });
     }
     let finding = |name: &str| {
-        let advice = format!("it runs until its command ends. To stop it: skep service rm {name}");
+        let advice = format!(
+            "the client may be reconnecting or suspended. To stop the task: skep service rm {name}"
+        );
         Finding::warning(
             "services",
             "swarm",

@@ -61,6 +61,7 @@ pub async fn run(mut call: Call, id: &str) -> Result<Response> {
         format!("ran a one-off task of the service {}", service.name()),
     );
     require_support(&call, "one-off tasks")?;
+    let grace = attached_jobs::grace_period(&call)?;
     if request.cmd.is_empty() && request.entrypoint.as_ref().is_some_and(Vec::is_empty) {
         return Err(ApiError::invalid("no command specified"));
     }
@@ -84,7 +85,7 @@ pub async fn run(mut call: Call, id: &str) -> Result<Response> {
     .service
     .unwrap_or_default();
     let line = json!({"ID": job.id, "Warnings": volume_warnings(&left_out, "a one-off task")});
-    Ok(attached_jobs::response(&call, job.id, line))
+    Ok(attached_jobs::response(&call, job.id, grace, line))
 }
 
 pub async fn runs(call: &Call, id: &str) -> Result<Response> {

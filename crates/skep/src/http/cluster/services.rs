@@ -34,6 +34,7 @@ pub async fn route(call: Call, path: &[&str]) -> Result<Response> {
         ("POST", ["services", id, "forward"]) => port_forward::to_service(call, id).await,
         ("POST", ["services", id, "run"]) => jobs::run(call, id).await,
         ("POST", ["services", id, "attach"]) => attached_jobs::attach(&call, id).await,
+        ("POST", ["services", id, "heartbeat"]) => attached_jobs::heartbeat(&call, id),
         ("GET", ["services", id, "runs"]) => jobs::runs(&call, id).await,
         ("GET", ["services", id, "logs"]) => logs::of_service(&call, id).await,
         ("GET", ["services", id, "names"]) => names(&call, id).await,

@@ -45,7 +45,7 @@ pub async fn route(mut call: Call, path: &[&str]) -> Result<Response> {
         ("POST", ["swarm", "update"]) => update(call).await,
         ("GET", ["swarm", "tasks"]) => super::feed::follow(&call),
         ("GET", ["swarm", "doctor"]) => doctor(&call).await,
-        ("GET", ["swarm", "attached-jobs"]) => call::ok(&*call.api.attached_jobs.lock()),
+        ("GET", ["swarm", "attached-jobs"]) => call::ok(&attached_jobs::report(&call.api)),
         ("GET", ["swarm", "firewall"]) => call::ok(&node.firewall().await),
         ("POST", ["swarm", "backup"]) => backup::make(call).await,
         ("POST", ["swarm", "restore"]) => backup::restore(call).await,

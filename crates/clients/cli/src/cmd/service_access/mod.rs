@@ -1,6 +1,7 @@
 //! Commands that reach a service's tasks on any node: `exec`, `cp`, `port-forward` and `run`.
 
 mod exec;
+mod one_off_job;
 mod port_forward;
 mod run;
 mod streams;

@@ -1,6 +1,5 @@
 //! `service run`: has the manager create a one-off job, attaches to its container, and starts it.
 
-use std::convert::Infallible;
 use std::time::{Duration, Instant};
 
 use futures::StreamExt as _;
@@ -8,6 +7,7 @@ use http::Method;
 use serde_json::{Value, json};
 use skep_client::{escape, full, json_lines};
 
+use super::one_off_job::{self, OUTAGE_TIMEOUT};
 use super::streams::{self, FAILURE, Streams};
 use super::target::tasks_of;
 use crate::cmd::container::run::{exit_with, start_container};
@@ -21,15 +21,14 @@ use crate::opts::whole_environment;
 
 /// Docker's API has no events for tasks.
 const POLL_PAUSE: Duration = Duration::from_millis(100);
-const REATTACH_PAUSE: Duration = Duration::from_secs(1);
+/// A signal to the process group also ends `ssh`, and that may be noticed first.
+const SIGNAL_DELAY: Duration = Duration::from_millis(200);
 const PROGRESS_DELAY: Duration = Duration::from_secs(2);
 const PLACEMENT_TIMEOUT: Duration = Duration::from_secs(10);
 /// Includes the pull of the image.
 const START_TIMEOUT: Duration = Duration::from_secs(15 * 60);
 /// For a task's status after the end of its output, and for the election of a leader.
 const STATUS_TIMEOUT: Duration = Duration::from_secs(30);
-/// How long the end of a task is awaited while no manager answers.
-const OUTAGE_TIMEOUT: Duration = Duration::from_secs(10 * 60);
 
 fn failure(text: impl Into<String>) -> CliError {
     CliError::new(text).with_code(FAILURE)
@@ -53,11 +52,11 @@ pub(super) async fn run(context: &Context, matches: &Matches) -> Result<(), CliE
         "ConsoleSize": console_size(),
         "OpenStdin": streams.stdin,
     });
+    let grace = one_off_job::grace_seconds(&context.client, streams.tty);
     let (path, headers) = (
-        format!("/services/{}/run", escape(matches.arg(0))),
+        format!("/services/{}/run?grace={grace}", escape(matches.arg(0))),
         [("content-type", "application/json")],
     );
-    // The manager removes the job soon after this response is closed, as by SIGKILL.
     let mut answer = json_lines(
         context
             .client
@@ -70,57 +69,41 @@ pub(super) async fn run(context: &Context, matches: &Matches) -> Result<(), CliE
         .ok_or_else(|| failure("the manager has closed the connection"))??;
     label_warnings::print(context, &job);
     let job = text(&job, "/ID");
-    let stay_attached = async {
-        while let Some(Ok(_)) = answer.next().await {}
-        reattach(context, job).await
-    };
-    let run_and_remove = async {
-        let result = tokio::select! {
-            code = stop_signal::listen()? => Err(CliError::silent(code)),
-            result = attach(context, job, streams) => result,
-        };
-        // So that it is gone when the command returns, unless the user does not wait for that.
-        tokio::select! {
-            _ = stop_signal::listen()? => {}
-            () = remove(context, job) => {}
-        }
-        result
-    };
     tokio::select! {
-        result = run_and_remove => result,
-        never = stay_attached => match never {},
+        result = run_and_remove(context, job, streams) => result,
+        never = one_off_job::keep(&context.client, job, grace, answer) => match never {},
     }
 }
 
-/// Replaces a lost response, so that a manager still notices when this client is killed.
-async fn reattach(context: &Context, job: &str) -> Infallible {
-    let path = format!("/services/{job}/attach");
-    loop {
-        if let Ok(mut answer) = context.client.stream(Method::POST, &path, &[], None).await {
-            while let Some(Ok(_)) = answer.next().await {}
-        }
-        tokio::time::sleep(REATTACH_PAUSE).await;
+async fn run_and_remove(context: &Context, job: &str, streams: Streams) -> Result<(), CliError> {
+    let mut task = None;
+    let work = async {
+        let task = task.insert(await_container(context, job).await?);
+        attach(context, job, task, streams).await
+    };
+    let result = tokio::select! {
+        biased;
+        code = stop_signal::listen()? => Err(CliError::silent(code)),
+        result = work => result,
+    };
+    // Another signal ends the wait.
+    tokio::select! {
+        _ = stop_signal::listen()? => {}
+        () = one_off_job::remove(&context.client, job, task.as_ref().filter(|_| result.is_err())) => {}
     }
+    result
 }
 
-/// Tries twice, because Ctrl-C also ends the `ssh` of an open connection.
-async fn remove(context: &Context, job: &str) {
-    let path = format!("/services/{job}");
-    for _ in 0..2 {
-        let answer = tokio::time::timeout(STATUS_TIMEOUT, context.client.delete(&path)).await;
-        if answer.is_ok_and(|it| it.err().is_none_or(|it| it.is_not_found())) {
-            return;
-        }
-    }
-    eprintln!("WARNING: the job may still exist. To remove it: skep service rm {job}");
-}
-
-async fn attach(context: &Context, job: &str, streams: Streams) -> Result<(), CliError> {
-    let task = await_container(context, job).await?;
-    let engine = context.with_client(context.client.of_node(text(&task, "/NodeID")));
+async fn attach(
+    context: &Context,
+    job: &str,
+    task: &Value,
+    streams: Streams,
+) -> Result<(), CliError> {
+    let engine = context.with_client(context.client.of_node(text(task, "/NodeID")));
     let path = format!(
         "/containers/{}",
-        text(&task, "/Status/ContainerStatus/ContainerID")
+        text(task, "/Status/ContainerStatus/ContainerID")
     );
     let attach = format!(
         "{path}/attach?stream=1&stdout=1&stderr=1&endFrame=1&stdin={}",
@@ -128,7 +111,11 @@ async fn attach(context: &Context, job: &str, streams: Streams) -> Result<(), Cl
     );
     let connection = engine.client.hijack(&attach, None).await?;
     start_container(&engine, &path).await?;
-    match streams.copy(&engine, &path, connection).await {
+    let copied = streams.copy(&engine, &path, connection).await;
+    if copied != Ok(true) {
+        tokio::time::sleep(SIGNAL_DELAY).await;
+    }
+    match copied {
         Ok(true) => return exit_with(await_exit(context, job, false).await?),
         Ok(false) => {}
         Err(error) if error.code == FAILURE && !streams.tty => eprintln!("{error}"),
@@ -183,7 +170,9 @@ async fn await_exit(context: &Context, job: &str, may_run: bool) -> Result<i64, 
     let mut last_answer = Instant::now();
     while Instant::now() < deadline {
         let task = match tasks_of(context, job).await {
-            Err(error) if error.is_not_found() => return Err(failure("the task was removed")),
+            Err(error) if error.is_not_found() => {
+                return Err(failure("the task was removed, so its result is unknown"));
+            }
             Err(error) if error.is_denied() => return Err(error.with_code(FAILURE)),
             Err(_) => {
                 if may_run && last_answer.elapsed() < OUTAGE_TIMEOUT {
