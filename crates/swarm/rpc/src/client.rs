@@ -31,6 +31,12 @@ pub const DIAL_TIMEOUT: Duration = Duration::from_secs(5);
 /// The time limit for single calls to the CA and the dispatcher.
 pub const CALL_TIMEOUT: Duration = Duration::from_secs(5);
 
+/// The most unread data of one call.
+pub const STREAM_WINDOW_BYTES: u32 = 1 << 20;
+/// Unread data also counts against the connection, which carries heartbeats. So calls whose reader has stalled, as in
+/// `service exec … | less`, must not be able to use this up. No memory is reserved for it.
+pub const CONNECTION_WINDOW_BYTES: u32 = 1024 * STREAM_WINDOW_BYTES;
+
 #[derive(Debug, thiserror::Error)]
 pub enum ConnectError {
     /// The address is not `host:port`.
@@ -245,8 +251,8 @@ fn endpoint(addr: &str, deadline: Duration) -> Result<Endpoint, ConnectError> {
     Ok(endpoint
         .origin(Uri::from_static("https://swarm-manager"))
         .connect_timeout(deadline)
-        .initial_stream_window_size(1 << 20)
-        .initial_connection_window_size(4 << 20))
+        .initial_stream_window_size(STREAM_WINDOW_BYTES)
+        .initial_connection_window_size(CONNECTION_WINDOW_BYTES))
 }
 
 /// Opens a connection for each call. Tonic keeps this to reconnect.

@@ -38,7 +38,10 @@ pub use bootstrap::{
     renew_certificate, request_certificate,
 };
 pub use cfssl::{CfsslError, SignRequest, reach_external_ca, sign_by_external_ca};
-pub use client::{CALL_TIMEOUT, ConnectError, call, connect, connect_lazy, connect_local};
+pub use client::{
+    CALL_TIMEOUT, CONNECTION_WINDOW_BYTES, ConnectError, STREAM_WINDOW_BYTES, call, connect,
+    connect_lazy, connect_local,
+};
 pub use control_socket::remove_task;
 pub use forward::{ForwardLayer, Leader, LeaderLink};
 pub use identity::tls::TlsError;

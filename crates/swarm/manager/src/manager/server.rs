@@ -77,6 +77,8 @@ pub async fn serve(listener: Listener, services: Services, stop: CancellationTok
     }
     let incoming = listener.incoming(identity, stop.clone());
     let server = tonic::transport::Server::builder()
+        .initial_stream_window_size(skep_rpc::STREAM_WINDOW_BYTES)
+        .initial_connection_window_size(skep_rpc::CONNECTION_WINDOW_BYTES)
         .http2_max_pending_accept_reset_streams(Some(MAX_CANCELLED_CALLS))
         .layer(ForwardLayer::new(Arc::new(quorum.clone())))
         .layer(AuthorizeLayer::new(Arc::new(trust)))
