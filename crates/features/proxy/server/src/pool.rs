@@ -24,6 +24,10 @@ use crate::trust;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 /// A dead host is detected after this time, even while a request waits for its response.
 const DEAD_PEER_TIMEOUT: Duration = Duration::from_secs(30);
+/// The most data of an HTTP/2 task that is buffered for a client that does not read.
+const STREAM_WINDOW_BYTES: u32 = 512 << 10;
+/// All clients share the connection, and their unread data counts against this.
+const CONNECTION_WINDOW_BYTES: u32 = 512 * STREAM_WINDOW_BYTES;
 const MAX_IDLE_PER_UPSTREAM: usize = 256;
 const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 /// Node.js closes connections after five idle seconds. A request that is not idempotent does not use one that may be
@@ -282,6 +286,8 @@ async fn connect_shared(to: &Upstream) -> io::Result<http2::SendRequest<RequestB
     let mut builder = http2::Builder::new(TokioExecutor::new());
     builder.timer(TokioTimer::new());
     builder.keep_alive_interval(DEAD_PEER_TIMEOUT / 2);
+    builder.initial_stream_window_size(STREAM_WINDOW_BYTES);
+    builder.initial_connection_window_size(CONNECTION_WINDOW_BYTES);
     let (sender, connection) = builder.handshake(stream).await.map_err(io::Error::other)?;
     tokio::spawn(connection);
     Ok(sender)

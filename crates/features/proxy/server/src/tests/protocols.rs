@@ -77,6 +77,23 @@ async fn grpc_is_forwarded_as_http_2_with_its_trailers() {
 }
 
 #[tokio::test]
+async fn clients_that_do_not_read_leave_an_http_2_task_usable() {
+    let proxy = TestProxy::open(&[grpc().await], |_, _| {}).await;
+    let content = Bytes::from(vec![0; 6 << 20]);
+    let call = async || {
+        let request =
+            Request::post(format!("http://{NAME}/say")).header("content-type", "application/grpc");
+        let request = request.body(Full::new(content.clone())).unwrap();
+        client(&proxy).await.send_request(request).await.unwrap()
+    };
+    let answer = tokio::time::timeout(std::time::Duration::from_secs(60), async {
+        let _unread = [call().await, call().await, call().await, call().await];
+        call().await.into_body().collect().await.unwrap().to_bytes()
+    });
+    assert_eq!(answer.await.unwrap().len(), content.len());
+}
+
+#[tokio::test]
 async fn a_websocket_is_passed_on() {
     let task = serve(|mut stream| async move {
         let mut head = vec![0; 4_096];
