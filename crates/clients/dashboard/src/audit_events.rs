@@ -27,6 +27,7 @@ const VERBS: &[(&str, &str)] = &[
     ("kill", "killed"),
     ("pause", "paused"),
     ("unpause", "resumed"),
+    ("wait", "waited for"),
     ("rename", "renamed"),
     ("archive", "copied files into"),
     ("exec", "ran a command in"),
@@ -117,16 +118,16 @@ pub(crate) fn describe(
         }
         ["prune"] => format!("pruned unused {noun}s"),
         ["import"] => format!("imported {noun}s"),
-        [.., "archive"] if method == Method::GET => {
-            format!("copied files from the {noun} {}", name_of(before, rest))
+        [name @ .., "archive"] if method == Method::GET => {
+            format!("copied files from the {noun} {}", name_of(before, name))
         }
         ["load"] => "loaded images".to_owned(),
-        [_, "update"] if *kind == "services" => {
-            service_change(&name_of(before, rest), &before["Spec"], body, query)
+        [id, "update"] if *kind == "services" => {
+            service_change(&name_of(before, &[id]), &before["Spec"], body, query)
         }
-        [_, "update"] if *kind == "nodes" => node_change(&name_of(before, rest), before, body),
-        [.., verb] => match VERBS.iter().find(|(known, _)| known == verb) {
-            Some((_, done)) => format!("{done} the {noun} {}", name_of(before, rest)),
+        [id, "update"] if *kind == "nodes" => node_change(&name_of(before, &[id]), before, body),
+        [name @ .., verb] => match VERBS.iter().find(|(known, _)| known == verb) {
+            Some((_, done)) => format!("{done} the {noun} {}", name_of(before, name)),
             None => other(method, asked),
         },
         [] => other(method, asked),
@@ -177,13 +178,7 @@ fn name_of(object: &Value, rest: &[&str]) -> String {
     match names.next() {
         Some(name) => name.trim_start_matches('/').to_owned(),
         // Names of images have slashes.
-        None => match rest {
-            [
-                name @ ..,
-                "push" | "tag" | "update" | "renew" | "backup" | "restore",
-            ] if !name.is_empty() => name.join("/"),
-            _ => rest.join("/"),
-        },
+        None => rest.join("/"),
     }
 }
 
@@ -342,6 +337,15 @@ mod tests {
         assert_eq!(
             said(Method::DELETE, "images/a/b:1", &Value::Null, &Value::Null),
             "removed the image a/b:1"
+        );
+        assert_eq!(
+            said(
+                Method::POST,
+                "services/gone/run",
+                &Value::Null,
+                &Value::Null
+            ),
+            "ran a one-off task of the service gone"
         );
     }
 
