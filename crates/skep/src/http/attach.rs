@@ -25,7 +25,7 @@ pub fn respond(mut call: Call, mut attached: AttachedStreams) -> Response {
         let end = futures::stream::iter([Ok((StreamKind::Stdout, Bytes::new()))]);
         attached.output = attached.output.chain(end).boxed();
     }
-    let framing = Framing::of(attached.tty);
+    let framing = Framing::of(attached.tty && !call.query.flag("endFrame"));
     let kind = framing.content_type(call.version);
     if !call.headers().contains_key(header::UPGRADE) {
         let output = attached.output;

@@ -136,8 +136,8 @@ fn a_reset_connection_does_not_count_as_a_killed_client(cluster: &Cluster) {
 
 /// `service exec db pg_dump >file` must not succeed with half a dump.
 fn output_that_is_cut_off_is_an_error(cluster: &mut Cluster) {
-    let script = "for verb in exec run; do
-          (skep service $verb web sh -c 'echo half; until [ -e /out/go ]; do sleep 0.2; done' || echo code $?) >$verb.log 2>&1 &
+    let script = "for verb in exec run exec,-t run,-t; do
+          (skep service ${verb/,/ -i=false } web sh -c 'echo half; until [ -e /out/go ]; do sleep 0.2; done' || echo code $?) >$verb.log 2>&1 &
           until grep -qs half $verb.log; do sleep 0.1; done
         done";
     let follower = (cluster.leader().unwrap() + 1) % 3;
@@ -145,6 +145,12 @@ fn output_that_is_cut_off_is_an_error(cluster: &mut Cluster) {
     change_leader(cluster);
     let host = &cluster.hosts[0];
     await_text(host, "cat exec.log", "code 125");
+    await_text(
+        host,
+        "cat *,-t.log | grep -c 'output may be incomplete'",
+        "2",
+    );
+    await_text(host, "cat *,-t.log | grep -c 'code 125'", "2");
     await_text(
         host,
         "touch go; cat run.log",

@@ -9,6 +9,7 @@ mod hooks;
 mod rejections;
 mod schedules;
 mod secret_variables;
+mod stalled_readers;
 mod upgrade;
 
 use std::fs;

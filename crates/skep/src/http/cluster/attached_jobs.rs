@@ -43,13 +43,17 @@ impl Drop for Attachment {
 async fn detach(api: Arc<Api>, service_id: String, grace: Duration) -> Result<()> {
     tokio::time::sleep(grace).await;
     api.job_clients.lock().detach(&service_id);
-    if api.swarm.view()?.service(&service_id).is_none() {
+    let Some(job) = api.swarm.view()?.service(&service_id).cloned() else {
         return Ok(());
-    }
+    };
     let reports = of_all_managers(&api).await?;
     if !reports.iter().any(|it| it.attached.contains(&service_id)) && !api.stopping.is_cancelled() {
         let manager = api.manager()?;
         ask!(manager, remove_service, RemoveServiceRequest { service_id })?;
+        tracing::info!(
+            service.name = job.name(),
+            "removed a one-off task whose client is gone"
+        );
     }
     Ok(())
 }

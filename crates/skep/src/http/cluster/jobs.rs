@@ -84,7 +84,7 @@ pub async fn run(mut call: Call, id: &str) -> Result<Response> {
     )?
     .service
     .unwrap_or_default();
-    let line = json!({"ID": job.id, "Warnings": volume_warnings(&left_out, "a one-off task")});
+    let line = json!({"ID": job.id, "Name": job.name(), "Warnings": volume_warnings(&left_out, "a one-off task")});
     Ok(attached_jobs::response(&call, job.id, grace, line))
 }
 

@@ -35,7 +35,7 @@ pub(in crate::cmd) struct Session<'a> {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(in crate::cmd) enum End {
     Detached,
-    /// With the empty frame that the parameter `endFrame` asks for. A terminal's output has no frames.
+    /// With the empty frame that the parameter `endFrame` asks for.
     Complete,
     Closed,
 }
@@ -102,16 +102,19 @@ impl Session<'_> {
         &self,
         connection: HijackedConnection,
     ) -> Result<bool, CliError> {
-        Ok(self.run_to_end(connection).await? != End::Detached)
+        let write = |output| std::future::ready(write(&output));
+        Ok(self.run_to_end(connection, !self.tty, write).await? != End::Detached)
     }
 
-    pub(in crate::cmd) async fn run_to_end(
+    pub(in crate::cmd) async fn run_to_end<F: Future<Output = Result<(), CliError>>>(
         &self,
         connection: HijackedConnection,
+        has_frames: bool,
+        write: impl Fn(OutputChunk) -> F,
     ) -> Result<End, CliError> {
         let mut end = End::Closed;
         let raw = (self.tty && self.stdin).then(RawTerminal::enter);
-        let (mut outputs, mut writer) = connection.outputs(self.tty);
+        let (mut outputs, mut writer) = connection.outputs(!has_frames);
         let input = async {
             if !self.stdin {
                 return std::future::pending().await;
@@ -147,7 +150,7 @@ impl Session<'_> {
                     None => break Ok(end),
                     Some(Ok(output)) => {
                         end = if output.bytes.is_empty() { End::Complete } else { End::Closed };
-                        write(&output)?;
+                        write(output).await?;
                     }
                     // A connection that is closed with unread input is reset.
                     Some(Err(_)) if end == End::Complete => break Ok(end),

@@ -61,7 +61,10 @@ pub(super) async fn run(context: &Context, matches: &Matches) -> Result<(), CliE
     let connection = client
         .hijack(&format!("{path}/start?endFrame=1&hangUp=1"), Some(&start))
         .await?;
-    let is_complete = match streams.copy(&target.engine, &path, connection).await {
+    let is_complete = match streams
+        .copy(&target.engine, &path, connection, target.sends_end_frame)
+        .await
+    {
         Err(error) if error.code == FAILURE => {
             let text =
                 format!("{error}\nThe output may be incomplete, and the command may still run.");
@@ -73,7 +76,7 @@ pub(super) async fn run(context: &Context, matches: &Matches) -> Result<(), CliE
         let ended = client.get(&format!("{path}/json")).await;
         match ended.map(|it| it["ExitCode"].as_i64()) {
             Ok(Some(code)) => return exit_with(code),
-            Err(error) if is_complete && !streams.tty => {
+            Err(error) if is_complete => {
                 let text = format!(
                     "the command has ended, but its exit code cannot be read: {}",
                     error.reason()

@@ -113,6 +113,6 @@ async fn await_stop(client: &Client, task: &Value, grace: Duration) -> Result<()
 }
 
 /// The terminal may be closed.
-fn report(line: &str) {
+pub(super) fn report(line: &str) {
     let _ = writeln!(std::io::stderr(), "{line}");
 }

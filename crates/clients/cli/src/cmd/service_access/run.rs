@@ -68,18 +68,23 @@ pub(super) async fn run(context: &Context, matches: &Matches) -> Result<(), CliE
         .await
         .ok_or_else(|| failure("the manager has closed the connection"))??;
     label_warnings::print(context, &job);
-    let job = text(&job, "/ID");
+    let (job, name) = (text(&job, "/ID"), text(&job, "/Name"));
     tokio::select! {
-        result = run_and_remove(context, job, streams) => result,
+        result = run_and_remove(context, job, name, streams) => result,
         never = one_off_job::keep(&context.client, job, grace, answer) => match never {},
     }
 }
 
-async fn run_and_remove(context: &Context, job: &str, streams: Streams) -> Result<(), CliError> {
+async fn run_and_remove(
+    context: &Context,
+    job: &str,
+    name: &str,
+    streams: Streams,
+) -> Result<(), CliError> {
     let mut task = None;
     let work = async {
         let task = task.insert(await_container(context, job).await?);
-        attach(context, job, task, streams).await
+        attach(context, job, name, task, streams).await
     };
     let result = tokio::select! {
         biased;
@@ -88,7 +93,7 @@ async fn run_and_remove(context: &Context, job: &str, streams: Streams) -> Resul
     };
     // Another signal ends the wait.
     tokio::select! {
-        _ = stop_signal::listen()? => {}
+        _ = stop_signal::listen()? => one_off_job::report(&format!("WARNING: {name} may still run")),
         () = one_off_job::remove(&context.client, job, task.as_ref().filter(|_| result.is_err())) => {}
     }
     result
@@ -97,6 +102,7 @@ async fn run_and_remove(context: &Context, job: &str, streams: Streams) -> Resul
 async fn attach(
     context: &Context,
     job: &str,
+    name: &str,
     task: &Value,
     streams: Streams,
 ) -> Result<(), CliError> {
@@ -111,18 +117,23 @@ async fn attach(
     );
     let connection = engine.client.hijack(&attach, None).await?;
     start_container(&engine, &path).await?;
-    let copied = streams.copy(&engine, &path, connection).await;
+    let copied = streams.copy(&engine, &path, connection, true).await;
     if copied != Ok(true) {
         tokio::time::sleep(SIGNAL_DELAY).await;
     }
     match copied {
         Ok(true) => return exit_with(await_exit(context, job, false).await?),
+        Ok(false) if streams.tty => {
+            return Err(failure(format!(
+                "the connection to {name} was lost: the output may be incomplete"
+            )));
+        }
         Ok(false) => {}
         Err(error) if error.code == FAILURE && !streams.tty => eprintln!("{error}"),
         Err(error) => return Err(error),
     }
     // A change of the leader must not interrupt a migration.
-    eprintln!("The connection to the job {job} was lost. Waiting for its end; Ctrl-C stops it.");
+    eprintln!("The connection to {name} was lost. Waiting for its end; Ctrl-C stops it.");
     let code = await_exit(context, job, true).await?;
     Err(failure(format!(
         "the command exited with {code}, but its input or output is incomplete"

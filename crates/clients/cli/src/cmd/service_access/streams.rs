@@ -2,10 +2,10 @@
 
 use std::io::IsTerminal as _;
 
-use skep_client::HijackedConnection;
+use skep_client::{HijackedConnection, OutputChunk};
 use tokio::signal::unix::{SignalKind, signal};
 
-use crate::cmd::container::session::{End, Session, check_terminal, detach_keys, detached};
+use crate::cmd::container::session::{End, Session, check_terminal, detach_keys, detached, write};
 use crate::context::Context;
 use crate::error::CliError;
 use crate::grammar::Matches;
@@ -51,6 +51,7 @@ impl Streams {
         engine: &Context,
         path: &str,
         connection: HijackedConnection,
+        sends_end_frame: bool,
     ) -> Result<bool, CliError> {
         let Self { tty, stdin } = self;
         let session = Session {
@@ -72,14 +73,20 @@ impl Streams {
                 .await
         };
         let ended = tokio::select! {
-            ended = session.run_to_end(connection) => ended,
+            ended = session.run_to_end(connection, sends_end_frame || !tty, write_in_background) => ended,
             Some(()) = terminated => Err(CliError::silent(TERMINATED)),
         };
         match ended {
             Ok(End::Detached) => Err(detached()),
-            Ok(end) => Ok(tty || end == End::Complete),
+            Ok(end) => Ok(end == End::Complete),
             Err(error) if error.message.is_empty() => Err(error),
             Err(error) => Err(error.with_code(FAILURE)),
         }
     }
+}
+
+/// A full pipe must not block heartbeats and signals.
+async fn write_in_background(output: OutputChunk) -> Result<(), CliError> {
+    let written = tokio::task::spawn_blocking(move || write(&output)).await;
+    written.map_err(|error| CliError::new(error.to_string()))?
 }
