@@ -19,6 +19,7 @@ const REATTACH_PAUSE: Duration = Duration::from_secs(1);
 /// Short enough to keep one connection over SSH in use.
 const HEARTBEAT_PERIOD: Duration = Duration::from_secs(3);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
+const REPORT_TIMEOUT: Duration = Duration::from_secs(1);
 const DEFAULT_STOP_GRACE_PERIOD: Duration = Duration::from_secs(10);
 
 /// How long the job outlives a closed connection. Over a network, a reset looks the same as a killed client. A task
@@ -84,7 +85,8 @@ pub(super) async fn remove(client: &Client, job: &str, task: Option<&Value>) {
     if !delete().await && !delete().await {
         return report(&format!(
             "WARNING: the job may still exist. To remove it: skep service rm {job}"
-        ));
+        ))
+        .await;
     }
     let Some(task) = task else { return };
     let grace = task["Spec"]["ContainerSpec"]["StopGracePeriod"].as_u64();
@@ -92,7 +94,7 @@ pub(super) async fn remove(client: &Client, job: &str, task: Option<&Value>) {
     let stopped =
         tokio::time::timeout(grace + REQUEST_TIMEOUT, await_stop(client, task, grace)).await;
     if !stopped.is_ok_and(|it| it.err().is_none_or(|it| it.is_not_found())) {
-        report("WARNING: the task may still run: its node has not confirmed its end");
+        report("WARNING: the task may still run: its node has not confirmed its end").await;
     }
 }
 
@@ -106,13 +108,16 @@ async fn await_stop(client: &Client, task: &Value, grace: Duration) -> Result<()
         report(&format!(
             "Stopping the task. Its command may run for up to {} s more.",
             grace.as_secs()
-        ));
+        ))
+        .await;
         engine.post_empty(&format!("{path}/wait")).await?;
     }
     Ok(())
 }
 
-/// The terminal may be closed.
-pub(super) fn report(line: &str) {
-    let _ = writeln!(std::io::stderr(), "{line}");
+/// The terminal may be closed, or the pipe full.
+pub(super) async fn report(line: &str) {
+    let line = line.to_owned();
+    let write = tokio::task::spawn_blocking(move || writeln!(std::io::stderr(), "{line}"));
+    let _ = tokio::time::timeout(REPORT_TIMEOUT, write).await;
 }

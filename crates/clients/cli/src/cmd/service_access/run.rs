@@ -93,7 +93,7 @@ async fn run_and_remove(
     };
     // Another signal ends the wait.
     tokio::select! {
-        _ = stop_signal::listen()? => one_off_job::report(&format!("WARNING: {name} may still run")),
+        _ = stop_signal::listen()? => one_off_job::report(&format!("WARNING: {name} may still run")).await,
         () = one_off_job::remove(&context.client, job, task.as_ref().filter(|_| result.is_err())) => {}
     }
     result
@@ -129,11 +129,16 @@ async fn attach(
             )));
         }
         Ok(false) => {}
-        Err(error) if error.code == FAILURE && !streams.tty => eprintln!("{error}"),
+        Err(error) if error.code == FAILURE && !streams.tty => {
+            one_off_job::report(&error.message).await
+        }
         Err(error) => return Err(error),
     }
     // A change of the leader must not interrupt a migration.
-    eprintln!("The connection to {name} was lost. Waiting for its end; Ctrl-C stops it.");
+    one_off_job::report(&format!(
+        "The connection to {name} was lost. Waiting for its end; Ctrl-C stops it."
+    ))
+    .await;
     let code = await_exit(context, job, true).await?;
     Err(failure(format!(
         "the command exited with {code}, but its input or output is incomplete"
