@@ -39,7 +39,8 @@ pub async fn route(call: Call, path: &[&str]) -> Result<Response> {
         ("DELETE", ["system", "upgrade"]) => upgrader.discard().await?,
         ("DELETE", ["system", "upgrade", "result"]) => upgrader.forget_result().await?,
         // They are only for the audit log.
-        ("POST", ["system", "upgrade", "failure" | "step"]) => {}
+        ("POST", ["system", "upgrade", "failure"]) => {}
+        ("POST", ["system", "upgrade", "step"]) => {}
         _ if refusal.is_some() => {
             return Err(ApiError::new(
                 ErrorKind::NotAllowed,
