@@ -54,9 +54,28 @@ impl JobClients {
     }
 }
 
+/// Takes the reports of all managers. The client may be at one that has given none.
+pub fn is_abandoned(job: &str, reports: &[Option<Report>]) -> bool {
+    reports
+        .iter()
+        .all(|it| it.as_ref().is_some_and(|it| !it.attached.contains(job)))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_job_is_abandoned_only_if_every_manager_says_so() {
+        let with = |job| {
+            let mut clients = JobClients::default();
+            clients.attach(job);
+            Some(clients.report(Instant::now()))
+        };
+        assert!(is_abandoned("a", &[with("b"), with("c")]));
+        assert!(!is_abandoned("a", &[with("b"), with("a")]));
+        assert!(!is_abandoned("a", &[with("b"), None]));
+    }
 
     #[test]
     fn a_silent_client_stays_attached_until_its_last_response_ends() {

@@ -17,10 +17,12 @@ use skep_store::StoreObject as _;
 use super::{ask, lookup};
 use crate::http::call::{self, Call, Response};
 use crate::http::error::{ApiError, Result};
-use crate::http::job_clients::{HEARTBEAT_TIMEOUT, Report};
+use crate::http::job_clients::{HEARTBEAT_TIMEOUT, Report, is_abandoned};
 use crate::http::{Api, server};
 
-const MANAGER_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long a manager has to answer: for the doctor, and before a removal.
+const DOCTOR_TIMEOUT: Duration = Duration::from_secs(2);
+const REMOVAL_TIMEOUT: Duration = Duration::from_secs(30);
 /// A connection whose other end is gone fails only when it is written to.
 const WRITE_PERIOD: Duration = Duration::from_secs(10);
 
@@ -46,8 +48,8 @@ async fn detach(api: Arc<Api>, service_id: String, grace: Duration) -> Result<()
     let Some(job) = api.swarm.view()?.service(&service_id).cloned() else {
         return Ok(());
     };
-    let reports = of_all_managers(&api).await?;
-    if !reports.iter().any(|it| it.attached.contains(&service_id)) && !api.stopping.is_cancelled() {
+    let reports = of_all_managers(&api, REMOVAL_TIMEOUT).await?;
+    if is_abandoned(&service_id, &reports) && !api.stopping.is_cancelled() {
         let manager = api.manager()?;
         ask!(manager, remove_service, RemoveServiceRequest { service_id })?;
         tracing::info!(
@@ -120,23 +122,19 @@ fn needs_client(service: &Service) -> bool {
     })
 }
 
-/// Leaves out managers that do not answer.
-async fn of_all_managers(api: &Arc<Api>) -> Result<Vec<Report>> {
+/// `None` for a manager that does not answer.
+async fn of_all_managers(api: &Arc<Api>, timeout: Duration) -> Result<Vec<Option<Report>>> {
     let view = api.swarm.view()?;
     let managers = view.nodes().filter(|it| it.role() == NodeRole::Manager);
     let clients: Vec<_> = managers
         .map(|it| server::client(api).of_node(&it.id))
         .collect();
     let answers = clients.into_iter().map(|client| async move {
-        let answer =
-            tokio::time::timeout(MANAGER_TIMEOUT, client.get("/swarm/attached-jobs")).await;
+        let answer = tokio::time::timeout(timeout, client.get("/swarm/attached-jobs")).await;
         serde_json::from_value::<Report>(answer.ok()?.ok()?).ok()
     });
-    let answers = futures::future::join_all(answers)
-        .await
-        .into_iter()
-        .flatten();
-    Ok(answers.chain([report(api)]).collect())
+    let answers = futures::future::join_all(answers).await.into_iter();
+    Ok(answers.chain([Some(report(api))]).collect())
 }
 
 /// The jobs that run without a client.
@@ -152,10 +150,13 @@ pub async fn findings(api: &Arc<Api>) -> Result<Vec<Finding>> {
         .filter(|job| needs_client(job) && age(job) > Some(HEARTBEAT_TIMEOUT))
         .collect();
     if !jobs.is_empty() {
-        let reports = of_all_managers(api).await?;
+        let reports = of_all_managers(api, DOCTOR_TIMEOUT).await?;
         let view = api.swarm.view()?;
         jobs.retain(|job| {
-            !reports.iter().any(|it| it.alive.contains(&job.id))
+            !reports
+                .iter()
+                .flatten()
+                .any(|it| it.alive.contains(&job.id))
                 && view.tasks_by_service(&job.id).any(|it| !it.has_stopped())
         });
     }
