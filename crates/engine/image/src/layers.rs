@@ -5,6 +5,7 @@ use std::io::{self, Read};
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 
+use rustix::io::Errno;
 use skep_objects::ids::new_hex_id;
 
 use super::ImageError;
@@ -13,6 +14,7 @@ use super::index::LayerRecord;
 use super::recipe::Recipe;
 use crate::archive::{self, UnpackError};
 use crate::compression::decompressed;
+use crate::tree::TempTree;
 
 const NAME_DIGITS: usize = 26;
 /// A marker in a layer's directory, with the boot in which it was created. It is removed once the layer is synced.
@@ -79,7 +81,7 @@ impl Layers {
         expected: Option<&str>,
         blob: impl Read,
     ) -> Result<(String, u64), ImageError> {
-        let new = crate::tree::TempTree::create(&self.root, "new-")
+        let new = TempTree::create(&self.root, "new-")
             .map_err(ImageError::io("create a directory in", &self.root))?;
         let diff = new.path().join("diff");
         fs::create_dir(&diff).map_err(ImageError::io("create", &diff))?;
@@ -98,19 +100,24 @@ impl Layers {
         }
         let size_file = new.path().join("size");
         fs::write(&size_file, size.to_string()).map_err(ImageError::io("write", size_file))?;
-        let root = File::open(&self.root).map_err(ImageError::io("open", &self.root))?;
-        rustix::fs::syncfs(&root)
-            .map_err(|error| ImageError::io("sync", &self.root)(error.into()))?;
-        let target = self.dir(&diff_id);
-        if !target.exists() {
-            fs::rename(new.path(), &target).map_err(ImageError::io("rename", target))?;
-            // Records that name it are written after this.
-            root.sync_all()
-                .map_err(ImageError::io("sync", &self.root))?;
-            // The directory has its final name now: nothing is left to remove.
-            let _ = new.keep();
-        }
+        self.sync()?;
+        self.commit(new, &diff_id)?;
+        // Also if another operation stored the layer: it may not have synced the name yet.
+        self.sync_names()?;
         Ok((diff_id, size))
+    }
+
+    /// Gives a complete layer its final name. If another operation has stored the same layer, that one stays and
+    /// `new` is removed: a layer's directory is never empty, so the rename cannot replace it.
+    fn commit(&self, new: TempTree, diff_id: &str) -> Result<(), ImageError> {
+        let target = self.dir(diff_id);
+        match rustix::fs::rename(new.path(), &target) {
+            Ok(()) => drop(new.keep()),
+            // XFS answers with `EEXIST`.
+            Err(Errno::NOTEMPTY | Errno::EXIST) => {}
+            Err(error) => return Err(ImageError::io("rename", target)(error.into())),
+        }
+        Ok(())
     }
 
     /// Whether a loss of power took a layer.
@@ -164,18 +171,14 @@ impl Layers {
         diff_id: &str,
         fill: impl FnOnce(&Path) -> Result<u64, E>,
     ) -> Result<u64, E> {
-        let new = crate::tree::TempTree::create(&self.root, "new-")
+        let new = TempTree::create(&self.root, "new-")
             .map_err(ImageError::io("create a directory in", &self.root))?;
         let size_bytes = fill(new.path())?;
         let size = new.path().join("size");
         fs::write(&size, size_bytes.to_string()).map_err(ImageError::io("write", size))?;
         let mark = new.path().join(UNSYNCED);
         fs::write(&mark, this_run()).map_err(ImageError::io("write", mark))?;
-        let target = self.dir(diff_id);
-        if !target.exists() {
-            fs::rename(new.path(), &target).map_err(ImageError::io("rename", target))?;
-            let _ = new.keep();
-        }
+        self.commit(new, diff_id)?;
         Ok(size_bytes)
     }
 
