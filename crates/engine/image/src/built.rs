@@ -12,7 +12,7 @@ use sha2::{Digest, Sha256};
 use super::blobs::digest_of;
 use super::import::{CONFIG_TYPE, LAYER_TAR};
 use super::index::LayerRecord;
-use super::pins::ContentPins;
+use super::pins::{ContentPins, ImageHold};
 use super::store::Images;
 use super::{Image, ImageError};
 use crate::archive::Writer;
@@ -132,13 +132,11 @@ impl ImagePart {
 impl Images {
     /// Imports an image whose layers are in persistent directories: their owner says with
     /// [`Images::take_over`] when they are to be removed. Until [`Images::settle`] a power loss drops the
-    /// image. Blocks.
-    pub fn keep_built(&self, built: BuiltImage) -> Result<Image, ImageError> {
-        let id = digest_of(&built.config);
-        if built.annotations.is_empty()
-            && let Ok(image) = self.by_id(&id)
-        {
-            return Ok(image);
+    /// image. It is not removed while the returned guard exists. Blocks.
+    pub fn keep_built(&self, built: BuiltImage) -> Result<ImageHold, ImageError> {
+        let hold = self.hold_ahead(&digest_of(&built.config));
+        if built.annotations.is_empty() && self.by_id(hold.id()).is_ok() {
+            return Ok(hold);
         }
         let diffs = built.layers.iter().map(|layer| &layer.record);
         let _pins = self.pin(diffs.flat_map(|layer| [layer.diff_id.clone(), layer.blob.clone()]));
@@ -146,7 +144,8 @@ impl Images {
             self.link_built(layer)?;
         }
         let layers = built.layers.into_iter().map(|layer| layer.record);
-        self.record(&built.config, layers.collect(), None, &built.annotations)
+        self.record(&built.config, layers.collect(), None, &built.annotations)?;
+        Ok(hold)
     }
 
     /// Makes a directory elsewhere a layer, unless that is here.

@@ -14,7 +14,7 @@ use super::config::HistoryEntry;
 use super::image::Image;
 use super::index::{LayerRecord, Record};
 use super::manifest::MANIFEST_TYPES;
-use super::pins::ContentPins;
+use super::pins::{ContentPins, ImageHold};
 use super::steps::ImageStep;
 use super::store::Images;
 use crate::compression::{CompressionFormat, DetectedStream};
@@ -58,7 +58,7 @@ impl Images {
         tag: Option<&Reference>,
         options: &ImportOptions,
     ) -> Result<Image, ImageError> {
-        let image = self.create(None, stream, options)?;
+        let (image, _hold) = self.create(None, stream, options)?;
         let id = image.id();
         if let Some(tag) = tag {
             self.tag(id, tag)?;
@@ -67,13 +67,14 @@ impl Images {
         self.by_id(id)
     }
 
-    /// Makes an image from another and one more layer. Blocks on the stream.
+    /// Makes an image from another and one more layer. It is not removed while the returned guard exists. Blocks
+    /// on the stream.
     pub fn create(
         &self,
         parent: Option<&Image>,
         stream: impl Read,
         options: &ImportOptions,
-    ) -> Result<Image, ImageError> {
+    ) -> Result<(Image, ImageHold), ImageError> {
         let (record, _pins) = self.keep_layer(None, stream)?;
         let step = ImageStep {
             config: options.config.clone(),
@@ -87,7 +88,7 @@ impl Images {
             layer: Some(BuiltLayer { record, dir: None }),
             platform: options.platform.clone(),
         };
-        self.add_step(parent, step).map(|(image, _)| image)
+        self.add_step(parent, step)
     }
 
     /// Stores a layer and unpacks it. Neither is removed while the returned guard exists.

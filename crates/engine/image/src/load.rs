@@ -9,6 +9,7 @@ use skep_objects::reference::Reference;
 
 use super::blobs::{digest_of, verify};
 use super::manifest::{choose, index_from, manifest_from};
+use super::pins::ImageHold;
 use super::progress::short;
 use super::staged_archive::StagedArchive;
 use super::store::Images;
@@ -49,10 +50,11 @@ impl Images {
             let entries: Vec<ArchiveImage> = serde_json::from_slice(&manifest)
                 .map_err(|error| ImageError::invalid("manifest.json", error))?;
             for entry in entries {
-                let Some(id) = self.load_docker(&staged, &entry, &platforms, layers)? else {
+                let Some(image) = self.load_docker(&staged, &entry, &platforms, layers)? else {
                     continue;
                 };
-                self.announce(&id, &entry.tags.unwrap_or_default(), progress, &mut loaded)?;
+                let tags = entry.tags.unwrap_or_default();
+                self.announce(image.id(), &tags, progress, &mut loaded)?;
             }
         } else if let Some(index) = staged.document("index.json")? {
             let index =
@@ -64,12 +66,12 @@ impl Images {
                     .or(annotations.get(REF_NAME))
                     .cloned();
                 let digest = entry.digest().as_ref();
-                let id = self.load_oci(&staged, digest, platforms.first().copied(), layers)?;
-                self.announce(&id, name.as_slice(), progress, &mut loaded)?;
+                let image = self.load_oci(&staged, digest, platforms.first().copied(), layers)?;
+                self.announce(image.id(), name.as_slice(), progress, &mut loaded)?;
                 for platform in platforms.iter().skip(1) {
                     let other = self.load_oci(&staged, digest, Some(platform), layers)?;
-                    if other != id {
-                        self.announce(&other, &[], progress, &mut loaded)?;
+                    if other.id() != image.id() {
+                        self.announce(other.id(), &[], progress, &mut loaded)?;
                     }
                 }
             }
@@ -127,24 +129,23 @@ impl Images {
         Ok(())
     }
 
-    /// Gives no id of an image for another platform.
+    /// Skips an image for another platform.
     fn load_docker(
         &self,
         staged: &StagedArchive,
         entry: &ArchiveImage,
         platforms: &[&Platform],
         progress: &Progress,
-    ) -> Result<Option<String>, ImageError> {
+    ) -> Result<Option<ImageHold>, ImageError> {
         let config = staged.need(&entry.config)?;
         let decoded = ImageConfig::decode(&config)?;
         let own = decoded.platform();
         if !platforms.is_empty() && platforms.iter().all(|it| it.distance_to(&own).is_none()) {
             return Ok(None);
         }
-        let id = digest_of(&config);
         let layers = entry.layers.as_deref().unwrap_or_default();
-        self.load_layers(staged, (&config, &decoded), layers, progress)?;
-        Ok(Some(id))
+        self.load_layers(staged, (&config, &decoded), layers, progress)
+            .map(Some)
     }
 
     fn load_oci(
@@ -153,7 +154,7 @@ impl Images {
         digest: &str,
         platform: Option<&Platform>,
         progress: &Progress,
-    ) -> Result<String, ImageError> {
+    ) -> Result<ImageHold, ImageError> {
         let mut document = staged.need(&blob_name(digest))?;
         verify("manifest", digest, &digest_of(&document))?;
         if let Ok(index) = index_from(&document) {
@@ -172,8 +173,7 @@ impl Images {
             .iter()
             .map(|layer| blob_name(layer.digest().as_ref()))
             .collect();
-        self.load_layers(staged, (&config, &decoded), &layers, progress)?;
-        Ok(id)
+        self.load_layers(staged, (&config, &decoded), &layers, progress)
     }
 
     fn load_layers(
@@ -182,9 +182,10 @@ impl Images {
         (config, decoded): (&[u8], &ImageConfig),
         files: &[String],
         progress: &Progress,
-    ) -> Result<(), ImageError> {
-        if self.by_id(&digest_of(config)).is_ok() {
-            return Ok(());
+    ) -> Result<ImageHold, ImageError> {
+        let hold = self.hold_ahead(&digest_of(config));
+        if self.by_id(hold.id()).is_ok() {
+            return Ok(hold);
         }
         let diff_ids = &decoded.rootfs.diff_ids;
         if files.len() != diff_ids.len() {
@@ -206,8 +207,8 @@ impl Images {
             pins.push(pin);
             layers.push(layer);
         }
-        self.record(config, layers, None, &BTreeMap::new())
-            .map(drop)
+        self.record(config, layers, None, &BTreeMap::new())?;
+        Ok(hold)
     }
 }
 

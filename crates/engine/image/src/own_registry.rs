@@ -144,7 +144,8 @@ impl Images {
             reference.tag().unwrap_or("latest"),
             format!("Pulling from {}", reference.path()),
         );
-        let id = self.receive_image(&document, &manifest).await?;
+        let image = self.receive_image(&document, &manifest).await?;
+        let id = image.id().to_owned();
         if let Some(index) = index {
             self.keep_documents(&id, &[index])?;
         }

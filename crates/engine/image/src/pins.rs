@@ -78,7 +78,8 @@ impl Images {
         }
     }
 
-    /// The same for an image that is about to come, or about to go.
+    /// The same for an image that may not be stored yet. Without a hold, a prune can remove a new image before
+    /// it is tagged.
     pub(super) fn hold_ahead(&self, id: &str) -> ImageHold {
         *self.held().entry(id.to_owned()).or_default() += 1;
         ImageHold {
@@ -100,6 +101,20 @@ impl Images {
 pub struct ImageHold {
     images: Images,
     id: String,
+}
+
+impl ImageHold {
+    /// The id of the image.
+    pub fn id(&self) -> &str {
+        &self.id
+    }
+
+    /// Releases a temporary image and removes it, unless it has a name or is in use by now.
+    pub fn discard(self) -> Result<(), ImageError> {
+        let (images, id) = (self.images.clone(), self.id.clone());
+        drop(self);
+        images.delete(&id, true, &mut Vec::new()).map(drop)
+    }
 }
 
 impl Drop for ImageHold {

@@ -7,6 +7,7 @@ use skep_objects::reference::Reference;
 use super::blobs::digest_of;
 use super::index::{LayerRecord, Record};
 use super::manifest::{FetchedManifest, ParsedManifest, choose, parse};
+use super::pins::ImageHold;
 use super::store::Images;
 use super::{ImageConfig, ImageError, Progress};
 
@@ -28,10 +29,11 @@ impl Images {
             content,
         };
         let digest = document.digest.clone();
-        let id = match parse(&document)? {
+        let image = match parse(&document)? {
             ParsedManifest::Manifest(manifest) => self.receive_image(&document, &manifest).await?,
             ParsedManifest::Index(index) => self.receive_index(&document, &index)?,
         };
+        let id = image.id().to_owned();
         if self.name_pulled(reference, &digest, &id)?.is_none() {
             return Err(ImageError::NotFound(id));
         }
@@ -57,14 +59,15 @@ impl Images {
         &self,
         document: &FetchedManifest,
         manifest: &ImageManifest,
-    ) -> Result<String, ImageError> {
+    ) -> Result<ImageHold, ImageError> {
         let id = manifest.config().digest().to_string();
+        let hold = self.hold_ahead(&id);
         let turn = self.lock_of(&id);
         let _turn = turn.lock().await;
         let named = manifest.layers().iter().map(|it| it.digest().to_string());
         let _pins = self.pin(named.chain([id.clone(), document.digest.clone()]));
         if self.by_id(&id).is_ok() {
-            return Ok(id);
+            return Ok(hold);
         }
         let mut named = manifest.layers().iter().map(|it| it.digest().to_string());
         let missing = named.find(|blob| !self.0.blobs.has(blob));
@@ -104,7 +107,7 @@ impl Images {
             documents: Vec::new(),
             restricted: false,
         })?;
-        Ok(id)
+        Ok(hold)
     }
 
     /// The image that fits this host best among those of an index that are here.
@@ -112,7 +115,7 @@ impl Images {
         &self,
         document: &FetchedManifest,
         index: &ImageIndex,
-    ) -> Result<String, ImageError> {
+    ) -> Result<ImageHold, ImageError> {
         let image_of = |manifest: &str| {
             let index = self.index();
             let mut records = index.records.values();
@@ -124,7 +127,8 @@ impl Images {
         let others = others.find_map(|other| image_of(other.digest().as_ref()));
         let id = image_of(&best).or(others);
         let id = id.ok_or(ImageError::NotFound(best))?;
+        let hold = self.hold(&id)?;
         self.keep_documents(&id, &[&document.content])?;
-        Ok(id)
+        Ok(hold)
     }
 }

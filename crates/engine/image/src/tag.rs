@@ -41,13 +41,12 @@ pub fn check_tag(tag: &Reference) -> Result<(), ImageError> {
 /// Puts a tag on an image and notes when.
 pub(super) fn set_tag(index: &mut Index, target: &Reference, id: &str) -> Result<(), ImageError> {
     check_tag(target)?;
-    if let Some(record) = index.records.get(id) {
-        let record = Record {
-            last_tagged: Some(now()),
-            ..record.clone()
-        };
-        index.put(record)?;
-    }
+    let record = index.records.get(id).cloned();
+    let record = record.ok_or_else(|| ImageError::NotFound(id.to_owned()))?;
+    index.put(Record {
+        last_tagged: Some(now()),
+        ..record
+    })?;
     index.rename(|names| {
         names.set_tag(target.to_string(), id, true);
     })

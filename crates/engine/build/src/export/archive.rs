@@ -1,5 +1,6 @@
 //! An image as an archive for the client: `--output type=docker` and `type=oci`.
 
+use skep_image::ImageHold;
 use tokio::io::AsyncWriteExt;
 
 use super::image::attributes_of;
@@ -19,7 +20,7 @@ impl Exporter<'_> {
         let report = self.build.reporter.internal("archive export", title);
         let images = self.build.engine.images();
         let sent = async {
-            let ids = self.all_images(options, &report).await?;
+            let (ids, holds) = self.all_images(options, &report).await?;
             let names = options.names.clone();
             let is_plain = match &ids[..] {
                 [id] => images.by_id(id)?.record.attestations.is_empty(),
@@ -47,7 +48,7 @@ impl Exporter<'_> {
                 }
                 _ => Attributes::new(),
             };
-            self.remove_unnamed(&ids)?;
+            holds.into_iter().try_for_each(ImageHold::discard)?;
             Ok::<_, BuildError>(attributes)
         };
         let sent = sent.await;

@@ -36,15 +36,10 @@ impl Exporter<'_> {
             false => self.targets.iter().flat_map(snapshots_of).collect(),
         };
         let written = async {
-            let images = self.build.engine.images();
-            let store = images.clone();
-            let id = blocking(move || {
-                let image = cache_image(&snapshots)?;
-                Ok(store.keep_built(image)?.id().to_owned())
-            });
-            let id = id.await?;
-            let written = self.send_cache(remote, &id).await;
-            images.remove(&id, false)?;
+            let images = self.build.engine.images().clone();
+            let image = blocking(move || Ok(images.keep_built(cache_image(&snapshots)?)?)).await?;
+            let written = self.send_cache(remote, image.id()).await;
+            image.discard()?;
             let (digest, attributes) = written?;
             report.part(&format!("writing manifest {digest}"));
             Ok::<_, BuildError>(attributes)

@@ -4,7 +4,7 @@ use base64::Engine as _;
 use futures::future::try_join_all;
 use serde_json::json;
 use skep_image::{
-    BuiltImage, BuiltLayer, Image, ImagePart, Images, LayerHold, Progress, RegistryAuth,
+    BuiltImage, BuiltLayer, Image, ImageHold, ImagePart, Images, LayerHold, Progress, RegistryAuth,
 };
 use skep_objects::reference::Reference;
 
@@ -72,7 +72,7 @@ impl Exporter<'_> {
         options: &Output,
         report: &StepReport,
     ) -> Result<Attributes, BuildError> {
-        let ids = self.all_images(options, report).await?;
+        let (ids, holds) = self.all_images(options, report).await?;
         let images = self.build.engine.images();
         let mut attributes = Attributes::new();
         for name in &options.names {
@@ -85,35 +85,22 @@ impl Exporter<'_> {
         }
         let names: Vec<String> = options.names.iter().map(Reference::to_string).collect();
         attributes.insert("image.name".to_owned(), names.join(","));
-        self.remove_unnamed(&ids)?;
+        holds.into_iter().try_for_each(ImageHold::discard)?;
         Ok(attributes)
     }
 
-    /// An image for each platform, without names; their ids.
+    /// An image for each platform, without names. Returns their ids and the holds that protect them.
     pub(super) async fn all_images(
         &self,
         options: &Output,
         report: &StepReport,
-    ) -> Result<Vec<String>, BuildError> {
-        let mut ids = Vec::new();
+    ) -> Result<(Vec<String>, Vec<ImageHold>), BuildError> {
+        let mut holds = Vec::new();
         for target in &self.targets {
-            let image = self.image(target, options, report).await?;
-            ids.push(image.id().to_owned());
+            holds.push(self.image(target, options, report).await?);
         }
-        Ok(ids)
-    }
-
-    /// Removes images that were only made to be sent.
-    pub(super) fn remove_unnamed(&self, ids: &[String]) -> Result<(), BuildError> {
-        let images = self.build.engine.images();
-        for id in ids {
-            let image = images.by_id(id)?;
-            let is_unnamed = image.tags.is_empty() && image.digests.is_empty();
-            if is_unnamed && images.containers_of(id).is_empty() {
-                images.remove(id, false)?;
-            }
-        }
-        Ok(())
+        let ids = holds.iter().map(|hold| hold.id().to_owned());
+        Ok((ids.collect(), holds))
     }
 
     async fn credentials(&self, name: &Reference) -> Result<RegistryAuth, BuildError> {
@@ -127,7 +114,7 @@ impl Exporter<'_> {
         target: &Target,
         options: &Output,
         report: &StepReport,
-    ) -> Result<Image, BuildError> {
+    ) -> Result<ImageHold, BuildError> {
         let epoch = self.build.options.epoch;
         let newest = epoch.filter(|_| options.rewrites_timestamps);
         let images = self.build.engine.images().clone();
@@ -154,7 +141,7 @@ impl Exporter<'_> {
                     images.attest(image.id(), &statements)?;
                 }
             }
-            Ok(images.by_id(image.id())?)
+            Ok(image)
         });
         let image = image.await;
         drop(holds);

@@ -97,6 +97,33 @@ async fn files_and_archives_go_to_the_client() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_prune_does_not_remove_an_image_that_is_being_exported() {
+    let bench = Bench::new().await;
+    let images = bench.engine.images().clone();
+    let builds = tokio::spawn(async move {
+        for round in 0..10 {
+            let content = round.to_string();
+            let files = [("Dockerfile", "FROM scratch\nCOPY a /\n"), ("a", &content)];
+            let mut build_request = request("t", &[]);
+            let archive = Export {
+                kind: "oci".to_owned(),
+                attributes: Default::default(),
+            };
+            build_request.exports.insert(0, archive);
+            let built = bench.build_with(bench.client(&files), build_request).await;
+            built.result.unwrap();
+            let file = bench.files("t").lookup("/a").unwrap();
+            assert_eq!(std::fs::read_to_string(file).unwrap(), content);
+        }
+        bench
+    });
+    while !builds.is_finished() {
+        images.prune(false, |_| false).unwrap();
+    }
+    builds.await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn owners_and_modes_are_as_asked() {
     let bench = Bench::new().await;
     let text = "FROM busybox\nUSER node\nWORKDIR /home/node/app\nCOPY --chown=node:web --chmod=640 a .\n\

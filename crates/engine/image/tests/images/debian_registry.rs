@@ -230,7 +230,7 @@ async fn push_two(store: &Path, target: &impl Fn(usize) -> Reference) {
         let own = layer(&[("own", format!("{n}").as_bytes())]);
         let options = ImportOptions::default();
         let image = images.create(Some(&base), Cursor::new(own), &options);
-        images.tag(image.unwrap().id(), &target(n)).unwrap();
+        images.tag(image.unwrap().0.id(), &target(n)).unwrap();
         let auth = RegistryAuth::default();
         images
             .push(&target(n), &auth, &Progress::none())
@@ -292,11 +292,7 @@ async fn nothing_in_use_goes_and_nothing_stays_while_all_is_done_at_once() {
             let own = Cursor::new(layer(&[("base", b"shared")]));
             let tag = name("imported");
             let options = ImportOptions::default();
-            match import.import(own, Some(&tag), &options) {
-                // Removed before it could be looked at, which is as well.
-                Ok(_) | Err(ImageError::NotFound(_)) => {}
-                Err(error) => panic!("{error}"),
-            }
+            import.import(own, Some(&tag), &options).unwrap();
         }
     });
     while let Some(ended) = tasks.join_next().await {

@@ -6,6 +6,7 @@
 mod account;
 mod adoption;
 mod certificates;
+mod concurrency;
 mod debian_registry;
 mod layer;
 mod neighbours;

@@ -65,7 +65,7 @@ fn a_saved_image_loads_elsewhere_with_the_same_id() {
         )
         .unwrap();
     let tar = layer(&[("b", b"2")]);
-    let top = images
+    let (top, _) = images
         .create(Some(&base), Cursor::new(tar), &ImportOptions::default())
         .unwrap();
     images.tag(top.id(), &name("top")).unwrap();
@@ -109,7 +109,7 @@ fn removal_leaves_nothing_but_what_others_share() {
             &ImportOptions::default(),
         )
         .unwrap();
-    let top = images
+    let (top, _) = images
         .create(
             Some(&base),
             Cursor::new(layer(&[("b", b"2")])),

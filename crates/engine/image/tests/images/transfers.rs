@@ -200,7 +200,7 @@ async fn layers_that_are_refused_at_once_are_all_sent_with_credentials() {
     let below = images.resolve(&target.familiar()).unwrap();
     let above = layer(&[("two", b"2")]);
     let above = images.create(Some(&below), &above[..], &ImportOptions::default());
-    images.tag(above.unwrap().id(), &target).unwrap();
+    images.tag(above.unwrap().0.id(), &target).unwrap();
     let auth = RegistryAuth {
         username: "ann".to_owned(),
         password: "secret".to_owned(),
@@ -244,7 +244,7 @@ async fn a_layer_that_another_image_was_pushed_with_is_not_compressed_again() {
     assert_ne!(image.record.layers[0].blob, filled.layer);
     let small = layer(&[("small", b"new")]);
     let above = filled.images.create(Some(&image), &small[..], &options);
-    let above = above.unwrap();
+    let (above, _) = above.unwrap();
     filled.images.tag(above.id(), &next).unwrap();
 
     let said = push(&filled.images, &next).await;
@@ -280,7 +280,7 @@ async fn a_layer_above_an_image_in_docker_s_form_makes_one_in_oci_s() {
     let old = filled.target.with_tag("old").unwrap();
     let below = images.by_id(&pull(&images, &old).await.id).unwrap();
     let small = layer(&[("small", b"new")]);
-    let above = images
+    let (above, _) = images
         .create(Some(&below), &small[..], &ImportOptions::default())
         .unwrap();
     let new = filled.target.with_tag("new").unwrap();

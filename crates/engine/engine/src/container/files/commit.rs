@@ -70,7 +70,7 @@ impl Files {
         let named = name.as_ref().map(Reference::familiar).unwrap_or_default();
         let id = blocking(move || {
             let parent = Images::by_id(&images, &parent).map_err(refused)?;
-            let image = images
+            let (image, _hold) = images
                 .create(Some(&parent), layer, &import)
                 .map_err(refused)?;
             images.tell_created(image.id());
