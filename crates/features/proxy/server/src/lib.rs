@@ -12,7 +12,7 @@
 //! - `proxy` - forwarding to a service's tasks.
 //! - `shared` - the table, ready to be used; `services`, `routes`, `certificates` - its parts.
 //! - `middlewares` - what a route does to requests and responses; `context` - what is known of a request.
-//! - `response_body`, `record`, `metrics`, `pool`, `request_body`, `request_path`, `trust`, `permit`, `pattern`
+//! - `response_body`, `record`, `metrics`, `pool`, `http2_connection`, `request_body`, `request_path`, `trust`, `permit`, `pattern`
 //! - `idle`, `matcher`, `template`, `client_certificate`
 //! - `table` - plain data.
 
@@ -26,6 +26,7 @@ mod exchange;
 pub mod fuzz;
 mod health;
 mod health_checks;
+mod http2_connection;
 mod idle;
 mod matcher;
 mod metrics;

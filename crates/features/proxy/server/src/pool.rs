@@ -8,13 +8,14 @@ use std::time::{Duration, Instant};
 
 use http::{Request, Response};
 use hyper::body::Incoming;
-use hyper::client::conn::{http1, http2};
-use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
+use hyper::client::conn::http1;
+use hyper_util::rt::TokioIo;
 use parking_lot::Mutex;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 
+use crate::http2_connection::{Http2Connection, Http2Stream};
 use crate::request_body::RequestBody;
 use crate::rewound::Rewound;
 use crate::table::Scheme;
@@ -24,10 +25,6 @@ use crate::trust;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 /// A dead host is detected after this time, even while a request waits for its response.
 const DEAD_PEER_TIMEOUT: Duration = Duration::from_secs(30);
-/// The most data of an HTTP/2 task that is buffered for a client that does not read.
-const STREAM_WINDOW_BYTES: u32 = 512 << 10;
-/// All clients share the connection, and their unread data counts against this.
-const CONNECTION_WINDOW_BYTES: u32 = 512 * STREAM_WINDOW_BYTES;
 const MAX_IDLE_PER_UPSTREAM: usize = 256;
 const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 /// Node.js closes connections after five idle seconds. A request that is not idempotent does not use one that may be
@@ -50,8 +47,8 @@ pub(crate) struct Upstream {
 #[derive(Debug, Default)]
 pub(crate) struct Pool {
     idle: Mutex<BTreeMap<Upstream, Vec<Idle>>>,
-    /// One connection carries all requests of HTTP/2.
-    shared: Mutex<BTreeMap<Upstream, http2::SendRequest<RequestBody>>>,
+    /// An HTTP/2 request uses the first connection that is below its stream limit.
+    shared: Mutex<BTreeMap<Upstream, Vec<Http2Connection>>>,
 }
 
 #[derive(Debug)]
@@ -60,17 +57,25 @@ struct Idle {
     since: Instant,
 }
 
-/// A connection in use. Dropping it closes it.
+/// A connection in use.
 #[derive(Debug)]
-pub(crate) struct PooledConnection {
-    pool: Arc<Pool>,
-    to: Upstream,
-    sender: http1::SendRequest<RequestBody>,
+pub(crate) enum PooledConnection {
+    /// Dropping it closes it.
+    Http1 {
+        pool: Arc<Pool>,
+        to: Upstream,
+        sender: http1::SendRequest<RequestBody>,
+    },
+    Http2 {
+        _stream: Http2Stream,
+    },
 }
 
 impl PooledConnection {
     pub fn release(self) {
-        let Self { pool, to, sender } = self;
+        let Self::Http1 { pool, to, sender } = self else {
+            return;
+        };
         if sender.is_closed() {
             return;
         }
@@ -153,7 +158,7 @@ impl Pool {
             match sender.try_send_request(request).await {
                 Ok(response) => {
                     let pool = Arc::clone(self);
-                    return Ok((response, Some(PooledConnection { pool, to, sender })));
+                    return Ok((response, Some(PooledConnection::Http1 { pool, to, sender })));
                 }
                 Err(mut error) => match error.take_message() {
                     Some(unsent) if !is_new => request = unsent,
@@ -181,14 +186,10 @@ impl Pool {
         request: Request<RequestBody>,
     ) -> Result<(Response<Incoming>, Option<PooledConnection>), SendError> {
         let address = to.address;
-        let kept = self.shared.lock().get(&to).cloned();
-        let mut sender = match kept.filter(|sender| !sender.is_closed()) {
-            Some(sender) => sender,
-            None => match Box::pin(connect_shared(&to)).await {
-                Ok(sender) => {
-                    self.shared.lock().insert(to, sender.clone());
-                    sender
-                }
+        let mut stream = match self.free_stream(&to) {
+            Some(stream) => stream,
+            None => match Box::pin(self.connect_shared(to)).await {
+                Ok(stream) => stream,
                 Err(source) => {
                     let request = Box::new(request);
                     return Err(SendError::Connect {
@@ -199,8 +200,8 @@ impl Pool {
                 }
             },
         };
-        match sender.try_send_request(request).await {
-            Ok(response) => Ok((response, None)),
+        match stream.sender.try_send_request(request).await {
+            Ok(response) => Ok((response, Some(PooledConnection::Http2 { _stream: stream }))),
             Err(mut error) => Err(match error.take_message() {
                 Some(unsent) => SendError::Connect {
                     address,
@@ -213,6 +214,26 @@ impl Pool {
                 },
             }),
         }
+    }
+
+    fn free_stream(&self, to: &Upstream) -> Option<Http2Stream> {
+        let shared = self.shared.lock();
+        let free = shared.get(to)?.iter().find(|it| it.has_capacity());
+        free.map(Http2Connection::stream)
+    }
+
+    async fn connect_shared(&self, to: Upstream) -> io::Result<Http2Stream> {
+        let socket = open(to.address).await?;
+        let connection = Http2Connection::handshake(socket, DEAD_PEER_TIMEOUT / 2).await?;
+        let stream = connection.stream();
+        let mut shared = self.shared.lock();
+        let kept = shared.entry(to).or_default();
+        kept.retain(|it| !it.is_closed());
+        // Concurrent requests may each have connected. A connection that is not kept closes after its stream.
+        if !kept.iter().any(Http2Connection::has_capacity) {
+            kept.push(connection);
+        }
+        Ok(stream)
     }
 
     /// The most recently used connection, so that the others expire.
@@ -247,8 +268,13 @@ impl Pool {
             idle.retain(|kept| kept.since.elapsed() < IDLE_TIMEOUT && !kept.sender.is_closed());
             is_known(&to.address) && !idle.is_empty()
         });
-        let mut shared = self.shared.lock();
-        shared.retain(|to, sender| is_known(&to.address) && !sender.is_closed());
+        self.shared.lock().retain(|to, kept| {
+            let mut is_first = true;
+            kept.retain(|it| {
+                !it.is_closed() && (std::mem::take(&mut is_first) || it.open_streams() > 0)
+            });
+            is_known(&to.address) && !kept.is_empty()
+        });
     }
 }
 
@@ -278,18 +304,6 @@ async fn begin(
     let (sender, connection) = handshake.map_err(io::Error::other)?;
     // It ends with its sender, which also receives its errors.
     tokio::spawn(connection.with_upgrades());
-    Ok(sender)
-}
-
-async fn connect_shared(to: &Upstream) -> io::Result<http2::SendRequest<RequestBody>> {
-    let stream = TokioIo::new(open(to.address).await?);
-    let mut builder = http2::Builder::new(TokioExecutor::new());
-    builder.timer(TokioTimer::new());
-    builder.keep_alive_interval(DEAD_PEER_TIMEOUT / 2);
-    builder.initial_stream_window_size(STREAM_WINDOW_BYTES);
-    builder.initial_connection_window_size(CONNECTION_WINDOW_BYTES);
-    let (sender, connection) = builder.handshake(stream).await.map_err(io::Error::other)?;
-    tokio::spawn(connection);
     Ok(sender)
 }
 

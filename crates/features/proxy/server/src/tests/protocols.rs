@@ -94,6 +94,33 @@ async fn clients_that_do_not_read_leave_an_http_2_task_usable() {
 }
 
 #[tokio::test]
+async fn another_connection_is_opened_at_the_stream_limit_of_an_http_2_task() {
+    let task = serve(|stream| async move {
+        let port = stream.peer_addr().unwrap().port();
+        let endless = hyper::service::service_fn(move |_| async move {
+            let body = Full::<Bytes>::from("event").with_trailers(std::future::pending());
+            Response::builder().header("peer-port", port).body(body)
+        });
+        let mut builder = hyper::server::conn::http2::Builder::new(TokioExecutor::new());
+        builder.max_concurrent_streams(2);
+        let _ = builder
+            .serve_connection(TokioIo::new(stream), endless)
+            .await;
+    });
+    let proxy = TestProxy::open(&[task.await], |_, _| {}).await;
+    let mut client = client(&proxy).await;
+    let mut open = Vec::new();
+    for _ in 0..6 {
+        let response = ask(&mut client, &[("content-type", "application/grpc")]);
+        let response = tokio::time::timeout(std::time::Duration::from_secs(60), response);
+        open.push(response.await.unwrap());
+    }
+    let mut ports: Vec<_> = open.iter().map(|it| &it.headers()["peer-port"]).collect();
+    ports.dedup();
+    assert_eq!(ports.len(), 3, "{ports:?}");
+}
+
+#[tokio::test]
 async fn a_websocket_is_passed_on() {
     let task = serve(|mut stream| async move {
         let mut head = vec![0; 4_096];

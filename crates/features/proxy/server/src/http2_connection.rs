@@ -1,0 +1,82 @@
+//! An HTTP/2 connection to a task, which requests share up to the task's stream limit.
+
+use std::io;
+use std::pin::Pin;
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use hyper::client::conn::http2;
+use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
+use parking_lot::Mutex;
+use tokio::net::TcpStream;
+
+use crate::request_body::RequestBody;
+
+/// Applies if the task has a higher limit, or none.
+const MAX_STREAMS: u32 = 512;
+/// The most data that is buffered for a client that does not read.
+const STREAM_WINDOW_BYTES: u32 = 512 << 10;
+/// The unread data of all streams counts against this. Doubled, because window updates are sent in batches.
+const CONNECTION_WINDOW_BYTES: u32 = 2 * MAX_STREAMS * STREAM_WINDOW_BYTES;
+
+type Driver = http2::Connection<TokioIo<TcpStream>, RequestBody, TokioExecutor>;
+
+#[derive(Debug)]
+pub(crate) struct Http2Connection {
+    sender: http2::SendRequest<RequestBody>,
+    /// Only the driver knows the task's stream limit.
+    driver: Weak<Mutex<Driver>>,
+    /// Its reference count, less one, is the number of requests in progress.
+    streams: Arc<()>,
+}
+
+/// Counts as a stream of its connection until it is dropped.
+#[derive(Debug)]
+pub(crate) struct Http2Stream {
+    pub sender: http2::SendRequest<RequestBody>,
+    _count: Arc<()>,
+}
+
+impl Http2Connection {
+    pub async fn handshake(stream: TcpStream, keep_alive: Duration) -> io::Result<Self> {
+        let mut builder = http2::Builder::new(TokioExecutor::new());
+        builder.timer(TokioTimer::new());
+        builder.keep_alive_interval(keep_alive);
+        builder.initial_stream_window_size(STREAM_WINDOW_BYTES);
+        builder.initial_connection_window_size(CONNECTION_WINDOW_BYTES);
+        let handshake = builder.handshake(TokioIo::new(stream)).await;
+        let (sender, driver) = handshake.map_err(io::Error::other)?;
+        let driver = Arc::new(Mutex::new(driver));
+        let connection = Self {
+            sender,
+            driver: Arc::downgrade(&driver),
+            streams: Arc::default(),
+        };
+        tokio::spawn(std::future::poll_fn(move |context| {
+            Pin::new(&mut *driver.lock()).poll(context)
+        }));
+        Ok(connection)
+    }
+
+    pub fn is_closed(&self) -> bool {
+        self.sender.is_closed()
+    }
+
+    pub fn open_streams(&self) -> usize {
+        Arc::strong_count(&self.streams) - 1
+    }
+
+    /// Whether another request would be sent without waiting for the end of a stream.
+    pub fn has_capacity(&self) -> bool {
+        let driver = self.driver.upgrade();
+        let limit = driver.map_or(0, |it| it.lock().current_max_send_streams());
+        self.open_streams() < limit.min(MAX_STREAMS as usize)
+    }
+
+    pub fn stream(&self) -> Http2Stream {
+        Http2Stream {
+            sender: self.sender.clone(),
+            _count: Arc::clone(&self.streams),
+        }
+    }
+}
