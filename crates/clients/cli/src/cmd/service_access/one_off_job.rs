@@ -75,7 +75,7 @@ async fn repeat<T, F: Future<Output = Result<T, CliError>>>(
 }
 
 /// Also waits until the `task` has stopped, so that the next run does not overlap it.
-pub(super) async fn remove(client: &Client, job: &str, task: Option<&Value>) {
+pub(super) async fn remove(client: &Client, job: &str, name: &str, task: Option<&Value>) {
     let path = format!("/services/{job}");
     let delete = || async {
         let answer = tokio::time::timeout(REQUEST_TIMEOUT, client.delete(&path)).await;
@@ -84,7 +84,7 @@ pub(super) async fn remove(client: &Client, job: &str, task: Option<&Value>) {
     // Twice, because Ctrl-C also ends the `ssh` of an open connection.
     if !delete().await && !delete().await {
         return report(&format!(
-            "WARNING: the job may still exist. To remove it: skep service rm {job}"
+            "WARNING: the job may still exist. To remove it: skep service rm {name}"
         ))
         .await;
     }

@@ -94,7 +94,7 @@ async fn run_and_remove(
     // Another signal ends the wait.
     tokio::select! {
         _ = stop_signal::listen()? => one_off_job::report(&format!("WARNING: {name} may still run")).await,
-        () = one_off_job::remove(&context.client, job, task.as_ref().filter(|_| result.is_err())) => {}
+        () = one_off_job::remove(&context.client, job, name, task.as_ref().filter(|_| result.is_err())) => {}
     }
     result
 }
@@ -184,14 +184,27 @@ async fn await_container(context: &Context, job: &str) -> Result<Value, CliError
 async fn await_exit(context: &Context, job: &str, may_run: bool) -> Result<i64, CliError> {
     let mut deadline = Instant::now() + STATUS_TIMEOUT;
     let mut last_answer = Instant::now();
+    let timeout = if may_run {
+        OUTAGE_TIMEOUT
+    } else {
+        STATUS_TIMEOUT
+    };
     while Instant::now() < deadline {
-        let task = match tasks_of(context, job).await {
+        let remaining = timeout.saturating_sub(last_answer.elapsed());
+        let tasks = tokio::time::timeout(remaining, tasks_of(context, job)).await;
+        let Some(tasks) = tasks.ok().filter(|it| it.is_ok() || !remaining.is_zero()) else {
+            return Err(failure(format!(
+                "no manager has answered for {} s, so the task's result is unknown",
+                timeout.as_secs()
+            )));
+        };
+        let task = match tasks {
             Err(error) if error.is_not_found() => {
                 return Err(failure("the task was removed, so its result is unknown"));
             }
             Err(error) if error.is_denied() => return Err(error.with_code(FAILURE)),
             Err(_) => {
-                if may_run && last_answer.elapsed() < OUTAGE_TIMEOUT {
+                if may_run {
                     deadline = Instant::now() + STATUS_TIMEOUT;
                 }
                 Value::Null
