@@ -6,6 +6,8 @@ use skep_image::Progress;
 use skep_image::tree::TempTree;
 use skep_objects::api::container::{Config, HealthConfig, HostConfig};
 use skep_objects::ids::short_id;
+use tokio_util::sync::CancellationToken;
+use tracing::Instrument as _;
 
 use super::ContainerRemoval;
 use super::output::write_bytes;
@@ -14,16 +16,16 @@ use crate::plan::RunStep;
 use crate::step_containers::{remove, save_id};
 
 /// What the container of a step is made of.
-pub(super) struct StepContainer<'a> {
-    pub engine: &'a Engine,
+pub(super) struct StepContainer {
+    pub engine: Engine,
     /// The image, by its id.
-    pub image: &'a str,
-    pub run: &'a RunStep,
+    pub image: String,
+    pub run: RunStep,
     /// Variables that neither images nor the cache keep.
     pub private_env: Vec<String>,
     pub host_config: HostConfig,
     pub removal: ContainerRemoval,
-    pub output: &'a Progress,
+    pub output: Progress,
 }
 
 /// A step whose container is removed if the build is cancelled; by the next daemon, if this one is ending.
@@ -48,13 +50,13 @@ impl Drop for RunningStep {
     }
 }
 
-impl StepContainer<'_> {
+impl StepContainer {
     fn request(&self) -> CreateContainer {
-        let run = self.run;
+        let run = &self.run;
         let mut env = run.env.clone();
         env.extend(self.private_env.iter().cloned());
         let config = Config {
-            image: self.image.to_owned(),
+            image: self.image.clone(),
             // Not the image's.
             entrypoint: Some(vec![String::new()]),
             cmd: Some(run.args.clone()),
@@ -82,6 +84,18 @@ impl StepContainer<'_> {
 
     /// Runs it, and puts what it wrote into the new directory `diff` in `scratch`, which is given back.
     pub async fn run(self, scratch: TempTree) -> Result<TempTree, BuildError> {
+        // A cancelled build drops this future. That must not interrupt the creation, start or removal of the container.
+        let cancelled = CancellationToken::new();
+        let _cancel = cancelled.clone().drop_guard();
+        let step = tokio::spawn(self.run_step(scratch, cancelled).in_current_span());
+        step.await.map_err(|_| interrupted())?
+    }
+
+    async fn run_step(
+        self,
+        scratch: TempTree,
+        cancelled: CancellationToken,
+    ) -> Result<TempTree, BuildError> {
         let created = self.engine.create_container(self.request()).await?;
         let (id, shown) = (created.id.as_str(), short_id(&created.id));
         let step = scratch.path().to_owned();
@@ -92,7 +106,10 @@ impl StepContainer<'_> {
         };
         save_id(&step, id)?;
         self.output.stream(format!(" ---> Running in {shown}\n"));
-        let mut result = self.run_to_end(id).await;
+        let mut result = self.run_to_end(id, &cancelled).await;
+        if cancelled.is_cancelled() {
+            return Err(interrupted());
+        }
         if result.is_ok() {
             let is_kept = self.removal == ContainerRemoval::Never;
             let taken = self.engine.take_layer(id, step.join("diff"), is_kept);
@@ -105,7 +122,7 @@ impl StepContainer<'_> {
             ContainerRemoval::Never => false,
         };
         if is_removed {
-            remove(self.engine, id).await;
+            remove(&self.engine, id).await;
             self.output
                 .stream(format!(" ---> Removed intermediate container {shown}\n"));
         }
@@ -113,7 +130,7 @@ impl StepContainer<'_> {
         scratch.ok_or_else(|| BuildError::invalid("the directory of a step no longer exists"))
     }
 
-    async fn run_to_end(&self, id: &str) -> Result<(), BuildError> {
+    async fn run_to_end(&self, id: &str, cancelled: &CancellationToken) -> Result<(), BuildError> {
         let streams = AttachOptions {
             stream: true,
             stdout: true,
@@ -124,11 +141,15 @@ impl StepContainer<'_> {
         let mut attached = self.engine.attach(id, &streams).await?;
         let ended = self.engine.wait(id, WaitCondition::NextExit)?;
         self.engine.start(id).await?;
-        while let Some(written) = attached.output.next().await {
-            let (stream, bytes) = written?;
-            write_bytes(self.output, stream == StreamKind::Stderr, &bytes);
-        }
-        let ended = ended.await;
+        let copy_output = async {
+            while let Some(written) = attached.output.next().await {
+                let (stream, bytes) = written?;
+                write_bytes(&self.output, stream == StreamKind::Stderr, &bytes);
+            }
+            Ok::<_, BuildError>(ended.await)
+        };
+        let ended = cancelled.run_until_cancelled(copy_output).await;
+        let ended = ended.ok_or_else(interrupted)??;
         let code = i32::try_from(ended.status_code).unwrap_or(i32::MAX);
         match (code, ended.error) {
             (0, None) => Ok(()),
@@ -140,4 +161,8 @@ impl StepContainer<'_> {
             }),
         }
     }
+}
+
+fn interrupted() -> BuildError {
+    BuildError::invalid("the step was interrupted")
 }

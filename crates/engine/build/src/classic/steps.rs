@@ -137,13 +137,13 @@ impl ClassicWork {
         let cache = self.builder.cache().clone();
         let scratch = cache.scratch()?;
         let container = StepContainer {
-            engine: self.builder.engine(),
-            image: parent.id(),
-            run,
+            engine: self.builder.engine().clone(),
+            image: parent.id().to_owned(),
+            run: run.clone(),
             private_env: proxies,
             host_config: self.request.host_config.clone(),
             removal: self.request.removal,
-            output: &self.output,
+            output: self.output.clone(),
         };
         let scratch = container.run(scratch).await?;
         let name = name.to_owned();

@@ -5,6 +5,7 @@ mod base;
 mod behaviour;
 mod bench;
 mod cases;
+mod classic;
 mod client;
 mod options;
 mod patterns;
