@@ -56,9 +56,10 @@ impl ImageFinder<'_> {
             "image metadata",
             &format!("[internal] load metadata for {reference}"),
         );
+        let images = self.engine.images();
+        let _name = images.hold_name(&reference.to_string());
         let found = self.local_or_pulled(&reference, &platform, &report).await;
         let image = report.finish(found)?;
-        let images = self.engine.images();
         let hold = images.hold(image.id())?;
         let held = HeldImage::new(images, &image, hold);
         let digest = image

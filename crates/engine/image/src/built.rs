@@ -3,11 +3,12 @@
 //! A layer stays where it was made: `layers/<26 hex>/diff` is a link to it. Its archive is written on
 //! demand, by a push or a save.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
 
 use sha2::{Digest, Sha256};
+use tokio::sync::OwnedMutexGuard;
 
 use super::blobs::digest_of;
 use super::import::{CONFIG_TYPE, LAYER_TAR};
@@ -130,6 +131,17 @@ impl ImagePart {
 }
 
 impl Images {
+    /// Waits until no other build exports one of these images. Builds with the same result share one record, and each
+    /// must export it with its own annotations and attestations.
+    pub async fn lock_for_export(&self, ids: &[String]) -> Vec<OwnedMutexGuard<()>> {
+        let mut locks = Vec::new();
+        // Sorted and without duplicates, to prevent a deadlock.
+        for id in BTreeSet::from_iter(ids) {
+            locks.push(self.lock_of(&format!("export {id}")).lock_owned().await);
+        }
+        locks
+    }
+
     /// Imports an image whose layers are in persistent directories: their owner says with
     /// [`Images::take_over`] when they are to be removed. Until [`Images::settle`] a power loss drops the
     /// image. It is not removed while the returned guard exists. Blocks.

@@ -18,8 +18,16 @@ impl FoundImage {
     }
 }
 
+/// The id from [`find`], or else from [`find_by_document`].
+pub(super) fn find_any(index: &Index, name: &str) -> Result<String, ImageError> {
+    match find(index, name) {
+        Ok(found) => Ok(found.id),
+        Err(error) => find_by_document(index, name).ok_or(error),
+    }
+}
+
 /// The image that a manifest or index here leads to, whatever name is before its digest.
-pub(super) fn find_by_document(index: &Index, name: &str) -> Option<String> {
+fn find_by_document(index: &Index, name: &str) -> Option<String> {
     let reference = Reference::parse(name).ok()?;
     let digest = reference.digest()?;
     let leads = |record: &&Record| {

@@ -24,15 +24,11 @@ impl Images {
     pub async fn packed(&self, id: &str) -> Result<Image, ImageError> {
         let turn = self.lock_of(id);
         let _turn = turn.lock().await;
-        let image = self.by_id(id)?;
+        let (image, _content) = self.pinned(id)?;
         let record = &image.record;
         if !record.layers.iter().any(is_plain) {
             return Ok(image);
         }
-        // It may be removed meanwhile: what is read stays until it is read.
-        let parts = record.layers.iter();
-        let parts = parts.flat_map(|layer| [layer.diff_id.clone(), layer.blob.clone()]);
-        let _parts = self.pin(parts.chain([record.config().to_owned(), record.manifest.clone()]));
         let mut layers = Vec::new();
         let mut pins = Vec::new();
         for layer in &record.layers {
@@ -41,7 +37,8 @@ impl Images {
             pins.push(pin);
         }
         self.on_disk(move |images| images.keep_compressed(image, layers))
-            .await
+            .await?;
+        self.by_id(id)
     }
 
     async fn packed_layer(

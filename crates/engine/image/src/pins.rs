@@ -5,6 +5,9 @@ use std::sync::MutexGuard;
 use std::sync::atomic::Ordering;
 
 use super::ImageError;
+use super::find::find_any;
+use super::image::Image;
+use super::index::Index;
 use super::store::Images;
 
 /// See [`Images::pin`].
@@ -61,6 +64,20 @@ impl Images {
         }
     }
 
+    /// An image as it is now, with pins on its content. It stays readable if the image is removed, or if its manifest,
+    /// layer blobs or attestations are replaced.
+    pub(super) fn pinned(&self, id: &str) -> Result<(Image, ContentPins), ImageError> {
+        let index = self.index();
+        let image = Image::load(&index, &self.0.blobs, id)?;
+        let record = &image.record;
+        let mut digests = vec![record.config().to_owned(), record.manifest.clone()];
+        digests.extend(record.attestations.iter().map(|it| it.statement.clone()));
+        for layer in &record.layers {
+            digests.extend([layer.diff_id.clone(), layer.blob.clone()]);
+        }
+        Ok((image, self.pin(digests)))
+    }
+
     pub(super) fn pins(&self) -> MutexGuard<'_, BTreeMap<String, usize>> {
         self.0
             .pins
@@ -88,7 +105,23 @@ impl Images {
         }
     }
 
-    pub(super) fn held(&self) -> MutexGuard<'_, BTreeMap<String, usize>> {
+    /// Protects the image that `name` refers to, now or after a pull, from a prune while the guard exists. An image that
+    /// was pulled by digest has no tag, so any prune would remove it before its first use.
+    pub fn hold_name(&self, name: &str) -> NameHold {
+        *self.0.held_names.lock().entry(name.to_owned()).or_default() += 1;
+        NameHold {
+            images: self.clone(),
+            name: name.to_owned(),
+        }
+    }
+
+    pub(super) fn is_held(&self, index: &Index, id: &str) -> bool {
+        let is_its_name = |name: &String| find_any(index, name).is_ok_and(|found| found == id);
+        // Names first: a name is released after the image is held by its id.
+        self.0.held_names.lock().keys().any(is_its_name) || self.held().contains_key(id)
+    }
+
+    fn held(&self) -> MutexGuard<'_, BTreeMap<String, usize>> {
         self.0
             .held
             .lock()
@@ -120,5 +153,18 @@ impl ImageHold {
 impl Drop for ImageHold {
     fn drop(&mut self) {
         count_down(&mut self.images.held(), &self.id);
+    }
+}
+
+/// See [`Images::hold_name`].
+#[derive(Debug)]
+pub struct NameHold {
+    images: Images,
+    name: String,
+}
+
+impl Drop for NameHold {
+    fn drop(&mut self) {
+        count_down(&mut self.images.0.held_names.lock(), &self.name);
     }
 }

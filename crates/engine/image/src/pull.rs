@@ -164,19 +164,16 @@ impl Images {
             .iter()
             .map(|layer| layer.digest().to_string());
         let _pins = self.pin(needed.chain([id.clone(), fetched.digest.clone()]));
-        // The image may be removed before it gets its name. Then it is pulled after all.
-        let is_new = loop {
-            if self.by_id(&id).is_err() {
-                self.fetch_image(source, &fetched, &manifest, progress)
-                    .await?;
-            }
-            if let Some(index) = &index {
-                self.keep_documents(&id, &[index])?;
-            }
-            if let Some(is_new) = self.name_pulled(reference, &digest, &id)? {
-                break is_new;
-            }
-        };
+        let _hold = self.hold_ahead(&id);
+        if self.by_id(&id).is_err() {
+            self.fetch_image(source, &fetched, &manifest, progress)
+                .await?;
+        }
+        if let Some(index) = &index {
+            self.keep_documents(&id, &[index])?;
+        }
+        let is_new = self.name_pulled(reference, &digest, &id)?;
+        let is_new = is_new.ok_or_else(|| ImageError::NotFound(id.clone()))?;
         progress.status(format!("Digest: {digest}"));
         Ok(PulledImage { id, digest, is_new })
     }

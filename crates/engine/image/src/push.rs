@@ -58,7 +58,7 @@ impl Images {
             result => result?,
         };
         let session = self.session_to_push(&reference, auth).await?;
-        let image = self.push_content(&session, image, progress).await?;
+        let (image, _pins) = self.push_content(&session, image.id(), progress).await?;
         let pushed = match image.record.attestations.is_empty() {
             true => self.push_manifest(&session, &image).await?,
             false => {
@@ -95,14 +95,10 @@ impl Images {
     async fn push_content(
         &self,
         session: &Session,
-        image: Image,
+        id: &str,
         progress: &Progress,
-    ) -> Result<Image, ImageError> {
-        // It may be removed meanwhile: what is sent stays until it is sent.
-        let record = &image.record;
-        let parts = record.layers.iter();
-        let parts = parts.flat_map(|layer| [layer.diff_id.clone(), layer.blob.clone()]);
-        let _parts = self.pin(parts.chain([record.config().to_owned(), record.manifest.clone()]));
+    ) -> Result<(Image, ContentPins), ImageError> {
+        let (image, content) = self.pinned(id)?;
         for layer in &image.record.layers {
             progress.step(&short(&layer.diff_id), "Preparing");
         }
@@ -117,12 +113,12 @@ impl Images {
             .try_collect()
             .await?;
         let (layers, _pins): (Vec<_>, Vec<_>) = sent.into_iter().unzip();
-        let image = self.keep_compressed(image, layers)?;
+        let (image, manifest) = self.keep_compressed(image, layers)?;
         let quiet = Progress::none();
         let config = image.record.config();
         self.push_blob(session, config, Vec::new(), String::new(), &quiet)
             .await?;
-        Ok(image)
+        Ok((image, content.and(manifest)))
     }
 
     /// Pushes an image, by its id, under a name that it need not have here; gives its digest.
@@ -136,8 +132,7 @@ impl Images {
         let reference = reference.clone().or_latest();
         let session = self.session_to_push(&reference, auth).await?;
         let push = async {
-            let image = self.by_id(id)?;
-            let image = self.push_content(&session, image, progress).await?;
+            let (image, _pins) = self.push_content(&session, id, progress).await?;
             self.push_manifest(&session, &image).await?;
             Ok(image.record.manifest)
         };
@@ -157,9 +152,9 @@ impl Images {
         let push = async {
             let mut images = Vec::new();
             for id in ids {
-                let image = self.by_id(id)?;
-                images.push(self.push_content(&session, image, progress).await?);
+                images.push(self.push_content(&session, id, progress).await?);
             }
+            let (images, _pins): (Vec<_>, Vec<_>) = images.into_iter().unzip();
             self.push_documents(&session, &images).await
         };
         push.instrument(push_span(&reference)).await
@@ -244,39 +239,42 @@ impl Images {
         })
     }
 
-    /// Keeps an image's layers as they were sent, in place of what they were.
+    /// Keeps an image's layers as they were sent, in place of what they were. Returns it in that form, with a pin on its
+    /// manifest.
     pub(super) fn keep_compressed(
         &self,
         image: Image,
         layers: Vec<LayerRecord>,
-    ) -> Result<Image, ImageError> {
+    ) -> Result<(Image, ContentPins), ImageError> {
         let was_sent = |(old, new): (&LayerRecord, &LayerRecord)| old.blob == new.blob;
         let old = &image.record;
         if old.layers.iter().zip(&layers).all(was_sent) {
-            return Ok(image);
+            let pin = self.pin([old.manifest.clone()]);
+            return Ok((image, pin));
         }
         let annotations = self.annotations_of(&image)?;
         let config_bytes = self.0.blobs.size(old.config())?;
         let manifest = manifest_of(old.config(), config_bytes, &layers, &annotations);
-        let _pins = self.pin([digest_of(&manifest)]);
+        let pin = self.pin([digest_of(&manifest)]);
         let manifest = self.0.blobs.put(&manifest)?;
         let first = FirstManifest {
             digest: old.manifest.clone(),
             bytes: self.0.blobs.size(&old.manifest)?,
         };
+        let compressed = |record: &Record| Record {
+            layers: layers.clone(),
+            manifest: manifest.clone(),
+            first_manifest: record.first_manifest.clone().or(Some(first.clone())),
+            ..record.clone()
+        };
         let mut index = self.index();
-        if !index.records.contains_key(image.id()) {
-            return Err(ImageError::NotFound(image.id().to_owned()));
-        }
-        index.put(Record {
-            layers,
-            manifest,
-            first_manifest: old.first_manifest.clone().or(Some(first)),
-            ..old.clone()
-        })?;
+        // The stored record may have other attestations by now.
+        let stored = index.records.get(image.id()).map(compressed);
+        index.put(stored.ok_or_else(|| ImageError::NotFound(image.id().to_owned()))?)?;
         drop(index);
         self.remove_blobs_of(old)?;
-        self.by_id(image.id())
+        let record = compressed(old);
+        Ok((Image { record, ..image }, pin))
     }
 
     fn annotations_of(&self, image: &Image) -> Result<BTreeMap<String, String>, ImageError> {

@@ -129,7 +129,7 @@ impl Images {
         let mut index = self.index();
         // Looked at under the lock: a container may have come since, or a name.
         let (tags, digests) = index.names.of(id);
-        if self.held().contains_key(id) || !(all || tags.is_empty()) {
+        if self.is_held(&index, id) || !(all || tags.is_empty()) {
             return Ok(false);
         }
         for key in tags.iter().chain(&digests) {
@@ -260,9 +260,9 @@ impl Images {
             .collect()
     }
 
-    /// Whether a container is made of an image, or is being made.
-    pub(super) fn is_used(&self, id: &str) -> bool {
-        self.held().contains_key(id) || !self.users_of(id).is_empty()
+    /// Whether a container or an operation under way uses an image.
+    pub(super) fn is_used(&self, index: &Index, id: &str) -> bool {
+        self.is_held(index, id) || !self.users_of(id).is_empty()
     }
 }
 

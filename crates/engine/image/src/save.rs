@@ -28,7 +28,10 @@ impl Images {
     /// Writes images, by name or id, as one archive. Blocks on the writer. A name brings its tag.
     pub fn save(&self, names: &[String], to: impl Write) -> Result<(), ImageError> {
         let mut wanted: Vec<(Image, Vec<Reference>)> = Vec::new();
+        let mut pins = Vec::new();
         for (image, tags) in self.images_named(names)? {
+            let (image, content) = self.pinned(image.id())?;
+            pins.push(content);
             match wanted
                 .iter_mut()
                 .find(|(known, _)| known.id() == image.id())
@@ -42,8 +45,11 @@ impl Images {
 
     /// One image with names of its own, whatever it is called here. An incomplete archive ends with an error.
     pub fn save_as(&self, id: &str, names: Vec<Reference>) -> Result<Reader, ImageError> {
-        let (images, wanted) = (self.clone(), [(self.by_id(id)?, names)]);
-        let write = move |to| images.write_images(&wanted, to);
+        let (images, (image, pins)) = (self.clone(), self.pinned(id)?);
+        let write = move |to| {
+            let _pins = pins;
+            images.write_images(&[(image, names)], to)
+        };
         pipe::fill(write).map_err(|source| ImageError::Stream {
             what: "open a pipe",
             source,
@@ -57,16 +63,16 @@ impl Images {
         ids: &[String],
         names: Vec<Reference>,
     ) -> Result<Reader, ImageError> {
-        let all: Vec<Image> = ids
-            .iter()
-            .map(|id| self.by_id(id))
-            .collect::<Result<_, _>>()?;
+        let all = ids.iter().map(|id| self.pinned(id));
+        let (all, pins): (Vec<_>, Vec<_>) = all.collect::<Result<_, _>>()?;
         let images = self.clone();
-        pipe::fill(move |to| images.write_index(&all, &names, to)).map_err(|source| {
-            ImageError::Stream {
-                what: "open a pipe",
-                source,
-            }
+        let write = move |to| {
+            let _pins = pins;
+            images.write_index(&all, &names, to)
+        };
+        pipe::fill(write).map_err(|source| ImageError::Stream {
+            what: "open a pipe",
+            source,
         })
     }
 
@@ -117,16 +123,6 @@ impl Images {
         wanted: &[(Image, Vec<Reference>)],
         to: impl Write,
     ) -> Result<(), ImageError> {
-        let mut pins = Vec::new();
-        for (image, _) in wanted {
-            let record = &image.record;
-            let layers = record.layers.iter().map(|layer| layer.blob.clone());
-            pins.push(
-                self.pin(layers.chain([record.config().to_owned(), record.manifest.clone()])),
-            );
-            // One that went before it was pinned is not there.
-            self.by_id(image.id())?;
-        }
         let mut archive = ImageArchive::new(to);
         let mut index = Vec::new();
         let mut manifest = Vec::new();

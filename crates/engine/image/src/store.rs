@@ -10,7 +10,7 @@ use skep_objects::platform::Platform;
 use super::ImageError;
 use super::arrivals::ArrivingBlob;
 use super::blobs::Blobs;
-use super::find::{find, find_by_document};
+use super::find::{find, find_any};
 use super::image::Image;
 use super::index::{Index, Record};
 use super::layers::Layers;
@@ -50,8 +50,10 @@ pub(super) struct Inner {
     pub registry: Registry,
     /// Layers and blobs that operations under way need, with a count.
     pub pins: Mutex<BTreeMap<String, usize>>,
-    /// Images that containers are being made of, with a count.
+    /// Images that operations under way need, by id, with a count.
     pub held: Mutex<BTreeMap<String, usize>>,
+    /// The same by name.
+    pub held_names: parking_lot::Mutex<BTreeMap<String, usize>>,
     /// Whether pinned content should have been removed. It is removed when the last pin is released.
     pub owes_sweep: AtomicBool,
     /// One download and one unpacking of a layer at a time.
@@ -91,6 +93,7 @@ impl Images {
             registry: Registry::new(registry),
             pins: Mutex::default(),
             held: Mutex::default(),
+            held_names: parking_lot::Mutex::default(),
             owes_sweep: AtomicBool::new(false),
             layer_locks: Mutex::default(),
             unpacking: tokio::sync::Semaphore::new(MAX_UNPACKING),
@@ -179,10 +182,7 @@ impl Images {
     /// images by digests that no registry may know.
     pub fn resolve(&self, name: &str) -> Result<Image, ImageError> {
         let index = self.index();
-        let id = match find(&index, name) {
-            Ok(found) => found.id,
-            Err(error) => find_by_document(&index, name).ok_or(error)?,
-        };
+        let id = find_any(&index, name)?;
         Image::load(&index, &self.0.blobs, &id)
     }
 

@@ -38,7 +38,7 @@ impl Images {
             let mut index = self.index();
             let is_needed = !index.names.is_nameless(id) || index.children(id).next().is_some();
             let record = index.records.get(id).cloned();
-            let Some(record) = record.filter(|_| !is_needed && !self.is_used(id)) else {
+            let Some(record) = record.filter(|_| !is_needed && !self.is_used(&index, id)) else {
                 return Ok((0, None));
             };
             index.remove(id)?;
@@ -99,7 +99,11 @@ impl Images {
         let index = self.index();
         let pins = self.pins();
         let (_, used) = index.in_use();
-        if used.contains(blob) || pins.contains_key(blob) {
+        if used.contains(blob) {
+            return Ok(());
+        }
+        if pins.contains_key(blob) {
+            self.0.owes_sweep.store(true, Ordering::Relaxed);
             return Ok(());
         }
         self.0.blobs.remove(blob)

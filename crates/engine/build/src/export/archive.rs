@@ -3,7 +3,7 @@
 use skep_image::ImageHold;
 use tokio::io::AsyncWriteExt;
 
-use super::image::attributes_of;
+use super::image::{StoredImages, attributes_of};
 use super::{Attributes, Exporter, Output, OutputKind};
 use crate::BuildError;
 
@@ -20,7 +20,7 @@ impl Exporter<'_> {
         let report = self.build.reporter.internal("archive export", title);
         let images = self.build.engine.images();
         let sent = async {
-            let (ids, holds) = self.all_images(options, &report).await?;
+            let StoredImages { ids, holds, locks } = self.all_images(options, &report).await?;
             let names = options.names.clone();
             let is_plain = match &ids[..] {
                 [id] => images.by_id(id)?.record.attestations.is_empty(),
@@ -32,6 +32,15 @@ impl Exporter<'_> {
                 }
                 ids => images.save_index_as(ids, names)?,
             };
+            let attributes = match &ids[..] {
+                [id] => {
+                    let image = images.by_id(id)?;
+                    attributes_of(&image, &images.manifest_part(&image)?, &options.names)
+                }
+                _ => Attributes::new(),
+            };
+            // The archive's content is pinned, and a slow client must not block other builds.
+            drop(locks);
             let file = self.build.client.send_file(number).await;
             let mut file = file.map_err(BuildError::client("failed to send the archive"))?;
             let fail = BuildError::io("send", "the archive");
@@ -41,13 +50,6 @@ impl Exporter<'_> {
                 Err(error) => return Err(fail(error)),
             }
             report.part("sending tarball");
-            let attributes = match &ids[..] {
-                [id] => {
-                    let image = images.by_id(id)?;
-                    attributes_of(&image, &images.manifest_part(&image)?, &options.names)
-                }
-                _ => Attributes::new(),
-            };
             holds.into_iter().try_for_each(ImageHold::discard)?;
             Ok::<_, BuildError>(attributes)
         };

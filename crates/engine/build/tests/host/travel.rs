@@ -1,5 +1,6 @@
 //! What goes to a registry and comes from there; the same bytes everywhere.
 
+use std::collections::BTreeSet;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
@@ -199,4 +200,27 @@ async fn the_same_input_makes_the_same_bytes() {
     let first = build().await;
     tokio::time::sleep(Duration::from_millis(1100)).await;
     assert_eq!(first.attributes, build().await.attributes);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn concurrent_builds_of_one_image_each_push_their_own_provenance() {
+    let registry = Registry::start();
+    let bench = Bench::new().await;
+    // Only cached steps give the same image.
+    let first = bench.build("t", &[("Dockerfile", TWO)]).await;
+    first.result.unwrap();
+    let clients = [(); 6].map(|()| bench.client(&[("Dockerfile", TWO)]));
+    let builds = clients.into_iter().enumerate().map(|(tag, client)| {
+        let name = format!("{}/image:{tag}", registry.name);
+        let mut build_request = request(&name, &[("attest:provenance", "mode=min")]);
+        let export = &mut build_request.exports[0].attributes;
+        export.insert("push".to_owned(), "true".to_owned());
+        bench.build_with(client, build_request)
+    });
+    let built = futures::future::join_all(builds).await;
+    let results: Vec<_> = built.into_iter().map(|it| it.result.unwrap()).collect();
+    let distinct =
+        |key: &str| BTreeSet::from_iter(results.iter().map(|it| &it.attributes[key])).len();
+    assert_eq!(distinct("containerimage.config.digest"), 1);
+    assert_eq!(distinct("containerimage.digest"), 6);
 }

@@ -1,4 +1,4 @@
-//! Operations that add images succeed while others add the same layer, or prune.
+//! Operations on images succeed while others store the same layer, change the same image, or prune.
 
 use std::fs;
 use std::sync::Barrier;
@@ -6,9 +6,12 @@ use std::thread;
 
 use serde_json::json;
 use skep_image::{BuiltImage, BuiltLayer, Images, LayerMeasure, Progress};
+use tokio::io::AsyncReadExt as _;
 
-use crate::layer::{import, name, open};
+use crate::layer::{import, name, noise, open};
+use crate::server::Registry;
 use crate::store::count;
+use crate::transfers::{pull, push};
 
 const ROUNDS: usize = 30;
 const THREADS: usize = 4;
@@ -93,4 +96,44 @@ fn a_prune_does_not_remove_a_loaded_image_before_it_is_tagged() {
             assert_eq!(file_of(&images, "web"), "loaded");
         }
     });
+}
+
+#[tokio::test]
+async fn a_held_name_protects_an_image_that_is_pulled_by_digest_later() {
+    let registry = Registry::start();
+    let dir = tempfile::tempdir().unwrap();
+    let (images, tag) = (
+        open(dir.path()),
+        name(&format!("{}/web:1", registry.address)),
+    );
+    let image = import(&images, &tag, &[("file", b"pulled")]);
+    push(&images, &tag).await;
+    let pinned = format!("{tag}@{}", pull(&images, &tag).await.digest);
+    images.remove(image.id(), true).unwrap();
+
+    let hold = images.hold_name(&pinned);
+    pull(&images, &name(&pinned)).await;
+    images.prune(true, |_| false).unwrap();
+    assert_eq!(file_of(&images, &pinned), "pulled");
+    drop(hold);
+    images.prune(false, |_| false).unwrap();
+    assert!(images.list().is_empty());
+}
+
+#[tokio::test]
+async fn an_archive_is_complete_although_its_image_is_compressed_and_removed_meanwhile() {
+    let dir = tempfile::tempdir().unwrap();
+    let images = open(dir.path());
+    // Larger than the pipe, so that the manifest is written later.
+    let image = import(&images, &name("web"), &[("file", &noise(4 << 20))]);
+    let ids = [image.id().to_owned()];
+    let mut reader = images.save_index_as(&ids, Vec::new()).unwrap();
+    images.packed(image.id()).await.unwrap();
+    images.remove("web", false).unwrap();
+    let (mut archive, quiet) = (Vec::new(), Progress::none());
+    reader.read_to_end(&mut archive).await.unwrap();
+    assert_eq!(
+        images.load(&archive[..], None, &quiet, &quiet).unwrap(),
+        ids
+    );
 }

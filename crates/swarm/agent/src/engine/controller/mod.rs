@@ -200,6 +200,7 @@ impl Controller for EngineController {
         let Some(spec) = container_spec(&task) else {
             return Err(TaskError::Fatal("unsupported runtime".to_owned()));
         };
+        let _hold = self.host.engine.images().hold_name(&spec.image);
         let (networks, image) = tokio::join!(
             log_phase("networks", self.host.use_networks(&task)),
             log_phase("image", self.host.puller.ensure(spec)),
