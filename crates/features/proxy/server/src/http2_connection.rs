@@ -1,5 +1,6 @@
 //! An HTTP/2 connection to a task, which requests share up to the task's stream limit.
 
+use std::error::Error as _;
 use std::io;
 use std::pin::Pin;
 use std::sync::{Arc, Weak};
@@ -79,4 +80,13 @@ impl Http2Connection {
             _count: Arc::clone(&self.streams),
         }
     }
+}
+
+/// Whether the task guarantees that it has not processed a request (RFC 9113, section 8.7). `h2` reports a GOAWAY frame
+/// only to the streams after the last one that the frame names.
+pub(crate) fn is_unprocessed(error: &hyper::Error) -> bool {
+    let cause = error.source().and_then(|it| it.downcast_ref::<h2::Error>());
+    cause.is_some_and(|it| {
+        it.is_remote() && (it.is_go_away() || it.reason() == Some(h2::Reason::REFUSED_STREAM))
+    })
 }

@@ -15,8 +15,8 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 
-use crate::http2_connection::{Http2Connection, Http2Stream};
-use crate::request_body::RequestBody;
+use crate::http2_connection::{Http2Connection, Http2Stream, is_unprocessed};
+use crate::request_body::{Recording, RequestBody};
 use crate::rewound::Rewound;
 use crate::table::Scheme;
 use crate::trust;
@@ -25,6 +25,8 @@ use crate::trust;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 /// A dead host is detected after this time, even while a request waits for its response.
 const DEAD_PEER_TIMEOUT: Duration = Duration::from_secs(30);
+/// For an HTTP/2 request that the task does not process, as when it closes a connection after many requests.
+const MAX_HTTP2_ATTEMPTS: u32 = 8;
 const MAX_IDLE_PER_UPSTREAM: usize = 256;
 const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 /// Node.js closes connections after five idle seconds. A request that is not idempotent does not use one that may be
@@ -90,7 +92,7 @@ impl PooledConnection {
 
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum SendError {
-    /// Nothing was sent: another task can have the request.
+    /// Nothing was processed: another task can have the request.
     #[error("connect to {address}")]
     Connect {
         address: SocketAddr,
@@ -186,34 +188,46 @@ impl Pool {
         request: Request<RequestBody>,
     ) -> Result<(Response<Incoming>, Option<PooledConnection>), SendError> {
         let address = to.address;
-        let mut stream = match self.free_stream(&to) {
-            Some(stream) => stream,
-            None => match Box::pin(self.connect_shared(to)).await {
-                Ok(stream) => stream,
-                Err(source) => {
-                    let request = Box::new(request);
-                    return Err(SendError::Connect {
-                        address,
-                        source,
-                        request,
-                    });
+        let (head, mut body) = request.into_parts();
+        let mut attempts = 0;
+        let source = loop {
+            let mut stream = match self.free_stream(&to) {
+                Some(stream) => stream,
+                None => match Box::pin(self.connect_shared(to.clone())).await {
+                    Ok(stream) => stream,
+                    Err(source) => break source,
+                },
+            };
+            let recording = Recording::of(body);
+            let request =
+                Request::from_parts(head.clone(), RequestBody::Recorded(recording.clone()));
+            let mut error = match stream.sender.try_send_request(request).await {
+                Ok(response) => {
+                    recording.stop();
+                    return Ok((response, Some(PooledConnection::Http2 { _stream: stream })));
                 }
-            },
+                Err(error) => error,
+            };
+            let (is_unsent, error) = (error.take_message().is_some(), error.into_error());
+            let Some(replayed) = recording
+                .replay()
+                .filter(|_| is_unsent || is_unprocessed(&error))
+            else {
+                let source = error.into();
+                return Err(SendError::Broken { address, source });
+            };
+            body = replayed;
+            attempts += 1;
+            if attempts == MAX_HTTP2_ATTEMPTS {
+                break io::Error::other(error);
+            }
         };
-        match stream.sender.try_send_request(request).await {
-            Ok(response) => Ok((response, Some(PooledConnection::Http2 { _stream: stream }))),
-            Err(mut error) => Err(match error.take_message() {
-                Some(unsent) => SendError::Connect {
-                    address,
-                    source: io::Error::other(error.into_error()),
-                    request: Box::new(unsent),
-                },
-                None => SendError::Broken {
-                    address,
-                    source: error.into_error().into(),
-                },
-            }),
-        }
+        let request = Box::new(Request::from_parts(head, body));
+        Err(SendError::Connect {
+            address,
+            source,
+            request,
+        })
     }
 
     fn free_stream(&self, to: &Upstream) -> Option<Http2Stream> {

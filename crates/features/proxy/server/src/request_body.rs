@@ -1,16 +1,20 @@
 //! The body of a request that is forwarded to a task.
 
 use std::pin::Pin;
+use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
 use bytes::Bytes;
 use http_body_util::{BodyExt as _, Limited};
 use hyper::body::{Body, Frame, Incoming, SizeHint};
+use parking_lot::Mutex;
 
 /// How much of an unused body is read, and for how long.
 const DRAIN_BYTES: usize = 1 << 20;
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
+/// A request can be sent again until this much of its body has been read.
+const MAX_RECORDED_BYTES: usize = 128 << 10;
 
 /// Reads the rest of an HTTP/2 body when it is dropped. Otherwise the stream is reset, and some clients lose the response.
 #[derive(Debug)]
@@ -46,6 +50,69 @@ pub(crate) enum RequestBody {
         left: u64,
     },
     Whole(Bytes),
+    Recorded(Recording),
+    /// What an earlier attempt has read, followed by the rest.
+    Replayed(Bytes, Box<Self>),
+}
+
+/// Shares a body with the attempt that sends it, and keeps what that attempt reads.
+#[derive(Debug, Clone)]
+pub(crate) struct Recording(Arc<Mutex<RecordingState>>);
+
+#[derive(Debug)]
+struct RecordingState {
+    /// None once the next attempt has it.
+    rest: Option<RequestBody>,
+    /// None if the body cannot be replayed.
+    read: Option<Vec<u8>>,
+}
+
+impl Recording {
+    pub fn of(body: RequestBody) -> Self {
+        let (rest, read) = (Some(body), Some(Vec::new()));
+        Self(Arc::new(Mutex::new(RecordingState { rest, read })))
+    }
+
+    /// Frees what was kept. The body is still sent.
+    pub fn stop(self) {
+        self.0.lock().read = None;
+    }
+
+    /// Takes the whole body back, unless too much of it, its trailers or an error were read.
+    pub fn replay(self) -> Option<RequestBody> {
+        let mut state = self.0.lock();
+        let read = state.read.take()?.into();
+        Some(RequestBody::Replayed(read, Box::new(state.rest.take()?)))
+    }
+
+    fn poll_frame(
+        &self,
+        context: &mut Context<'_>,
+    ) -> Poll<Option<Result<Frame<Bytes>, RequestBodyError>>> {
+        let RecordingState { rest, read } = &mut *self.0.lock();
+        let rest = rest.as_mut().ok_or(RequestBodyError::Replayed)?;
+        let Some(frame) = std::task::ready!(Pin::new(&mut *rest).poll_frame(context)) else {
+            // A body must not be polled after its end.
+            *rest = RequestBody::Whole(Bytes::new());
+            return Poll::Ready(None);
+        };
+        match (read.as_mut(), frame.as_ref().ok().and_then(Frame::data_ref)) {
+            (Some(read), Some(data)) if read.len() + data.len() <= MAX_RECORDED_BYTES => {
+                read.extend_from_slice(data)
+            }
+            _ => *read = None,
+        }
+        Poll::Ready(Some(frame))
+    }
+
+    fn inspect<T: Default>(&self, property: impl FnOnce(&RequestBody) -> T) -> T {
+        self.0
+            .lock()
+            .rest
+            .as_ref()
+            .map(property)
+            .unwrap_or_default()
+    }
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -54,6 +121,8 @@ pub(crate) enum RequestBodyError {
     Client(#[from] hyper::Error),
     #[error("the request is larger than allowed")]
     TooLarge,
+    #[error("the request was sent again")]
+    Replayed,
 }
 
 impl RequestBody {
@@ -93,7 +162,13 @@ impl Body for RequestBody {
                 Poll::Ready(Some(Ok(frame)))
             }
             Self::Whole(bytes) if bytes.is_empty() => Poll::Ready(None),
-            Self::Whole(bytes) => Poll::Ready(Some(Ok(Frame::data(std::mem::take(bytes))))),
+            Self::Recorded(recording) => recording.poll_frame(context),
+            Self::Replayed(read, rest) if read.is_empty() => {
+                Pin::new(&mut **rest).poll_frame(context)
+            }
+            Self::Whole(bytes) | Self::Replayed(bytes, _) => {
+                Poll::Ready(Some(Ok(Frame::data(std::mem::take(bytes)))))
+            }
         }
     }
 
@@ -101,6 +176,8 @@ impl Body for RequestBody {
         match self {
             Self::Client { body, .. } => body.body.as_ref().is_none_or(Body::is_end_stream),
             Self::Whole(bytes) => bytes.is_empty(),
+            Self::Recorded(recording) => recording.inspect(Body::is_end_stream),
+            Self::Replayed(read, rest) => read.is_empty() && rest.is_end_stream(),
         }
     }
 
@@ -110,6 +187,11 @@ impl Body for RequestBody {
                 body.body.as_ref().map(Body::size_hint).unwrap_or_default()
             }
             Self::Whole(bytes) => SizeHint::with_exact(bytes.len() as u64),
+            Self::Recorded(recording) => recording.inspect(Body::size_hint),
+            Self::Replayed(read, rest) => match rest.size_hint().exact() {
+                Some(rest) => SizeHint::with_exact(rest + read.len() as u64),
+                None => SizeHint::default(),
+            },
         }
     }
 }

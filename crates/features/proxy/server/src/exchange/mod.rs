@@ -270,7 +270,7 @@ async fn forward(
         RequestBody::Whole(bytes) if bytes.len() as u64 > context.max_body_bytes => {
             return plain(StatusCode::PAYLOAD_TOO_LARGE);
         }
-        RequestBody::Whole(_) => {}
+        RequestBody::Whole(_) | RequestBody::Recorded(_) | RequestBody::Replayed(..) => {}
     }
     // Without the header, hyper drops the chunked body of a GET.
     if parts.version == http::Version::HTTP_11

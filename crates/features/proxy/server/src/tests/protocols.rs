@@ -1,6 +1,7 @@
 //! Tests of HTTP/2, gRPC and WebSockets.
 
 use std::convert::Infallible;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use ::http::{HeaderMap, Request, Response, StatusCode};
 use bytes::Bytes;
@@ -118,6 +119,80 @@ async fn another_connection_is_opened_at_the_stream_limit_of_an_http_2_task() {
     let mut ports: Vec<_> = open.iter().map(|it| &it.headers()["peer-port"]).collect();
     ports.dedup();
     assert_eq!(ports.len(), 3, "{ports:?}");
+}
+
+/// Echoes each body, but resets the first stream of a connection after reading its body.
+async fn resetting_task(reason: h2::Reason) -> SocketAddr {
+    serve(move |stream| async move {
+        let mut connection = h2::server::handshake(stream).await.unwrap();
+        while let Some(Ok((request, mut respond))) = connection.accept().await {
+            tokio::spawn(async move {
+                let (mut body, mut content) = (request.into_body(), Vec::new());
+                while let Some(Ok(data)) = body.data().await {
+                    body.flow_control().release_capacity(data.len()).unwrap();
+                    content.extend(data);
+                }
+                if respond.stream_id().as_u32() == 1 {
+                    return respond.send_reset(reason);
+                }
+                let mut response = respond.send_response(Response::new(()), false).unwrap();
+                response.send_data(content.into(), true).unwrap();
+            });
+        }
+    })
+    .await
+}
+
+/// Answers the first stream with GOAWAY and this last stream id, and closes. Later connections lead to [`grpc`].
+async fn closing_task(last_stream: u8) -> SocketAddr {
+    let (next, is_first) = (grpc().await, Arc::new(AtomicBool::new(true)));
+    serve(move |mut stream| {
+        let is_first = is_first.swap(false, Ordering::Relaxed);
+        async move {
+            if !is_first {
+                let mut next = TcpStream::connect(next).await.unwrap();
+                let _ = tokio::io::copy_bidirectional(&mut stream, &mut next).await;
+                return;
+            }
+            let mut received = Vec::new();
+            // Then a part of the body has been sent.
+            while received.len() < 2000 {
+                received.push(stream.read_u8().await.unwrap());
+            }
+            let settings = [0, 0, 0, 4, 0, 0, 0, 0, 0];
+            let go_away = [0, 0, 8, 7, 0, 0, 0, 0, 0, 0, 0, 0, last_stream, 0, 0, 0, 0];
+            stream
+                .write_all(&[&settings[..], &go_away].concat())
+                .await
+                .unwrap();
+            stream.shutdown().await.unwrap();
+            let _ = stream.read_to_end(&mut received).await;
+        }
+    })
+    .await
+}
+
+#[tokio::test]
+async fn a_post_is_sent_again_only_if_it_is_unprocessed_and_its_body_is_complete() {
+    use h2::Reason;
+    let cases = [
+        (resetting_task(Reason::REFUSED_STREAM).await, 100_000, 200),
+        (resetting_task(Reason::REFUSED_STREAM).await, 200_000, 502),
+        (resetting_task(Reason::INTERNAL_ERROR).await, 10, 502),
+        (closing_task(0).await, 120_000, 200),
+        (closing_task(1).await, 3000, 502),
+    ];
+    for (task, bytes, status) in cases {
+        let proxy = TestProxy::open(&[task], |_, _| {}).await;
+        let content: Bytes = (0..251).cycle().take(bytes).collect();
+        let request =
+            Request::post(format!("http://{NAME}/say")).header("content-type", "application/grpc");
+        let request = request.body(Full::new(content.clone())).unwrap();
+        let response = client(&proxy).await.send_request(request).await.unwrap();
+        assert_eq!(response.status(), status, "{bytes}");
+        let answer = response.into_body().collect().await.unwrap().to_bytes();
+        assert_eq!(answer == content, status == 200, "{bytes}");
+    }
 }
 
 #[tokio::test]
