@@ -3,7 +3,7 @@
 //! A layer stays where it was made: `layers/<26 hex>/diff` is a link to it. Its archive is written on
 //! demand, by a push or a save.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
 
@@ -131,15 +131,11 @@ impl ImagePart {
 }
 
 impl Images {
-    /// Waits until no other build exports one of these images. Builds with the same result share one record, and each
-    /// must export it with its own annotations and attestations.
-    pub async fn lock_for_export(&self, ids: &[String]) -> Vec<OwnedMutexGuard<()>> {
-        let mut locks = Vec::new();
-        // Sorted and without duplicates, to prevent a deadlock.
-        for id in BTreeSet::from_iter(ids) {
-            locks.push(self.lock_of(&format!("export {id}")).lock_owned().await);
-        }
-        locks
+    /// Builds with the same result share one record. Under this lock, each stores its own annotations and attestations,
+    /// and pins that version for its export.
+    pub async fn lock_built(&self, built: &BuiltImage) -> OwnedMutexGuard<()> {
+        let key = format!("build {}", digest_of(&built.config));
+        self.lock_of(&key).lock_owned().await
     }
 
     /// Imports an image whose layers are in persistent directories: their owner says with

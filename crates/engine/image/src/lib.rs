@@ -84,7 +84,7 @@ pub use import::ImportOptions;
 pub use index::TagInfo;
 pub use index::{FirstManifest, LayerRecord, Record};
 pub use own_registry::{OWN_REGISTRY, OwnTags};
-pub use pins::{ImageHold, NameHold};
+pub use pins::{ImageHold, NameHold, PinnedImage};
 pub use plugin::{PLUGIN_ROOT, PluginImage};
 pub use progress::{Progress, ProgressMessage};
 pub use pull::{PullOptions, PulledImage};

@@ -24,7 +24,8 @@ impl Images {
     pub async fn packed(&self, id: &str) -> Result<Image, ImageError> {
         let turn = self.lock_of(id);
         let _turn = turn.lock().await;
-        let (image, _content) = self.pinned(id)?;
+        let pinned = self.pinned(id)?;
+        let image = pinned.image.clone();
         let record = &image.record;
         if !record.layers.iter().any(is_plain) {
             return Ok(image);

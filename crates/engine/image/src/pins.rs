@@ -1,8 +1,8 @@
 //! Protects images, and what operations under way need of them, from removal.
 
 use std::collections::BTreeMap;
-use std::sync::MutexGuard;
 use std::sync::atomic::Ordering;
+use std::sync::{Arc, MutexGuard};
 
 use super::ImageError;
 use super::find::find_any;
@@ -11,6 +11,7 @@ use super::index::Index;
 use super::store::Images;
 
 /// See [`Images::pin`].
+#[derive(Debug)]
 pub(super) struct ContentPins {
     images: Images,
     digests: Vec<String>,
@@ -66,7 +67,7 @@ impl Images {
 
     /// An image as it is now, with pins on its content. It stays readable if the image is removed, or if its manifest,
     /// layer blobs or attestations are replaced.
-    pub(super) fn pinned(&self, id: &str) -> Result<(Image, ContentPins), ImageError> {
+    pub fn pinned(&self, id: &str) -> Result<PinnedImage, ImageError> {
         let index = self.index();
         let image = Image::load(&index, &self.0.blobs, id)?;
         let record = &image.record;
@@ -75,7 +76,10 @@ impl Images {
         for layer in &record.layers {
             digests.extend([layer.diff_id.clone(), layer.blob.clone()]);
         }
-        Ok((image, self.pin(digests)))
+        Ok(PinnedImage {
+            image,
+            _pins: Arc::new(self.pin(digests)),
+        })
     }
 
     pub(super) fn pins(&self) -> MutexGuard<'_, BTreeMap<String, usize>> {
@@ -127,6 +131,13 @@ impl Images {
             .lock()
             .unwrap_or_else(|poisoned| poisoned.into_inner())
     }
+}
+
+/// See [`Images::pinned`].
+#[derive(Debug, Clone)]
+pub struct PinnedImage {
+    pub image: Image,
+    _pins: Arc<ContentPins>,
 }
 
 /// See [`Images::hold`].

@@ -8,7 +8,7 @@ use std::time::Instant;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use serde_json::json;
 use skep_objects::reference::Reference;
-use tokio::sync::Mutex;
+use tokio::sync::{Mutex, OwnedMutexGuard};
 use tracing::{Instrument as _, Span, debug, info_span};
 
 use super::blobs::digest_of;
@@ -17,7 +17,7 @@ use super::image::Image;
 use super::import::manifest_of;
 use super::index::{FirstManifest, LayerRecord, Record};
 use super::manifest::{INDEX_TYPES, MANIFEST_TYPES};
-use super::pins::ContentPins;
+use super::pins::{ContentPins, PinnedImage};
 use super::progress::short;
 use super::registry::{RegistryRoute, Session};
 use super::store::Images;
@@ -36,17 +36,6 @@ impl Images {
         auth: &RegistryAuth,
         progress: &Progress,
     ) -> Result<ImagePart, ImageError> {
-        let pushed = self.push_tagged(reference, auth, progress);
-        pushed.instrument(push_span(reference)).await
-    }
-
-    async fn push_tagged(
-        &self,
-        reference: &Reference,
-        auth: &RegistryAuth,
-        progress: &Progress,
-    ) -> Result<ImagePart, ImageError> {
-        let begun = Instant::now();
         let reference = reference.clone().or_latest();
         // Reported first, even if the image turns out to be missing: clients look for errors after it.
         progress.status(format!(
@@ -57,8 +46,33 @@ impl Images {
             Err(ImageError::NotFound(_)) => return Err(self.not_local(&reference)),
             result => result?,
         };
+        let pinned = self.pinned(image.id())?;
+        self.push_pinned(&reference, &pinned, auth, progress).await
+    }
+
+    /// Like [`Images::push`], for one version of an image, whatever the tag refers to by now.
+    pub async fn push_pinned(
+        &self,
+        reference: &Reference,
+        pinned: &PinnedImage,
+        auth: &RegistryAuth,
+        progress: &Progress,
+    ) -> Result<ImagePart, ImageError> {
+        let pushed = self.push_tagged(reference.clone().or_latest(), pinned, auth, progress);
+        pushed.instrument(push_span(reference)).await
+    }
+
+    async fn push_tagged(
+        &self,
+        reference: Reference,
+        pinned: &PinnedImage,
+        auth: &RegistryAuth,
+        progress: &Progress,
+    ) -> Result<ImagePart, ImageError> {
+        let begun = Instant::now();
         let session = self.session_to_push(&reference, auth).await?;
-        let (image, _pins) = self.push_content(&session, image.id(), progress).await?;
+        let _lock = self.lock_push(&reference, pinned.image.id()).await;
+        let (image, _pins) = self.push_content(&session, pinned, progress).await?;
         let pushed = match image.record.attestations.is_empty() {
             true => self.push_manifest(&session, &image).await?,
             false => {
@@ -78,6 +92,12 @@ impl Images {
         Ok(pushed)
     }
 
+    /// One push of an image to a repository at a time. Docker's registry can answer `digest invalid` to concurrent ones.
+    async fn lock_push(&self, reference: &Reference, id: &str) -> OwnedMutexGuard<()> {
+        let key = format!("push {} {id}", reference.canonical_name());
+        self.lock_of(&key).lock_owned().await
+    }
+
     async fn session_to_push(
         &self,
         reference: &Reference,
@@ -95,10 +115,10 @@ impl Images {
     async fn push_content(
         &self,
         session: &Session,
-        id: &str,
+        pinned: &PinnedImage,
         progress: &Progress,
     ) -> Result<(Image, ContentPins), ImageError> {
-        let (image, content) = self.pinned(id)?;
+        let image = pinned.image.clone();
         for layer in &image.record.layers {
             progress.step(&short(&layer.diff_id), "Preparing");
         }
@@ -118,7 +138,7 @@ impl Images {
         let config = image.record.config();
         self.push_blob(session, config, Vec::new(), String::new(), &quiet)
             .await?;
-        Ok((image, content.and(manifest)))
+        Ok((image, manifest))
     }
 
     /// Pushes an image, by its id, under a name that it need not have here; gives its digest.
@@ -132,27 +152,31 @@ impl Images {
         let reference = reference.clone().or_latest();
         let session = self.session_to_push(&reference, auth).await?;
         let push = async {
-            let (image, _pins) = self.push_content(&session, id, progress).await?;
+            let _lock = self.lock_push(&reference, id).await;
+            let pinned = self.pinned(id)?;
+            let (image, _pins) = self.push_content(&session, &pinned, progress).await?;
             self.push_manifest(&session, &image).await?;
             Ok(image.record.manifest)
         };
         push.instrument(push_span(&reference)).await
     }
 
-    /// Pushes images of several platforms, by their ids, as one.
+    /// Pushes images of several platforms as one.
     pub async fn push_index(
         &self,
         reference: &Reference,
-        ids: &[String],
+        all: &[PinnedImage],
         auth: &RegistryAuth,
         progress: &Progress,
     ) -> Result<ImagePart, ImageError> {
         let reference = reference.clone().or_latest();
         let session = self.session_to_push(&reference, auth).await?;
         let push = async {
+            let ids: String = all.iter().map(|it| it.image.id()).collect();
+            let _lock = self.lock_push(&reference, &ids).await;
             let mut images = Vec::new();
-            for id in ids {
-                images.push(self.push_content(&session, id, progress).await?);
+            for pinned in all {
+                images.push(self.push_content(&session, pinned, progress).await?);
             }
             let (images, _pins): (Vec<_>, Vec<_>) = images.into_iter().unzip();
             self.push_documents(&session, &images).await
@@ -268,9 +292,12 @@ impl Images {
             ..record.clone()
         };
         let mut index = self.index();
-        // The stored record may have other attestations by now.
-        let stored = index.records.get(image.id()).map(compressed);
-        index.put(stored.ok_or_else(|| ImageError::NotFound(image.id().to_owned()))?)?;
+        let stored = index.records.get(image.id()).cloned();
+        let stored = stored.ok_or_else(|| ImageError::NotFound(image.id().to_owned()))?;
+        // A later build may have replaced the manifest or the attestations. Its changes stay.
+        if stored.manifest == old.manifest {
+            index.put(compressed(&stored))?;
+        }
         drop(index);
         self.remove_blobs_of(old)?;
         let record = compressed(old);

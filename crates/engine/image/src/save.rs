@@ -12,6 +12,7 @@ use super::blobs::digest_of;
 use super::image::Image;
 use super::image_archive::{ImageArchive, NO_TIME, blob_name};
 use super::manifest::INDEX_TYPES;
+use super::pins::PinnedImage;
 use super::store::Images;
 use crate::pipe::{self, Reader};
 
@@ -30,8 +31,9 @@ impl Images {
         let mut wanted: Vec<(Image, Vec<Reference>)> = Vec::new();
         let mut pins = Vec::new();
         for (image, tags) in self.images_named(names)? {
-            let (image, content) = self.pinned(image.id())?;
-            pins.push(content);
+            let pinned = self.pinned(image.id())?;
+            let image = pinned.image.clone();
+            pins.push(pinned);
             match wanted
                 .iter_mut()
                 .find(|(known, _)| known.id() == image.id())
@@ -44,10 +46,14 @@ impl Images {
     }
 
     /// One image with names of its own, whatever it is called here. An incomplete archive ends with an error.
-    pub fn save_as(&self, id: &str, names: Vec<Reference>) -> Result<Reader, ImageError> {
-        let (images, (image, pins)) = (self.clone(), self.pinned(id)?);
+    pub fn save_as(
+        &self,
+        pinned: PinnedImage,
+        names: Vec<Reference>,
+    ) -> Result<Reader, ImageError> {
+        let (images, image) = (self.clone(), pinned.image.clone());
         let write = move |to| {
-            let _pins = pins;
+            let _pinned = pinned;
             images.write_images(&[(image, names)], to)
         };
         pipe::fill(write).map_err(|source| ImageError::Stream {
@@ -60,14 +66,12 @@ impl Images {
     /// with an error.
     pub fn save_index_as(
         &self,
-        ids: &[String],
+        pinned: Vec<PinnedImage>,
         names: Vec<Reference>,
     ) -> Result<Reader, ImageError> {
-        let all = ids.iter().map(|id| self.pinned(id));
-        let (all, pins): (Vec<_>, Vec<_>) = all.collect::<Result<_, _>>()?;
         let images = self.clone();
         let write = move |to| {
-            let _pins = pins;
+            let all: Vec<Image> = pinned.iter().map(|it| it.image.clone()).collect();
             images.write_index(&all, &names, to)
         };
         pipe::fill(write).map_err(|source| ImageError::Stream {

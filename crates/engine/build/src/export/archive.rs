@@ -1,9 +1,9 @@
 //! An image as an archive for the client: `--output type=docker` and `type=oci`.
 
-use skep_image::ImageHold;
+use skep_image::{ImageHold, PinnedImage};
 use tokio::io::AsyncWriteExt;
 
-use super::image::{StoredImages, attributes_of};
+use super::image::attributes_of;
 use super::{Attributes, Exporter, Output, OutputKind};
 use crate::BuildError;
 
@@ -20,27 +20,20 @@ impl Exporter<'_> {
         let report = self.build.reporter.internal("archive export", title);
         let images = self.build.engine.images();
         let sent = async {
-            let StoredImages { ids, holds, locks } = self.all_images(options, &report).await?;
+            let (mut pinned, holds) = self.all_images(options, &report).await?;
             let names = options.names.clone();
-            let is_plain = match &ids[..] {
-                [id] => images.by_id(id)?.record.attestations.is_empty(),
-                _ => false,
+            let (attributes, has_index) = match &pinned[..] {
+                [PinnedImage { image, .. }] => (
+                    attributes_of(image, &images.manifest_part(image)?, &names),
+                    !image.record.attestations.is_empty()
+                        && options.kind != OutputKind::DockerArchive,
+                ),
+                _ => (Attributes::new(), true),
             };
-            let mut archive = match &ids[..] {
-                [id] if is_plain || options.kind == OutputKind::DockerArchive => {
-                    images.save_as(id, names)?
-                }
-                ids => images.save_index_as(ids, names)?,
+            let mut archive = match has_index {
+                true => images.save_index_as(pinned, names)?,
+                false => images.save_as(pinned.remove(0), names)?,
             };
-            let attributes = match &ids[..] {
-                [id] => {
-                    let image = images.by_id(id)?;
-                    attributes_of(&image, &images.manifest_part(&image)?, &options.names)
-                }
-                _ => Attributes::new(),
-            };
-            // The archive's content is pinned, and a slow client must not block other builds.
-            drop(locks);
             let file = self.build.client.send_file(number).await;
             let mut file = file.map_err(BuildError::client("failed to send the archive"))?;
             let fail = BuildError::io("send", "the archive");

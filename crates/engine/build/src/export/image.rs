@@ -2,13 +2,12 @@
 
 use base64::Engine as _;
 use futures::future::try_join_all;
-use serde_json::{Value, json};
+use serde_json::json;
 use skep_image::{
-    BuiltImage, BuiltLayer, Image, ImageHold, ImagePart, Images, LayerHold, Progress, RegistryAuth,
-    digest_of,
+    BuiltImage, BuiltLayer, Image, ImageHold, ImagePart, Images, LayerHold, PinnedImage, Progress,
+    RegistryAuth,
 };
 use skep_objects::reference::Reference;
-use tokio::sync::OwnedMutexGuard;
 
 use super::config::config;
 use super::{Attributes, Exporter, Output, Target};
@@ -16,21 +15,6 @@ use crate::BuildError;
 use crate::attestations::is_same_origin;
 use crate::exec::{TreeLayer, blocking};
 use crate::report::StepReport;
-
-/// The images of one export, one for each platform.
-pub(super) struct StoredImages {
-    pub ids: Vec<String>,
-    pub holds: Vec<ImageHold>,
-    /// See [`Images::lock_for_export`].
-    pub locks: Vec<OwnedMutexGuard<()>>,
-}
-
-/// An image that is not in the store yet.
-struct PreparedImage {
-    built: BuiltImage,
-    statements: Option<Vec<Value>>,
-    _layers: Vec<Option<LayerHold>>,
-}
 
 impl Exporter<'_> {
     pub(super) async fn store(&self, options: &Output) -> Result<Attributes, BuildError> {
@@ -47,10 +31,11 @@ impl Exporter<'_> {
         options: &Output,
         report: &StepReport,
     ) -> Result<Attributes, BuildError> {
-        let stored = self.all_images(options, report).await?;
-        let [image] = &stored.holds[..] else {
-            return self.push_all(stored, options, report).await;
+        let [target] = &self.targets[..] else {
+            return self.push_all(options, report).await;
         };
+        let (pinned, _hold) = self.image(target, options, report).await?;
+        let image = &pinned.image;
         report.part(&format!("writing image {}", image.id()));
         let images = self.build.engine.images();
         for name in &options.names {
@@ -65,13 +50,12 @@ impl Exporter<'_> {
         if options.is_pushed {
             for name in &options.names {
                 let auth = self.credentials(name).await?;
-                pushed = Some(images.push(name, &auth, &Progress::none()).await?);
+                let quiet = Progress::none();
+                pushed = Some(images.push_pinned(name, &pinned, &auth, &quiet).await?);
                 report.part(&format!("pushing {name}"));
             }
         }
-        // A push may have packed the layers.
-        let image = images.by_id(image.id())?;
-        let mut attributes = attributes_of(&image, &images.manifest_part(&image)?, &options.names);
+        let mut attributes = attributes_of(image, &images.manifest_part(image)?, &options.names);
         match pushed {
             Some(pushed) => attributes.extend(descriptor_of(&pushed)),
             // Clients hand it to `docker run`: here an image goes by the digest of its configuration.
@@ -86,46 +70,38 @@ impl Exporter<'_> {
     /// Several platforms: this host's store has no name for that, a registry does.
     async fn push_all(
         &self,
-        stored: StoredImages,
         options: &Output,
         report: &StepReport,
     ) -> Result<Attributes, BuildError> {
+        let (pinned, holds) = self.all_images(options, report).await?;
         let images = self.build.engine.images();
         let mut attributes = Attributes::new();
         for name in &options.names {
             let auth = self.credentials(name).await?;
             let pushed = images
-                .push_index(name, &stored.ids, &auth, &Progress::none())
+                .push_index(name, &pinned, &auth, &Progress::none())
                 .await?;
             report.part(&format!("pushing {name}"));
             attributes.extend(descriptor_of(&pushed));
         }
         let names: Vec<String> = options.names.iter().map(Reference::to_string).collect();
         attributes.insert("image.name".to_owned(), names.join(","));
-        stored.holds.into_iter().try_for_each(ImageHold::discard)?;
+        drop(pinned);
+        holds.into_iter().try_for_each(ImageHold::discard)?;
         Ok(attributes)
     }
 
-    /// Stores an image for each platform, without names.
+    /// An image for each platform, without names.
     pub(super) async fn all_images(
         &self,
         options: &Output,
         report: &StepReport,
-    ) -> Result<StoredImages, BuildError> {
-        let (mut prepared, mut ids) = (Vec::new(), Vec::new());
+    ) -> Result<(Vec<PinnedImage>, Vec<ImageHold>), BuildError> {
+        let mut all = Vec::new();
         for target in &self.targets {
-            let image = self.prepare_image(target, options, report).await?;
-            ids.push(digest_of(&image.built.config));
-            prepared.push(image);
+            all.push(self.image(target, options, report).await?);
         }
-        let images = self.build.engine.images().clone();
-        let locks = images.lock_for_export(&ids).await;
-        blocking(move || {
-            let holds = prepared.into_iter().map(|image| image.store(&images));
-            let holds = holds.collect::<Result<_, _>>()?;
-            Ok(StoredImages { ids, holds, locks })
-        })
-        .await
+        Ok(all.into_iter().unzip())
     }
 
     async fn credentials(&self, name: &Reference) -> Result<RegistryAuth, BuildError> {
@@ -133,12 +109,13 @@ impl Exporter<'_> {
         auth.map_err(BuildError::client("failed to fetch credentials"))
     }
 
-    async fn prepare_image(
+    /// The image, without a name.
+    pub(super) async fn image(
         &self,
         target: &Target,
         options: &Output,
         report: &StepReport,
-    ) -> Result<PreparedImage, BuildError> {
+    ) -> Result<(PinnedImage, ImageHold), BuildError> {
         let epoch = self.build.options.epoch;
         let newest = epoch.filter(|_| options.rewrites_timestamps);
         let images = self.build.engine.images().clone();
@@ -155,26 +132,23 @@ impl Exporter<'_> {
             layers,
             annotations: options.annotations(&target.image.platform),
         };
-        Ok(PreparedImage {
-            built,
-            statements: self.statements(target, options).await?,
-            _layers: holds,
-        })
-    }
-}
-
-impl PreparedImage {
-    /// Blocks.
-    fn store(self, images: &Images) -> Result<ImageHold, BuildError> {
-        let image = images.keep_built(self.built)?;
-        if let Some(statements) = self.statements {
-            // An image from the cache keeps the statements of the build that made it, and so its digest.
-            let old = images.attestations(image.id()).unwrap_or_default();
-            if !is_same_origin(&old, &statements) {
-                images.attest(image.id(), &statements)?;
+        let statements = self.statements(target, options).await?;
+        let lock = images.lock_built(&built).await;
+        let image = blocking(move || {
+            let _lock = lock;
+            let image = images.keep_built(built)?;
+            if let Some(statements) = statements {
+                // An image from the cache keeps the statements of the build that made it, and so its digest.
+                let old = images.attestations(image.id()).unwrap_or_default();
+                if !is_same_origin(&old, &statements) {
+                    images.attest(image.id(), &statements)?;
+                }
             }
-        }
-        Ok(image)
+            Ok((images.pinned(image.id())?, image))
+        });
+        let image = image.await;
+        drop(holds);
+        image
     }
 }
 

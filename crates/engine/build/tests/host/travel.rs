@@ -202,6 +202,29 @@ async fn the_same_input_makes_the_same_bytes() {
     assert_eq!(first.attributes, build().await.attributes);
 }
 
+fn push_request(name: &str) -> BuildRequest {
+    let mut build_request = request(name, &[("attest:provenance", "mode=min")]);
+    let export = &mut build_request.exports[0].attributes;
+    export.insert("push".to_owned(), "true".to_owned());
+    build_request
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_stalled_push_does_not_block_another_build_of_the_same_image() {
+    let silent = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let name = format!("{}/image", silent.local_addr().unwrap());
+    let bench = Bench::new().await;
+    let files = [("Dockerfile", TWO)];
+    let other = async {
+        let _connection = silent.accept().await.unwrap();
+        bench.build("t", &files).await.result.unwrap();
+    };
+    tokio::select! {
+        pushed = bench.build_with(bench.client(&files), push_request(&name)) => panic!("{:?}", pushed.result),
+        () = other => assert_eq!(bench.image("t").id(), bench.image(&name).id()),
+    }
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn concurrent_builds_of_one_image_each_push_their_own_provenance() {
     let registry = Registry::start();
@@ -212,10 +235,7 @@ async fn concurrent_builds_of_one_image_each_push_their_own_provenance() {
     let clients = [(); 6].map(|()| bench.client(&[("Dockerfile", TWO)]));
     let builds = clients.into_iter().enumerate().map(|(tag, client)| {
         let name = format!("{}/image:{tag}", registry.name);
-        let mut build_request = request(&name, &[("attest:provenance", "mode=min")]);
-        let export = &mut build_request.exports[0].attributes;
-        export.insert("push".to_owned(), "true".to_owned());
-        bench.build_with(client, build_request)
+        bench.build_with(client, push_request(&name))
     });
     let built = futures::future::join_all(builds).await;
     let results: Vec<_> = built.into_iter().map(|it| it.result.unwrap()).collect();

@@ -127,7 +127,8 @@ async fn an_archive_is_complete_although_its_image_is_compressed_and_removed_mea
     // Larger than the pipe, so that the manifest is written later.
     let image = import(&images, &name("web"), &[("file", &noise(4 << 20))]);
     let ids = [image.id().to_owned()];
-    let mut reader = images.save_index_as(&ids, Vec::new()).unwrap();
+    let pinned = vec![images.pinned(image.id()).unwrap()];
+    let mut reader = images.save_index_as(pinned, Vec::new()).unwrap();
     images.packed(image.id()).await.unwrap();
     images.remove("web", false).unwrap();
     let (mut archive, quiet) = (Vec::new(), Progress::none());
