@@ -350,6 +350,8 @@ impl ProxyProcess {
         if let Some(mut control) = known {
             match control.send(&Command::Shutdown) {
                 Err(error) if is_timeout(&error) => kill(&socket),
+                // An idle process may exit before it has answered.
+                Err(ControlError::Send(error)) if error.kind() == io::ErrorKind::UnexpectedEof => {}
                 sent => drop(sent?),
             }
         }
