@@ -1,8 +1,8 @@
 //! Protects images, and what operations under way need of them, from removal.
 
 use std::collections::BTreeMap;
+use std::sync::MutexGuard;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, MutexGuard};
 
 use super::ImageError;
 use super::find::find_any;
@@ -78,7 +78,7 @@ impl Images {
         }
         Ok(PinnedImage {
             image,
-            _pins: Arc::new(self.pin(digests)),
+            _pins: self.pin(digests),
         })
     }
 
@@ -134,10 +134,10 @@ impl Images {
 }
 
 /// See [`Images::pinned`].
-#[derive(Debug, Clone)]
+#[derive(Debug)]
 pub struct PinnedImage {
     pub image: Image,
-    _pins: Arc<ContentPins>,
+    _pins: ContentPins,
 }
 
 /// See [`Images::hold`].
