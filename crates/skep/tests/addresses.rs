@@ -263,6 +263,8 @@ fn translated(lab: &Lab) {
     }
     let right = "ok: no interface has this node's address 198.51.100.1: it is translated (NAT), and packets arrive";
     assert_eq!(foreign(first), [right]);
+    nft(first, &["insert rule inet guard in tcp dport 7946 accept"]);
+    assert_firewall_warning(first, false);
     nft(
         second,
         &[
@@ -273,6 +275,13 @@ fn translated(lab: &Lab) {
     );
     let wrong = "problem: no interface has this node's address 198.51.100.1, and packets sent to it do not arrive";
     assert_eq!(foreign(first), [wrong]);
+    assert_firewall_warning(first, true);
+}
+
+fn assert_firewall_warning(host: &Host, is_expected: bool) {
+    let report = host.skep(&words("swarm doctor --format json")).stdout;
+    let warns = report.contains("a firewall blocks incoming traffic");
+    assert_eq!(warns, is_expected, "{report}");
 }
 
 #[test]

@@ -3,15 +3,16 @@
 ### a: firewalld lets the swarm's ports in
 ip link set eth1 up
 systemctl start firewalld
-says "--add-port=4789/udp --add-port=4790/udp" skep swarm init --advertise-addr 192.0.2.1
+says "source address=NODE_IP port port=4789" skep swarm init --advertise-addr 192.0.2.1
 tell TOKEN "$(skep swarm join-token -q worker)"
-firewall-cmd --add-port=2377/tcp --add-port=4789/udp --add-port=4790/udp
+firewall-cmd --add-port=2377/tcp --add-port=4790/udp
+firewall-cmd --add-rich-rule='rule family=ipv4 source address=192.0.2.2 port port=4789 protocol=udp accept'
 image web
 
 ### b: ufw lets them in
 ufw allow 22/tcp
 ufw --force enable
-says "ufw allow 4789:4790/udp" skep swarm join --token "$TOKEN" 192.0.2.1:2377
+says "ufw allow from NODE_IP to any port 4789" skep swarm join --token "$TOKEN" 192.0.2.1:2377
 image web
 
 ### a: the doctor tells which way is closed
@@ -21,7 +22,8 @@ eventually 60 says "2/2" skep service ls
 eventually 60 says "4790/udp" skep swarm doctor
 
 ### b: the ports are opened as it says
-ufw allow 4789:4790/udp
+ufw allow 4790/udp
+ufw allow from 192.0.2.1 to any port 4789 proto udp
 
 ### a: tasks reach each other
 skep run -d --name here --network sealed web

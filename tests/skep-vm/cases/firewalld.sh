@@ -44,8 +44,8 @@ sleep 2
 silent "cut" skep info
 
 ### a swarm says which ports to open
-says "4789/udp" skep swarm init --advertise-addr 198.51.100.1
-says "firewalld" skep swarm doctor
+says "With firewalld" skep swarm init --advertise-addr 198.51.100.1
+silent "a firewall blocks" skep swarm doctor
 skep service create --quiet --name mesh -p 8081:80 web
 eventually page_from client 198.51.100.1:8081 "[fd51::1]:8081"
 

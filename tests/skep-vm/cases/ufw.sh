@@ -20,8 +20,8 @@ eventually page_in web 198.51.100.9:80
 silent "cut" skep info
 
 ### a swarm says which ports to open
-says "4789/udp" skep swarm init --advertise-addr 198.51.100.1
-says "ufw" skep swarm doctor
+says "With ufw" skep swarm init --advertise-addr 198.51.100.1
+silent "a firewall blocks" skep swarm doctor
 skep service create --quiet --name mesh -p 8081:80 web
 eventually page_from client 198.51.100.1:8081 "[fd51::1]:8081"
 

@@ -6,7 +6,7 @@ use std::net::IpAddr;
 use skep_agent::IMAGE_PORT;
 use skep_objects::swarmkit::Peer;
 
-use super::finding::Finding;
+use super::finding::{Finding, Level};
 use super::host;
 use crate::address::host_addresses;
 
@@ -55,7 +55,8 @@ impl SwarmPorts {
         format!(
             "open these ports between all nodes: {managers} to managers, {open}/udp, {encrypted}/udp where \
              networks are encrypted, {IMAGE_PORT}/tcp for images, and {IMAGE_PORT}/udp where nodes run \
-             dockerd. `skep swarm doctor` tests the connections"
+             dockerd. Allow {open}/udp only from the other nodes' addresses, because its packets are not \
+             authenticated. `skep swarm doctor` on a manager tests the connections"
         )
     }
 
@@ -66,16 +67,24 @@ impl SwarmPorts {
         let [open, encrypted] = self.of_overlays();
         if is_firewalld {
             let tcp = ports.iter().map(|port| format!(" --add-port={port}/tcp"));
+            let family = match self.addr {
+                Some(IpAddr::V6(_)) => "ipv6",
+                Some(IpAddr::V4(_)) | None => "ipv4",
+            };
             return Some(format!(
-                "With firewalld: firewall-cmd --permanent{} --add-port={open}/udp \
-                 --add-port={encrypted}/udp && firewall-cmd --reload",
+                "With firewalld, for each other node: firewall-cmd --permanent{} --add-port={encrypted}/udp && \
+                 firewall-cmd --permanent --add-rich-rule='rule family={family} source address=NODE_IP \
+                 port port={open} protocol=udp accept' && firewall-cmd --reload",
                 tcp.collect::<String>()
             ));
         }
         let tcp = ports.iter().map(|port| format!("ufw allow {port}/tcp && "));
         is_ufw.then(|| {
             let tcp = tcp.collect::<String>();
-            format!("With ufw: {tcp}ufw allow {open}:{encrypted}/udp")
+            format!(
+                "With ufw, for each other node: {tcp}ufw allow {encrypted}/udp && \
+                 ufw allow from NODE_IP to any port {open} proto udp"
+            )
         })
     }
 
@@ -107,6 +116,11 @@ pub(super) fn examine(ports: &SwarmPorts) -> Option<Finding> {
     Some(Finding::warning("firewall", &host::name(), text, &advice))
 }
 
+/// Whether a finding is about a connection that a firewall may have blocked.
+pub(super) fn may_explain(finding: &Finding) -> bool {
+    finding.level != Level::Ok && matches!(finding.check, "path" | "ports")
+}
+
 fn ufw_is_on() -> bool {
     let settings = std::fs::read_to_string("/etc/ufw/ufw.conf").unwrap_or_default();
     settings.lines().any(|line| line.trim() == "ENABLED=yes")
@@ -117,14 +131,30 @@ mod tests {
     use super::*;
 
     #[test]
-    fn known_firewalls_have_their_commands() {
+    fn firewall_commands_open_vxlan_only_to_a_node() {
         let ports = SwarmPorts::default();
         assert_eq!(ports.commands(false, false), None);
-        let ufw = "With ufw: ufw allow 2377/tcp && ufw allow 7946/tcp && ufw allow 4789:4790/udp";
+        let ufw = "With ufw, for each other node: ufw allow 2377/tcp && ufw allow 7946/tcp && \
+                   ufw allow 4790/udp && ufw allow from NODE_IP to any port 4789 proto udp";
         assert_eq!(ports.commands(false, true).as_deref(), Some(ufw));
-        let firewalld = "With firewalld: firewall-cmd --permanent --add-port=2377/tcp \
-                         --add-port=7946/tcp --add-port=4789/udp --add-port=4790/udp && firewall-cmd --reload";
+        let firewalld = "With firewalld, for each other node: firewall-cmd --permanent --add-port=2377/tcp \
+                         --add-port=7946/tcp --add-port=4790/udp && firewall-cmd --permanent \
+                         --add-rich-rule='rule family=ipv4 source address=NODE_IP port port=4789 \
+                         protocol=udp accept' && firewall-cmd --reload";
         assert_eq!(ports.commands(true, false).as_deref(), Some(firewalld));
+        assert!(
+            ports
+                .advice()
+                .contains("4789/udp only from the other nodes")
+        );
+        let ports = SwarmPorts {
+            addr: "fd00::1".parse().ok(),
+            ..ports
+        };
+        assert_eq!(
+            ports.commands(true, false),
+            Some(firewalld.replace("ipv4", "ipv6"))
+        );
     }
 
     #[test]

@@ -132,14 +132,18 @@ impl SwarmNode {
             let host = |peer: &Peer| host_of(&peer.addr).map(|ip| (peer.addr.clone(), ip));
             targets.extend(node.remotes.iter().filter_map(host));
         }
-        found.extend(self.firewall().await);
         let warnings = self.inner.config.host.network_warnings().await.into_iter();
         found.extend(warnings.map(|text| host::network(&node.name, text)));
         if let Some(identity) = &node.identity {
             found.extend(ports(&node.remotes, identity).await);
         }
         targets.retain(|(_, ip)| *ip != node.addr);
+        // A ping does not test the swarm's ports.
+        let has_untested_ports = !targets.is_empty();
         found.extend(paths(targets).await);
+        if has_untested_ports || found.iter().any(firewall::may_explain) {
+            found.extend(self.firewall().await);
+        }
         found.sort_by_key(|finding| std::cmp::Reverse(finding.level));
         // A disk is judged both by its free bytes and by its share.
         let mut disks = BTreeSet::new();
@@ -342,7 +346,7 @@ fn path(name: &str, ip: IpAddr, answers: ping::Answers) -> Vec<Finding> {
             name,
             format!("{ip} does not answer ping"),
             "the host or the route to it is down, or a firewall drops ICMP; overlay networks need \
-             4789/udp (the swarm's data path port) in both directions between all nodes",
+             4789/udp (the swarm's data path port) in both directions between all nodes, and closed to other hosts",
         )];
     };
     let text = format!("{ip} answers in {:.1} ms", small.as_secs_f64() * 1e3);

@@ -14,7 +14,7 @@ use super::node_facts::{
 const MAX_LISTED_PATHS: usize = 12;
 
 const OPEN_PORT: &str = "a firewall or the network drops these packets: overlay networks between these nodes do \
-    not work. Open the port in both directions between all nodes";
+    not work. Open the port in both directions between all nodes, and only for their addresses";
 const RAISE_MTU: &str = "full-size overlay packets are lost on this path, so connections hang \
      once they carry data. Raise the MTU of the network between the hosts, or create networks with --opt \
      com.docker.network.driver.mtu=1400 or less";
