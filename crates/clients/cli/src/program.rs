@@ -38,8 +38,9 @@ pub(crate) fn set_name(program: &str) {
     let is_docker = program.rsplit('/').next() == Some(DOCKER);
     // It is called once in a process.
     let _ = NAME.set(if is_docker { DOCKER } else { SKEP });
-    // Docker's command line gives no such hint.
     if !is_docker {
+        skep_client::prefer_skep_over_ssh();
+        // Docker's command line gives no such hint.
         skep_client::set_start_hint(START_HINT);
     }
 }

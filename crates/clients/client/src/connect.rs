@@ -41,7 +41,7 @@ pub enum Endpoint {
         /// TLS, if it is spoken.
         tls: Option<TlsFiles>,
     },
-    /// Another host's `docker system dial-stdio`, through the program `ssh`.
+    /// Another host's `system dial-stdio`, through the program `ssh`.
     Ssh(String),
     /// Hosts with skep, through the program `ssh`.
     Servers(Servers),
@@ -171,7 +171,7 @@ impl Endpoint {
         let io: Box<dyn Io> = match self {
             Self::Inside(Dialer(dial)) => Box::new(dial()),
             Self::Servers(servers) => Box::new(servers.connect().await?),
-            Self::Ssh(host) => Box::new(crate::ssh_login::to_docker(host).await?),
+            Self::Ssh(host) => Box::new(crate::ssh_login::to_daemon(host).await?),
             Self::Unix(path) => Box::new(UnixStream::connect(path).await.map_err(refused)?),
             Self::Tcp { address, tls, .. } => {
                 let late = || std::io::Error::from(std::io::ErrorKind::TimedOut);

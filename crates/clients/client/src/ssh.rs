@@ -1,4 +1,4 @@
-//! A daemon on another host, reached as Docker reaches it: `ssh HOST docker system dial-stdio`.
+//! A daemon on another host, reached by running `system dial-stdio` there through `ssh`.
 
 use std::future::Future;
 use std::pin::Pin;
@@ -9,6 +9,7 @@ use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, ReadBuf};
 use tokio::process::{ChildStdin, ChildStdout, Command};
 
 use crate::error::CliError;
+use crate::ssh_command::remote_command;
 
 /// The number of bytes of the program's error output that are kept.
 const MAX_STDERR_BYTES: u64 = 64 << 10;
@@ -84,14 +85,10 @@ impl SshAddress {
         all
     }
 
-    /// The arguments of `ssh`, as Docker has them.
+    /// The arguments of `ssh`, with the remote command.
     pub(super) fn arguments(&self) -> Vec<String> {
         let mut all = self.destination();
-        all.push("docker".to_owned());
-        if let Some(socket) = &self.socket {
-            all.extend(["--host".to_owned(), format!("unix://{socket}")]);
-        }
-        all.extend(["system", "dial-stdio"].map(str::to_owned));
+        all.extend(remote_command(self.socket.as_deref()));
         all
     }
 }

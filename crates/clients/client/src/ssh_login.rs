@@ -58,8 +58,8 @@ pub(crate) async fn read_through(
     Ok(Some(output))
 }
 
-/// Connects by Docker's `dial-stdio`. A ping goes first, so that no request of the caller is sent twice.
-pub(crate) async fn to_docker(url: &str) -> Result<BufReader<Streams>, NoConnection> {
+/// Connects by `system dial-stdio`. A ping goes first, so that no request of the caller is sent twice.
+pub(crate) async fn to_daemon(url: &str) -> Result<BufReader<Streams>, NoConnection> {
     let mut arguments = SshAddress::parse(url)?.arguments();
     if lacks_keepalive(&arguments).await {
         arguments.insert(0, KEEPALIVE.to_owned());

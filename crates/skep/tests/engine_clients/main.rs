@@ -315,7 +315,8 @@ const SSH: &str = r#"#!/bin/sh
 while [ "$1" != -- ]; do echo "$1" >> "$0.args"; shift; done
 echo "$2" >> "$0.args"
 shift 2
-exec env -u DOCKER_CONTEXT DOCKER_HOST="$FAR_END" "$@"
+line=$(printf %s "$*" | sed "s|/run/skep/skep.sock|${FAR_END#unix://}|")
+exec env -u DOCKER_CONTEXT DOCKER_HOST="$FAR_END" sh -c "$line"
 "#;
 
 #[test]

@@ -52,6 +52,10 @@ pub fn a_plain_ssh_host_has_retries_and_a_keepalive(cluster: &Cluster) {
     let create = "echo a | DOCKER_API_VERSION=1.50 DROPPED_LOGINS=3 skep -H ssh://host2/run/skep/skep.sock config create once - >/dev/null
         skep config rm once";
     assert_eq!(run(create).ok(), "once");
+    // The server's `docker` would reach host1, by the inherited DOCKER_HOST.
+    let name = "skep -H ssh://host2 info --format {{.Name}}";
+    assert_eq!(run(name).ok(), "host2");
+    assert_has(&run("skep -H ssh://off ps").refused(), "off/skep.sock");
     for (interval, call) in [
         (0, "[ssh -oServerAliveInterval=10 "),
         (60, "[ssh -o ConnectTimeout=30 -T --"),
