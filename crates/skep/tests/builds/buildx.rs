@@ -132,7 +132,7 @@ fn a_dockerfile_is_asked_without_a_build() {
     let checked = ask("--check");
     let expected = "Check complete, 1 warning has been found!\n\n\
         WARNING: JSONArgsRecommended - https://docs.docker.com/go/dockerfile/rule/json-args-recommended/\n\
-        JSON arguments recommended for CMD to prevent unintended behavior related to OS signals\nDockerfile:8\n";
+        CMD in shell form may not receive signals; write it as a JSON array\nDockerfile:8\n";
     assert!(
         !checked.is_ok && checked.out.starts_with(expected),
         "{}",

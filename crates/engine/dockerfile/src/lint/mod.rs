@@ -32,7 +32,7 @@ impl Linter {
         self.check_casing(lines);
         for line in lines {
             if let Some(empty) = line.empty {
-                let text = "Empty continuation line".to_owned();
+                let text = "The instruction continues across a blank line".to_owned();
                 self.warn("NoEmptyContinuation", LineRange::at(empty), text);
             }
             let (word, arguments) = line.split();
@@ -44,7 +44,7 @@ impl Linter {
                 }
                 word @ ("ENV" | "LABEL") => self.check_pairs(line, word, arguments),
                 "MAINTAINER" => {
-                    let text = "Maintainer instruction is deprecated in favor of using label";
+                    let text = "MAINTAINER is obsolete; use a LABEL";
                     self.warn("MaintainerDeprecated", line.lines, text.to_owned());
                 }
                 _ => {}
@@ -73,9 +73,7 @@ impl Linter {
                 false => word == word.to_ascii_uppercase(),
             };
             if !fits {
-                let text = format!(
-                    "Command '{word}' should match the case of the command majority ({casing})"
-                );
+                let text = format!("Most instructions are {casing}, but '{word}' is not");
                 self.warn("ConsistentInstructionCasing", line.lines, text);
             }
         }
@@ -92,11 +90,11 @@ impl Linter {
         }
         self.check_comment(line, "FROM", name);
         if word.chars().all(char::is_uppercase) != from.chars().all(char::is_uppercase) {
-            let text = format!("'{word}' and '{from}' keywords' casing do not match");
+            let text = format!("Write '{word}' in the same case as '{from}'");
             self.warn("FromAsCasing", at, text);
         }
         if name != name.to_ascii_lowercase() {
-            let text = format!("Stage name '{name}' should be lowercase");
+            let text = format!("Write the stage name '{name}' in lower case");
             self.warn("StageNameCasing", at, text);
         }
     }
@@ -113,8 +111,7 @@ impl Linter {
             about.is_some_and(|about| about.starts_with(' ')) || text.starts_with("check=")
         };
         if is_meant && !line.comments.iter().any(|(_, text)| is_description(text)) {
-            let text =
-                format!("Comment for {word} should follow the format: `# {name} <description>`");
+            let text = format!("To describe this {word}, begin the comment with `# {name}`");
             self.warn("InvalidDefinitionDescription", line.lines, text);
         }
     }
@@ -122,9 +119,7 @@ impl Linter {
     fn check_pairs(&mut self, line: &Line, word: &str, arguments: &str) {
         let first = arguments.split_whitespace().next();
         if first.is_some_and(|first| !first.contains('=')) {
-            let text = format!(
-                "\"{word} key=value\" should be used instead of legacy \"{word} key value\" format"
-            );
+            let text = format!("{word} without = is obsolete; write NAME=VALUE");
             self.warn("LegacyKeyValueFormat", line.lines, text);
         }
     }
@@ -132,12 +127,11 @@ impl Linter {
     fn check_name(&mut self, stage: &Stage, before: &[Stage]) {
         let (name, at) = (&stage.name, stage.lines);
         if RESERVED_NAMES.contains(&name.as_str()) {
-            let text =
-                format!("Stage name should not use the same name as reserved stage {name:?}");
+            let text = format!("This stage has the reserved name {name:?}");
             self.warn("ReservedStageName", at, text);
         }
         if !name.is_empty() && before.iter().any(|other| other.name == *name) {
-            let text = format!("Duplicate stage name {name:?}, stage names should be unique");
+            let text = format!("An earlier stage is also named {name:?}");
             self.warn("DuplicateStageName", at, text);
         }
     }

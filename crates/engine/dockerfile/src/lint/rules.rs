@@ -1,4 +1,4 @@
-//! The rules of build checks, with BuildKit's names and descriptions, and which of them are switched on.
+//! The rules of build checks, with BuildKit's names, and which of them are switched on.
 
 use skep_objects::go_bool;
 
@@ -29,86 +29,82 @@ const fn experimental(name: &'static str, description: &'static str) -> Rule {
 const RULES: [Rule; 22] = [
     rule(
         "ConsistentInstructionCasing",
-        "All commands within the Dockerfile should use the same casing (either upper or lower)",
+        "Instructions mix upper and lower case",
     ),
     experimental(
         "CopyIgnoredFile",
-        "Attempting to Copy file that is excluded by .dockerignore",
+        "A source of COPY or ADD is left out of the context by .dockerignore",
     ),
-    rule("DuplicateStageName", "Stage names should be unique"),
+    rule("DuplicateStageName", "Two stages have the same name"),
     rule(
         "ExposeInvalidFormat",
-        "IP address and host-port mapping should not be used in EXPOSE instruction. This will become an \
-         error in a future release",
+        "EXPOSE takes container ports, without a host address or host port",
     ),
     rule(
         "ExposeProtoCasing",
-        "Protocol in EXPOSE instruction should be lowercase",
+        "EXPOSE has a protocol with capital letters",
     ),
-    rule(
-        "FromAsCasing",
-        "The 'as' keyword should match the case of the 'from' keyword",
-    ),
+    rule("FromAsCasing", "FROM and AS are written in different cases"),
     rule(
         "FromPlatformFlagConstDisallowed",
-        "FROM --platform flag should not use a constant value",
+        "A fixed platform in FROM prevents builds for other platforms",
     ),
     rule(
         "InvalidBaseImagePlatform",
-        "Base image platform does not match expected target platform",
+        "The base image is for another platform than the build",
     ),
     rule(
         "InvalidDefaultArgInFrom",
-        "Default value for global ARG results in an empty or invalid base image name",
+        "Without build arguments, FROM names no valid image",
     ),
     experimental(
         "InvalidDefinitionDescription",
-        "Comment for build stage or argument should follow the format: `# <arg/stage name> <description>`. \
-         If this is not intended to be a description comment, add an empty line or comment between the \
-         instruction and the comment.",
+        "A comment directly above FROM or ARG is its description, and begins with its name",
     ),
     rule(
         "JSONArgsRecommended",
-        "JSON arguments recommended for ENTRYPOINT/CMD to prevent unintended behavior related to OS signals",
+        "In shell form, the program of CMD or ENTRYPOINT may not receive signals",
     ),
     rule(
         "LegacyKeyValueFormat",
-        "Legacy key/value format with whitespace separator should not be used",
+        "ENV or LABEL has no = between a name and its value",
     ),
     rule(
         "MaintainerDeprecated",
-        "The MAINTAINER instruction is deprecated, use a label instead to define an image author",
+        "MAINTAINER is obsolete; the label org.opencontainers.image.authors replaces it",
     ),
     rule(
         "MultipleInstructionsDisallowed",
-        "Multiple instructions of the same type should not be used in the same stage",
+        "Only a stage's last CMD, ENTRYPOINT or HEALTHCHECK has an effect",
     ),
     rule(
         "NoEmptyContinuation",
-        "Empty continuation lines will become errors in a future release",
+        "An instruction continues across a blank line",
     ),
     rule(
         "RedundantTargetPlatform",
-        "Setting platform to predefined $TARGETPLATFORM in FROM is redundant as this is the default behavior",
+        "--platform=$TARGETPLATFORM has no effect in FROM",
     ),
     rule(
         "ReservedStageName",
-        "Reserved words should not be used as stage names",
+        "A stage has a name with a special meaning, such as scratch",
     ),
     rule(
         "SecretsUsedInArgOrEnv",
-        "Sensitive data should not be used in the ARG or ENV commands",
+        "A secret in ARG or ENV can be read from the image",
     ),
-    rule("StageNameCasing", "Stage names should be lowercase"),
-    rule("UndefinedArgInFrom", "FROM command must use declared ARGs"),
+    rule("StageNameCasing", "A stage's name has capital letters"),
+    rule(
+        "UndefinedArgInFrom",
+        "FROM uses a variable that no global ARG declares",
+    ),
     rule(
         "UndefinedVar",
-        "Variables should be defined before their use",
+        "A variable is used where no ARG or ENV has set it",
     ),
     rule(
         "WorkdirRelativePath",
-        "Relative workdir without an absolute workdir declared within the build can have unexpected results \
-         if the base image changes",
+        "A stage's first WORKDIR is relative, so it depends on the base image",
     ),
 ];
 

@@ -41,7 +41,7 @@ pub(super) fn ignored_copies(graph: &Graph, ignored: &[String]) -> Vec<LintWarni
                 };
                 let path = if path.is_empty() { "." } else { path };
                 let text =
-                    format!("Attempting to {word} file {path:?} that is excluded by .dockerignore");
+                    format!("{word} source {path:?} is left out of the context by .dockerignore");
                 found.push(LintWarning {
                     rule: "CopyIgnoredFile",
                     text,

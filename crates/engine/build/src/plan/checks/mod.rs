@@ -62,7 +62,7 @@ impl Compiler<'_> {
             let known = state.env.iter().filter_map(|pair| pair.split('=').next());
             let near = closest(&name, known);
             let near = near.map_or(String::new(), |near| format!(" (did you mean ${near}?)"));
-            let text = format!("Usage of undefined variable '${name}'{near}");
+            let text = format!("No ARG or ENV sets '${name}'{near}");
             self.warn("UndefinedVar", position.instruction, text);
         }
     }
@@ -96,9 +96,8 @@ impl Compiler<'_> {
     ) {
         let has_shell = !state.texts("Shell").is_empty();
         if matches!(command, ArgumentForm::Shell(line) if !line.is_empty()) && !has_shell {
-            let text = format!(
-                "JSON arguments recommended for {word} to prevent unintended behavior related to OS signals"
-            );
+            let text =
+                format!("{word} in shell form may not receive signals; write it as a JSON array");
             self.warn("JSONArgsRecommended", instruction, text);
         }
         self.check_single(state, instruction, word);
@@ -113,10 +112,7 @@ impl Compiler<'_> {
     ) {
         let lines = instruction.lines;
         if let Some(before) = state.checks.single.insert(word, lines) {
-            let text = format!(
-                "Multiple {word} instructions should not be used in the same stage because only the last \
-                 one will be used"
-            );
+            let text = format!("A later {word} in this stage overrides this one");
             self.warn_at("MultipleInstructionsDisallowed", before, text);
         }
     }
@@ -131,9 +127,8 @@ impl Compiler<'_> {
             let lower = name.to_ascii_lowercase();
             let has = |words: &[&str]| lower.split('_').any(|part| words.contains(&part));
             if has(&SECRETS) && !has(&NO_SECRETS) {
-                let text = format!(
-                    "Do not use ARG or ENV instructions for sensitive data ({word} {name:?})"
-                );
+                let text =
+                    format!("{word} {name:?} may leave a secret in the image; use a secret mount");
                 self.warn("SecretsUsedInArgOrEnv", instruction, text);
             }
         }
@@ -143,9 +138,7 @@ impl Compiler<'_> {
     pub fn check_workdir(&mut self, state: &mut StageState, path: &str, position: Position<'_>) {
         let had_one = std::mem::replace(&mut state.checks.has_workdir, true);
         if !had_one && !path.starts_with('/') {
-            let text = format!(
-                "Relative workdir {path:?} can have unexpected results if the base image changes"
-            );
+            let text = format!("WORKDIR {path:?} is relative, so it depends on the base image");
             self.warn("WorkdirRelativePath", position.instruction, text);
         }
     }
@@ -154,16 +147,13 @@ impl Compiler<'_> {
     pub fn check_port(&mut self, port: &str, position: Position<'_>) -> String {
         let (ports, protocol) = port.split_once('/').unwrap_or((port, ""));
         if protocol != protocol.to_ascii_lowercase() {
-            let text =
-                format!("Defined protocol '{port}' in EXPOSE instruction should be lowercase");
+            let text = format!("Write the protocol of '{port}' in lower case");
             self.warn("ExposeProtoCasing", position.instruction, text);
         }
         let Some((_, inside)) = ports.rsplit_once(':') else {
             return port.to_owned();
         };
-        let text = format!(
-            "EXPOSE instruction should not define an IP address or host-port mapping, found '{port}'"
-        );
+        let text = format!("EXPOSE takes only container ports, not '{port}'");
         self.warn("ExposeInvalidFormat", position.instruction, text);
         match protocol {
             "" => inside.to_owned(),
@@ -181,7 +171,7 @@ impl Compiler<'_> {
             let name = defaults.as_ref().and_then(expand);
             if name.is_some_and(|name| Reference::parse(&name.text).is_err()) {
                 let text = format!(
-                    "Default value for ARG {} results in empty or invalid base image name",
+                    "Without build arguments, {} names no valid image",
                     stage.base
                 );
                 self.warn_at("InvalidDefaultArgInFrom", stage.lines, text);
@@ -201,23 +191,21 @@ impl Compiler<'_> {
                     continue;
                 }
                 let near = near.map_or(String::new(), |near| format!(" (did you mean {near}?)"));
-                let text = format!("FROM argument '{name}' is not declared{near}");
+                let text = format!("No global ARG declares '{name}'{near}");
                 self.warn_at("UndefinedArgInFrom", lines, text);
             }
         }
         let platform = stage.platform.as_str();
         if matches!(platform, "$TARGETPLATFORM" | "${TARGETPLATFORM}") {
-            let text = format!(
-                "Setting platform to predefined {platform} in FROM is redundant as this is the default \
-                 behavior"
-            );
+            let text = format!("--platform={platform} has no effect in FROM");
             self.warn_at("RedundantTargetPlatform", lines, text);
         } else if let Ok(constant) = Platform::parse(platform)
             && !platform.contains('$')
             && !stage.name.contains(&constant.os)
             && !stage.name.contains(&constant.architecture)
         {
-            let text = format!("FROM --platform flag should not use constant value {platform:?}");
+            let text =
+                format!("This stage ignores the build's platform, and is always for {platform:?}");
             self.warn_at("FromPlatformFlagConstDisallowed", lines, text);
         }
     }
@@ -228,7 +216,7 @@ impl Compiler<'_> {
         let is_known = !image.config.os.is_empty() && !image.config.architecture.is_empty();
         if is_known && (&own.os, &own.architecture) != (&wanted.os, &wanted.architecture) {
             let text = format!(
-                "Base image {name} was pulled with platform {:?}, expected {:?} for current build",
+                "Image {name} is for {:?}, but the build is for {:?}",
                 own.to_string(),
                 wanted.to_string()
             );

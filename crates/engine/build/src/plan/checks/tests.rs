@@ -1,5 +1,5 @@
 //! What dockerd 28.5 finds in the same Dockerfiles by `docker build --check`, but for names of variables with
-//! `file` and `version`, which later ones let pass.
+//! `file` and `version`, which later ones let pass. The wording of the messages is skep's.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -69,26 +69,26 @@ fn names_of_images_and_platforms() {
     assert_eq!(
         found(text, "", &[("E", "busybox")]),
         [
-            "4 FromPlatformFlagConstDisallowed: FROM --platform flag should not use constant value \"linux/amd64\"",
-            "5 RedundantTargetPlatform: Setting platform to predefined $TARGETPLATFORM in FROM is redundant as this is the default behavior",
-            "7 InvalidDefaultArgInFrom: Default value for ARG busybox:$E results in empty or invalid base image name",
-            "8 InvalidDefaultArgInFrom: Default value for ARG $E results in empty or invalid base image name",
+            "4 FromPlatformFlagConstDisallowed: This stage ignores the build's platform, and is always for \"linux/amd64\"",
+            "5 RedundantTargetPlatform: --platform=$TARGETPLATFORM has no effect in FROM",
+            "7 InvalidDefaultArgInFrom: Without build arguments, busybox:$E names no valid image",
+            "8 InvalidDefaultArgInFrom: Without build arguments, $E names no valid image",
         ]
     );
     check(
         "FROM --platform=linux/arm64 busybox:test AS a\nFROM --platform=linux/arm64 busybox:test AS a-arm64\n\
          FROM busybox:test\nWORKDIR a\nWORKDIR /b\nWORKDIR c\nFROM a\nWORKDIR d\n",
         &[
-            "1 FromPlatformFlagConstDisallowed: FROM --platform flag should not use constant value \"linux/arm64\"",
-            "1 InvalidBaseImagePlatform: Base image busybox:test was pulled with platform \"linux/amd64\", expected \"linux/arm64\" for current build",
-            "2 InvalidBaseImagePlatform: Base image busybox:test was pulled with platform \"linux/amd64\", expected \"linux/arm64\" for current build",
-            "4 WorkdirRelativePath: Relative workdir \"a\" can have unexpected results if the base image changes",
-            "8 WorkdirRelativePath: Relative workdir \"d\" can have unexpected results if the base image changes",
+            "1 FromPlatformFlagConstDisallowed: This stage ignores the build's platform, and is always for \"linux/arm64\"",
+            "1 InvalidBaseImagePlatform: Image busybox:test is for \"linux/amd64\", but the build is for \"linux/arm64\"",
+            "2 InvalidBaseImagePlatform: Image busybox:test is for \"linux/amd64\", but the build is for \"linux/arm64\"",
+            "4 WorkdirRelativePath: WORKDIR \"a\" is relative, so it depends on the base image",
+            "8 WorkdirRelativePath: WORKDIR \"d\" is relative, so it depends on the base image",
         ],
     );
     check(
         "ARG A=x\nFROM busybox:x$B AS x\n",
-        &["2 UndefinedArgInFrom: FROM argument 'B' is not declared (did you mean A?)"],
+        &["2 UndefinedArgInFrom: No global ARG declares 'B' (did you mean A?)"],
     );
 }
 
@@ -98,20 +98,20 @@ fn instructions_of_which_one_counts_and_old_forms() {
         "FROM busybox:test\nENV a b\nLABEL c d\nENV x=1 \\\n\n  y=2\nCMD a\nCMD [\"b\"]\nENTRYPOINT x\n\
          HEALTHCHECK NONE\nHEALTHCHECK CMD x\nONBUILD CMD x\nSHELL [\"sh\"]\n",
         &[
-            "2 LegacyKeyValueFormat: \"ENV key=value\" should be used instead of legacy \"ENV key value\" format",
-            "3 LegacyKeyValueFormat: \"LABEL key=value\" should be used instead of legacy \"LABEL key value\" format",
-            "5 NoEmptyContinuation: Empty continuation line",
-            "7 JSONArgsRecommended: JSON arguments recommended for CMD to prevent unintended behavior related to OS signals",
-            "7 MultipleInstructionsDisallowed: Multiple CMD instructions should not be used in the same stage because only the last one will be used",
-            "9 JSONArgsRecommended: JSON arguments recommended for ENTRYPOINT to prevent unintended behavior related to OS signals",
-            "10 MultipleInstructionsDisallowed: Multiple HEALTHCHECK instructions should not be used in the same stage because only the last one will be used",
+            "2 LegacyKeyValueFormat: ENV without = is obsolete; write NAME=VALUE",
+            "3 LegacyKeyValueFormat: LABEL without = is obsolete; write NAME=VALUE",
+            "5 NoEmptyContinuation: The instruction continues across a blank line",
+            "7 JSONArgsRecommended: CMD in shell form may not receive signals; write it as a JSON array",
+            "7 MultipleInstructionsDisallowed: A later CMD in this stage overrides this one",
+            "9 JSONArgsRecommended: ENTRYPOINT in shell form may not receive signals; write it as a JSON array",
+            "10 MultipleInstructionsDisallowed: A later HEALTHCHECK in this stage overrides this one",
         ],
     );
     check(
         "FROM busybox:test\nmaintainer x\nSHELL [\"bash\", \"-c\"]\nCMD x\n",
         &[
-            "2 ConsistentInstructionCasing: Command 'maintainer' should match the case of the command majority (uppercase)",
-            "2 MaintainerDeprecated: Maintainer instruction is deprecated in favor of using label",
+            "2 ConsistentInstructionCasing: Most instructions are uppercase, but 'maintainer' is not",
+            "2 MaintainerDeprecated: MAINTAINER is obsolete; use a LABEL",
         ],
     );
 }
@@ -122,9 +122,9 @@ fn names_that_hold_secrets() {
         "FROM busybox:test\nENV KEY_X=1 MYKEY=1 PASSWD=2 AUTH-TOKEN=1 PUBLIC_KEY=1 A_KEY_FILE=1 AUTH_VERSION=2\n\
          ARG secret\n",
         &[
-            "2 SecretsUsedInArgOrEnv: Do not use ARG or ENV instructions for sensitive data (ENV \"KEY_X\")",
-            "2 SecretsUsedInArgOrEnv: Do not use ARG or ENV instructions for sensitive data (ENV \"PASSWD\")",
-            "3 SecretsUsedInArgOrEnv: Do not use ARG or ENV instructions for sensitive data (ARG \"secret\")",
+            "2 SecretsUsedInArgOrEnv: ENV \"KEY_X\" may leave a secret in the image; use a secret mount",
+            "2 SecretsUsedInArgOrEnv: ENV \"PASSWD\" may leave a secret in the image; use a secret mount",
+            "3 SecretsUsedInArgOrEnv: ARG \"secret\" may leave a secret in the image; use a secret mount",
         ],
     );
 }
@@ -134,12 +134,12 @@ fn names_of_stages() {
     check(
         "FROM scratch AS context\nFROM scratch AS Context\nFrom scratch as z\nrun x\n",
         &[
-            "1 ReservedStageName: Stage name should not use the same name as reserved stage \"context\"",
-            "2 StageNameCasing: Stage name 'Context' should be lowercase",
-            "2 ReservedStageName: Stage name should not use the same name as reserved stage \"context\"",
-            "2 DuplicateStageName: Duplicate stage name \"context\", stage names should be unique",
-            "3 ConsistentInstructionCasing: Command 'From' should match the case of the command majority (uppercase)",
-            "4 ConsistentInstructionCasing: Command 'run' should match the case of the command majority (uppercase)",
+            "1 ReservedStageName: This stage has the reserved name \"context\"",
+            "2 StageNameCasing: Write the stage name 'Context' in lower case",
+            "2 ReservedStageName: This stage has the reserved name \"context\"",
+            "2 DuplicateStageName: An earlier stage is also named \"context\"",
+            "3 ConsistentInstructionCasing: Most instructions are uppercase, but 'From' is not",
+            "4 ConsistentInstructionCasing: Most instructions are uppercase, but 'run' is not",
         ],
     );
 }
@@ -151,17 +151,17 @@ fn variables_that_nothing_sets() {
          ENV BC=1\nLABEL y=$BD\nWORKDIR $W\nCMD [\"$ZZ\"]\nCOPY <<a /$K\n$U\na\nHEALTHCHECK CMD $S\n\
          USER $T\nVOLUME /$V\n",
         &[
-            "3 UndefinedVar: Usage of undefined variable '$A'",
-            "3 UndefinedVar: Usage of undefined variable '$HOME'",
-            "5 UndefinedVar: Usage of undefined variable '$R' (did you mean $A?)",
-            "6 UndefinedVar: Usage of undefined variable '$APTH' (did you mean $PATH?)",
-            "8 UndefinedVar: Usage of undefined variable '$BD' (did you mean $B?)",
-            "9 UndefinedVar: Usage of undefined variable '$W' (did you mean $A?)",
-            "9 WorkdirRelativePath: Relative workdir \"\" can have unexpected results if the base image changes",
-            "11 UndefinedVar: Usage of undefined variable '$K' (did you mean $A?)",
-            "11 UndefinedVar: Usage of undefined variable '$U' (did you mean $A?)",
-            "15 UndefinedVar: Usage of undefined variable '$T' (did you mean $A?)",
-            "16 UndefinedVar: Usage of undefined variable '$V' (did you mean $A?)",
+            "3 UndefinedVar: No ARG or ENV sets '$A'",
+            "3 UndefinedVar: No ARG or ENV sets '$HOME'",
+            "5 UndefinedVar: No ARG or ENV sets '$R' (did you mean $A?)",
+            "6 UndefinedVar: No ARG or ENV sets '$APTH' (did you mean $PATH?)",
+            "8 UndefinedVar: No ARG or ENV sets '$BD' (did you mean $B?)",
+            "9 UndefinedVar: No ARG or ENV sets '$W' (did you mean $A?)",
+            "9 WorkdirRelativePath: WORKDIR \"\" is relative, so it depends on the base image",
+            "11 UndefinedVar: No ARG or ENV sets '$K' (did you mean $A?)",
+            "11 UndefinedVar: No ARG or ENV sets '$U' (did you mean $A?)",
+            "15 UndefinedVar: No ARG or ENV sets '$T' (did you mean $A?)",
+            "16 UndefinedVar: No ARG or ENV sets '$V' (did you mean $A?)",
         ],
     );
 }
@@ -171,8 +171,8 @@ fn ports_are_those_of_the_image() {
     check(
         "FROM scratch\nEXPOSE 80/TCP 127.0.0.1:80:90\n",
         &[
-            "2 ExposeInvalidFormat: EXPOSE instruction should not define an IP address or host-port mapping, found '127.0.0.1:80:90'",
-            "2 ExposeProtoCasing: Defined protocol '80/TCP' in EXPOSE instruction should be lowercase",
+            "2 ExposeInvalidFormat: EXPOSE takes only container ports, not '127.0.0.1:80:90'",
+            "2 ExposeProtoCasing: Write the protocol of '80/TCP' in lower case",
         ],
     );
 }
@@ -184,8 +184,8 @@ fn rules_that_must_be_asked_for() {
     assert_eq!(
         found(text, "*.log", &ALL),
         [
-            "2 CopyIgnoredFile: Attempting to Copy file \"a.log\" that is excluded by .dockerignore",
-            "3 CopyIgnoredFile: Attempting to Add file \"a.log\" that is excluded by .dockerignore",
+            "2 CopyIgnoredFile: Copy source \"a.log\" is left out of the context by .dockerignore",
+            "3 CopyIgnoredFile: Add source \"a.log\" is left out of the context by .dockerignore",
         ]
     );
     assert_eq!(found(text, "*.log\n!a.log", &ALL), [""; 0]);
@@ -194,8 +194,8 @@ fn rules_that_must_be_asked_for() {
     assert_eq!(
         found(text, "", &ALL),
         [
-            "2 InvalidDefinitionDescription: Comment for FROM should follow the format: `# x <description>`",
-            "4 InvalidDefinitionDescription: Comment for ARG should follow the format: `# B <description>`",
+            "2 InvalidDefinitionDescription: To describe this FROM, begin the comment with `# x`",
+            "4 InvalidDefinitionDescription: To describe this ARG, begin the comment with `# B`",
         ]
     );
 }
