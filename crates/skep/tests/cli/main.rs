@@ -8,6 +8,7 @@
 
 mod fake;
 mod own_name;
+mod own_words;
 mod plugins;
 mod reference;
 mod same;

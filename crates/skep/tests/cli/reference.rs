@@ -11,8 +11,6 @@ use serde::Deserialize;
 const PAGE: &str = "docs/manual/commands.md";
 /// Commands with a parser of their own, which `__manual` does not list.
 const OUTSIDE_THE_GRAMMAR: [&str; 3] = ["daemon", "oci", "playground"];
-/// The start of a long description that many commands share. The introduction explains it once.
-const FORMAT: &str = "Format output using a custom template";
 const INTRODUCTION: &str = "\
 # Command reference
 
@@ -26,16 +24,16 @@ table with chosen columns.
 
 /// One line of `skep __manual`, from which the man pages are generated too.
 #[derive(Deserialize)]
-struct Page {
-    name: String,
-    about: String,
+pub struct Page {
+    pub name: String,
+    pub about: String,
     usage: String,
-    text: String,
+    pub text: String,
     aliases: Vec<String>,
-    options: Vec<(String, String)>,
+    pub options: Vec<(String, String)>,
 }
 
-fn skep(args: &[&str]) -> String {
+pub fn skep(args: &[&str]) -> String {
     let output = Command::new(env!("CARGO_BIN_EXE_skep"))
         .args(args)
         .env_clear()
@@ -61,10 +59,7 @@ fn help(page: &Page) -> String {
     };
     text.push('\n');
     for (flag, about) in &page.options {
-        let about = match about.starts_with(FORMAT) {
-            true => FORMAT.to_owned(),
-            false => about.split_whitespace().collect::<Vec<_>>().join(" "),
-        };
+        let about = about.split_whitespace().collect::<Vec<_>>().join(" ");
         writeln!(text, "  {flag:width$}  {about}").unwrap();
     }
     text

@@ -110,6 +110,9 @@ fn normal(text: &str) -> String {
     .unwrap();
     let text = age.replace_all(text, "AGE");
     let text = moving.replace_all(&text, "$1");
+    // This error ends with the command's summary, which skep words differently.
+    let summary = regex::Regex::new(r"(Usage: +docker service scale .*\n\n).*replica.*").unwrap();
+    let text = summary.replace(&text, "${1}SUMMARY");
     let text = spaces.replace_all(&text, "  ");
     let lines: Vec<_> = text.lines().map(in_order).collect();
     lines.join("\n")

@@ -40,27 +40,24 @@ use crate::grammar::Command;
 
 /// Groups of commands, with the text that help has for them.
 pub(crate) const GROUPS: &[(&str, &str)] = &[
-    ("builder", "Manage builds"),
+    ("builder", "Clean up the build cache"),
     ("certificate", "Manage the reverse proxy's certificates"),
-    ("checkpoint", "Manage checkpoints"),
-    (
-        "completion",
-        "Generate the autocompletion script for a shell",
-    ),
-    ("config", "Manage Swarm configs"),
-    ("container", "Manage containers"),
-    ("context", "Manage contexts"),
+    ("checkpoint", "Save the state of running containers"),
+    ("completion", "Print the tab completion script for a shell"),
+    ("config", "Store configuration files for services"),
+    ("container", "Run and examine containers"),
+    ("context", "Switch between daemons"),
     ("debug", "Troubleshoot the daemon"),
-    ("image", "Manage images"),
-    ("network", "Manage networks"),
-    ("node", "Manage Swarm nodes"),
-    ("plugin", "Manage plugins"),
-    ("secret", "Manage Swarm secrets"),
-    ("service", "Manage Swarm services"),
-    ("stack", "Manage Swarm stacks"),
-    ("swarm", "Manage Swarm"),
-    ("system", "Manage Docker"),
-    ("volume", "Manage volumes"),
+    ("image", "Build, transfer and delete images"),
+    ("network", "Connect containers to each other"),
+    ("node", "Examine and change the swarm's nodes"),
+    ("plugin", "Extend the daemon with plugins"),
+    ("secret", "Store passwords and keys for services"),
+    ("service", "Run and update services on the swarm"),
+    ("stack", "Deploy groups of services from stack files"),
+    ("swarm", "Start, join and maintain a swarm"),
+    ("system", "Examine the daemon, and free disk space"),
+    ("volume", "Store and back up persistent data"),
 ];
 
 /// Commands that other crates have added.

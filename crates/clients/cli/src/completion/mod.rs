@@ -179,7 +179,7 @@ fn flags(path: &str, known: &[Flag], partial: &str) -> Answer {
     let mut lines = Vec::new();
     for flag in shown {
         let about = match flag.name {
-            "help" => "Print usage",
+            "help" => "Show this help",
             name => description(path, name).unwrap_or_default(),
         };
         lines.push((format!("--{}", flag.name), about.to_owned()));
@@ -201,17 +201,14 @@ async fn values(path: &str, flag: &Flag, partial: &str, context: Option<&Context
     objects::of_flag(path, flag.name, partial, context).await
 }
 
-/// `Service mode ("replicated", "global") (default "replicated")`: what is in the first parentheses.
+/// `Mode ("replicated", "global") (default "replicated")`: what is in the first parentheses.
 fn choices(about: &str) -> Vec<String> {
     let listed = about
         .split_once("(\"")
         .and_then(|(_, rest)| rest.split_once("\")"));
     match listed {
         Some((inner, _)) if inner.contains("\", \"") => {
-            let words = inner.split("\", \"");
-            words
-                .map(|word| word.trim_start_matches('|').to_owned())
-                .collect()
+            inner.split("\", \"").map(str::to_owned).collect()
         }
         _ => Vec::new(),
     }

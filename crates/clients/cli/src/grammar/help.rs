@@ -151,10 +151,9 @@ fn flag_column(flag: &Flag) -> String {
         .to_owned()
 }
 
-/// Puts line breaks and the program's name into a description.
+/// Puts line breaks into a description.
 fn expand_text(text: &str) -> String {
     text.replace("\\n", "\n")
-        .replace("docker context ", &format!("{} context ", program::name()))
 }
 
 fn description(path: &str, flag: &Flag) -> String {
@@ -220,11 +219,11 @@ mod tests {
 
     #[test]
     fn texts_are_wrapped_where_docker_wraps_them() {
-        let text = "Swap limit equal to memory plus swap: '-1' to enable unlimited swap";
+        let text = "A line ends at a space, and the last one may be a bit longer still.";
         assert_eq!(
             wrapped(text, 41, 79),
             format!(
-                "Swap limit equal to memory plus\n{0}swap: '-1' to enable unlimited swap",
+                "A line ends at a space, and the\n{0}last one may be a bit longer still.",
                 " ".repeat(41)
             )
         );

@@ -4,7 +4,7 @@
 //! A transcript is a text: a line `$ docker ps -a` is run by a shell against a daemon with canned
 //! answers; below it stand its standard output (`1 `), standard error (`2 `), exit code (`= `),
 //! requests (`> `, sorted) and their JSON bodies (`| `). The body of a create is shown as its
-//! difference from the first one of the file.
+//! difference from the first one of the file. `help.txt` has help pages without their descriptions, which are skep's own.
 //!
 //! Where skep's answer is meant to be another, a comment that begins with `# ours` says why; such an
 //! entry is not recorded.
@@ -18,6 +18,7 @@
 mod answers;
 mod body;
 mod canned;
+mod outline;
 mod play;
 
 macro_rules! transcripts {

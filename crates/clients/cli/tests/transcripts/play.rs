@@ -6,6 +6,7 @@ use std::process::{Command, Stdio};
 
 use super::body::{difference, lines};
 use super::canned::{CannedDaemon, RecordedRequest};
+use super::outline::outline;
 
 /// Plays one transcript; panics where something differs.
 pub fn check(name: &str) {
@@ -28,7 +29,8 @@ pub fn check(name: &str) {
             .lines()
             .take_while(|line| !line.starts_with("$ "))
             .fold(String::new(), |text, line| text + line + "\n");
-        let told = format!("{comments}$ {line}\n{}\n", stage.run(line, &mut base));
+        let result = stage.run(line, name == "help", &mut base);
+        let told = format!("{comments}$ {line}\n{result}\n");
         let is_ours = comments.contains("# ours");
         if recorder.is_some() && is_ours || accept && !is_ours {
             new.push_str(&case);
@@ -110,9 +112,9 @@ impl Stage {
     }
 
     /// What a line printed and asked for, as a transcript tells it.
-    fn run(&self, line: &str, base: &mut Option<Vec<String>>) -> String {
+    fn run(&self, line: &str, is_help: bool, base: &mut Option<Vec<String>>) -> String {
         let at = |name: &str| self.dir.path().join(name).display().to_string();
-        let output = Command::new("timeout")
+        let mut output = Command::new("timeout")
             .args(["20", "sh", "-c", line])
             .env_clear()
             .env(
@@ -127,6 +129,9 @@ impl Stage {
             .stdin(Stdio::null())
             .output()
             .unwrap();
+        if is_help {
+            output.stdout = outline(&String::from_utf8_lossy(&output.stdout)).into_bytes();
+        }
         let mut told = String::new();
         for (mark, bytes) in [("1", &output.stdout), ("2", &output.stderr)] {
             let text = String::from_utf8_lossy(bytes)

@@ -96,18 +96,18 @@ Commands:
   exec      Run another process in a container
   features  Show the features of this runtime
   kill      Send a signal to a container
-  list      List containers
+  list      Show the containers under --root
   pause     Suspend all processes of a container
   resume    Resume all processes of a container
   run       Create and start a container
   start     Start a created container
-  state     Show the state of a container
+  state     Print a container's state as JSON
 
 Options:
       --root string         Directory of the containers' states (default \"/run/skep/oci\")
       --log string          Log errors to this file as well as to standard error
       --log-format string   Format of that file (\"text\"|\"json\")
-  -v, --version             Print version information and quit
+  -v, --version             Show this program's version
 ";
 
 /// The argv role: `skep oci [OPTIONS] create|start|state|kill|delete|exec|run …`. `args` come after

@@ -8,7 +8,7 @@ pub const FLAGS: &[Flag] = &[
     applied(
         "add-runtime",
         List,
-        "Register an additional OCI compatible runtime",
+        "Another OCI runtime that containers may choose, as NAME=PATH",
     )
     .key("runtimes"),
     applied(
@@ -24,18 +24,22 @@ pub const FLAGS: &[Flag] = &[
     applied("backup-to", Value, "Default destination for volume backups"),
     applied("bip", Value, "Address and subnet of the default bridge"),
     applied("bridge", Value, "Name of the default bridge").short('b'),
-    applied("cgroup-parent", Value, "Parent cgroup of all containers"),
+    applied(
+        "cgroup-parent",
+        Value,
+        "Create the cgroups of containers under this one",
+    ),
     applied(
         "config-file",
         Value,
-        "Daemon configuration file (default \"/etc/skep/daemon.json\", or else Docker's)",
+        "JSON file with these settings (default \"/etc/skep/daemon.json\", or else Docker's)",
     ),
     applied(
         "data-root",
         Value,
-        "Root directory of persistent state (default \"/var/lib/skep\")",
+        "Where images, containers and volumes are stored (default \"/var/lib/skep\")",
     ),
-    applied("debug", Bool, "Enable debug mode").short('D'),
+    applied("debug", Bool, "Log at the debug level").short('D'),
     applied(
         "default-stop-timeout",
         Value,
@@ -44,36 +48,45 @@ pub const FLAGS: &[Flag] = &[
     applied(
         "default-address-pool",
         List,
-        "Default address pools for local networks",
+        "Range from which local networks get subnets, as base=CIDR,size=BITS",
     )
     .key("default-address-pools"),
     applied(
         "default-runtime",
         Value,
-        "Default OCI runtime for containers",
+        "Runtime of containers that choose none",
     ),
     applied(
         "default-shm-size",
         Value,
-        "Default shm size for containers (default 64MiB)",
+        "Capacity of /dev/shm, unless a container sets it (default 64MiB)",
     ),
-    applied("default-ulimit", List, "Default ulimits for containers").key("default-ulimits"),
-    applied("dns", List, "DNS server to use"),
-    applied("dns-opt", List, "DNS options to use").key("dns-opts"),
-    applied("dns-search", List, "DNS search domains to use"),
+    applied(
+        "default-ulimit",
+        List,
+        "Process resource limit, unless a container sets it, as NAME=SOFT[:HARD]",
+    )
+    .key("default-ulimits"),
+    applied("dns", List, "Name server for containers"),
+    applied("dns-opt", List, "Resolver option for containers").key("dns-opts"),
+    applied(
+        "dns-search",
+        List,
+        "Domain in which containers look up short names",
+    ),
     applied(
         "exec-root",
         Value,
-        "Root directory of execution state (default \"/run/skep\")",
+        "Where state that ends with a reboot is stored (default \"/run/skep\")",
     ),
     applied(
         "group",
         Value,
-        "Group of the unix socket (default \"docker\")",
+        "Group whose members may use the API socket (default \"docker\")",
     )
     .short('G'),
-    applied("help", Bool, "Print usage").short('h'),
-    applied("host", List, "Daemon socket(s) to listen on")
+    applied("help", Bool, "Show this help").short('h'),
+    applied("host", List, "Address to serve the API on")
         .short('H')
         .key("hosts"),
     applied(
@@ -82,11 +95,11 @@ pub const FLAGS: &[Flag] = &[
         "Registry to access without TLS verification",
     )
     .key("insecure-registries"),
-    applied("label", List, "Key=value labels of the daemon").key("labels"),
+    applied("label", List, "Engine label, as KEY=VALUE").key("labels"),
     applied(
         "log-driver",
         Value,
-        "Default driver for container logs (default \"json-file\")",
+        "Log driver of containers that choose none (default \"json-file\")",
     ),
     applied(
         "min-api-version",
@@ -104,8 +117,8 @@ pub const FLAGS: &[Flag] = &[
         "Logging level (\"debug\"|\"info\"|\"warn\"|\"error\"|\"fatal\")",
     )
     .short('l'),
-    applied("cdi-spec-dir", List, "CDI specification directories to use").key("cdi-spec-dirs"),
-    applied("log-opt", List, "Default log driver options for containers").key("log-opts"),
+    applied("cdi-spec-dir", List, "Where to look for CDI device files").key("cdi-spec-dirs"),
+    applied("log-opt", List, "Setting for --log-driver, as KEY=VALUE").key("log-opts"),
     applied(
         "dashboard",
         Value,
@@ -141,13 +154,13 @@ pub const FLAGS: &[Flag] = &[
     applied(
         "metrics-addr",
         Value,
-        "Address and port to serve the metrics on",
+        "Where Prometheus can scrape metrics, as IP:PORT",
     ),
     applied("mtu", Value, "MTU of the default bridge (default 1500)"),
     applied(
         "node-generic-resource",
         List,
-        "Advertise a user-defined resource",
+        "Custom resource that this node offers to tasks, as NAME=VALUE",
     )
     .key("node-generic-resources"),
     applied(
@@ -196,21 +209,25 @@ pub const FLAGS: &[Flag] = &[
     applied(
         "swarm-default-advertise-addr",
         Value,
-        "Default address or interface to advertise in a swarm",
+        "Value of --advertise-addr when swarm init or join has none",
     ),
     applied(
         "tls",
         Bool,
-        "Use TLS; implied by --tlsverify; --tls=false serves unencrypted TCP",
+        "Encrypt the API on TCP; --tls=false serves it unencrypted",
     ),
     applied(
         "tlscacert",
         Value,
-        "Trust certificates signed only by this CA",
+        "CA that must have issued the certificates of clients",
     ),
-    applied("tlscert", Value, "TLS certificate file"),
-    applied("tlskey", Value, "TLS key file"),
-    applied("tlsverify", Bool, "Use TLS and verify the client"),
+    applied("tlscert", Value, "The API's certificate"),
+    applied("tlskey", Value, "The key of that certificate"),
+    applied(
+        "tlsverify",
+        Bool,
+        "Encrypt the API on TCP, and require a client certificate",
+    ),
     applied(
         "service-extras",
         Value,
@@ -229,7 +246,7 @@ pub const FLAGS: &[Flag] = &[
     applied(
         "icc",
         Bool,
-        "Enable inter-container communication on the default bridge (default true)",
+        "Let containers on the default bridge reach each other (default true)",
     ),
     applied("init", Bool, "Run an init process in containers by default"),
     applied(
@@ -240,7 +257,7 @@ pub const FLAGS: &[Flag] = &[
     applied(
         "no-new-privileges",
         Bool,
-        "Set no-new-privileges for containers by default",
+        "Keep setuid programs in containers from gaining privileges",
     ),
     applied(
         "selinux-enabled",
@@ -260,10 +277,10 @@ pub const FLAGS: &[Flag] = &[
     applied(
         "userns-remap",
         Value,
-        "User and group for user namespaces: \"default\", user or user:group",
+        "Map container users to the subordinate IDs of \"default\", user or user:group",
     ),
-    applied("validate", Bool, "Validate the configuration and exit"),
-    applied("version", Bool, "Print version information and quit").short('v'),
+    applied("validate", Bool, "Only check the settings; do not start"),
+    applied("version", Bool, "Show this program's version").short('v'),
     applied(
         "userland-proxy",
         Bool,
@@ -272,7 +289,7 @@ pub const FLAGS: &[Flag] = &[
     applied(
         "allow-direct-routing",
         Bool,
-        "Allow direct access to published ports on container IP addresses",
+        "Let other hosts reach a published port at the container's own address",
     ),
     applied(
         "bip6",
@@ -298,7 +315,7 @@ pub const FLAGS: &[Flag] = &[
     applied(
         "exec-opt",
         List,
-        "Runtime execution options (native.cgroupdriver)",
+        "Cgroup driver, as native.cgroupdriver=NAME",
     )
     .key("exec-opts"),
     applied(
@@ -342,7 +359,7 @@ pub const FLAGS: &[Flag] = &[
     applied(
         "ip-masq",
         Bool,
-        "Enable IP masquerading on the default bridge (default true)",
+        "Apply source NAT to traffic that leaves the default bridge (default true)",
     ),
     applied(
         "ip6tables",
@@ -388,7 +405,7 @@ pub const FLAGS: &[Flag] = &[
     applied(
         "authorization-plugin",
         List,
-        "Authorization plugins to load",
+        "Plugin that must approve each API request",
     )
     .key("authorization-plugins"),
     applied("storage-driver", Value, "Storage driver (overlay2)").short('s'),

@@ -144,7 +144,7 @@ pub(super) async fn scale(context: &Context, matches: &Matches) -> Result<(), Cl
         let (name, count) = arg.split_once('=').ok_or_else(|| {
             let name = program::name();
             CliError::new(format!(
-                "invalid scale specifier '{arg}'.\nSee '{name} service scale --help'.\n\nUsage:  {name} service scale SERVICE=REPLICAS [SERVICE=REPLICAS...]\n\nScale one or multiple replicated services"
+                "invalid scale specifier '{arg}'.\nSee '{name} service scale --help'.\n\nUsage:  {name} service scale SERVICE=REPLICAS [SERVICE=REPLICAS...]\n\nSet how many replicas services have"
             ))
         })?;
         let count: u64 = count.parse().map_err(|_| {

@@ -17,7 +17,7 @@ pub(super) const COMMANDS: &[Command] = &[
         "service exec",
         &[],
         "[OPTIONS] SERVICE [COMMAND] [ARG...]",
-        "Execute a command in a running task of a service",
+        "Run another process inside a task of a service",
         Arity::AtLeast(1),
         "
 -e, --env list
@@ -36,7 +36,7 @@ pub(super) const COMMANDS: &[Command] = &[
         "service cp",
         &[],
         "[OPTIONS] SERVICE:SRC_PATH DEST_PATH|-\n\tdocker service cp [OPTIONS] SRC_PATH|- SERVICE:DEST_PATH",
-        "Copy files/folders between a task and the local filesystem",
+        "Copy files into or out of a task",
         Arity::Exactly(2),
         "-a, --archive\n-L, --follow-link\n--node string\n-q, --quiet\n--slot uint",
         |c, m| Box::pin(copy(c, m)),

@@ -27,7 +27,7 @@ pub(super) const COMMANDS: &[Command] = &[
         "stack deploy",
         &["stack up"],
         "[OPTIONS] STACK",
-        "Deploy a new stack or update an existing stack",
+        "Apply a stack file to the swarm",
         Arity::Exactly(1),
         "
 -c, --compose-file strings
@@ -48,7 +48,7 @@ pub(super) const COMMANDS: &[Command] = &[
         "stack config",
         &[],
         "[OPTIONS]",
-        "Outputs the final config file, after doing merges and interpolations",
+        "Print stack files merged, with variables expanded",
         Arity::None,
         "
 -c, --compose-file strings
@@ -62,7 +62,7 @@ pub(super) const COMMANDS: &[Command] = &[
         "stack ls",
         &["stack list"],
         "[OPTIONS]",
-        "List stacks",
+        "Show the deployed stacks",
         Arity::None,
         "--format string",
         |c, m| Box::pin(list::ls(c, m)),
@@ -71,7 +71,7 @@ pub(super) const COMMANDS: &[Command] = &[
         "stack ps",
         &[],
         "[OPTIONS] STACK",
-        "List the tasks in the stack",
+        "Show a stack's tasks",
         Arity::Exactly(1),
         "-f, --filter filter\n--format string\n--no-resolve\n--no-trunc\n-q, --quiet",
         |c, m| Box::pin(list::ps(c, m)),
@@ -80,7 +80,7 @@ pub(super) const COMMANDS: &[Command] = &[
         "stack services",
         &[],
         "[OPTIONS] STACK",
-        "List the services in the stack",
+        "Show a stack's services",
         Arity::Exactly(1),
         "-f, --filter filter\n--format string\n-q, --quiet",
         |c, m| Box::pin(list::services(c, m)),
@@ -89,7 +89,7 @@ pub(super) const COMMANDS: &[Command] = &[
         "stack rm",
         &["stack remove", "stack down"],
         "[OPTIONS] STACK [STACK...]",
-        "Remove one or more stacks",
+        "Delete stacks, and keep their volumes",
         Arity::AtLeast(1),
         "-d, --detach=true",
         |c, m| Box::pin(remove::run(c, m)),
