@@ -3,6 +3,7 @@
 //! A file with a version of Docker's format (`version: "3…"`) follows the rules of `docker stack
 //! deploy`. A file without one follows the Compose Specification. `--dialect` overrides this. The two
 //! differ in tables of keys, and in steps that only the specification has.
+//! Under the name `docker`, Docker's rules apply to every file that they accept.
 
 use std::collections::BTreeSet;
 

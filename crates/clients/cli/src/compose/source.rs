@@ -14,7 +14,7 @@ use crate::program;
 const MIN_FILE_COST: usize = 16 << 10;
 
 /// The content of a file, and its `!reset` and `!override` tags.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(super) struct Source {
     pub(super) file: Value,
     pub(super) tags: Vec<MergeTag>,

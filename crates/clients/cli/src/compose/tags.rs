@@ -4,7 +4,7 @@
 use serde_json::Value;
 
 /// A tagged value in a file.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(super) struct MergeTag {
     path: Vec<String>,
     resets: bool,

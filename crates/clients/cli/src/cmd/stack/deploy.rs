@@ -13,7 +13,7 @@ use super::{checked_name, digests, files, load_options, of_stack, prune, volumes
 use crate::cmd::label_warnings;
 use crate::cmd::objects::text;
 use crate::cmd::service::{Rollback, not_updated, wait};
-use crate::compose::{LoadOptions, Stack, convert, load};
+use crate::compose::{LoadOptions, Stack, convert, load_and};
 use crate::context::Context;
 use crate::error::CliError;
 use crate::grammar::Matches;
@@ -21,11 +21,12 @@ use crate::program;
 
 pub(super) async fn run(context: &Context, matches: &Matches) -> Result<(), CliError> {
     let name = checked_name(matches.arg(0))?;
-    let loaded = load(&LoadOptions {
+    let options = LoadOptions {
         stack: Some(name.to_owned()),
         builds: matches.flag("build"),
         ..load_options(matches)?
-    })?;
+    };
+    let (loaded, stack) = load_and(&options, |loaded| convert(loaded, name))?;
     let quiet = matches.flag("quiet");
     loaded
         .warnings
@@ -38,7 +39,7 @@ pub(super) async fn run(context: &Context, matches: &Matches) -> Result<(), CliE
             "Since --detach=false was not specified, tasks will be created in the background.\nIn a future release, --detach=false will become the default."
         );
     }
-    let stack = convert(&loaded, name)?;
+    let stack = stack?;
     manager_only(context).await?;
     external_networks(context, &stack).await?;
     for spec in &stack.services {

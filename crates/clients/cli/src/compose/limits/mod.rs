@@ -27,6 +27,11 @@ const VALUE_BYTES: usize = 64;
 pub(super) struct Budget(Arc<AtomicUsize>);
 
 impl Budget {
+    /// A separate count that starts at this one's.
+    pub(super) fn fork(&self) -> Self {
+        Self(Arc::new(AtomicUsize::new(self.0.load(Ordering::Relaxed))))
+    }
+
     pub(super) fn spend(&self, bytes: usize) -> Result<(), CliError> {
         let bytes = bytes + VALUE_BYTES;
         let spent = self.0.fetch_add(bytes, Ordering::Relaxed) + bytes;

@@ -1,6 +1,7 @@
 //! Refuses files that do not fit together, and services that cannot be deployed.
 
 use serde_json::{Map, Value};
+use skep_objects::reference::Reference;
 
 use super::LoadOptions;
 use crate::compose::convert::environment_map;
@@ -56,6 +57,23 @@ pub(super) fn check_same_version(sources: &[Source]) -> Result<(), CliError> {
         ))),
         _ => Ok(()),
     }
+}
+
+/// Refuses images that the daemon would refuse, such as `app:${TAG}` without a value.
+pub(super) fn check_image_references(file: &Value) -> Result<(), CliError> {
+    for (name, service) in file["services"].as_object().into_iter().flatten() {
+        let image = service["image"].as_str().unwrap_or_default();
+        let is_id = image
+            .trim_start_matches("sha256:")
+            .bytes()
+            .all(|it| it.is_ascii_hexdigit());
+        if !is_id && Reference::parse(image).is_err() {
+            return Err(CliError::new(format!(
+                "invalid image reference for service {name}: {image:?}"
+            )));
+        }
+    }
+    Ok(())
 }
 
 fn check_images(services: &Map<String, Value>) -> Result<(), CliError> {

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use serde_json::{Map, Value, json};
 
-use self::checks::{check_same_version, check_services};
+use self::checks::{check_image_references, check_same_version, check_services};
 use super::builds::{self, Build};
 use super::dialect::Dialect;
 use super::dotenv::Variables;
@@ -31,6 +31,8 @@ pub(crate) struct LoadOptions {
     pub text: Option<String>,
     /// `None` if the files decide.
     pub dialect: Option<Dialect>,
+    /// Without a `dialect`, Docker's rules apply to all files that they accept.
+    pub prefers_docker: bool,
     /// The name of the stack, if it is known.
     pub stack: Option<String>,
     /// Leaves `$VARIABLES` as they are.
@@ -60,6 +62,15 @@ pub(crate) struct StackFile {
 }
 
 pub(crate) fn load(options: &LoadOptions) -> Result<StackFile, CliError> {
+    load_and(options, |_| Ok(())).map(|(loaded, _)| loaded)
+}
+
+/// Loads and converts. A dialect accepts a file only if `convert` does too. Its result is returned separately,
+/// so that warnings can be printed before its error.
+pub(crate) fn load_and<T>(
+    options: &LoadOptions,
+    convert: impl Fn(&StackFile) -> Result<T, CliError>,
+) -> Result<(StackFile, Result<T, CliError>), CliError> {
     let dir = directory(options)?;
     let budget = Budget::default();
     let mut sources = Vec::new();
@@ -71,7 +82,47 @@ pub(crate) fn load(options: &LoadOptions) -> Result<StackFile, CliError> {
     for name in &options.files {
         sources.push(read(name, &budget)?);
     }
+    let attempt = |dialect: Dialect, sources: Vec<Source>| {
+        load_as(dialect, sources, options, dir.clone(), budget.fork()).map(|loaded| {
+            let converted = convert(&loaded);
+            (loaded, converted)
+        })
+    };
     let dialect = options.dialect.unwrap_or_else(|| dialect_of(&sources));
+    let has_compose_flags = !options.profiles.is_empty() || !options.env_files.is_empty();
+    if !options.prefers_docker || options.dialect.is_some() || has_compose_flags {
+        return attempt(dialect, sources);
+    }
+    let docker = Dialect::Docker { exact: true };
+    if dialect != Dialect::Compose {
+        return attempt(docker, sources);
+    }
+    let refusal = match attempt(docker, sources.clone()) {
+        Ok((loaded, Ok(converted))) => match check_image_references(&loaded.file) {
+            Err(error) if !options.is_shown => error,
+            Ok(()) | Err(_) => return Ok((loaded, Ok(converted))),
+        },
+        Ok((_, Err(error))) | Err(error) => error,
+    };
+    let (mut loaded, converted) = attempt(Dialect::Compose, sources)?;
+    // A hint in parentheses would advise what has just been done.
+    let reason = refusal.message.split("\n(").next().unwrap_or_default();
+    loaded.warnings.push(format!(
+        "WARNING: using the Compose Specification, which reads .env and env_file differently, because \
+         Docker's format rejects the file: {reason}"
+    ));
+    Ok((loaded, converted))
+}
+
+fn load_as(
+    dialect: Dialect,
+    sources: Vec<Source>,
+    options: &LoadOptions,
+    dir: PathBuf,
+    budget: Budget,
+) -> Result<StackFile, CliError> {
+    // Only `--dialect docker` drops skep's warnings, and keeps the bridge networks that no swarm accepts.
+    let is_strict = options.dialect == Some(Dialect::Docker { exact: true });
     if let Dialect::Docker { .. } = dialect {
         check_same_version(&sources)?;
     }
@@ -89,7 +140,7 @@ pub(crate) fn load(options: &LoadOptions) -> Result<StackFile, CliError> {
         .filter(|_| dialect == Dialect::Compose)
         .map(|name| format!("The {name:?} variable is not set. Defaulting to a blank string."))
         .collect();
-    if dialect != (Dialect::Docker { exact: true }) {
+    if !is_strict {
         let ignored_mistakes = variables.ignored_mistakes();
         warnings.extend(
             ignored_mistakes
@@ -119,7 +170,7 @@ pub(crate) fn load(options: &LoadOptions) -> Result<StackFile, CliError> {
         long_forms::add_predefined_networks(&mut file);
     }
     if !options.is_shown {
-        if dialect != (Dialect::Docker { exact: true }) {
+        if !is_strict {
             warnings.extend(ignored_keys::replace_bridges(&mut file));
         }
         warnings.extend(dialect.remove_ignored_keys(&mut file));

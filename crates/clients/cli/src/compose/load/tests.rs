@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::{Dialect, LoadOptions, load};
+use super::{Dialect, LoadOptions, load, load_and};
 use crate::compose::convert;
 
 /// A directory with files, of which `compose.yml` is loaded for a stack `shop`.
@@ -20,8 +20,9 @@ fn loaded(
         stack: Some("shop".to_owned()),
         ..options
     };
-    let loaded = load(&options).map_err(|error| error.message)?;
-    let stack = convert(&loaded, "shop").map_err(|error| error.message)?;
+    let (loaded, stack) =
+        load_and(&options, |it| convert(it, "shop")).map_err(|error| error.message)?;
+    let stack = stack.map_err(|error| error.message)?;
     let all = stack.services.into_iter().chain(stack.networks);
     Ok((all.collect(), loaded.warnings))
 }
@@ -195,4 +196,66 @@ fn a_map_in_a_list_of_variables_is_refused() {
         refusal,
         "services.a.environment.0 must be a string: KEY=VALUE"
     );
+}
+
+fn as_docker() -> LoadOptions {
+    LoadOptions {
+        prefers_docker: true,
+        ..LoadOptions::default()
+    }
+}
+
+#[test]
+fn the_name_docker_selects_docker_s_rules() {
+    let services = "services: {a: {image: 'x:${SKEP_T_TAG:-latest}', env_file: vars, restart: 'no', \
+                    privileged: true, volumes: ['/data:/data']}}";
+    for version in ["", "version: '3.8'\n"] {
+        let file = format!("{version}{services}");
+        let vars = ("vars", "C=red #1\nPW=pa$word9\nQ=\"quoted\"\n");
+        let files = [
+            (".env", "SKEP_T_TAG=1"),
+            vars,
+            ("compose.yml", file.as_str()),
+        ];
+        let with_flag = |dialect| {
+            let options = LoadOptions {
+                dialect: Some(dialect),
+                ..as_docker()
+            };
+            loaded(&files, options).unwrap().0
+        };
+        let (all, _) = loaded(&files, as_docker()).unwrap();
+        let container = &all[0]["TaskTemplate"]["ContainerSpec"];
+        assert_eq!(container["Image"], "x:latest");
+        assert_eq!(
+            container["Env"],
+            json!(["C=red #1", "PW=pa$word9", "Q=\"quoted\""])
+        );
+        assert_eq!(all, with_flag(Dialect::Docker { exact: true }));
+        assert_ne!(all, with_flag(Dialect::Compose));
+    }
+}
+
+#[test]
+fn files_that_docker_refuses_are_accepted_under_its_name() {
+    let compose = "using the Compose Specification";
+    for (file, warning) in [
+        ("{name: n, services: {a: {image: x}}}", compose),
+        ("services: {a: {image: x, mem_limit: 64m}}", compose),
+        ("services: {a: {image: 'x:${SKEP_T_V}'}}", compose),
+        ("services: {a: {image: 'x:${SKEP_T_V:?}'}}", compose),
+        (
+            "{services: {a: {image: x, networks: ['n${SKEP_T_V}']}}, networks: {n1: {}}}",
+            compose,
+        ),
+        (
+            "{services: {a: {image: x}}, networks: {default: {driver: bridge}}}",
+            "is an overlay network",
+        ),
+    ] {
+        let files = [(".env", "SKEP_T_V=1"), ("compose.yml", file)];
+        let (all, warnings) = loaded(&files, as_docker()).unwrap();
+        assert_eq!(all, loaded(&files, LoadOptions::default()).unwrap().0);
+        assert!(warnings.concat().contains(warning), "{file}: {warnings:?}");
+    }
 }
