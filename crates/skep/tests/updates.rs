@@ -94,8 +94,7 @@ fn answers(site: &Site, shape: &Shape, after: &str) {
 
 #[test]
 fn a_published_service_answers_whatever_is_updated() {
-    let seed = number("SKEP_SEED").unwrap_or_else(rand::random);
-    eprintln!("SKEP_SEED={seed} replays this");
+    let seed = skep_testkit::seed();
     let mut random = StdRng::seed_from_u64(seed);
     let site = Cluster::standard();
     let site = site.with_nginx(env!("CARGO_BIN_EXE_skep")).unwrap();

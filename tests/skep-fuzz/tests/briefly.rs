@@ -8,11 +8,7 @@ const TIME_LIMIT: Duration = Duration::from_secs(3);
 
 fn briefly(name: &str) {
     let target = skep_fuzz::find(name).expect("a target of this name");
-    let given = std::env::var("SKEP_SEED")
-        .ok()
-        .and_then(|seed| seed.parse().ok());
-    let seed = given.unwrap_or_else(|| u64::from(std::process::id()));
-    eprintln!("SKEP_SEED={seed} replays this");
+    let seed = skep_testkit::seed();
     let outcome = skep_fuzz::drive(&target, seed, MAX_INPUTS, TIME_LIMIT);
     let count = outcome.inputs;
     assert!(count > 10, "only {count} inputs");

@@ -11,6 +11,7 @@ pub mod images;
 mod load;
 pub mod own_disk;
 mod registry;
+mod seed;
 mod site;
 pub mod ssh;
 mod wait;
@@ -21,6 +22,7 @@ pub use directory::EngineDirectory;
 pub use dockerd::{DockerdHost, dockerd, newest_dockerd, start_dockerd_beside};
 pub use load::{Failure, Load};
 pub use registry::Registry;
+pub use seed::seed;
 pub use site::{Site, TestCluster};
 pub use skep_lab::{
     Answer, Cluster, ClusterBuilder, HeldLocation, Host, Lab, LabLocation, LabSpec, Output, ask_in,

@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 
 use futures::StreamExt;
-use rand::Rng;
+use rand::rngs::StdRng;
+use rand::{Rng, SeedableRng};
 use skep_engine::{LogOptions, Phase};
 use skep_objects::api::container::{HostConfig, LogConfig};
 
@@ -59,6 +60,7 @@ async fn the_last_lines_are_whole_beside_rotations() {
         "seq 1 600; sleep 0.05; seq 601 1200",
         "i=0; while [ $i -lt 1500 ]; do i=$((i+1)); echo $i; done",
     ];
+    let mut random = StdRng::seed_from_u64(skep_testkit::seed());
     for script in scripts {
         for compress in ["false", "true"] {
             let rotated = [
@@ -69,7 +71,7 @@ async fn the_last_lines_are_whole_beside_rotations() {
             let id = bench.start("", script, logged(&rotated)).await;
             let status = bench.engine.watch_container(&id).unwrap();
             while status.borrow().phase == Phase::Running {
-                let tail = rand::rng().random_range(1..100);
+                let tail = random.random_range(1..100);
                 let what = format!("{script}, compress={compress}, tail {tail}");
                 check(&numbers(&bench, &id, Some(tail), false).await, tail, &what);
             }

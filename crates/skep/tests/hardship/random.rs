@@ -4,19 +4,6 @@
 #[derive(Debug, Clone)]
 pub struct Random(u64);
 
-/// The seed of this run.
-pub fn seed() -> u64 {
-    let given = std::env::var("SKEP_SEED")
-        .ok()
-        .and_then(|seed| seed.parse().ok());
-    let seed = given.unwrap_or_else(|| {
-        let now = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH);
-        u64::try_from(now.unwrap().as_nanos() % 1_000_000_007).unwrap()
-    });
-    eprintln!("SKEP_SEED={seed} replays this");
-    seed
-}
-
 impl Random {
     pub fn new(seed: u64) -> Self {
         Self(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1)

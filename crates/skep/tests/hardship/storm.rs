@@ -10,7 +10,7 @@ use std::time::Duration;
 use serde_json::{Value, json};
 use skep_testkit::{Host, eventually, images, request, upload};
 
-use crate::random::{Random, seed};
+use crate::random::Random;
 use crate::{IMAGE, ask, files, one_host, rules, run};
 
 const ROUNDS: u64 = 6;
@@ -19,7 +19,7 @@ const CLIENTS: u64 = 4;
 #[test]
 fn a_storm_of_operations_and_crashes_leaves_a_true_state_and_no_trace() {
     let mut lab = one_host();
-    let mut random = Random::new(seed());
+    let mut random = Random::new(skep_testkit::seed());
     // Everything that is made once and stays has been made before the comparison.
     let ports = json!({"PortBindings": {"80/tcp": [{"HostPort": ""}]}});
     let first = run(&lab.hosts[0], "first", ports);

@@ -201,7 +201,8 @@ fn nothing_is_lost_with_seeds_never_tried_before() {
     }
     let wanted = number("SKEP_SEEDS");
     let since = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH);
-    let first = number("SKEP_FIRST_SEED").unwrap_or(since.unwrap().as_secs() * 1_000_000);
+    let run_seed = number("SKEP_RUN_SEED").unwrap_or(since.unwrap().as_secs());
+    let first = number("SKEP_FIRST_SEED").unwrap_or(run_seed * 1_000_000);
     let begun = cpu_time();
     let mut count = 0;
     let mut examples = BTreeMap::new();

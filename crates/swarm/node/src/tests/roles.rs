@@ -246,11 +246,7 @@ async fn a_manager_that_was_demoted_while_it_was_away_is_a_worker_when_it_is_bac
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn roles_end_as_asked_for_last_at_any_speed() {
-    let seed: u64 = match std::env::var("SKEP_SEED") {
-        Ok(seed) => seed.parse().unwrap(),
-        Err(_) => rand::random(),
-    };
-    println!("SKEP_SEED={seed}");
+    let seed = skep_testkit::seed();
     let mut random = StdRng::seed_from_u64(seed);
     let mut hosts = swarm(3).await;
     let mut wanted = [Manager, Worker, Worker];
