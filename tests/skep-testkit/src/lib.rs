@@ -13,6 +13,7 @@ pub mod own_disk;
 mod registry;
 mod seed;
 mod site;
+mod speed;
 pub mod ssh;
 mod wait;
 
@@ -28,4 +29,5 @@ pub use skep_lab::{
     Answer, Cluster, ClusterBuilder, HeldLocation, Host, Lab, LabLocation, LabSpec, Output, ask_in,
     get, get_in, inside, leaks, request, sweep_killed, upload, within,
 };
+pub use speed::speed_goal;
 pub use wait::{eventually, eventually_within};

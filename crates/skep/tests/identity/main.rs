@@ -70,7 +70,7 @@ fn own_root(lab: &Lab) {
     );
     let begun = std::time::Instant::now();
     let new = rotate(host, "");
-    assert!(begun.elapsed() < ROTATION, "{:?}", begun.elapsed());
+    skep_testkit::speed_goal("a CA rotation", begun.elapsed(), ROTATION);
     assert_ne!(new, before);
     assert_eq!(host.docker(&["swarm", "ca"]).ok(), new);
     assert_eq!(host.skep(&["swarm", "ca"]).ok(), new);

@@ -245,7 +245,11 @@ fn an_unknown_port_is_reported(host: &Host) {
     });
     let asked = std::time::Instant::now();
     assert_eq!(status(host, "https").trim(), "502");
-    assert!(asked.elapsed() < Duration::from_secs(2));
+    skep_testkit::speed_goal(
+        "a 502 without a port",
+        asked.elapsed(),
+        Duration::from_secs(2),
+    );
     let label = format!("skep.http={NAME}:80");
     let update = [
         "service",

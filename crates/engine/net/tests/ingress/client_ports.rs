@@ -31,6 +31,19 @@ fn connect_from(port: u16, to: &str) -> TcpStream {
     socket.into()
 }
 
+/// How many retransmission timeouts TCP has had in this thread's network namespace.
+fn tcp_timeouts() -> u64 {
+    let counters = std::fs::read_to_string("/proc/thread-self/net/netstat").unwrap();
+    let mut lines = counters.lines().map(|line| line.split(' '));
+    let mut pairs = lines.next().unwrap().zip(lines.next().unwrap());
+    pairs
+        .find(|it| it.0 == "TCPTimeouts")
+        .unwrap()
+        .1
+        .parse()
+        .unwrap()
+}
+
 fn say(stream: &mut TcpStream, word: &str) -> String {
     stream.write_all(word.as_bytes()).unwrap();
     let mut buf = [0; 64];
@@ -82,17 +95,12 @@ fn a_client_port_is_not_slow_to_come_by_another_node() {
         m.client.run(|| {
             // The task ends each connection first, and remembers it for a minute.
             for n in [1, 2, 3, 2, 1] {
-                let began = Instant::now();
                 let mut stream = connect_from(40002, &format!("192.0.2.{n}:8080"));
                 let mut text = String::new();
                 stream.read_to_string(&mut text).unwrap();
                 assert_eq!(text, "t0 192.0.2.50");
                 // A first packet that is misunderstood is sent again after a second.
-                assert!(
-                    began.elapsed() < Duration::from_millis(900),
-                    "{n}: {:?}",
-                    began.elapsed()
-                );
+                assert_eq!(tcp_timeouts(), 0, "through node {n}");
             }
         });
     });

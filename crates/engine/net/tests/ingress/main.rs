@@ -18,7 +18,7 @@ use std::collections::BTreeSet;
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream, UdpSocket};
 use std::path::Path;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use skep_net::{
     BridgeSpec, BridgeSubnet, EndpointSpec, IngressSpec, OverlaySpec, SwarmSpec, Warning,

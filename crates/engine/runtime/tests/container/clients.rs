@@ -20,7 +20,11 @@ fn a_client_that_reads_nothing_holds_nobody_up_for_long() {
     wait_until("all is written", || {
         bundle.rootfs().join("tmp/done").exists()
     });
-    assert!(begin.elapsed() < Duration::from_secs(9));
+    skep_testkit::speed_goal(
+        "20 MB of output beside a stalled client",
+        begin.elapsed(),
+        Duration::from_secs(9),
+    );
     wait_until("it ended", || bundle.exit_record().is_some());
     let logged: usize = bundle.logged().iter().map(|(_, text)| text.len()).sum();
     assert_eq!(logged, 20_000_000, "the log has everything all the same");

@@ -288,12 +288,5 @@ pub struct Outcome {
 
 /// Polls a condition that the kernel brings about by itself, within a bound.
 pub fn wait_until(what: &str, mut is_true: impl FnMut() -> bool) {
-    let deadline = std::time::Instant::now() + std::time::Duration::from_secs(10);
-    while !is_true() {
-        assert!(
-            std::time::Instant::now() < deadline,
-            "waited too long until {what}"
-        );
-        std::thread::yield_now();
-    }
+    skep_testkit::eventually(what, || is_true().then_some(()).ok_or_else(String::new));
 }

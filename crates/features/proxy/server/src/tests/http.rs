@@ -1,6 +1,6 @@
 //! Tests of rejected requests and failing tasks.
 
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use super::*;
 
@@ -93,5 +93,8 @@ async fn a_service_without_a_port_fails_at_once() {
     );
     let missing = proxy.get("b.test", "").await;
     assert!(missing.ends_with("<h1>404: Not Found</h1>"), "{missing}");
-    assert!(started.elapsed() < Duration::from_secs(2));
+    assert!(
+        started.elapsed() < crate::services::TASK_WAIT_TIMEOUT,
+        "it waited for a task"
+    );
 }

@@ -62,7 +62,7 @@ fn a_line_that_only_stays_in_memory_costs_little() {
             tracing::debug!(http.status = 200, ?duration, "request is answered");
         }
         let each = (cpu_time() - start) / LINES;
-        println!("a debug line that only stays in memory: {each:?}");
-        assert!(each < Duration::from_micros(50), "{each:?}");
+        skep_testkit::speed_goal("a debug line in memory", each, Duration::from_micros(50));
     });
+    assert!(!kept("request is answered").is_empty());
 }
