@@ -165,7 +165,8 @@ fn clear(location: &LabLocation, is_kept: bool) -> Result<()> {
         fs::remove_dir_all(&location.dir)
             .with_context(|| format!("remove {}", location.dir.display()))?;
     }
-    // Remove this last: until then the next lab can find the leftovers.
+    // Remove this last: until then the next lab can find the leftovers. A sweep that has listed it must still find it.
+    let _records = lock_records()?;
     fs::remove_file(location.record())
         .with_context(|| format!("remove {}", location.record().display()))
 }
