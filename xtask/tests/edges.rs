@@ -81,7 +81,9 @@ fn crates_use_exactly_the_crates_that_the_architecture_lists() {
             // Tests may look wider than the code they test.
             .filter(|dependency| dependency["kind"].as_str() != Some("dev"))
             .filter_map(|dependency| dependency["name"].as_str())
-            .filter(|dependency| dependency.starts_with("skep"))
+            .filter(|dependency| {
+                dependency.starts_with("skep") && *dependency != "skep-async-trait"
+            })
             .map(str::to_owned)
             .collect();
         if TRIAL_PROGRAMS.contains(&name) {

@@ -47,6 +47,6 @@ fn generated_file(dir: &Path, name: &str, path: &str) -> Result<GeneratedFile> {
         .with_context(|| format!("read generated {}", source.display()))?;
     Ok(GeneratedFile {
         path: PathBuf::from(path),
-        text,
+        text: text.replace("#[async_trait]", "#[skep_async_trait::async_trait]"),
     })
 }

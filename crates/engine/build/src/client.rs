@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
-use async_trait::async_trait;
+use skep_async_trait::async_trait;
 use skep_image::RegistryAuth;
 use tokio::io::{AsyncRead, AsyncWrite};
 

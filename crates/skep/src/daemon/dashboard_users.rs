@@ -1,6 +1,6 @@
 //! Reports dashboard users whose records cannot be decoded. They are configs, which the manager does not look into.
 
-use async_trait::async_trait;
+use skep_async_trait::async_trait;
 use skep_manager::{LeaderService, Term};
 use skep_store::View;
 use skep_store::records::UnreadableRecord;

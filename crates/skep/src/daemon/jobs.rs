@@ -4,9 +4,9 @@ use std::path::PathBuf;
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
-use async_trait::async_trait;
 use futures::StreamExt as _;
 use http::Method;
+use skep_async_trait::async_trait;
 use skep_client::CliError;
 
 use crate::http::{Api, audit, server};

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use async_trait::async_trait;
+use skep_async_trait::async_trait;
 use skep_objects::skep_v1::{EngineAttendance, EngineRequest, HostLoad, TunnelPart};
 use skep_rpc::{Backoff, skep_v1::engines_client::EnginesClient};
 use skep_supervisor::Supervisor;

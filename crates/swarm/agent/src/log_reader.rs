@@ -71,8 +71,8 @@ async fn last_before(
 
 #[cfg(test)]
 mod tests {
-    use async_trait::async_trait;
     use prost_types::Timestamp;
+    use skep_async_trait::async_trait;
     use skep_objects::swarmkit::{LogMessage, Task};
 
     use super::*;

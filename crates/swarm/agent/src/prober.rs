@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use async_trait::async_trait;
+use skep_async_trait::async_trait;
 use skep_objects::skep_v1::{Attendance, ProbeReport, ProbeRequest};
 use skep_rpc::{Backoff, skep_v1::probes_client::ProbesClient};
 use tokio::sync::mpsc;

@@ -3,8 +3,8 @@
 use std::fmt::Debug;
 use std::sync::Arc;
 
-use async_trait::async_trait;
 use futures::future::join_all;
+use skep_async_trait::async_trait;
 use skep_engine::Engine;
 use skep_objects::skep_v1::EndpointsMessage;
 use skep_rpc::{NodeIdentity, NodeStream};

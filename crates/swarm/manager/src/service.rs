@@ -3,7 +3,7 @@
 use std::fmt::Debug;
 use std::sync::Arc;
 
-use async_trait::async_trait;
+use skep_async_trait::async_trait;
 use skep_objects::problems::Problem;
 use skep_objects::swarmkit::{Service, Task, UpdateServiceRequest, Volume};
 use skep_rpc::swarmkit::control_server::Control;

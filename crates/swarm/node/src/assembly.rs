@@ -3,8 +3,8 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use async_trait::async_trait;
 use skep_agent::{DRAIN_TIMEOUT, EngineExecutor, EngineExecutorConfig};
+use skep_async_trait::async_trait;
 use skep_engine::Engine;
 use skep_engine::events::Events;
 use skep_manager::{

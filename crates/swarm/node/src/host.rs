@@ -1,6 +1,6 @@
 //! The interface through which the node configures the host's engine.
 
-use async_trait::async_trait;
+use skep_async_trait::async_trait;
 use skep_engine::{Engine, EngineError, SwarmInfo};
 
 /// The host's networks, as far as swarm membership affects them.

@@ -3,8 +3,8 @@
 use std::path::Path;
 use std::sync::{Arc, OnceLock};
 
-use async_trait::async_trait;
 use skep_agent::HostEngine;
+use skep_async_trait::async_trait;
 use skep_objects::skep_v1::HostLoad;
 use tokio::io::DuplexStream;
 

@@ -4,7 +4,7 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use async_trait::async_trait;
+use skep_async_trait::async_trait;
 use skep_manager::{ManagerConfig, ManagerError, ManagerExit, metrics::MetricFamily};
 use skep_objects::swarmkit::StoreSnapshot;
 use skep_rpc::{Kek, LocalDialer, swarmkit::control_server::Control};

@@ -4,9 +4,9 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
 use parking_lot::Mutex;
 use skep_agent::testing::{FakeDispatcher, FakeExecutor};
+use skep_async_trait::async_trait;
 use skep_engine::{Attachments, EngineError, SwarmInfo};
 use skep_manager::metrics::MetricFamily;
 use skep_manager::{ManagerConfig, ManagerError, ManagerExit};

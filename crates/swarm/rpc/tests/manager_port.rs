@@ -58,7 +58,7 @@ impl ClusterTrust for Trust {
 
 struct Link(Leader, CancellationToken);
 
-#[tonic::async_trait]
+#[skep_async_trait::async_trait]
 impl LeaderLink for Link {
     async fn leader(&self, _failed: bool) -> Result<Leader, Status> {
         Ok(self.0.clone())
@@ -72,7 +72,7 @@ impl LeaderLink for Link {
 /// A fake CA. It returns the root bundle, and the caller's identity in place of the unlock key.
 struct FakeCa(Vec<u8>);
 
-#[tonic::async_trait]
+#[skep_async_trait::async_trait]
 impl Ca for FakeCa {
     async fn get_root_ca_certificate(
         &self,

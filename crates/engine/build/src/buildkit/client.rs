@@ -4,9 +4,9 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use async_trait::async_trait;
 use futures::{StreamExt as _, TryStreamExt as _};
 use http::uri::PathAndQuery;
+use skep_async_trait::async_trait;
 use skep_buildkit::files::{self, Folder, Packet, TransferError};
 use skep_buildkit::secrets::{GetSecretRequest, secrets_client::SecretsClient};
 use skep_buildkit::session::auth_client::AuthClient;

@@ -1,11 +1,12 @@
 //! What a client asks the daemon for: builds, their progress, the cache.
 
 use futures::stream::{self, BoxStream, StreamExt as _};
+use skep_async_trait::async_trait;
 use skep_buildkit::control::control_server::Control;
 use skep_buildkit::control::*;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::{BroadcastStream, ReceiverStream};
-use tonic::{Request, Response, Status, Streaming, async_trait};
+use tonic::{Request, Response, Status, Streaming};
 
 use super::run::status;
 use super::{BuildKit, streams, usage, version};

@@ -3,12 +3,13 @@
 
 use std::sync::Arc;
 
+use skep_async_trait::async_trait;
 use skep_buildkit::apicaps::ApiCap;
 use skep_buildkit::failure;
 use skep_buildkit::gateway::llb_bridge_server::LlbBridge;
 use skep_buildkit::gateway::*;
 use skep_buildkit::names;
-use tonic::{Request, Response, Status, async_trait};
+use tonic::{Request, Response, Status};
 
 use super::BuildKit;
 use super::build::Build;

@@ -16,8 +16,8 @@ use std::os::unix::fs::PermissionsExt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use async_trait::async_trait;
 use parking_lot::Mutex;
+use skep_async_trait::async_trait;
 use skep_engine::Engine;
 
 pub(crate) use fetch::authorization;

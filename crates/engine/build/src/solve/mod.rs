@@ -5,9 +5,9 @@
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use async_trait::async_trait;
 use futures::future::{BoxFuture, FutureExt, pending, try_join, try_join_all};
 use sha2::{Digest, Sha256};
+use skep_async_trait::async_trait;
 use tokio::sync::OnceCell;
 
 use crate::BuildError;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use async_trait::async_trait;
+use skep_async_trait::async_trait;
 use skep_build::BuildClient;
 use skep_build::client::{ClientError, Duplex, FolderRequest};
 use skep_buildkit::files::{self, Folder};

@@ -651,7 +651,7 @@ pub mod control_server {
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with ControlServer.
-    #[async_trait]
+    #[skep_async_trait::async_trait]
     pub trait Control: std::marker::Send + std::marker::Sync + 'static {
         async fn disk_usage(
             &self,

@@ -524,7 +524,7 @@ pub mod llb_bridge_server {
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with LlbBridgeServer.
-    #[async_trait]
+    #[skep_async_trait::async_trait]
     pub trait LlbBridge: std::marker::Send + std::marker::Sync + 'static {
         async fn resolve_image_config(
             &self,

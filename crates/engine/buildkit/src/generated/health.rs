@@ -165,7 +165,7 @@ pub mod health_server {
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with HealthServer.
-    #[async_trait]
+    #[skep_async_trait::async_trait]
     pub trait Health: std::marker::Send + std::marker::Sync + 'static {
         async fn check(
             &self,

@@ -129,7 +129,7 @@ pub mod secrets_server {
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with SecretsServer.
-    #[async_trait]
+    #[skep_async_trait::async_trait]
     pub trait Secrets: std::marker::Send + std::marker::Sync + 'static {
         async fn get_secret(
             &self,

@@ -141,7 +141,7 @@ pub mod file_sync_server {
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with FileSyncServer.
-    #[async_trait]
+    #[skep_async_trait::async_trait]
     pub trait FileSync: std::marker::Send + std::marker::Sync + 'static {
         /// Server streaming response type for the DiffCopy method.
         type DiffCopyStream: tonic::codegen::tokio_stream::Stream<
@@ -445,7 +445,7 @@ pub mod file_send_server {
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with FileSendServer.
-    #[async_trait]
+    #[skep_async_trait::async_trait]
     pub trait FileSend: std::marker::Send + std::marker::Sync + 'static {
         /// Server streaming response type for the DiffCopy method.
         type DiffCopyStream: tonic::codegen::tokio_stream::Stream<
@@ -740,7 +740,7 @@ pub mod auth_server {
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with AuthServer.
-    #[async_trait]
+    #[skep_async_trait::async_trait]
     pub trait Auth: std::marker::Send + std::marker::Sync + 'static {
         async fn credentials(
             &self,

@@ -152,7 +152,7 @@ pub mod ssh_server {
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with SshServer.
-    #[async_trait]
+    #[skep_async_trait::async_trait]
     pub trait Ssh: std::marker::Send + std::marker::Sync + 'static {
         async fn check_agent(
             &self,

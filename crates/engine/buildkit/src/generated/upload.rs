@@ -121,7 +121,7 @@ pub mod upload_server {
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with UploadServer.
-    #[async_trait]
+    #[skep_async_trait::async_trait]
     pub trait Upload: std::marker::Send + std::marker::Sync + 'static {
         /// Server streaming response type for the Pull method.
         type PullStream: tonic::codegen::tokio_stream::Stream<

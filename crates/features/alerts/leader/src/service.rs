@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use async_trait::async_trait;
+use skep_async_trait::async_trait;
 use skep_backoff::Backoff;
 use skep_manager::support::labels_of_swarm;
 use skep_manager::{LeaderService, Term};

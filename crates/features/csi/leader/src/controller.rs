@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use async_trait::async_trait;
 use parking_lot::Mutex;
+use skep_async_trait::async_trait;
 use skep_csi::messages as csi;
 use skep_csi::{Call, CsiError, Driver, DriverParts, capability};
 use skep_manager::support::Engines;

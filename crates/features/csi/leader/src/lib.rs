@@ -15,7 +15,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
+use skep_async_trait::async_trait;
 use skep_manager::volumes::calls::{self, Answer, VolumeCall};
 use skep_objects::swarmkit::Volume;
 use skep_store::{Event, Object, Store, StoreObject, Tx, TxError, UpdateError, View};

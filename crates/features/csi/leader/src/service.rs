@@ -1,6 +1,6 @@
 //! Plugs the feature into the manager.
 
-use async_trait::async_trait;
+use skep_async_trait::async_trait;
 use skep_manager::{LeaderService, Term};
 use skep_supervisor::{ServiceError, StatusHandle};
 

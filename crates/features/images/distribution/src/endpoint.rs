@@ -4,9 +4,9 @@ use std::fmt::Display;
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use async_trait::async_trait;
 use bytes::Bytes;
 use http::{Method, Request, StatusCode, header};
+use skep_async_trait::async_trait;
 use skep_dashboard::roles::Role;
 use skep_dashboard::{ApiAuth, Identity, LoginError};
 use skep_node::SwarmNode;

@@ -3,10 +3,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use async_trait::async_trait;
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use http::StatusCode;
+use skep_async_trait::async_trait;
 use skep_image::OwnTags;
 use skep_images_leader::tags::{Repositories, Tag, by_repository, key, stored};
 use skep_manager::RecordClient;

@@ -29,7 +29,7 @@ impl ImagesServer {
     }
 }
 
-#[tonic::async_trait]
+#[skep_async_trait::async_trait]
 impl images_server::Images for ImagesServer {
     async fn report(
         &self,

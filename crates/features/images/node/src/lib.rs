@@ -14,9 +14,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
-use async_trait::async_trait;
 use parking_lot::Mutex;
 use skep_agent::{ManagerSession, NodePort, NodeService, ServiceContext};
+use skep_async_trait::async_trait;
 use skep_image::Images;
 use skep_registry::Registry;
 use skep_rpc::{NodeIdentity, NodeStream};

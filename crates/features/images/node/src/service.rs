@@ -5,12 +5,12 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use async_trait::async_trait;
 use http::{HeaderValue, Request, header};
 use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
+use skep_async_trait::async_trait;
 use skep_image::{OWN_REGISTRY, PROOF_HEADER};
 use skep_objects::reference::Reference;
 use skep_objects::skep_v1::AdmitRequest;

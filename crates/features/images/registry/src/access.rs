@@ -1,6 +1,6 @@
 //! Authorization: the server that accepted the connection decides what a request may do.
 
-use async_trait::async_trait;
+use skep_async_trait::async_trait;
 use skep_objects::reference::Reference;
 
 use crate::error::RegistryError;

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
 
-use async_trait::async_trait;
+use skep_async_trait::async_trait;
 
 use crate::error::RegistryError;
 

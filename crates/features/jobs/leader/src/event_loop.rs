@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use async_trait::async_trait;
+use skep_async_trait::async_trait;
 use skep_manager::support::affects_tasks;
 use skep_objects::jobs::CRONJOB_SCHEDULE;
 use skep_objects::swarmkit::Service;

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use async_trait::async_trait;
+use skep_async_trait::async_trait;
 use skep_manager::support::ControlError;
 use skep_manager::{LeaderService, Term};
 use skep_objects::ONE_OFF_LABEL;

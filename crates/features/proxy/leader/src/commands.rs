@@ -31,7 +31,7 @@ pub enum CertificateCommand {
 
 pub(crate) struct CertificateServer(pub LeaderPart<FrontStates>);
 
-#[tonic::async_trait]
+#[skep_async_trait::async_trait]
 impl Certificates for CertificateServer {
     async fn execute(
         &self,

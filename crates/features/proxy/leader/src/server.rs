@@ -218,7 +218,7 @@ impl FrontServer {
     }
 }
 
-#[tonic::async_trait]
+#[skep_async_trait::async_trait]
 impl front_server::Front for FrontServer {
     type WatchStream = Pin<Box<dyn Stream<Item = Result<FrontState, Status>> + Send>>;
 

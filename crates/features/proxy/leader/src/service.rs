@@ -1,6 +1,6 @@
 //! Plugs the feature into the manager.
 
-use async_trait::async_trait;
+use skep_async_trait::async_trait;
 use skep_manager::support::LeaderPart;
 use skep_manager::support::{AuthPorts, readers};
 use skep_manager::{LeaderService, Sessions, Term};

@@ -20,8 +20,8 @@ use std::convert::Infallible;
 use std::sync::{Arc, Weak, mpsc};
 use std::time::Duration;
 
-use async_trait::async_trait;
 use skep_agent::{Executor, ManagerSession, NodeService, ServiceContext};
+use skep_async_trait::async_trait;
 use skep_objects::skep_v1::{EndpointsMessage, FrontAck, FrontCertificate, FrontState};
 use skep_proxy::table::Certificate;
 use skep_rpc::skep_v1::front_client::FrontClient;

@@ -32,7 +32,7 @@ impl CopiesServer {
     }
 }
 
-#[tonic::async_trait]
+#[skep_async_trait::async_trait]
 impl copies_server::Copies for CopiesServer {
     type WatchStream = Pin<Box<dyn Stream<Item = Result<Vec<u8>, Status>> + Send>>;
 
@@ -103,7 +103,7 @@ impl copies_server::Copies for CopiesServer {
     }
 }
 
-#[tonic::async_trait]
+#[skep_async_trait::async_trait]
 impl promotions_server::Promotions for CopiesServer {
     async fn begin(&self, request: Request<Vec<u8>>) -> Result<Response<()>, Status> {
         let (copies, promotion) = (self.copies.get()?, decode(request.get_ref())?);

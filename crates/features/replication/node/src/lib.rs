@@ -40,8 +40,8 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use async_trait::async_trait;
 use skep_agent::{ManagerSession, NodeService, ServiceContext};
+use skep_async_trait::async_trait;
 use skep_lease::messages::Assignments;
 use skep_rpc::{NodeStream, ReplicationStream};
 use skep_supervisor::StatusHandle;

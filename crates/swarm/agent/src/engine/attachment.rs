@@ -4,7 +4,7 @@
 
 use std::sync::Arc;
 
-use async_trait::async_trait;
+use skep_async_trait::async_trait;
 use skep_objects::swarmkit::{LogSubscriptionOptions, Task};
 use tracing::warn;
 

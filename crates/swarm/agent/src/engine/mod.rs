@@ -15,8 +15,8 @@ mod volumes;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Weak};
 
-use async_trait::async_trait;
 use parking_lot::{Mutex, MutexGuard};
+use skep_async_trait::async_trait;
 use skep_csi_node::NodeVolumes;
 use skep_engine::{Engine, Filters, ListOptions, RemoveOptions};
 use skep_image::Images;

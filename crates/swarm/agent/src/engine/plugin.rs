@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use async_trait::async_trait;
+use skep_async_trait::async_trait;
 use skep_engine::{EngineError, ManagedPlugins, PluginRequest};
 use skep_image::RegistryAuth;
 use skep_objects::ErrorKind;

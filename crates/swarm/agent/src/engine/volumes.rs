@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::os::unix::fs::FileTypeExt;
 use std::path::{Path, PathBuf};
 
-use async_trait::async_trait;
 use parking_lot::Mutex;
+use skep_async_trait::async_trait;
 use skep_csi_node::VolumeUsers;
 use skep_engine::{CreateContainer, Engine, Phase};
 use skep_objects::CSI_SOCKET_LABEL as SOCKET_LABEL;

@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, mpsc};
 
-use async_trait::async_trait;
 use parking_lot::{Mutex, MutexGuard};
+use skep_async_trait::async_trait;
 use skep_objects::skep_v1::EndpointsMessage;
 use skep_objects::swarmkit::{
     ContainerStatus, LogMessage, LogSubscriptionOptions, Node, NodeDescription, Task,

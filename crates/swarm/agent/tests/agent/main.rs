@@ -39,7 +39,7 @@ fn identity() -> NodeIdentity {
 
 struct NoProber;
 
-#[async_trait::async_trait]
+#[skep_async_trait::async_trait]
 impl skep_agent::Prober for NoProber {
     async fn probe(&self, _: ProbeRequest) -> ProbeReport {
         ProbeReport::default()
@@ -48,7 +48,7 @@ impl skep_agent::Prober for NoProber {
 
 struct NoEngine;
 
-#[async_trait::async_trait]
+#[skep_async_trait::async_trait]
 impl skep_agent::HostEngine for NoEngine {
     fn connect(&self) -> Option<tokio::io::DuplexStream> {
         None

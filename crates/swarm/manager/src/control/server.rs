@@ -152,7 +152,7 @@ fn answer<T>(result: Result<T, ControlError>) -> Result<Response<T>, Status> {
 /// Each line is one method: its request, its response, and the function that answers.
 macro_rules! control_api {
     ($($method:ident($request:ident) -> $response:ident = |$server:ident, $asked:ident| $body:expr;)*) => {
-        #[tonic::async_trait]
+        #[skep_async_trait::async_trait]
         impl Control for ControlServer {
             $(async fn $method(
                 &self,

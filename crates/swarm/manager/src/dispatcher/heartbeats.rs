@@ -16,7 +16,7 @@ use super::server::DispatcherServer;
 /// The least time between answers. They show the agent that this manager has not hung.
 const ANSWER_PAUSE: Duration = Duration::from_millis(1900);
 
-#[tonic::async_trait]
+#[skep_async_trait::async_trait]
 impl Liveness for DispatcherServer {
     type HeartbeatsStream = BoxStream<'static, Result<HeartbeatResponse, Status>>;
 

@@ -12,8 +12,8 @@ use std::{
     time::Duration,
 };
 
-use async_trait::async_trait;
 use futures::future::select_all;
+use skep_async_trait::async_trait;
 use tokio::{
     net::TcpStream,
     time::{Instant, sleep, timeout, timeout_at},

@@ -156,7 +156,7 @@ fn host_of(address: &str) -> &str {
 
 type Messages<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
 
-#[tonic::async_trait]
+#[skep_async_trait::async_trait]
 impl dispatcher_server::Dispatcher for DispatcherServer {
     type SessionStream = Messages<SessionMessage>;
     type TasksStream = Messages<TasksMessage>;

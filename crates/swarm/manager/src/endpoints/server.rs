@@ -157,7 +157,7 @@ impl EndpointsServer {
     }
 }
 
-#[tonic::async_trait]
+#[skep_async_trait::async_trait]
 impl Endpoints for EndpointsServer {
     type WatchStream = Pin<Box<dyn Stream<Item = Result<EndpointsMessage, Status>> + Send>>;
 

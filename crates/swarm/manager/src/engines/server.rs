@@ -50,7 +50,7 @@ impl EnginesServer {
     }
 }
 
-#[tonic::async_trait]
+#[skep_async_trait::async_trait]
 impl engines_server::Engines for EnginesServer {
     type AttendStream = Pin<Box<dyn Stream<Item = Result<EngineRequest, Status>> + Send>>;
     type ServeStream = Parts;

@@ -48,7 +48,7 @@ impl LogBrokerServer {
     }
 }
 
-#[tonic::async_trait]
+#[skep_async_trait::async_trait]
 impl Logs for LogsServer {
     type SubscribeLogsStream = Messages<SubscribeLogsMessage>;
 
@@ -90,7 +90,7 @@ impl Drop for SubscriptionStream {
     }
 }
 
-#[tonic::async_trait]
+#[skep_async_trait::async_trait]
 impl log_broker_server::LogBroker for LogBrokerServer {
     type ListenSubscriptionsStream = Messages<SubscriptionMessage>;
 

@@ -118,9 +118,6 @@ type AnswerHere<M, R> = for<'a> fn(&'a ControlServer, Request<M>) -> BoxFuture<'
 
 impl ForwardingControl {
     /// Sends a call to the leader, whether that is this manager or another.
-    ///
-    /// All methods return this one boxed future unchanged. The compiler then proves that it is `Send` once
-    /// instead of for each method, and each proof takes a third of a second.
     fn forward<'a, M, R>(
         &'a self,
         method: &'static str,
@@ -177,14 +174,7 @@ fn method_of(request: &'static str) -> &'static str {
 macro_rules! forward {
     ($($method:ident($request:ident) -> $response:ident;)*) => {
         impl Control for ForwardingControl {
-            $(fn $method<'a, 'b>(
-                &'a self,
-                request: Request<$request>,
-            ) -> BoxFuture<'b, Answer<$response>>
-            where
-                'a: 'b,
-                Self: 'b,
-            {
+            $(fn $method(&self, request: Request<$request>) -> BoxFuture<'_, Answer<$response>> {
                 let method = method_of(stringify!($request));
                 let here: AnswerHere<$request, $response> = |here, request| here.$method(request);
                 self.forward(method, request.into_inner(), here)

@@ -31,7 +31,7 @@ const MANAGER_WEIGHT: i64 = 10;
 /// Pause before the first objects are written again after a failure.
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
 
-#[tonic::async_trait]
+#[skep_async_trait::async_trait]
 impl MembershipControl for Quorum {
     async fn remove(&self, raft_id: u64) -> Result<(), String> {
         Quorum::remove(self, raft_id)

@@ -25,7 +25,7 @@ impl ProbesServer {
     }
 }
 
-#[tonic::async_trait]
+#[skep_async_trait::async_trait]
 impl probes_server::Probes for ProbesServer {
     type AttendStream = Pin<Box<dyn Stream<Item = Result<ProbeRequest, Status>> + Send>>;
 

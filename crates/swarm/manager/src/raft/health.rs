@@ -32,7 +32,7 @@ impl Health {
     }
 }
 
-#[tonic::async_trait]
+#[skep_async_trait::async_trait]
 impl skep_rpc::swarmkit::health_server::Health for Health {
     async fn check(
         &self,

@@ -19,7 +19,7 @@ const REPEATED_WAIT_TIMEOUT: Duration = Duration::from_millis(200);
 /// How long to wait for answers of a leader that was deposed.
 const LAST_ANSWERS_TIMEOUT: Duration = Duration::from_secs(1);
 
-#[tonic::async_trait]
+#[skep_async_trait::async_trait]
 impl LeaderLink for Quorum {
     async fn leader(&self, failed: bool) -> Result<Leader, Status> {
         if failed {

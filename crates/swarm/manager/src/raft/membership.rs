@@ -12,7 +12,7 @@ use super::Quorum;
 #[derive(Debug, Clone)]
 pub(super) struct MembershipService(pub(super) Quorum);
 
-#[tonic::async_trait]
+#[skep_async_trait::async_trait]
 impl RaftMembership for MembershipService {
     async fn join(&self, request: Request<JoinRequest>) -> Result<Response<JoinResponse>, Status> {
         let caller = caller_of(&request)?;

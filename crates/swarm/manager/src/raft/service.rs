@@ -43,7 +43,7 @@ impl RaftService {
     }
 }
 
-#[tonic::async_trait]
+#[skep_async_trait::async_trait]
 impl Raft for RaftService {
     async fn process_raft_message(
         &self,

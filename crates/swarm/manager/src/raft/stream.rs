@@ -20,7 +20,7 @@ const TIMER_SLACK: Duration = Duration::from_millis(250);
 
 type StreamReply = Result<StreamRaftMessageResponse, Status>;
 
-#[tonic::async_trait]
+#[skep_async_trait::async_trait]
 impl QuorumApi for RaftService {
     type MessagesStream = ReceiverStream<StreamReply>;
 

@@ -48,7 +48,7 @@ impl ResourceServer {
     }
 }
 
-#[tonic::async_trait]
+#[skep_async_trait::async_trait]
 impl ResourceAllocator for ResourceServer {
     async fn attach_network(
         &self,
@@ -76,7 +76,7 @@ impl ResourceAllocator for ResourceServer {
     }
 }
 
-#[tonic::async_trait]
+#[skep_async_trait::async_trait]
 impl Networks for ResourceServer {
     async fn find(
         &self,

@@ -7,9 +7,9 @@ use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 use std::time::Duration;
 
-use async_trait::async_trait;
 use futures::future::join_all;
 use skep_agent::{IMAGE_PORT, Prober};
+use skep_async_trait::async_trait;
 use skep_objects::skep_v1::{ProbeManager, ProbeReport, ProbeRequest};
 use skep_rpc::NodeIdentity;
 use time::OffsetDateTime;

@@ -100,7 +100,7 @@ pub enum Leader {
 }
 
 /// Finds the leader.
-#[tonic::async_trait]
+#[skep_async_trait::async_trait]
 pub trait LeaderLink: Send + Sync + 'static {
     /// Waits for a leader for a limited time. `failed` says that the last channel does not work, so
     /// that it must not be returned again.

@@ -121,7 +121,7 @@ pub mod endpoints_server {
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with EndpointsServer.
-    #[async_trait]
+    #[skep_async_trait::async_trait]
     pub trait Endpoints: std::marker::Send + std::marker::Sync + 'static {
         /// Server streaming response type for the Watch method.
         type WatchStream: tonic::codegen::tokio_stream::Stream<
@@ -451,7 +451,7 @@ pub mod probes_server {
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with ProbesServer.
-    #[async_trait]
+    #[skep_async_trait::async_trait]
     pub trait Probes: std::marker::Send + std::marker::Sync + 'static {
         /// Server streaming response type for the Attend method.
         type AttendStream: tonic::codegen::tokio_stream::Stream<
@@ -887,7 +887,7 @@ pub mod engines_server {
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with EnginesServer.
-    #[async_trait]
+    #[skep_async_trait::async_trait]
     pub trait Engines: std::marker::Send + std::marker::Sync + 'static {
         /// Server streaming response type for the Attend method.
         type AttendStream: tonic::codegen::tokio_stream::Stream<
@@ -1378,7 +1378,7 @@ pub mod front_server {
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with FrontServer.
-    #[async_trait]
+    #[skep_async_trait::async_trait]
     pub trait Front: std::marker::Send + std::marker::Sync + 'static {
         /// Server streaming response type for the Watch method.
         type WatchStream: tonic::codegen::tokio_stream::Stream<
@@ -1680,7 +1680,7 @@ pub mod certificates_server {
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with CertificatesServer.
-    #[async_trait]
+    #[skep_async_trait::async_trait]
     pub trait Certificates: std::marker::Send + std::marker::Sync + 'static {
         async fn execute(
             &self,
@@ -2038,7 +2038,7 @@ pub mod images_server {
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with ImagesServer.
-    #[async_trait]
+    #[skep_async_trait::async_trait]
     pub trait Images: std::marker::Send + std::marker::Sync + 'static {
         async fn report(
             &self,
@@ -2512,7 +2512,7 @@ pub mod copies_server {
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with CopiesServer.
-    #[async_trait]
+    #[skep_async_trait::async_trait]
     pub trait Copies: std::marker::Send + std::marker::Sync + 'static {
         /// Server streaming response type for the Watch method.
         type WatchStream: tonic::codegen::tokio_stream::Stream<
@@ -2866,7 +2866,7 @@ pub mod liveness_server {
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with LivenessServer.
-    #[async_trait]
+    #[skep_async_trait::async_trait]
     pub trait Liveness: std::marker::Send + std::marker::Sync + 'static {
         /// Server streaming response type for the Heartbeats method.
         type HeartbeatsStream: tonic::codegen::tokio_stream::Stream<
@@ -3172,7 +3172,7 @@ pub mod networks_server {
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with NetworksServer.
-    #[async_trait]
+    #[skep_async_trait::async_trait]
     pub trait Networks: std::marker::Send + std::marker::Sync + 'static {
         /// By id, name, or the beginning of an id. Attachable networks only: the others are no business of a node
         /// without tasks on them.
@@ -3475,7 +3475,7 @@ pub mod quorum_server {
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with QuorumServer.
-    #[async_trait]
+    #[skep_async_trait::async_trait]
     pub trait Quorum: std::marker::Send + std::marker::Sync + 'static {
         /// Server streaming response type for the Messages method.
         type MessagesStream: tonic::codegen::tokio_stream::Stream<
@@ -3778,7 +3778,7 @@ pub mod promotions_server {
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with PromotionsServer.
-    #[async_trait]
+    #[skep_async_trait::async_trait]
     pub trait Promotions: std::marker::Send + std::marker::Sync + 'static {
         /// JSON of Promotion in features/replication/lease/src/conversion.rs. Returns when the work has been assigned.
         async fn begin(
@@ -4068,7 +4068,7 @@ pub mod backup_secrets_server {
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with BackupSecretsServer.
-    #[async_trait]
+    #[skep_async_trait::async_trait]
     pub trait BackupSecrets: std::marker::Send + std::marker::Sync + 'static {
         /// The content of the secret with this name, for a node whose volumes name it in the label skep.backup.secret.
         async fn get(

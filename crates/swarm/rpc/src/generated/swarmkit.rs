@@ -149,7 +149,7 @@ pub mod ca_server {
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with CaServer.
-    #[async_trait]
+    #[skep_async_trait::async_trait]
     pub trait Ca: std::marker::Send + std::marker::Sync + 'static {
         /// @callers anyone
         async fn get_root_ca_certificate(
@@ -534,7 +534,7 @@ pub mod node_ca_server {
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with NodeCaServer.
-    #[async_trait]
+    #[skep_async_trait::async_trait]
     pub trait NodeCa: std::marker::Send + std::marker::Sync + 'static {
         async fn issue_node_certificate(
             &self,
@@ -1963,7 +1963,7 @@ pub mod control_server {
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with ControlServer.
-    #[async_trait]
+    #[skep_async_trait::async_trait]
     pub trait Control: std::marker::Send + std::marker::Sync + 'static {
         async fn get_node(
             &self,
@@ -4707,7 +4707,7 @@ pub mod dispatcher_server {
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with DispatcherServer.
-    #[async_trait]
+    #[skep_async_trait::async_trait]
     pub trait Dispatcher: std::marker::Send + std::marker::Sync + 'static {
         /// Server streaming response type for the Session method.
         type SessionStream: tonic::codegen::tokio_stream::Stream<
@@ -5304,7 +5304,7 @@ pub mod health_server {
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with HealthServer.
-    #[async_trait]
+    #[skep_async_trait::async_trait]
     pub trait Health: std::marker::Send + std::marker::Sync + 'static {
         async fn check(
             &self,
@@ -5603,7 +5603,7 @@ pub mod logs_server {
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with LogsServer.
-    #[async_trait]
+    #[skep_async_trait::async_trait]
     pub trait Logs: std::marker::Send + std::marker::Sync + 'static {
         /// Server streaming response type for the SubscribeLogs method.
         type SubscribeLogsStream: tonic::codegen::tokio_stream::Stream<
@@ -5943,7 +5943,7 @@ pub mod log_broker_server {
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with LogBrokerServer.
-    #[async_trait]
+    #[skep_async_trait::async_trait]
     pub trait LogBroker: std::marker::Send + std::marker::Sync + 'static {
         /// Server streaming response type for the ListenSubscriptions method.
         type ListenSubscriptionsStream: tonic::codegen::tokio_stream::Stream<
@@ -6364,7 +6364,7 @@ pub mod raft_server {
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with RaftServer.
-    #[async_trait]
+    #[skep_async_trait::async_trait]
     pub trait Raft: std::marker::Send + std::marker::Sync + 'static {
         async fn process_raft_message(
             &self,
@@ -6797,7 +6797,7 @@ pub mod raft_membership_server {
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with RaftMembershipServer.
-    #[async_trait]
+    #[skep_async_trait::async_trait]
     pub trait RaftMembership: std::marker::Send + std::marker::Sync + 'static {
         async fn join(
             &self,
@@ -7183,7 +7183,7 @@ pub mod resource_allocator_server {
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with ResourceAllocatorServer.
-    #[async_trait]
+    #[skep_async_trait::async_trait]
     pub trait ResourceAllocator: std::marker::Send + std::marker::Sync + 'static {
         async fn attach_network(
             &self,
@@ -7537,7 +7537,7 @@ pub mod watch_server {
     )]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with WatchServer.
-    #[async_trait]
+    #[skep_async_trait::async_trait]
     pub trait Watch: std::marker::Send + std::marker::Sync + 'static {
         /// Server streaming response type for the Watch method.
         type WatchStream: tonic::codegen::tokio_stream::Stream<

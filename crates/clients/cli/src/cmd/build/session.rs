@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex};
 
 use futures::StreamExt as _;
 use futures::stream::BoxStream;
+use skep_async_trait::async_trait;
 use skep_buildkit::files::{self, Folder, Packet};
 use skep_buildkit::health::health_check_response::ServingStatus;
 use skep_buildkit::health::health_server::{Health, HealthServer};
@@ -25,7 +26,7 @@ use tokio::net::UnixStream;
 use tokio::sync::mpsc;
 use tonic::metadata::MetadataMap;
 use tonic::service::Routes;
-use tonic::{Request, Response, Status, Streaming, async_trait};
+use tonic::{Request, Response, Status, Streaming};
 
 use super::secrets::SecretSource;
 use crate::credentials::Credentials;

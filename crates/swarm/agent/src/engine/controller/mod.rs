@@ -9,9 +9,9 @@ use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
 use futures::StreamExt;
 use parking_lot::Mutex;
+use skep_async_trait::async_trait;
 use skep_engine::ContainerStatus as EngineStatus;
 use skep_engine::{EngineError, HealthState, Phase, RemoveOptions};
 use skep_objects::ErrorKind;

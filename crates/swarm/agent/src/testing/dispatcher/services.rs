@@ -18,7 +18,7 @@ use tonic::{Request, Response, Status, Streaming};
 
 use super::{Answers, Inner, answers, changes, lock};
 
-#[tonic::async_trait]
+#[skep_async_trait::async_trait]
 impl Dispatcher for Inner {
     type SessionStream = Answers<SessionMessage>;
     type TasksStream = Answers<TasksMessage>;
@@ -95,7 +95,7 @@ impl Dispatcher for Inner {
     }
 }
 
-#[tonic::async_trait]
+#[skep_async_trait::async_trait]
 impl Endpoints for Inner {
     type WatchStream = Answers<EndpointsMessage>;
 
@@ -117,7 +117,7 @@ impl Endpoints for Inner {
     }
 }
 
-#[tonic::async_trait]
+#[skep_async_trait::async_trait]
 impl LogBroker for Inner {
     type ListenSubscriptionsStream = Answers<SubscriptionMessage>;
 

@@ -205,7 +205,7 @@ fn find<'a>(view: &'a View, id: &str) -> Result<&'a Node, Status> {
     }
 }
 
-#[tonic::async_trait]
+#[skep_async_trait::async_trait]
 impl Ca for CaServer {
     async fn get_root_ca_certificate(
         &self,
@@ -234,7 +234,7 @@ impl Ca for CaServer {
     }
 }
 
-#[tonic::async_trait]
+#[skep_async_trait::async_trait]
 impl NodeCa for CaServer {
     async fn issue_node_certificate(
         &self,

@@ -24,7 +24,7 @@ struct FakeHosts {
     are_there: AtomicBool,
 }
 
-#[tonic::async_trait]
+#[skep_async_trait::async_trait]
 impl Hosts for FakeHosts {
     async fn answers(&self, address: &str, within: Duration) -> bool {
         assert_eq!(address, "10.0.0.7");

@@ -23,7 +23,7 @@ use crate::retry;
 const RETRY_PAUSE: Duration = Duration::from_secs(5);
 
 /// Access to raft's membership that can remove a member.
-#[tonic::async_trait]
+#[skep_async_trait::async_trait]
 pub trait MembershipControl: Members {
     /// Removes a member. A leader that removes itself first hands over leadership.
     async fn remove(&self, raft_id: u64) -> Result<(), String>;

@@ -24,7 +24,7 @@ impl Members for FakeQuorum {
     }
 }
 
-#[tonic::async_trait]
+#[skep_async_trait::async_trait]
 impl MembershipControl for FakeQuorum {
     async fn remove(&self, raft_id: u64) -> Result<(), String> {
         self.0
