@@ -1,6 +1,8 @@
 //! Entry points for the fuzzer only.
 
-use crate::format::{name, tree::Tree, zstd};
+use skep_restic_codec::zstd;
+
+use crate::format::{name, tree::Tree};
 use crate::repository::{IndexFile, Snapshot};
 use crate::store::{read_listing, read_sftp};
 

@@ -13,10 +13,9 @@
 //! - `read`, `write` - restores, and makes backups.
 //! - `repository` - keys, packs, indexes, locks and snapshots.
 //! - `store` - folders and servers that keep files; `destination` - how users name them.
-//! - `parallel`, `ids`, `chunker`, `format`, `error`.
+//! - `parallel`, `ids`, `format`, `error`.
 
 mod check;
-mod chunker;
 mod client;
 mod destination;
 mod error;

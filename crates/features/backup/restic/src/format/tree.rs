@@ -3,8 +3,8 @@
 use std::ffi::OsStr;
 
 use serde::{Deserialize, Serialize};
+use skep_restic_codec::base64_bytes;
 
-use super::base64_bytes;
 use super::id::Id;
 use super::timestamp::Timestamp;
 

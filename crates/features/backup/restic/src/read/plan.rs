@@ -136,7 +136,7 @@ impl Planning<'_> {
 /// The length of a blob once it is decoded.
 fn length(location: BlobLocation) -> u64 {
     match location.uncompressed_length {
-        0 => u64::from(location.length).saturating_sub(crate::format::crypto::OVERHEAD as u64),
+        0 => u64::from(location.length).saturating_sub(skep_restic_codec::crypto::OVERHEAD as u64),
         length => u64::from(length),
     }
 }

@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
+use skep_restic_codec::zstd;
 
 use super::Repository;
 use super::index::{BlobLocation, Index};
@@ -11,7 +12,6 @@ use super::pack::BlobKind;
 use crate::error::Result;
 use crate::format::id::Id;
 use crate::format::tree::Tree;
-use crate::format::zstd;
 use crate::store::FileKind;
 
 const KEPT_PACKS: usize = 4;

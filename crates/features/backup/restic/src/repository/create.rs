@@ -9,12 +9,12 @@ use std::io::ErrorKind;
 use std::time::{Duration, Instant};
 
 use skep_backoff::Backoff;
+use skep_restic_codec::chunker::Polynomial;
+use skep_restic_codec::crypto::{CryptoKey, random};
 
 use super::{Config, failure, key_file};
-use crate::chunker::Polynomial;
 use crate::destination::Destination;
 use crate::error::{BackupError, Result};
-use crate::format::crypto::{CryptoKey, random};
 use crate::format::id::Id;
 use crate::store::{FileKind, Store};
 

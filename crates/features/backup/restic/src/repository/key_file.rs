@@ -1,9 +1,9 @@
 //! The repository's master key, encrypted with a key that is derived from the password.
 
 use serde::{Deserialize, Serialize};
+use skep_restic_codec::base64_bytes;
+use skep_restic_codec::crypto::{CryptoKey, random};
 
-use crate::format::base64_bytes;
-use crate::format::crypto::{CryptoKey, random};
 use crate::format::timestamp::Timestamp;
 
 /// Each password guess costs 32 MB and a tenth of a second.

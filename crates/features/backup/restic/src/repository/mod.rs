@@ -25,14 +25,14 @@ use std::ops::Range;
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+use skep_restic_codec::chunker::Polynomial;
+use skep_restic_codec::crypto::CryptoKey;
+use skep_restic_codec::zstd;
 
 use self::create::{CREATE_TIMEOUT, Creation};
-use crate::chunker::Polynomial;
 use crate::destination::{Credentials, Destination};
 use crate::error::{BackupError, Result};
-use crate::format::crypto::CryptoKey;
 use crate::format::id::Id;
-use crate::format::zstd;
 use crate::store::{self, FileKind, Store};
 
 pub(crate) use blobs::BlobReader;

@@ -5,9 +5,9 @@
 //! ```
 
 use serde::{Deserialize, Serialize};
+use skep_restic_codec::crypto::CryptoKey;
 
 use super::Repository;
-use crate::format::crypto::CryptoKey;
 use crate::format::id::Id;
 
 /// A pack of so many bytes takes no more blobs.

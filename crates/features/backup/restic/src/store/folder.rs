@@ -8,9 +8,9 @@ use std::os::unix::fs::{DirBuilderExt as _, FileExt as _};
 use std::path::{Path, PathBuf};
 
 use skep_files::{Durability, NewFile};
+use skep_restic_codec::crypto::random;
 
 use super::{FileKind, Store};
-use crate::format::crypto::random;
 
 #[derive(Debug)]
 pub(crate) struct Folder(PathBuf);

@@ -7,9 +7,9 @@ use std::os::unix::fs::FileExt as _;
 
 use rustix::fs::SeekFrom;
 use rustix::io::Errno;
+use skep_restic_codec::chunker::{Chunker, MAX, MIN};
 
 use super::packer::Packer;
-use crate::chunker::{Chunker, MAX, MIN};
 use crate::error::Result;
 use crate::format::id::Id;
 use crate::repository::BlobKind;

@@ -15,10 +15,10 @@ use std::sync::mpsc::{Receiver, sync_channel};
 use parking_lot::Mutex;
 use rustix::fs::{Mode, OFlags};
 use rustix::io::Errno;
+use skep_restic_codec::chunker::Chunker;
 
 use self::content::{ContentError, Window};
 use self::walk::{FileJob, Walk, read_failed};
-use crate::chunker::Chunker;
 use crate::error::Result;
 use crate::format::id::Id;
 use crate::format::timestamp::Timestamp;

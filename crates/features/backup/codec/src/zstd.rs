@@ -12,7 +12,7 @@ const LEVEL: i32 = 1;
 ///
 /// zrip compresses seven times as fast as ruzstd. Its result is used only if ruzstd's decoder, which shares no
 /// code with it, gives the content back.
-pub(crate) fn compress(content: &[u8]) -> Option<Vec<u8>> {
+pub fn compress(content: &[u8]) -> Option<Vec<u8>> {
     if content.len() < LEAST {
         return None;
     }
@@ -22,12 +22,12 @@ pub(crate) fn compress(content: &[u8]) -> Option<Vec<u8>> {
 }
 
 /// Three times as fast as [`decompress`]. The caller checks the result's hash, and falls back to that.
-pub(crate) fn decompress_unverified(compressed: &[u8], most: usize) -> Option<Vec<u8>> {
+pub fn decompress_unverified(compressed: &[u8], most: usize) -> Option<Vec<u8>> {
     zrip::decompress_with_limit(compressed, most).ok()
 }
 
 /// The content that was compressed, of no more than `most` bytes.
-pub(crate) fn decompress(compressed: &[u8], most: usize) -> Result<Vec<u8>, String> {
+pub fn decompress(compressed: &[u8], most: usize) -> Result<Vec<u8>, String> {
     let decoder = StreamingDecoder::new(compressed).map_err(|error| error.to_string())?;
     let mut content = Vec::with_capacity(most.min(16 << 20));
     let read = decoder.take(most as u64 + 1).read_to_end(&mut content);
@@ -53,7 +53,7 @@ mod tests {
         );
         assert!(decompress(&compressed, text.len() - 1).is_err());
         let noise: Vec<u8> = (0..8)
-            .flat_map(|_| crate::format::crypto::random::<32768>())
+            .flat_map(|_| crate::crypto::random::<32768>())
             .collect();
         assert_eq!(compress(&noise), None);
         assert_eq!(compress(b"short"), None);

@@ -4,14 +4,14 @@
 const DEGREE: u32 = 53;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Polynomial(pub u64);
+pub struct Polynomial(pub u64);
 
 impl Polynomial {
     /// An irreducible polynomial. Each repository has its own, so that the sizes of chunks do not reveal which files
     /// are in it.
-    pub(crate) fn random() -> Self {
+    pub fn random() -> Self {
         loop {
-            let bits = u64::from_le_bytes(crate::format::crypto::random());
+            let bits = u64::from_le_bytes(crate::crypto::random());
             let candidate = Self((bits & ((1 << DEGREE) - 1)) | (1 << DEGREE) | 1);
             if candidate.is_irreducible() {
                 return candidate;
@@ -20,17 +20,17 @@ impl Polynomial {
     }
 
     /// The chunker polynomial that a repository specifies.
-    pub(crate) fn parse(text: &str) -> Option<Self> {
+    pub fn parse(text: &str) -> Option<Self> {
         let found = Self(u64::from_str_radix(text, 16).ok()?);
         (found.degree() == Some(DEGREE)).then_some(found)
     }
 
-    pub(crate) fn degree(self) -> Option<u32> {
+    pub fn degree(self) -> Option<u32> {
         self.0.checked_ilog2()
     }
 
     /// The remainder of `bits` after division.
-    pub(crate) fn rest_of(self, mut bits: u128) -> u64 {
+    pub fn rest_of(self, mut bits: u128) -> u64 {
         let degree = self.degree().unwrap_or(0);
         while let Some(high) = bits.checked_ilog2().filter(|high| *high >= degree) {
             bits ^= u128::from(self.0) << (high - degree);

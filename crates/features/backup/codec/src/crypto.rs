@@ -18,15 +18,16 @@ use super::base64_bytes;
 const NONCE: usize = 16;
 const TAG: usize = 16;
 /// How much longer encrypted content is.
-pub(crate) const OVERHEAD: usize = NONCE + TAG;
+pub const OVERHEAD: usize = NONCE + TAG;
 
 /// The content was changed, or encrypted with another key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct AuthenticationFailed;
+pub struct AuthenticationFailed;
 
 /// An encryption key. It has no `Debug`.
+#[expect(missing_debug_implementations, reason = "a key must not reach a log")]
 #[derive(Clone, Serialize, Deserialize)]
-pub(crate) struct CryptoKey {
+pub struct CryptoKey {
     mac: MacKey,
     #[serde(with = "base64_bytes")]
     encrypt: [u8; 32],
@@ -41,7 +42,7 @@ struct MacKey {
 }
 
 /// Cryptographically secure random bytes.
-pub(crate) fn random<const N: usize>() -> [u8; N] {
+pub fn random<const N: usize>() -> [u8; N] {
     let mut bytes = [0; N];
     let filled = SystemRandom::new().fill(&mut bytes);
     // The kernel always answers once it has booted.
@@ -50,12 +51,12 @@ pub(crate) fn random<const N: usize>() -> [u8; N] {
 }
 
 impl CryptoKey {
-    pub(crate) fn random() -> Self {
+    pub fn random() -> Self {
         Self::of(&random())
     }
 
     /// From the bytes that were derived from a password.
-    pub(crate) fn of(bytes: &[u8; 64]) -> Self {
+    pub fn of(bytes: &[u8; 64]) -> Self {
         let (mut encrypt, mut k, mut r) = ([0; 32], [0; 16], [0; 16]);
         encrypt.copy_from_slice(&bytes[..32]);
         k.copy_from_slice(&bytes[32..48]);
@@ -67,7 +68,7 @@ impl CryptoKey {
     }
 
     /// Appends the encrypted content.
-    pub(crate) fn encrypt_into(&self, content: &[u8], out: &mut Vec<u8>) {
+    pub fn encrypt_into(&self, content: &[u8], out: &mut Vec<u8>) {
         let nonce: [u8; NONCE] = random();
         out.reserve(content.len() + OVERHEAD);
         out.extend_from_slice(&nonce);
@@ -78,13 +79,13 @@ impl CryptoKey {
         out.extend_from_slice(&tag);
     }
 
-    pub(crate) fn encrypt(&self, content: &[u8]) -> Vec<u8> {
+    pub fn encrypt(&self, content: &[u8]) -> Vec<u8> {
         let mut out = Vec::new();
         self.encrypt_into(content, &mut out);
         out
     }
 
-    pub(crate) fn decrypt(&self, encrypted: &[u8]) -> Result<Vec<u8>, AuthenticationFailed> {
+    pub fn decrypt(&self, encrypted: &[u8]) -> Result<Vec<u8>, AuthenticationFailed> {
         let (nonce, rest) = encrypted
             .split_first_chunk::<NONCE>()
             .ok_or(AuthenticationFailed)?;

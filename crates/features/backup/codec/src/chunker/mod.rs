@@ -4,18 +4,18 @@
 
 mod polynomial;
 
-pub(crate) use polynomial::Polynomial;
+pub use polynomial::Polynomial;
 
 /// The minimum length of a chunk, except for the last one of a file.
-pub(crate) const MIN: usize = 512 << 10;
-pub(crate) const MAX: usize = 8 << 20;
+pub const MIN: usize = 512 << 10;
+pub const MAX: usize = 8 << 20;
 /// How many bytes decide on a cut.
 const WINDOW: usize = 64;
 /// A cut is where the sum of a window has 20 zeros at its end: after 1 MB on average.
 const MASK: u64 = (1 << 20) - 1;
 
 /// Splits the files of a repository into chunks.
-pub(crate) struct Chunker {
+pub struct Chunker {
     /// The contribution to the hash of a byte that leaves the window.
     leaves: [u64; 256],
     /// The table for reducing a hash modulo the polynomial.
@@ -30,7 +30,7 @@ impl std::fmt::Debug for Chunker {
 }
 
 impl Chunker {
-    pub(crate) fn new(polynomial: Polynomial) -> Self {
+    pub fn new(polynomial: Polynomial) -> Self {
         let degree = polynomial.degree().unwrap_or(0);
         let (mut leaves, mut reduces) = ([0; 256], [0; 256]);
         for byte in 0..=255_u8 {
@@ -51,7 +51,7 @@ impl Chunker {
     }
 
     /// The length of the first chunk of `content`, which begins a chunk. `None` if it may go on after the end.
-    pub(crate) fn cut(&self, content: &[u8]) -> Option<usize> {
+    pub fn cut(&self, content: &[u8]) -> Option<usize> {
         if content.len() < MIN {
             return None;
         }
