@@ -33,7 +33,7 @@ impl PreviousProcess {
         std::fs::rename(self.socket.with_file_name(SOCKET), &self.socket)
     }
 
-    /// The new process is about to get its routes and ports.
+    /// The new process is about to get its ports.
     pub fn schedule_end(&mut self) {
         self.ends_at = self.socket.exists().then(|| Instant::now() + OVERLAP);
     }

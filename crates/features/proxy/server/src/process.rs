@@ -8,6 +8,7 @@ use std::os::unix::net::{UnixListener, UnixStream};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use parking_lot::Mutex;
 use tokio::sync::watch;
 
 use crate::control::{Command, Reply, receive, send};
@@ -33,6 +34,7 @@ pub fn run(version: &str) -> io::Result<()> {
         ports,
         shutdown,
         version: version.to_owned(),
+        changing: Mutex::default(),
     };
     let count = std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
     let mut workers = Vec::new();
@@ -69,6 +71,8 @@ struct Controller {
     ports: watch::Sender<Ports>,
     shutdown: watch::Sender<bool>,
     version: String,
+    /// A table of the previous daemon may still be compiling, and must not replace a newer one when it is done.
+    changing: Mutex<()>,
 }
 
 impl Controller {
@@ -136,6 +140,12 @@ impl Controller {
     }
 
     fn execute(&self, command: Command, descriptor: Option<OwnedFd>) -> io::Result<Reply> {
+        let is_change = matches!(
+            command,
+            Command::Table(_) | Command::Tasks { .. } | Command::Certificates(_)
+        );
+        // `Describe` is the liveness probe, so it must never wait for a change.
+        let _changing = is_change.then(|| self.changing.lock());
         match command {
             Command::Table(table) => self.shared.set_table(*table),
             Command::Tasks { service, tasks } => self.shared.set_tasks(&service, &tasks),
@@ -165,5 +175,24 @@ impl Controller {
             }
         }
         Ok(Reply::Done)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_probe_is_answered_during_a_change() {
+        let controller = Controller {
+            shared: Arc::new(Shared::new().unwrap()),
+            ports: watch::channel(Ports::new()).0,
+            shutdown: watch::channel(false).0,
+            version: String::new(),
+            changing: Mutex::default(),
+        };
+        let _changing = controller.changing.lock();
+        let reply = controller.execute(Command::Describe, None).unwrap();
+        assert!(matches!(reply, Reply::Description { .. }));
     }
 }

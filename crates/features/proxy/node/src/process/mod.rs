@@ -136,7 +136,7 @@ impl ProxyProcess {
             }
             let hang = || {
                 self.status
-                    .degrade_after(SLOW_REPLY, "its process does not respond")
+                    .degrade_after(SLOW_REPLY, "its process is busy or does not respond")
             };
             let slow = self.failure.is_none().then(hang);
             retry = self.serve().err().map(|error| self.report_failure(&error));
@@ -169,6 +169,12 @@ impl ProxyProcess {
         if self.failure.as_ref().is_none_or(|(last, _)| *last != text) {
             tracing::warn!(error = %text, "the reverse proxy failed, routes are not served on this node");
             self.failure = Some((text.clone(), self.status.degrade(text)));
+        }
+        if matches!(error, ProcessError::Control(ControlError::Stuck)) {
+            // It may still answer on a new connection, and would then be kept.
+            let socket = self.home.join(SOCKET);
+            kill(&socket);
+            remove(&socket);
         }
         match error {
             ProcessError::Control(_) | ProcessError::Start(_) => self.schedule_restart(),
@@ -205,7 +211,6 @@ impl ProxyProcess {
         let exit = ExitWatch::spawn(&self.home.join(SOCKET), wake);
         self.exit = Some(exit.map_err(ProcessError::Start)?);
         self.control = Some(control);
-        self.previous.schedule_end();
         Ok(())
     }
 
@@ -254,7 +259,8 @@ impl ProxyProcess {
             return self.end();
         }
         table.challenges.clone_from(&self.challenges);
-        if self.control.is_none() {
+        let is_new = self.control.is_none();
+        if is_new {
             self.connect()?;
             self.pending.table = true;
             self.pending.certificates = true;
@@ -281,6 +287,10 @@ impl ProxyProcess {
         for (service, tasks) in std::mem::take(&mut self.pending.tasks) {
             control.send(&Command::Tasks { service, tasks })?;
         }
+        if is_new {
+            // Not earlier: the table may take longer than the two processes overlap.
+            self.previous.schedule_end();
+        }
         // Last, so that a new process accepts no connection before it has routes and certificates.
         self.open_ports()?;
         file.transpose().map(drop).map_err(ProcessError::Log)
@@ -289,7 +299,7 @@ impl ProxyProcess {
     /// The process that is there, if it is of this version; else a new one, while the old one keeps serving.
     fn reach(&mut self) -> Result<Control, ProcessError> {
         let socket = self.home.join(SOCKET);
-        if let Ok(mut control) = Control::connect(&socket) {
+        if let Ok(mut control) = Control::supervise(&socket) {
             let described = control.send(&Command::Describe);
             if matches!(&described, Ok(Reply::Description { version, .. }) if version == skep_objects::commit())
             {
@@ -301,7 +311,7 @@ impl ProxyProcess {
             }
         }
         start(&socket).map_err(ProcessError::Start)?;
-        Ok(Control::connect(&socket)?)
+        Ok(Control::supervise(&socket)?)
     }
 
     fn open_ports(&mut self) -> Result<(), ProcessError> {
@@ -346,7 +356,7 @@ impl ProxyProcess {
         self.previous.end();
         self.exit = None;
         let known = self.control.take();
-        let known = known.or_else(|| Control::connect(&socket).ok());
+        let known = known.or_else(|| Control::supervise(&socket).ok());
         if let Some(mut control) = known {
             match control.send(&Command::Shutdown) {
                 Err(error) if is_timeout(&error) => kill(&socket),
@@ -364,5 +374,6 @@ impl ProxyProcess {
 }
 
 fn is_timeout(error: &ControlError) -> bool {
-    matches!(error, ControlError::Send(error) if error.kind() == io::ErrorKind::WouldBlock)
+    matches!(error, ControlError::Stuck)
+        || matches!(error, ControlError::Send(error) if error.kind() == io::ErrorKind::WouldBlock)
 }
