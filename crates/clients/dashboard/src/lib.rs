@@ -52,6 +52,7 @@ mod tests;
 mod user_commands;
 pub mod users;
 mod users_page;
+mod viewer_query;
 
 pub use audit::{AUDIT_FILE, Audit};
 pub use audit_upgrades::upgrade_event;

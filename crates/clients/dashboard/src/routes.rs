@@ -21,7 +21,8 @@ use crate::roles::{Role, engine_path};
 use crate::stack::{self, StackRequest};
 use crate::users::{is_own, is_own_spec};
 use crate::{
-    audit_events, audit_page, forward, info, registry_auth, responses, stream, terminal, users_page,
+    audit_events, audit_page, forward, info, registry_auth, responses, stream, terminal,
+    users_page, viewer_query,
 };
 
 /// The subject of the audit event when such a change is denied, on any route.
@@ -149,9 +150,16 @@ impl PageRequest {
             return Err(Refusal::new(StatusCode::NOT_FOUND, text));
         }
         allowed?;
-        let target = match request.uri.query() {
-            Some(query) => format!("/{path}?{query}"),
-            None => format!("/{path}"),
+        let mut query = request.uri.query().unwrap_or_default().to_owned();
+        if viewer_query::has_ps_options(&query) {
+            self.require(Role::Operator, &format!("ps options for {path}"))?;
+        }
+        if self.identity.role == Role::Viewer {
+            query = viewer_query::restrict(route.name, &query);
+        }
+        let target = match query.is_empty() {
+            true => format!("/{path}"),
+            false => format!("/{path}?{query}"),
         };
         Ok((route, target))
     }

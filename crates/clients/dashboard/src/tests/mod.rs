@@ -24,7 +24,7 @@ const ROLES: [Role; 3] = [Viewer, Operator, Admin];
 /// A dashboard with an API key for each role. The key is the name of the role.
 struct Fixture {
     dashboard: Dashboard,
-    /// The requests that had the query `probe`, as `METHOD path`.
+    /// The requests that had the query `filters=probe`, as `METHOD path`.
     received: Arc<Mutex<Vec<String>>>,
 }
 
@@ -59,12 +59,17 @@ impl Fixture {
                 .strip_prefix("/v1.43/")
                 .unwrap()
                 .to_owned();
-            if request.uri().query() == Some("probe") {
+            if request.uri().query() == Some("filters=probe") {
                 log.lock().push(format!("{} {path}", request.method()));
             }
             async move {
-                axum::body::to_bytes(Body::new(request.into_body()), usize::MAX).await?;
-                Ok::<_, axum::Error>(axum::Json(engine_answer(&path)).into_response())
+                let query = request.uri().query().map(str::to_owned);
+                let body = axum::body::to_bytes(Body::new(request.into_body()), usize::MAX).await?;
+                let answer = match path.as_str() {
+                    "containers/echo/json" => json!([query, body.len()]),
+                    path => engine_answer(path),
+                };
+                Ok::<_, axum::Error>(axum::Json(answer).into_response())
             }
         });
         let dialer = Dialer::new(move || {
@@ -90,7 +95,7 @@ impl Fixture {
     async fn send(&self, key: &str, method: &str, path: &str, body: &Value) -> (u16, Vec<String>) {
         let request = Request::builder()
             .method(method)
-            .uri(format!("{path}?probe"))
+            .uri(format!("{path}?filters=probe"))
             .header(header::AUTHORIZATION, format!("Bearer {key}"))
             .body(Body::from(body.to_string()));
         let answer = self
@@ -287,5 +292,23 @@ async fn an_operator_changes_neither_users_nor_registry_accounts() {
             let got = fixture.send("operator", method, &sent, &body).await;
             assert_eq!(got, (403, vec![]), "{method} {sent} {body}");
         }
+    }
+}
+
+#[tokio::test]
+async fn the_engine_gets_neither_a_body_nor_unreviewed_parameters_from_a_viewer() {
+    for (role, expected) in [
+        (Viewer, json!(["size=1", 0])),
+        (Operator, json!(["size=1&new=1", 0])),
+    ] {
+        let request = Request::get("/api/containers/echo/json?size=1&new=1")
+            .header(header::AUTHORIZATION, format!("Bearer {role}"))
+            .header(header::CONTENT_LENGTH, "5")
+            .body(Body::from("new=1"));
+        let dashboard = Fixture::new().dashboard;
+        let answer = dashboard.answer([127, 0, 0, 1].into(), request.unwrap());
+        let body = axum::body::to_bytes(answer.await.into_body(), usize::MAX).await;
+        let received: Value = serde_json::from_slice(&body.unwrap()).unwrap();
+        assert_eq!(received, expected, "{role}");
     }
 }
