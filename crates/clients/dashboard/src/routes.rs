@@ -107,7 +107,9 @@ impl PageRequest {
             Handler::Overview => Ok(json_answer(overview(&client).await)),
             Handler::Newest => self.newest(&path.skip(1).to_string()).await,
             Handler::CheckStack => Ok(stack::check(&body(request).await?, &config).await),
-            Handler::PlanStack => Ok(stack::plan(client, body(request).await?, config).await),
+            Handler::PlanStack => {
+                Ok(stack::plan(client, body(request).await?, config, self.identity.role).await)
+            }
             Handler::DeployStack => self.deploy_stack(body(request).await?).await,
             Handler::RemoveStack => self.remove_stack(body(request).await?).await,
             Handler::Users => Ok(users_page::route(&self, request).await),

@@ -19,6 +19,7 @@ use tokio::sync::mpsc::unbounded_channel;
 
 use crate::registries::{self, is_credentials_spec};
 use crate::responses;
+use crate::roles::Role;
 use crate::users::is_own_spec;
 
 #[derive(Debug, Deserialize)]
@@ -64,8 +65,18 @@ pub(crate) async fn deploy_needs_administrator(
         || registries::belong_to_stack(client, &request.name, &secrets).await?)
 }
 
-pub(crate) async fn plan(client: Client, request: StackRequest, config: CallerConfig) -> Response {
-    answer(request.text(&config).plan(client).await)
+pub(crate) async fn plan(
+    client: Client,
+    request: StackRequest,
+    config: CallerConfig,
+    role: Role,
+) -> Response {
+    answer(
+        request
+            .text(&config)
+            .plan(client, role >= Role::Operator)
+            .await,
+    )
 }
 
 pub(crate) async fn remove(

@@ -61,6 +61,7 @@ pub(super) async fn run(context: &Context, matches: &Matches) -> Result<(), CliE
             .iter()
             .for_each(|warning| eprintln!("{warning}"));
         let dry_run = DryRun {
+            may_check_new_images: true,
             check_timeout: SERVICES_TIMEOUT,
             context,
             with_auth: matches.flag("with-registry-auth"),

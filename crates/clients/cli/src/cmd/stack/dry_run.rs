@@ -19,6 +19,8 @@ pub(super) struct DryRun<'a> {
     pub with_auth: bool,
     pub prunes: bool,
     pub always_resolves: bool,
+    /// A check makes the daemon connect to the registry that the file names.
+    pub may_check_new_images: bool,
     /// How long the daemon may take to check an image.
     pub check_timeout: Duration,
 }
@@ -102,6 +104,9 @@ impl DryRun<'_> {
         let headers = [("x-registry-auth", auth.as_str())];
         let unchecked =
             |why: &str| Ok(json!({"Warnings": [format!("image {image} was not checked: {why}")]}));
+        if !self.may_check_new_images && service["Spec"]["Labels"][IMAGE_LABEL] != image {
+            return unchecked("this requires the operator role");
+        }
         let check = self
             .context
             .client

@@ -100,7 +100,11 @@ impl StackText {
     }
 
     /// What a deployment would do. Nothing is changed.
-    pub async fn plan(&self, client: Client) -> Result<Value, CliError> {
+    pub async fn plan(
+        &self,
+        client: Client,
+        may_check_new_images: bool,
+    ) -> Result<Value, CliError> {
         let context = self.context(client, unbounded_channel().0);
         let (warnings, stack) = self.load().await?;
         manager_only(&context).await?;
@@ -110,6 +114,7 @@ impl StackText {
             with_auth: self.is_authors_process(),
             prunes: self.prunes,
             always_resolves: true,
+            may_check_new_images,
             check_timeout: IMAGE_CHECK_TIMEOUT,
         };
         let (of_images, changes) = dry_run.plan(&self.name, &stack, SERVICES_TIMEOUT).await?;
