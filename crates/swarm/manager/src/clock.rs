@@ -3,6 +3,7 @@
 use std::time::{Duration, SystemTime};
 
 use prost_types::Timestamp;
+use skep_store::Store;
 
 /// Time since an arbitrary start. It never jumps.
 pub type MonotonicTime = Duration;
@@ -35,19 +36,33 @@ impl Moment {
 #[derive(Debug, Clone)]
 pub struct Clock {
     start: tokio::time::Instant,
-    wall_start: SystemTime,
-    /// Whether wall time follows tokio's clock, which tests can pause.
-    virtual_wall: bool,
+    wall: WallClock,
+}
+
+#[derive(Debug, Clone)]
+enum WallClock {
+    System,
+    Store(Store),
+    /// Starts at this time and follows tokio's clock, which tests can pause.
+    Tokio(SystemTime),
 }
 
 impl Clock {
+    /// Its wall time is that of the store's transactions.
+    #[must_use]
+    pub fn of(store: &Store) -> Self {
+        Self {
+            start: tokio::time::Instant::now(),
+            wall: WallClock::Store(store.clone()),
+        }
+    }
+
     /// The machine's clocks.
     #[must_use]
     pub fn system() -> Self {
         Self {
             start: tokio::time::Instant::now(),
-            wall_start: SystemTime::now(),
-            virtual_wall: false,
+            wall: WallClock::System,
         }
     }
 
@@ -57,18 +72,17 @@ impl Clock {
     pub fn following_tokio() -> Self {
         Self {
             start: tokio::time::Instant::now(),
-            wall_start: SystemTime::UNIX_EPOCH + Duration::from_secs(1_000_000_000),
-            virtual_wall: true,
+            wall: WallClock::Tokio(SystemTime::UNIX_EPOCH + Duration::from_secs(1_000_000_000)),
         }
     }
 
     #[must_use]
     pub fn now(&self) -> Moment {
         let monotonic = self.start.elapsed();
-        let wall = if self.virtual_wall {
-            self.wall_start + monotonic
-        } else {
-            SystemTime::now()
+        let wall = match &self.wall {
+            WallClock::System => SystemTime::now(),
+            WallClock::Store(store) => store.now(),
+            WallClock::Tokio(start) => *start + monotonic,
         };
         Moment { wall, monotonic }
     }

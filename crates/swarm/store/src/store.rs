@@ -12,7 +12,7 @@
 
 use std::fmt;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
@@ -71,6 +71,11 @@ impl Store {
         Store {
             shared: Arc::new(shared),
         }
+    }
+
+    /// The time of day on the clock of [`Tx::now`]. Code that waits for a stored time reads this clock.
+    pub fn now(&self) -> SystemTime {
+        skep_objects::timestamp::system_time(&self.shared.clock.now())
     }
 
     /// The committed state, as far as this member knows it.

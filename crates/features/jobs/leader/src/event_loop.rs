@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, UNIX_EPOCH};
 
 use skep_async_trait::async_trait;
 use skep_manager::support::affects_tasks;
@@ -47,6 +47,7 @@ pub async fn run(
     daemon: &Arc<dyn Daemon>,
     status: &StatusHandle,
 ) -> Result<(), ServiceError> {
+    let now = || store.now().duration_since(UNIX_EPOCH).unwrap_or_default();
     let (view, mut watch) = store.watch();
     let (mut agenda, mut readers, mut last_look) = (Agenda::default(), JoinSet::new(), now());
     agenda.mark_all(&view);
@@ -110,12 +111,6 @@ pub async fn run(
         }
         agenda.mark_due(last_look.as_secs().cast_signed());
     }
-}
-
-fn now() -> Duration {
-    SystemTime::now()
-        .duration_since(UNIX_EPOCH)
-        .unwrap_or_default()
 }
 
 fn advance(tx: &mut Tx, id: &str, logs: &BTreeMap<String, String>) -> step::Result<Step> {

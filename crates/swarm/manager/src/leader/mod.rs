@@ -103,7 +103,7 @@ impl Leader {
             plugins.clone(),
             takes_over,
         );
-        let loops = LoopsConfig::default();
+        let loops = LoopsConfig::new(store);
         let endpoints = EndpointTables::spawn(store, loops.usage.clone());
         parts.endpoints.set(Some(endpoints.clone()));
         let logs = LogBroker::new(store.clone());

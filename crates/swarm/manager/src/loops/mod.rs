@@ -38,9 +38,9 @@ pub struct LoopsConfig {
     pub usage: UsageBook,
 }
 
-impl Default for LoopsConfig {
-    fn default() -> Self {
-        let clock = Clock::system();
+impl LoopsConfig {
+    pub fn new(store: &Store) -> Self {
+        let clock = Clock::of(store);
         Self {
             usage: UsageBook::new(clock.clone()),
             clock,
