@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use skep_engine::EngineError;
 use skep_image::Progress;
 use skep_restic::Timestamp;
+use skep_schedule::Attempts;
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
 use tokio::sync::broadcast::error::RecvError;
@@ -28,8 +29,6 @@ const SLOT_TIME: Duration = Duration::from_secs(5 * 60);
 const MAX_SLEEP: Duration = Duration::from_secs(60 * 60);
 /// How often a credentials file that cannot be used is read again.
 const CREDENTIALS_INTERVAL: Duration = Duration::from_secs(5);
-/// The delay before the first retry. It triples with each further failure.
-const RETRY_DELAY: time::Duration = time::Duration::minutes(5);
 /// How long backups may take to stop when the daemon shuts down.
 const END_TIMEOUT: Duration = Duration::from_secs(8);
 
@@ -187,19 +186,12 @@ impl Backups {
         let made = OffsetDateTime::parse(&record.volume_created, &Rfc3339).unwrap_or(started);
         let last = record.begun.map_or(made, Timestamp::time);
         let name = format!("{}/{volume}", self.0.host.host_name());
-        let delay = schedule.delay_of(&name);
-        let regular = schedule.next_after(last).map(|next| next + delay);
-        // All hosts of a site may have been off at the same time.
-        let regular = regular.map(|next| match next < started {
-            true => started + delay,
-            false => next,
-        });
-        if record.failures == 0 {
-            return Ok(regular);
-        }
-        let factor = 3_i32.saturating_pow(record.failures.min(10) - 1);
-        let again = last + RETRY_DELAY * factor;
-        Ok(Some(regular.map_or(again, |next| next.min(again))))
+        let attempts = Attempts {
+            last,
+            failures: record.failures,
+            daemon_started: started,
+        };
+        Ok(attempts.next(schedule, &name))
     }
 
     /// Makes a backup that is due, and returns the volume's name.
