@@ -63,4 +63,6 @@ pub use identity::Identity;
 pub use login::{Login, LoginError};
 pub use own_page::LocalDashboard;
 pub use programs::ApiAuth;
+#[doc(hidden)]
+pub use routes::viewer_routes;
 pub use team::Team;

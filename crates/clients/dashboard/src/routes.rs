@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use skep_client::CliError;
 
 use crate::dashboard::{Session, State};
-use crate::engine_routes::EngineRoute;
+use crate::engine_routes::{self, EngineRoute};
 use crate::newest_images::is_used;
 use crate::overview::overview;
 use crate::page_request::PageRequest;
@@ -326,6 +326,22 @@ impl PageRequest {
             needed,
         }
     }
+}
+
+/// For tests: every route of a viewer with its query parameters. Routes of the engine are below `api`.
+pub fn viewer_routes() -> Vec<(String, Vec<&'static str>)> {
+    let mut routes = Vec::new();
+    for (route, role) in engine_routes::all() {
+        if role == Some(Role::Viewer) {
+            routes.push((route.replace(' ', " api/"), viewer_query::parameters(route)));
+        }
+    }
+    for &PageRoute(route, role, handler) in PAGE_ROUTES {
+        if role == Role::Viewer && !matches!(handler, Handler::Engine | Handler::Stream) {
+            routes.push((route.to_owned(), Vec::new()));
+        }
+    }
+    routes
 }
 
 /// A dockerd, or an older skep, lists the dashboard's users among its configs.

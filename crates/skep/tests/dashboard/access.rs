@@ -9,18 +9,18 @@ use skep_testkit::{Cluster, Host, eventually};
 use crate::PROGRAM;
 use crate::team::{PASSWORD, add_user};
 
-const ORIGIN: &str = "http://127.0.0.1:8443";
+pub const ORIGIN: &str = "http://127.0.0.1:8443";
 /// Part of every value that must not be shown.
 const SECRET: &str = "not-for-viewers";
 
 /// A user's session at the dashboard of a host.
-struct Session<'a> {
-    host: &'a Host,
-    cookies: std::path::PathBuf,
+pub struct Session<'a> {
+    pub host: &'a Host,
+    pub cookies: std::path::PathBuf,
 }
 
 impl<'a> Session<'a> {
-    fn log_in(host: &'a Host, name: &str) -> Self {
+    pub fn log_in(host: &'a Host, name: &str) -> Self {
         let cookies = host.dir.join(format!("{name}.cookies"));
         let session = Self { host, cookies };
         let credentials = json!({"name": name, "password": PASSWORD});
@@ -32,7 +32,7 @@ impl<'a> Session<'a> {
     }
 
     /// The status is 0 if there is no answer.
-    fn send(&self, method: &str, path: &str, body: &Value) -> (u16, String) {
+    pub fn send(&self, method: &str, path: &str, body: &Value) -> (u16, String) {
         let mut curl = self.host.inside("curl");
         curl.args([
             "-s",
@@ -81,7 +81,7 @@ impl<'a> Session<'a> {
         (status.parse().unwrap(), text.to_owned())
     }
 
-    fn get(&self, path: &str) -> (u16, String) {
+    pub fn get(&self, path: &str) -> (u16, String) {
         self.send("GET", path, &Value::Null)
     }
 }

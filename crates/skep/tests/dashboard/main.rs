@@ -14,6 +14,7 @@ mod runs;
 mod stacks;
 mod stateful;
 mod team;
+mod viewer;
 
 use std::io::{BufRead as _, BufReader};
 use std::process::{Child, Stdio};
