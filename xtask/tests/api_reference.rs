@@ -3,8 +3,6 @@
 //! The routes are read from the dashboard's source. It assigns a role to every route of the engine, and its own tests
 //! compare that list with the engine's routers.
 
-#![allow(clippy::unwrap_used)] // helpers of tests panic as tests do
-
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;

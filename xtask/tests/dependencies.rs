@@ -1,7 +1,5 @@
 //! Crates use what their manifests ask for.
 
-#![allow(clippy::unwrap_used)] // helpers of tests panic as tests do
-
 use std::path::Path;
 use std::process::Command;
 

@@ -1,7 +1,5 @@
 //! A doc comment says something that the name below it does not: `/// Its id.` above `id` is noise.
 
-#![allow(clippy::unwrap_used)] // helpers of tests panic as tests do
-
 use std::path::Path;
 use std::process::Command;
 

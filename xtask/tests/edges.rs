@@ -1,7 +1,5 @@
 //! The edges between crates are those of ARCHITECTURE.md, and no others.
 
-#![allow(clippy::unwrap_used)] // helpers of tests panic as tests do
-
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::Path;

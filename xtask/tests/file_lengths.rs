@@ -1,7 +1,5 @@
 //! A file does one job. One of more than 400 lines does several.
 
-#![allow(clippy::unwrap_used)] // helpers of tests panic as tests do
-
 use std::path::Path;
 use std::process::Command;
 

@@ -1,7 +1,5 @@
 //! Links of pages, and names of pages in the code, lead to files and headings that are there.
 
-#![allow(clippy::unwrap_used)] // helpers of tests panic as tests do
-
 use std::fs;
 use std::path::{Path, PathBuf};
 

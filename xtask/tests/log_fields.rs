@@ -1,9 +1,5 @@
 //! Every field and every span of the log is on their page, docs/internals/logging.md, and in one spelling.
 
-#![allow(clippy::unwrap_used)] // helpers of tests panic as tests do
-
-mod support;
-
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
@@ -50,7 +46,7 @@ fn compare(section: &str, names_in: fn(&str) -> Vec<String>) {
     assert_eq!(listed.len(), names.len(), "a name is on the page twice");
     let mut used = BTreeSet::new();
     let mut missing = Vec::new();
-    for krate in support::crates() {
+    for krate in crate::support::crates() {
         read_sources(&krate.join("src"), &mut |path, text| {
             for name in names_in(text) {
                 if !listed.contains(name.as_str()) {

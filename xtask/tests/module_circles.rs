@@ -1,9 +1,5 @@
 //! The top modules of a crate use only those below them: no two lead to each other, by whatever way.
 
-#![allow(clippy::unwrap_used)] // helpers of tests panic as tests do
-
-mod support;
-
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::Path;
@@ -13,7 +9,7 @@ type Uses = BTreeMap<String, BTreeSet<String>>;
 
 #[test]
 fn top_modules_do_not_use_each_other_in_circles() {
-    for folder in support::crates() {
+    for folder in crate::support::crates() {
         let mut uses = Uses::new();
         for entry in fs::read_dir(folder.join("src")).unwrap() {
             let path = entry.unwrap().path();

@@ -1,7 +1,5 @@
 //! Files, types, functions and settings that the pages for developers quote are in the sources.
 
-#![allow(clippy::unwrap_used)] // helpers of tests panic as tests do
-
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};

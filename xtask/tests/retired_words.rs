@@ -1,7 +1,5 @@
 //! Code, messages and docs use the field's standard terms, not the private words that they replaced.
 
-#![allow(clippy::unwrap_used)] // helpers of tests panic as tests do
-
 use std::fs;
 use std::path::Path;
 

@@ -1,7 +1,5 @@
 //! An operator who searches the manual for a standard term finds it, also where the feature is not supported.
 
-#![allow(clippy::unwrap_used)] // helpers of tests panic as tests do
-
 use std::fs;
 use std::path::Path;
 

@@ -1,7 +1,5 @@
 //! Features store state through the record API, and take the names of labels from the label table.
 
-#![allow(clippy::unwrap_used)] // helpers of tests panic as tests do
-
 use std::fs;
 use std::path::Path;
 

@@ -1,7 +1,5 @@
 //! Addresses of nodes: as told at init and join, and on hosts that are moved.
 
-#![allow(clippy::unwrap_used)] // helpers of tests panic as tests do
-
 use serde_json::Value;
 use skep_testkit::{Host, Lab, LabSpec, eventually, images};
 

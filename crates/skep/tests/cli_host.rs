@@ -1,8 +1,6 @@
 //! One daemon, two command lines: Docker's own and skep's under the name `docker` walk through what a
 //! host can do, each with objects of its own, and print the same.
 
-#![allow(clippy::unwrap_used)] // helpers of tests panic as tests do
-
 use std::cell::RefCell;
 use std::path::PathBuf;
 use std::process::Stdio;

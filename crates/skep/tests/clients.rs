@@ -1,8 +1,6 @@
 //! Third-party programs against one small swarm: docker-py, Ansible, Prometheus, and the requests
 //! of those that cannot be installed here (Traefik, Portainer, the visualizer).
 
-#![allow(clippy::unwrap_used)] // helpers of tests panic as tests do
-
 use std::fs;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};

@@ -1,8 +1,6 @@
 //! Steady load through the routing mesh and a service's address while tasks and nodes come and go:
 //! no request is lost but those in flight on a node that is.
 
-#![allow(clippy::unwrap_used)] // helpers of tests panic as tests do
-
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};

@@ -1,8 +1,6 @@
 //! Images travel by themselves: a service made from an image that one node has runs on all nodes, by Docker's own
 //! command line and with no registry.
 
-#![allow(clippy::unwrap_used)] // helpers of tests panic as tests do
-
 use std::fs;
 use std::path::PathBuf;
 

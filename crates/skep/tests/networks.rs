@@ -1,8 +1,6 @@
 //! Networks of a swarm as users make them: both address families, a re-created ingress network,
 //! what is kept apart, and what is left when the last task has gone.
 
-#![allow(clippy::unwrap_used)] // helpers of tests panic as tests do
-
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::Command;

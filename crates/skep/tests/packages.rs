@@ -1,7 +1,5 @@
 //! The packages of this program: what is in them, and that the program out of them runs and leaves.
 
-#![allow(clippy::unwrap_used)] // helpers of tests panic as tests do
-
 use std::path::{Path, PathBuf};
 use std::process::Command;
 

@@ -1,8 +1,6 @@
 //! `skep playground` as a user has it: two beside each other, its lines pasted, ended, interrupted while
 //! it starts, failing, killed. Nothing is left of any.
 
-#![allow(clippy::unwrap_used)] // helpers of tests panic as tests do
-
 use std::io::{BufRead as _, BufReader};
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};

@@ -1,8 +1,6 @@
 //! The features of a production stack together: a built image, a domain, PostgreSQL on a replicated volume and a
 //! scheduled backup, deployed at the followers of three managers.
 
-#![allow(clippy::unwrap_used)] // helpers of tests panic as tests do
-
 use std::collections::BTreeSet;
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;

@@ -3,8 +3,6 @@
 //!
 //! `SKEP_SEED=n` replays a run, `SKEP_ROUNDS=n` makes it as long as wanted.
 
-#![allow(clippy::unwrap_used)] // helpers of tests panic as tests do
-
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};

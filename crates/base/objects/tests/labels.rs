@@ -1,7 +1,5 @@
 //! The reference of labels and the dashboard's list are those of the table. `SKEP_RECORD=1` writes them.
 
-#![allow(clippy::unwrap_used)] // helpers of tests panic as tests do
-
 use std::fmt::Write as _;
 use std::path::Path;
 

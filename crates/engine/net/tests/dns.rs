@@ -1,20 +1,14 @@
 //! Names, asked at 127.0.0.11 inside containers.
 
-#![allow(clippy::unwrap_used, reason = "these are tests")]
-
-mod support;
-#[path = "support/swarm.rs"]
-mod swarm;
-
 use std::io::{Read, Write};
 use std::net::{TcpStream, UdpSocket};
 
+use crate::support::{ANSWER_TIMEOUT, Namespace, on_host, open, shell};
+use crate::swarm::{Swarm, overlay};
 use hickory_proto::op::{Message, OpCode, Query, ResponseCode};
 use hickory_proto::rr::rdata::A;
 use hickory_proto::rr::{Name, RData, Record, RecordType};
 use skep_net::{BridgeSpec, BridgeSubnet, DnsSpec, EndpointSpec, Net, NetConfig};
-use support::{ANSWER_TIMEOUT, Namespace, on_host, open, shell};
-use swarm::{Swarm, overlay};
 
 fn query(name: &str, kind: RecordType) -> Vec<u8> {
     let mut query = Message::query();

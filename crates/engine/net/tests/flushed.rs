@@ -1,15 +1,11 @@
 //! Firewall tables that another program takes away are written again, on a host that is a namespace.
 
-#![allow(clippy::unwrap_used, reason = "these are tests")]
-
-mod support;
-
 use std::path::Path;
 
+use crate::support::{Namespace, Server, ask, ask_udp, on_host, open, ruleset, shell, soon};
 use skep_net::{
     BridgeSpec, BridgeSubnet, EndpointSpec, Net, OpenPort, PortMapping, Protocol, Reach, Warning,
 };
-use support::{Namespace, Server, ask, ask_udp, on_host, open, ruleset, shell, soon};
 
 /// A container with a server, on a network without talk between containers, and a client outside.
 struct Host {

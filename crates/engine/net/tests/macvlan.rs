@@ -1,14 +1,10 @@
 //! Networks on the host's own wire, on a host that is a namespace.
 
-#![allow(clippy::unwrap_used, reason = "these are tests")]
-
-mod support;
-
+use crate::support::{Namespace, Server, ask, on_host, open, shell};
 use skep_net::{
     DnsSpec, EndpointSpec, IpvlanFlag, IpvlanMode, MacvlanMode, MacvlanSpec, Net, NetError,
     ParentedLink,
 };
-use support::{Namespace, Server, ask, on_host, open, shell};
 
 fn macvlan(parent: &str) -> MacvlanSpec {
     MacvlanSpec {

@@ -1,14 +1,11 @@
 //! Another runtime under the same shim. Needs root, busybox-static and runc.
-#![allow(clippy::unwrap_used, reason = "a test panics")]
-
-mod support;
 
 use std::path::{Path, PathBuf};
 
+use crate::support::Bundle;
 use serde_json::json;
 use skep_runtime::shim::protocol::{RefusalKind, Request};
 use skep_runtime::shim::{ExternalRuntime, OverlaySpec, ShimError};
-use support::Bundle;
 
 fn on_runc(mut bundle: Bundle) -> Bundle {
     let program = ["/usr/sbin/runc", "/usr/bin/runc"]

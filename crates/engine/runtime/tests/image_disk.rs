@@ -1,7 +1,5 @@
 //! Volumes in image files, on this machine's kernel. Needs root.
 
-#![allow(clippy::unwrap_used)] // helpers of tests panic as tests do
-
 use std::fs::File;
 use std::io::{Seek as _, SeekFrom, Write as _};
 use std::os::unix::fs::{FileExt as _, MetadataExt as _};

@@ -1,19 +1,15 @@
 //! Where output goes when somebody else keeps it, or nobody reads it: the container is not held up,
 //! and what is kept stays within its bounds.
 
-#![allow(clippy::unwrap_used)] // helpers of tests panic as tests do
-
-mod support;
-
 use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream, UdpSocket};
 use std::time::Duration;
 
+use crate::support::{Bundle, wait_until};
 use skep_runtime::shim::protocol::{Kind, Request, encode};
 use skep_runtime::shim::{
     Endpoint, FluentdSink, LogSpec, RemoteLog, Sink, SyslogFormat, SyslogSink,
 };
-use support::{Bundle, wait_until};
 
 const READ_TIMEOUT: Option<Duration> = Some(Duration::from_secs(20));
 

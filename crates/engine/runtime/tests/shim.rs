@@ -1,12 +1,9 @@
 //! A container's life under its shim. Needs root and busybox-static.
-#![allow(clippy::unwrap_used, reason = "a test panics")]
 
-mod support;
-
+use crate::support::{Bundle, wait_until};
 use serde_json::json;
 use skep_runtime::shim::protocol::{RefusalKind, Request};
 use skep_runtime::shim::{self, ShimError, ShimStatus};
-use support::{Bundle, wait_until};
 
 #[test]
 fn output_exit_code_and_log_are_kept() {

@@ -1,8 +1,8 @@
 //! A host with containers of all kinds is migrated and rolled back, and is unchanged afterwards.
 
-use crate::docker_host::DockerHost;
-use crate::facts::{assert_same, everything};
-use crate::killed::kill_at_each_step;
+use crate::adopt::docker_host::DockerHost;
+use crate::adopt::facts::{assert_same, everything};
+use crate::adopt::killed::kill_at_each_step;
 
 /// Containers with every kind of state that could be lost.
 const RUN: [&str; 15] = [
@@ -83,13 +83,13 @@ fn run(host: &DockerHost) {
     for line in RUN {
         let words: Vec<String> = line.split(' ').map(|word| word.replace('~', " ")).collect();
         let words: Vec<&str> = words.iter().map(String::as_str).collect();
-        crate::docker_host::output(host.command("docker", &words));
+        crate::adopt::docker_host::output(host.command("docker", &words));
     }
     host.docker("stop -t 1 ended");
     for number in 0..MORE_IMAGES {
         let (label, name) = (format!("LABEL n={number}"), format!("more:{number}"));
         let commit = ["commit", "-c", &label, "never", &name];
-        crate::docker_host::output(host.command("docker", &commit));
+        crate::adopt::docker_host::output(host.command("docker", &commit));
     }
 }
 

@@ -5,9 +5,9 @@ use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
 use std::path::Path;
 use std::process::Command;
 
-use crate::docker_host::{DockerHost, output};
-use crate::facts::{assert_same, everything};
-use crate::killed::kill_at_each_step;
+use crate::adopt::docker_host::{DockerHost, output};
+use crate::adopt::facts::{assert_same, everything};
+use crate::adopt::killed::kill_at_each_step;
 
 const RUN: &str = "run -d --stop-signal KILL --name db -v data:/data -v /anon box sh -c \
     echo>/data/one;echo>/anon/two;chown${IFS}33:33${IFS}/data/one;rm${IFS}/etc/group;echo>/three;exec${IFS}sleep${IFS}9999";

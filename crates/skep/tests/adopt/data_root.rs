@@ -5,7 +5,7 @@ use std::process::Stdio;
 
 use serde_json::json;
 
-use crate::docker_host::DockerHost;
+use crate::adopt::docker_host::DockerHost;
 
 /// Starts a daemon that has `etc` and `lib` of the host's directory as `/etc` and `/var/lib`, creates a volume, and stops it.
 /// Returns its data root and the volumes that it had.

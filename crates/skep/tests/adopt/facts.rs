@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use serde_json::{Map, Value, json};
 
-use crate::docker_host::{DockerHost, output};
+use crate::adopt::docker_host::{DockerHost, output};
 
 /// Fields that are not expected to survive a migration.
 const OWN: [&str; 22] = [

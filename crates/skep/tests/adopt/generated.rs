@@ -5,7 +5,7 @@
 use rand::rngs::StdRng;
 use rand::{Rng as _, SeedableRng as _};
 
-use crate::docker_host::DockerHost;
+use crate::adopt::docker_host::DockerHost;
 
 /// A script that adds something to a host, one that looks at it, and the text that excuses a difference.
 type Feature = (&'static str, &'static str, Option<&'static str>);

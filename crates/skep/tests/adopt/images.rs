@@ -12,7 +12,7 @@ use skep_adopt::part::Part as _;
 use skep_client::{Client, Endpoint};
 use skep_testkit::{DockerdHost as _, Host, Lab, LabSpec, images};
 
-use crate::odd_layer;
+use crate::adopt::odd_layer;
 
 /// What a container changes: removed files, a folder in another's place, a file written over.
 const CHANGES: &str =

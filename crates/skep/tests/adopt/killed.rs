@@ -8,7 +8,7 @@ use std::path::Path;
 
 use skep_adopt::journal::{Journal, Step};
 
-use crate::docker_host::DockerHost;
+use crate::adopt::docker_host::DockerHost;
 
 /// The folder of this host's migration journal.
 const JOURNAL: &str = "adopt/moved";

@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 
-use crate::docker_host::{DockerHost, output};
+use crate::adopt::docker_host::{DockerHost, output};
 
 const PORTS: [u16; 2] = [8081, 8082];
 

@@ -7,7 +7,7 @@ use std::process::Command;
 use serde_json::{Value, json};
 use skep_adopt::journal::Journal;
 
-use crate::docker_host::{DockerHost, output};
+use crate::adopt::docker_host::{DockerHost, output};
 
 const ARCHIVE: &str = concat!(
     env!("CARGO_MANIFEST_DIR"),

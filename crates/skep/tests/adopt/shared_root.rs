@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use crate::docker_host::DockerHost;
+use crate::adopt::docker_host::DockerHost;
 
 const RUN: &str = "run -d --stop-signal KILL --name";
 

@@ -2,7 +2,7 @@
 
 use skep_testkit::eventually;
 
-use crate::swarm_hosts::SwarmHosts;
+use crate::adopt::swarm_hosts::SwarmHosts;
 
 /// It needs longer to stop than dockerd waits at its shutdown.
 const STORE: &str = "trap 'sleep 12; echo closed >>/data/log; exit' TERM; echo opened >>/data/log; sleep 9999 & wait";

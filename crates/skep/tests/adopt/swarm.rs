@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 use skep_testkit::eventually;
 
-use crate::swarm_hosts::SwarmHosts;
+use crate::adopt::swarm_hosts::SwarmHosts;
 
 /// Prints its secret and config, and exits on SIGTERM.
 const TALK: &str = "cat /run/secrets/word /saying; trap 'exit 0' TERM; sleep 9999 & wait";

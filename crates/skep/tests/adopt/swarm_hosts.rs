@@ -8,7 +8,7 @@ use std::process::{Command, Stdio};
 use serde_json::Value;
 use skep_testkit::{Host, Lab, LabSpec, Registry, eventually, images, request};
 
-use crate::docker_host::output;
+use crate::adopt::docker_host::output;
 
 const REGISTRY: [&str; 2] = ["--insecure-registry", "198.18.0.0/24"];
 /// Runs a program under a host name.

@@ -8,7 +8,7 @@ use std::net::SocketAddr;
 
 use skep_testkit::{Load, eventually, get_in, images};
 
-use crate::swarm_hosts::SwarmHosts;
+use crate::adopt::swarm_hosts::SwarmHosts;
 
 /// Says on which host it runs, or what the service says that is next in the chain.
 const ANSWER: &str = r#"#!/bin/sh

@@ -1,6 +1,6 @@
 //! Settings, images and volumes that are not where dockerd usually records them.
 
-use crate::docker_host::DockerHost;
+use crate::adopt::docker_host::DockerHost;
 
 #[test]
 fn flags_and_the_proxy_come_along_and_a_conflict_about_private_ports_blocks() {

@@ -3,7 +3,7 @@
 use serde_json::Value;
 use skep_testkit::{Site, eventually};
 
-use crate::{HOSTS, networks, ok, run, soon};
+use crate::attachable::{HOSTS, networks, ok, run, soon};
 
 /// "Use a user-defined overlay network" and what comes before it: a service on five hosts is moved
 /// from one network to another.

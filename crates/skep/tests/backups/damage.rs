@@ -6,7 +6,7 @@ use std::os::unix::fs::PermissionsExt as _;
 
 use skep_testkit::{ChildGuard, eventually, get_in};
 
-use crate::{Site, back_up, backups, content, create_with_keep, restored, skep, status};
+use crate::backups::{Site, back_up, backups, content, create_with_keep, restored, skep, status};
 
 #[test]
 fn a_repository_is_created_once_and_never_over_its_backups() {
@@ -226,7 +226,7 @@ fn the_schedule_finds_a_lost_pack_file_and_a_check_names_the_backup() {
 fn a_volume_in_use_without_room_for_a_snapshot_is_backed_up_with_an_error() {
     let site = Site::new(1);
     let host = site.host(0);
-    crate::busybox(host);
+    crate::backups::busybox(host);
     let snapshots = host.data_root().join("backup-snapshots");
     fs::create_dir(&snapshots).unwrap();
     let mut mount = std::process::Command::new("mount");

@@ -5,7 +5,7 @@ use std::fs;
 use serde_json::json;
 use skep_testkit::eventually;
 
-use crate::{Site, busybox, content, skep, status};
+use crate::backups::{Site, busybox, content, skep, status};
 
 const RARELY: &str = "skep.backup=@every 8760h";
 
@@ -83,7 +83,7 @@ fn volumes_that_were_backed_up_together_stay_together_without_their_container() 
     skep(host, "volume backup data").ok();
     skep(host, "rm -f db").ok();
     skep(host, "volume backup wal").ok();
-    let counts = || ["data", "wal"].map(|volume| crate::backups(host, volume, "").len());
+    let counts = || ["data", "wal"].map(|volume| crate::backups::backups(host, volume, "").len());
     assert_eq!(counts(), [2, 2]);
     skep(host, "volume rm data").ok();
     skep(host, "volume backup wal").ok();

@@ -4,7 +4,7 @@ use std::fs;
 
 use skep_testkit::{Bucket, Cluster, Host, eventually, images};
 
-use crate::{content, skep, status};
+use crate::backups::{content, skep, status};
 
 const CREDENTIALS: [(&str, &str); 3] = [
     ("RESTIC_PASSWORD", "correct horse"),

@@ -8,7 +8,7 @@ use std::process::Command;
 use skep_testkit::database::{copy_in, status};
 use skep_testkit::{Cluster, Host, eventually};
 
-use crate::{await_schedule, back_up, backups, busybox, content, restored, skep};
+use crate::backups::{await_schedule, back_up, backups, busybox, content, restored, skep};
 
 #[test]
 fn restore_and_retention_follow_a_replicated_volume_between_nodes() {

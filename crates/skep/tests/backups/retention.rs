@@ -7,7 +7,7 @@ use std::process::{Command, Stdio};
 
 use skep_testkit::{ChildGuard, eventually};
 
-use crate::{Site, back_up, backups, busybox, content, create_with_keep, skep, status};
+use crate::backups::{Site, back_up, backups, busybox, content, create_with_keep, skep, status};
 
 /// While the process lives, its write lease makes a non-blocking `open` of the file fail, also for root.
 fn make_unreadable(file: &Path) -> ChildGuard {
@@ -106,7 +106,7 @@ fn retention_leaves_the_snapshots_of_restic_alone() {
     ];
     host.skep(&[&["volume", "create", "data"], &labels[..]].concat())
         .ok();
-    crate::await_schedule(host, "data");
+    crate::backups::await_schedule(host, "data");
     back_up(host, "data", "first");
     let restic = |args: &[&str]| {
         let mut restic = Command::new("restic");

@@ -4,7 +4,7 @@ use std::fs;
 
 use skep_testkit::Cluster;
 
-use crate::{content, skep};
+use crate::backups::{content, skep};
 
 #[test]
 fn a_manager_finds_the_node_of_a_volume_and_restores_there_only_when_that_is_meant() {

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::process::Command;
 
-use crate::reference::{Page, skep};
+use crate::cli::reference::{Page, skep};
 
 /// The words in lower case, up to the first note in parentheses.
 fn wording(text: &str) -> String {

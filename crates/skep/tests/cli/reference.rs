@@ -1,6 +1,6 @@
 //! Generates the command reference from the program's own help, and compares it with the page in the manual.
 //!
-//! `SKEP_RECORD=1 cargo nextest run -p skep --test cli reference` rewrites the page.
+//! `SKEP_RECORD=1 cargo xtask quick skep cli::reference` rewrites the page.
 
 use std::fmt::Write as _;
 use std::path::Path;

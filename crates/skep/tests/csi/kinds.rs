@@ -36,7 +36,7 @@ fn wait_until_logged(manager: &Host, service: &str, expected: &str) {
 fn copies_have_what_a_volume_had_and_a_block_volume_is_a_device() {
     let (site, storage) = start();
     storage.do_without_staging();
-    listen(&site, &storage, crate::WORKERS[0]);
+    listen(&site, &storage, crate::csi::WORKERS[0]);
     let manager = &site.cluster.hosts[0];
     manager
         .docker_with_input(&["secret", "create", "storage", "-"], b"let me in")

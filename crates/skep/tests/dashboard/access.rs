@@ -6,8 +6,8 @@ use std::process::Stdio;
 use serde_json::{Value, json};
 use skep_testkit::{Cluster, Host, eventually};
 
-use crate::PROGRAM;
-use crate::team::{PASSWORD, add_user};
+use crate::dashboard::PROGRAM;
+use crate::dashboard::team::{PASSWORD, add_user};
 
 pub const ORIGIN: &str = "http://127.0.0.1:8443";
 /// Part of every value that must not be shown.

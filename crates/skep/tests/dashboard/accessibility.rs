@@ -5,7 +5,7 @@ use std::path::Path;
 
 use skep_testkit::Host;
 
-use crate::browser::{Browser, WINDOW};
+use crate::dashboard::browser::{Browser, WINDOW};
 
 const PHONE: (u32, u32) = (375, 760);
 const ESCAPE: &str = "\u{e00c}";

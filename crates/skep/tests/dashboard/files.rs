@@ -2,8 +2,8 @@
 
 use skep_testkit::{Site, eventually};
 
-use crate::browser::Browser;
-use crate::forms::set;
+use crate::dashboard::browser::Browser;
+use crate::dashboard::forms::set;
 
 /// Makes what is looked at: an umlaut, an emoji, Windows' line ends, and a very long file.
 const SCRIPT: &str = "cd /tmp; echo seen > 'Übersicht 😀.txt'; printf 'a\\r\\nb\\r\\n' > windows.txt; chmod 640 windows.txt; \

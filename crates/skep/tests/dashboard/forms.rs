@@ -5,7 +5,7 @@ use base64::Engine as _;
 use serde_json::{Value, json};
 use skep_testkit::{Host, Site, eventually};
 
-use crate::browser::Browser;
+use crate::dashboard::browser::Browser;
 
 /// Sets a field that cannot be typed into in one way on all systems: a list to choose from, or several lines.
 pub fn set(browser: &Browser, field: &str, value: &str) {

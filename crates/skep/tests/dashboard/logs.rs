@@ -2,7 +2,7 @@
 
 use skep_testkit::{Site, eventually};
 
-use crate::browser::Browser;
+use crate::dashboard::browser::Browser;
 
 /// Lines that each task writes at once.
 const LINES: usize = 2000;

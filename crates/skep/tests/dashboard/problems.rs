@@ -9,9 +9,9 @@ use nix::sys::signal::Signal;
 use serde_json::Value;
 use skep_testkit::{ChildGuard, Host, Site, eventually, eventually_within};
 
-use crate::OwnPage;
-use crate::browser::Browser;
-use crate::team::{PASSWORD, add_user, log_in};
+use crate::dashboard::OwnPage;
+use crate::dashboard::browser::Browser;
+use crate::dashboard::team::{PASSWORD, add_user, log_in};
 
 /// Keeps what it is sent, a line each.
 const RECEIVER: &str = "

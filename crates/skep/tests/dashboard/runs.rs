@@ -2,7 +2,7 @@
 
 use skep_testkit::Site;
 
-use crate::browser::Browser;
+use crate::dashboard::browser::Browser;
 
 pub fn of_a_job_with_a_hook(browser: &Browser, site: &Site) {
     let manager = &site.cluster.hosts[0];

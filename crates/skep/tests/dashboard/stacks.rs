@@ -4,8 +4,8 @@ use std::process::Stdio;
 
 use skep_testkit::{ChildGuard, Site, eventually};
 
-use crate::browser::Browser;
-use crate::forms::set;
+use crate::dashboard::browser::Browser;
+use crate::dashboard::forms::set;
 
 const FILE: &str = ".code textarea";
 

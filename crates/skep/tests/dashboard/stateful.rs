@@ -2,9 +2,9 @@
 
 use skep_testkit::{Cluster, Host, TestCluster as _, eventually};
 
-use crate::browser::Browser;
-use crate::forms::set;
-use crate::{PROGRAM, accessibility, team};
+use crate::dashboard::browser::Browser;
+use crate::dashboard::forms::set;
+use crate::dashboard::{PROGRAM, accessibility, team};
 
 /// Each task adds its own line to the page that it serves.
 const SERVER: &str =

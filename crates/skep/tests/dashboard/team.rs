@@ -6,8 +6,8 @@ use std::process::Stdio;
 use serde_json::{Value, json};
 use skep_testkit::{Host, Site, eventually};
 
-use crate::browser::Browser;
-use crate::{PROGRAM, accessibility};
+use crate::dashboard::browser::Browser;
+use crate::dashboard::{PROGRAM, accessibility};
 
 /// A password of the test.
 pub const PASSWORD: &str = "correct horse";
@@ -296,7 +296,7 @@ fn role_changes_apply_at_once(browser: &Browser, manager: &Host) {
     assert_eq!(set("bob", "admin").0, 200);
     let role = "return fetch('/people').then((answer) => answer.json()).then((all) => all.find((user) => user.name === 'bob').role)";
     browser.until("the API returns the released name", role, "administers");
-    crate::terminal(browser, manager);
+    crate::dashboard::terminal(browser, manager);
     browser.click("Terminal");
     assert_eq!(set("carl", "looks").0, 200);
     browser.see("Access to terminals requires the operator role.");

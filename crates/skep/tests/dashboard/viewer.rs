@@ -6,9 +6,9 @@ use std::process::{Command, Stdio};
 use serde_json::{Value, json};
 use skep_testkit::{Cluster, Host, Site, TestCluster as _, eventually};
 
-use crate::PROGRAM;
-use crate::access::{ORIGIN, Session};
-use crate::team::add_user;
+use crate::dashboard::PROGRAM;
+use crate::dashboard::access::{ORIGIN, Session};
+use crate::dashboard::team::add_user;
 
 const SECRET: &str = "not-for-viewers";
 const SECRET_BASE64: &str = "bm90LWZvci12aWV3ZXJz";

@@ -11,7 +11,7 @@ use skep_image::ImportOptions;
 use skep_objects::api::container::{Config, HostConfig};
 use skep_testkit::EngineDirectory;
 
-use crate::busybox::busybox;
+use crate::engine::busybox::busybox;
 
 /// An engine on directories of its own, with busybox loaded.
 pub struct Bench {

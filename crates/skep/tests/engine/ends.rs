@@ -7,7 +7,7 @@ use skep_engine::{AttachOptions, Phase, WaitCondition};
 use skep_objects::ErrorKind;
 use skep_objects::api::container::{HostConfig, RestartPolicy};
 
-use crate::bench::{Bench, command, none, shell};
+use crate::engine::bench::{Bench, command, none, shell};
 
 /// Longer than anything here takes on a busy machine.
 const END_TIMEOUT: Duration = Duration::from_secs(60);

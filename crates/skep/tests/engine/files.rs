@@ -5,7 +5,7 @@ use skep_objects::ErrorKind;
 use skep_objects::api::container::{Config, HostConfig, ImageOptions, Mount, VolumeOptions};
 use tokio::io::AsyncReadExt;
 
-use crate::bench::{Bench, none, shell};
+use crate::engine::bench::{Bench, none, shell};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn volumes_are_filled_from_the_image_and_outlive_containers() {

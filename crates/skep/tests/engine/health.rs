@@ -5,7 +5,7 @@ use std::time::Duration;
 use skep_engine::HealthState;
 use skep_objects::api::container::{Config, Health, HealthConfig};
 
-use crate::bench::{Bench, none, shell};
+use crate::engine::bench::{Bench, none, shell};
 
 const SECOND: i64 = 1_000_000_000;
 

@@ -10,7 +10,7 @@ use skep_objects::api::container::HostConfig;
 use skep_objects::api::exec::{ExecCreate, ExecStart};
 use tokio::io::AsyncReadExt;
 
-use crate::bench::{Bench, none, shell};
+use crate::engine::bench::{Bench, none, shell};
 
 const FIRST: u32 = 300_000;
 

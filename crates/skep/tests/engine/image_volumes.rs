@@ -7,7 +7,7 @@ use skep_engine::Phase;
 use skep_objects::api::container::HostConfig;
 use skep_objects::api::volume::{Volume, VolumeCreate};
 
-use crate::bench::{Bench, none};
+use crate::engine::bench::{Bench, none};
 
 async fn create(bench: &Bench, options: &[(&str, &str)]) -> Result<Volume, String> {
     let options = options

@@ -8,9 +8,9 @@ use skep_objects::api::network::{
     EndpointSettings, NetworkConnect, NetworkCreate, NetworkDisconnect,
 };
 
-use crate::bench::{Bench, on};
-use crate::namespace::in_own_network;
-use crate::network::{CONNECT_TIMEOUT, SERVER, fetch, fetch_soon};
+use crate::engine::bench::{Bench, on};
+use crate::engine::namespace::in_own_network;
+use crate::engine::network::{CONNECT_TIMEOUT, SERVER, fetch, fetch_soon};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn links_and_ports_come_with_a_network_that_is_joined_later() {

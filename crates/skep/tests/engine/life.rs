@@ -9,8 +9,8 @@ use skep_objects::ErrorKind;
 use skep_objects::api::container::{Config, HealthConfig, HostConfig, RestartPolicy};
 use skep_objects::api::exec::{ExecCreate, ExecStart};
 
-use crate::bench::{Bench, command, none, shell};
-use crate::busybox::busybox;
+use crate::engine::bench::{Bench, command, none, shell};
+use crate::engine::busybox::busybox;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_container_runs_and_leaves_its_output_and_exit_code() {

@@ -8,7 +8,7 @@ use rand::{Rng, SeedableRng};
 use skep_engine::{LogOptions, Phase};
 use skep_objects::api::container::{HostConfig, LogConfig};
 
-use crate::bench::{Bench, none};
+use crate::engine::bench::{Bench, none};
 
 fn logged(options: &[(&str, &str)]) -> HostConfig {
     let own = |(key, value): &(&str, &str)| ((*key).to_owned(), (*value).to_owned());

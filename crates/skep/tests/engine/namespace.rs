@@ -18,7 +18,7 @@ pub fn in_own_network(test: &str) -> bool {
     let output = Command::new("unshare")
         .arg("--net")
         .arg(std::env::current_exe().unwrap())
-        .args(["--exact", test, "--nocapture"])
+        .args(["--exact", &format!("engine::{test}"), "--nocapture"])
         .env("SKEP_TEST_NETNS", "1")
         .stderr(Stdio::inherit())
         .output()

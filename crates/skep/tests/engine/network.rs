@@ -11,8 +11,8 @@ use skep_objects::ErrorKind;
 use skep_objects::api::container::{Config, HostConfig, PortBinding, RestartPolicy};
 use skep_objects::api::network::{NetworkConnect, NetworkCreate, NetworkDisconnect};
 
-use crate::bench::{Bench, on};
-use crate::namespace::in_own_network;
+use crate::engine::bench::{Bench, on};
+use crate::engine::namespace::in_own_network;
 
 /// Serves a page on port 80.
 pub const SERVER: &str = "exec httpd -f -p 80 -h /www";

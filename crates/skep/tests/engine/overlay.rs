@@ -7,9 +7,9 @@ use skep_engine::{
 use skep_objects::api::container::Config;
 use skep_objects::swarmkit;
 
-use crate::bench::Bench;
-use crate::namespace::in_own_network;
-use crate::network::SERVER;
+use crate::engine::bench::Bench;
+use crate::engine::namespace::in_own_network;
+use crate::engine::network::SERVER;
 
 fn overlay() -> swarmkit::Network {
     let options = [(

@@ -8,7 +8,7 @@ use skep_objects::api::container::{Config, HostConfig, UpdateConfig};
 use skep_objects::api::exec::{ExecCreate, ExecStart};
 use tokio::io::AsyncWriteExt;
 
-use crate::bench::{Bench, command, none, shell};
+use crate::engine::bench::{Bench, command, none, shell};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn users_environment_and_files_are_as_asked() {

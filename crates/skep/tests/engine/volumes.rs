@@ -5,7 +5,7 @@ use skep_objects::ErrorKind;
 use skep_objects::api::container::{BindOptions, HostConfig, Mount, VolumeOptions};
 use skep_objects::api::volume::VolumeCreate;
 
-use crate::bench::{Bench, none, shell};
+use crate::engine::bench::{Bench, none, shell};
 
 fn with(mounts: Vec<Mount>) -> HostConfig {
     HostConfig {

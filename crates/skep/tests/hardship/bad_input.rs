@@ -5,7 +5,7 @@ use std::process::{Command, Stdio};
 use serde_json::{Value, json};
 use skep_testkit::{Host, upload};
 
-use crate::{IMAGE, ask, hosts, import, one_host, run};
+use crate::hardship::{IMAGE, ask, hosts, import, one_host, run};
 
 /// Expects a refusal with this status, whose text contains this.
 #[track_caller]
@@ -32,7 +32,7 @@ fn a_host_refuses_what_makes_no_sense_and_does_nothing_of_it() {
     a_missing_network_is_found_at_the_start_at_the_latest(host);
     a_port_that_is_taken_is_refused_until_it_is_free(host);
     damaged_archives_leave_no_image(host);
-    crate::assert_no_leaks(&mut lab);
+    crate::hardship::assert_no_leaks(&mut lab);
 }
 
 const CREATE_BAD: &str = "/containers/create?name=bad";
@@ -99,7 +99,7 @@ fn a_port_that_is_taken_is_refused_until_it_is_free(host: &Host) {
     let start = "/containers/second/start";
     let text = "Bind for 0.0.0.0:8080 failed: port is already allocated";
     refuses(host, "POST", start, &Value::Null, 500, text);
-    assert_eq!(crate::state(host, "second")["Status"], "created");
+    assert_eq!(crate::hardship::state(host, "second")["Status"], "created");
     ask(host, "POST", "/containers/first/stop?t=0", None, 204);
     ask(host, "POST", start, None, 204);
     for name in ["first", "second"] {
@@ -155,7 +155,7 @@ fn bodies_that_are_no_json_or_of_the_wrong_type_are_refused_everywhere() {
             b"\"text\"",
             b"{} {}",
         ] {
-            let answer = crate::daemon_flags::post_json(host, path, body);
+            let answer = crate::hardship::daemon_flags::post_json(host, path, body);
             assert_eq!(
                 answer.status,
                 400,

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 use skep_testkit::Host;
 
-use crate::{ask, hosts, import, run};
+use crate::hardship::{ask, hosts, import, run};
 
 /// What a command in a container says.
 #[track_caller]
@@ -76,7 +76,7 @@ fn the_default_bridge_follows_the_flags() {
     lab.hosts[0].stop();
     lab.hosts[0].start_with(&["--bridge", "none"]).unwrap();
     ask(&lab.hosts[0], "GET", "/networks/bridge", None, 404);
-    crate::assert_no_leaks(&mut lab);
+    crate::hardship::assert_no_leaks(&mut lab);
 }
 
 fn the_bridge_is_as_the_flags_say(bridge: &Value) {
@@ -145,7 +145,7 @@ fn routed_networks_show_containers_as_they_are_and_let_in_what_is_published() {
     });
     ask(host, "POST", "/networks/create", Some(network), 201);
     let body = json!({
-        "Image": crate::IMAGE,
+        "Image": crate::hardship::IMAGE,
         "Cmd": ["sh", "-c", "for p in 80 81; do (while :; do echo port $p | nc -l -p $p; done) & done; wait"],
         "ExposedPorts": {"80/tcp": {}},
         "HostConfig": {"NetworkMode": "routed", "PortBindings": {"80/tcp": [{"HostPort": "8080"}]}},
@@ -193,12 +193,12 @@ fn routed_networks_show_containers_as_they_are_and_let_in_what_is_published() {
     let host = &lab.hosts[0];
     ask(host, "DELETE", "/containers/web?force=1", None, 204);
     assert!(
-        !crate::rules(host)
+        !crate::hardship::rules(host)
             .iter()
             .any(|line| line.contains("10.66.0.2"))
     );
     ask(host, "DELETE", "/networks/routed", None, 204);
-    crate::assert_no_leaks(&mut lab);
+    crate::hardship::assert_no_leaks(&mut lab);
 }
 
 /// Runs a program on a host.
@@ -221,7 +221,7 @@ fn bridges_that_are_there_are_taken_over_and_left_behind() {
     import(&lab.hosts[0]);
     let host = &lab.hosts[0];
     let body = json!({
-        "Image": crate::IMAGE,
+        "Image": crate::hardship::IMAGE,
         "Cmd": ["sh", "-c", "while :; do echo it is me | nc -l -p 80; done"],
         "ExposedPorts": {"80/tcp": {}},
         "HostConfig": {"PortBindings": {"80/tcp": [{"HostPort": "8080"}]}},
@@ -286,7 +286,7 @@ fn bridges_that_are_there_are_taken_over_and_left_behind() {
         host,
         "ip link del lan0; ip link del lan1; ip link del dummy9",
     );
-    crate::assert_no_leaks(&mut lab);
+    crate::hardship::assert_no_leaks(&mut lab);
 }
 
 #[test]
@@ -323,7 +323,7 @@ fn fixed_ranges_follow_the_addresses_of_a_bridge_and_ipv6_uses_its_pool() {
         .docker(&[
             "run",
             "--rm",
-            crate::IMAGE,
+            crate::hardship::IMAGE,
             "sh",
             "-c",
             "ping -c1 -w5 10.1.1.9 && ip addr",

@@ -12,7 +12,7 @@ use nix::sys::signal::{Signal, kill};
 use serde_json::json;
 use skep_testkit::{Answer, Host, eventually, request};
 
-use crate::{ask, hosts, import, run, state};
+use crate::hardship::{ask, hosts, import, run, state};
 
 /// POSTs bytes that claim to be JSON.
 pub fn post_json(host: &Host, path: &str, body: &[u8]) -> Answer {
@@ -177,7 +177,7 @@ fn settings_of_the_daemon_reach_containers() {
     assert_eq!(says("ls /dev/shm"), "", "a new run has new memory");
     ask(host, "DELETE", "/containers/guest?force=1", None, 204);
     ask(host, "DELETE", "/containers/set?force=1", None, 204);
-    crate::assert_no_leaks(&mut lab);
+    crate::hardship::assert_no_leaks(&mut lab);
 }
 
 #[test]

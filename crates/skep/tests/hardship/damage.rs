@@ -10,7 +10,7 @@ use nix::unistd::Pid;
 use serde_json::json;
 use skep_testkit::{Host, eventually};
 
-use crate::{IMAGE, ask, one_host, run, state};
+use crate::hardship::{IMAGE, ask, one_host, run, state};
 
 /// The process that parents a container.
 pub fn shim(host: &Host, id: &str) -> Pid {
@@ -60,7 +60,7 @@ fn killed_shims_and_vanished_cgroups_and_mounts_are_lived_through() {
         204,
     );
     ask(&lab.hosts[0], "DELETE", "/volumes/memory", None, 204);
-    crate::assert_no_leaks(&mut lab);
+    crate::hardship::assert_no_leaks(&mut lab);
 }
 
 fn vanished_cgroups_are_lived_through(host: &Host) {
@@ -215,7 +215,7 @@ fn damaged_records_are_named_and_their_containers_can_be_removed() {
             204,
         );
     }
-    crate::assert_no_leaks(&mut lab);
+    crate::hardship::assert_no_leaks(&mut lab);
 }
 
 #[test]

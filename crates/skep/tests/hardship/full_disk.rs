@@ -6,7 +6,7 @@ use nix::mount::{MntFlags, MsFlags, mount, umount2};
 use serde_json::json;
 use skep_testkit::{Host, eventually, images};
 
-use crate::{IMAGE, ask, hosts, import, run, state};
+use crate::hardship::{IMAGE, ask, hosts, import, run, state};
 
 const NO_ROOM: &str = "No space left on device";
 

@@ -7,8 +7,8 @@ use nix::mount::{MntFlags, MsFlags, mount, umount2};
 use serde_json::json;
 use skep_testkit::{Host, Output, eventually};
 
-use crate::full_disk::fill;
-use crate::{IMAGE, ask, hosts, import};
+use crate::hardship::full_disk::fill;
+use crate::hardship::{IMAGE, ask, hosts, import};
 
 const READ_ONLY: &str = "the disk of this manager is full, it is read-only until space is freed";
 

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 use skep_testkit::{Host, Lab, eventually};
 
-use crate::{IMAGE, ask, hosts, import, run};
+use crate::hardship::{IMAGE, ask, hosts, import, run};
 
 const CREATE: &str = "/networks/create";
 
@@ -112,7 +112,7 @@ fn a_container_is_on_the_networks_that_it_names_and_on_no_other() {
     let all: Vec<&str> = all.lines().collect();
     host.docker(&[&["rm", "-f"][..], &all].concat()).ok();
     host.docker(&["network", "prune", "-f"]).ok();
-    crate::assert_no_leaks(&mut lab);
+    crate::hardship::assert_no_leaks(&mut lab);
 }
 
 #[test]
@@ -167,7 +167,7 @@ fn links_open_what_is_exposed_and_have_names_of_their_own() {
             204,
         );
     }
-    crate::assert_no_leaks(&mut lab);
+    crate::hardship::assert_no_leaks(&mut lab);
 }
 
 #[test]
@@ -227,5 +227,5 @@ fn a_host_without_relays_or_without_a_default_bridge() {
             204,
         );
     }
-    crate::assert_no_leaks(&mut lab);
+    crate::hardship::assert_no_leaks(&mut lab);
 }

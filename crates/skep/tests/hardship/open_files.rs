@@ -6,7 +6,7 @@ use std::os::unix::fs::PermissionsExt;
 use serde_json::json;
 use skep_testkit::{Lab, LabSpec};
 
-use crate::{import, run};
+use crate::hardship::{import, run};
 
 /// Soft and hard limit of a process, as the kernel shows them.
 fn limits(text: &str) -> Vec<String> {
@@ -47,5 +47,5 @@ fn containers_have_the_limit_that_the_daemon_was_started_with() {
     for name in ["plain", "limited"] {
         host.docker(&["rm", "-f", name]).ok();
     }
-    crate::assert_no_leaks(&mut lab);
+    crate::hardship::assert_no_leaks(&mut lab);
 }

@@ -7,7 +7,7 @@ use nix::sys::signal::Signal;
 use serde_json::json;
 use skep_testkit::{Host, Lab, eventually, get_in};
 
-use crate::{ask, hosts, import, run, state};
+use crate::hardship::{ask, hosts, import, run, state};
 
 #[test]
 fn sighup_reloads_and_says_so_and_the_end_is_as_asked() {
@@ -81,12 +81,13 @@ fn sighup_reloads_and_says_so_and_the_end_is_as_asked() {
     assert!(text.contains("engine_daemon_"), "{text}");
 
     containers_end_with_the_daemon_where_configured(&mut lab);
-    crate::assert_no_leaks(&mut lab);
+    crate::hardship::assert_no_leaks(&mut lab);
 }
 
 fn another_runtime_learns_which_system_calls_are_open(host: &Host) {
     let look = ["grep", "Seccomp:", "/proc/self/status"];
-    let body = json!({"Image": crate::IMAGE, "Cmd": look, "HostConfig": {"Runtime": "other"}});
+    let body =
+        json!({"Image": crate::hardship::IMAGE, "Cmd": look, "HostConfig": {"Runtime": "other"}});
     ask(
         host,
         "POST",

@@ -8,7 +8,7 @@ use std::time::Duration;
 use serde_json::{Value, json};
 use skep_testkit::request;
 
-use crate::{ask, one_host, run};
+use crate::hardship::{ask, one_host, run};
 
 /// What needs a container's lock, as method, path below the container, body.
 fn operations() -> Vec<(&'static str, &'static str, Option<Value>)> {

@@ -10,8 +10,8 @@ use nix::sys::signal::{Signal, kill};
 use serde_json::json;
 use skep_testkit::{Host, eventually};
 
-use crate::damage::shim;
-use crate::{ask, assert_no_leaks, one_host, run, state};
+use crate::hardship::damage::shim;
+use crate::hardship::{ask, assert_no_leaks, one_host, run, state};
 
 #[test]
 fn a_shim_that_is_stopped_keeps_nobody_waiting_for_ever() {

@@ -10,8 +10,8 @@ use std::time::Duration;
 use serde_json::{Value, json};
 use skep_testkit::{Host, eventually, images, request, upload};
 
-use crate::random::Random;
-use crate::{IMAGE, ask, files, one_host, rules, run};
+use crate::hardship::random::Random;
+use crate::hardship::{IMAGE, ask, files, one_host, rules, run};
 
 const ROUNDS: u64 = 6;
 const CLIENTS: u64 = 4;
@@ -76,7 +76,7 @@ fn a_storm_of_operations_and_crashes_leaves_a_true_state_and_no_trace() {
     assert!(succeeded > 20, "hardly anything was done: {outcomes:?}");
 
     remove_all(&lab.hosts[0]);
-    crate::assert_no_leaks(&mut lab);
+    crate::hardship::assert_no_leaks(&mut lab);
     // What a crash left half made goes with the next start, as if there had been one more while it wrote.
     for folder in ["data/networks", "data/image/records", "run/seccomp"] {
         let path = lab.hosts[0].dir.join(folder).join("0.json.tmp");

@@ -7,7 +7,7 @@ use std::process::Command;
 
 use skep_testkit::{Host, get_in};
 
-use crate::{ask, hosts};
+use crate::hardship::{ask, hosts};
 
 /// A CA with a certificate for a server and one for a client, by openssl.
 fn certificates(dir: &Path, address: &str) {

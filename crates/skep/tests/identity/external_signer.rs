@@ -16,7 +16,7 @@ use skep_rpc::{Csr, NODE_LIFE, NodeCertificateRequest, RootBundle, SigningRoot};
 use skep_testkit::{Host, Lab};
 use time::OffsetDateTime;
 
-use crate::{certificate, contains, rotate, words};
+use crate::identity::{certificate, contains, rotate, words};
 
 /// A root whose key the managers never see.
 pub fn external_signer(lab: &Lab) {

@@ -6,7 +6,7 @@ use std::io::{Read as _, Write as _};
 use skep_rpc::NodeFiles;
 use skep_testkit::{Cluster, Host, Lab, eventually};
 
-use crate::{contains, is_ready, words};
+use crate::identity::{contains, is_ready, words};
 
 #[test]
 fn keys_and_tokens_open_what_they_are_for_and_no_longer() {

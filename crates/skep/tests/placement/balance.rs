@@ -5,7 +5,7 @@ use std::process::{Child, Stdio};
 
 use skep_testkit::{Cluster, Host, eventually, get_in};
 
-use crate::create;
+use crate::placement::create;
 
 /// How many tasks of a service run, by node.
 pub fn running(host: &Host, service: &str) -> BTreeMap<String, usize> {

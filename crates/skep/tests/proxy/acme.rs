@@ -7,9 +7,9 @@ use std::time::Duration;
 
 use skep_testkit::{ChildGuard, Cluster, Host, eventually, eventually_within};
 
-use crate::certificates::field;
-use crate::setup::{await_error, is_refused, skep};
-use crate::{import_nginx, task_error};
+use crate::proxy::certificates::field;
+use crate::proxy::setup::{await_error, is_refused, skep};
+use crate::proxy::{import_nginx, task_error};
 
 /// As in `acme_server.py`.
 const ACCOUNT_KEY: &[u8] = b"YSBrZXkgdGhhdCB0aGUgYXV0aG9yaXR5IGtub3dzIHVzIGJ5\n";

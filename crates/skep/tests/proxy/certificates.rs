@@ -5,8 +5,8 @@ use base64::engine::general_purpose::STANDARD;
 use serde_json::json;
 use skep_testkit::{Cluster, Host};
 
-use crate::requests::Request;
-use crate::setup::{self, METRICS, await_error, backend, certificate, is_refused, skep};
+use crate::proxy::requests::Request;
+use crate::proxy::setup::{self, METRICS, await_error, backend, certificate, is_refused, skep};
 
 /// Returns the path of its certificate.
 pub fn private_ca(cluster: &Cluster) -> String {

@@ -5,8 +5,8 @@ use std::process::Command;
 
 use skep_testkit::eventually;
 
-use crate::requests::Request;
-use crate::setup::{self, backend, skep};
+use crate::proxy::requests::Request;
+use crate::proxy::setup::{self, backend, skep};
 
 const PROJECT: &str = "
 name: blog
@@ -25,7 +25,7 @@ fn compose_containers_are_routed_on_their_own_node() {
     let mut cluster = setup::swarm();
     let (file, socket) = (cluster.dir().join("compose.yml"), cluster.hosts[3].socket());
     let (manager, worker) = (&cluster.hosts[0], &cluster.hosts[3]);
-    crate::import_nginx(worker, "web", "EXPOSE 80");
+    crate::proxy::import_nginx(worker, "web", "EXPOSE 80");
     std::fs::write(&file, PROJECT).unwrap();
     let compose = |line: &str| {
         let mut compose = Command::new(
@@ -41,7 +41,7 @@ fn compose_containers_are_routed_on_their_own_node() {
         assert!(output.status.success(), "{output:?}");
     };
     compose("up -d");
-    let ca = crate::certificates::private_ca(&cluster);
+    let ca = crate::proxy::certificates::private_ca(&cluster);
     let (blog, old) = (
         Request::new("https://blog.test/").with("cacert", &ca),
         Request::new("http://old.test/"),

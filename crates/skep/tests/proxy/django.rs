@@ -4,9 +4,9 @@ use std::process::Command;
 
 use skep_testkit::ChildGuard;
 
-use crate::acme::python;
-use crate::requests::Request;
-use crate::setup::{self, in_task, skep, words};
+use crate::proxy::acme::python;
+use crate::proxy::requests::Request;
+use crate::proxy::setup::{self, in_task, skep, words};
 
 /// Longer than the 30 s after which the proxy takes a task for dead.
 const SLOW_VIEW: &str = "
@@ -63,7 +63,7 @@ fn chromium_logs_in_to_django_over_http2_at_a_follower() {
         .with("max-time", "150");
     std::thread::scope(|scope| {
         let uploaded = scope.spawn(|| upload.send(follower));
-        let browser = crate::browser_for(&laptop, follower);
+        let browser = crate::proxy::browser_for(&laptop, follower);
         browser.run("location.assign('http://shop.localhost/admin/')", &[]);
         browser.see("Username");
         // A browser sends each cookie as a field of its own.

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use skep_testkit::{Cluster, Host, eventually, eventually_within};
 
-use crate::{NAME, curl, proxy_warnings, status};
+use crate::proxy::{NAME, curl, proxy_warnings, status};
 
 const NEW_NAME: &str = "new.test";
 

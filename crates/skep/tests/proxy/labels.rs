@@ -4,8 +4,10 @@ use std::path::Path;
 
 use skep_testkit::Host;
 
-use crate::requests::Request;
-use crate::setup::{self, HTPASSWD, await_error, backend, certificate, is_refused, secret, skep};
+use crate::proxy::requests::Request;
+use crate::proxy::setup::{
+    self, HTPASSWD, await_error, backend, certificate, is_refused, secret, skep,
+};
 
 const STACK: &str = "
 services:

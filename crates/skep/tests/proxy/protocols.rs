@@ -8,8 +8,8 @@ use std::process::{Command, Stdio};
 use serde_json::{Value, json};
 use skep_testkit::{ChildGuard, Cluster, Host, eventually, images};
 
-use crate::acme::{python, script};
-use crate::browser::Browser;
+use crate::dashboard::browser::Browser;
+use crate::proxy::acme::{python, script};
 
 const APP: &str = "app.real.localhost";
 const LABELS: [&str; 3] = [
@@ -124,7 +124,7 @@ fn clients_of_all_protocols_reach_their_servers_by_domain() {
     };
     assert_eq!(client("grpc"), "NOT_FOUND no such bee");
     assert_eq!(client("websocket"), "closed with 1000");
-    a_browser_receives_websockets_and_events(&crate::browser_for(&laptop, node));
+    a_browser_receives_websockets_and_events(&crate::proxy::browser_for(&laptop, node));
     uploads_arrive_whole(node, folder);
     tcp_is_routed_by_sni(node, folder);
 

@@ -5,7 +5,7 @@ use std::process::Command;
 
 use skep_testkit::{Cluster, Host, eventually};
 
-use crate::{import_nginx, task_error};
+use crate::proxy::{import_nginx, task_error};
 
 /// ann's password is `secret`.
 pub const HTPASSWD: &str = "ann:{SHA}5en6G6MezRroT3XKqkdPOmY/BfQ=";

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use skep_testkit::{Cluster, Host, eventually};
 
-use crate::{import_nginx, task_error};
+use crate::proxy::{import_nginx, task_error};
 
 fn folder() -> PathBuf {
     PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("tests/proxy/stacks")

@@ -5,7 +5,7 @@ use std::path::Path;
 use serde_json::Value;
 use skep_testkit::{Host, Lab, LabSpec, images};
 
-use crate::{await_output, program, words};
+use crate::recovery::{await_output, program, words};
 
 #[test]
 fn a_backup_makes_the_swarm_again_and_its_workers_come_back() {

@@ -10,7 +10,7 @@ use serde_json::Value;
 use skep_testkit::database::{copy_in, status};
 use skep_testkit::{Host, Lab, LabSpec, eventually, get_in};
 
-use crate::{RECORDED_AT, RELEASES, same, tar};
+use crate::released::{RECORDED_AT, RELEASES, same, tar};
 
 pub const PASSWORD: &str = "for the test";
 pub const DOMAIN: &str = "shop.example.com";
@@ -83,7 +83,7 @@ pub fn replace_path(folder: &Path, from: &str, to: &str) {
 #[test]
 fn the_features_of_be4ad317_open_whole() {
     if let Some(program) = std::env::var_os("SKEP_RECORD_WITH") {
-        crate::record::record(Path::new(&program));
+        crate::released::record::record(Path::new(&program));
     }
     let mut lab = Lab::new(&LabSpec::new(env!("CARGO_BIN_EXE_skep"), 2)).unwrap();
     let dir = lab.dir().to_owned();

@@ -1,4 +1,4 @@
-//! Records the archive of [`crate::features`] with a released program. Needs `gcc`.
+//! Records the archive of [`crate::released::features`] with a released program. Needs `gcc`.
 
 use std::fs;
 use std::io::{BufRead as _, BufReader};
@@ -10,11 +10,11 @@ use serde_json::json;
 use skep_testkit::csi::{DRIVER, Storage};
 use skep_testkit::{ChildGuard, Cluster, Host, eventually};
 
-use crate::features::{
+use crate::released::features::{
     ANSWERS, DOMAIN, PASSWORD, archive, await_primary, certificate, docker, flags, metrics,
     replace_path, start,
 };
-use crate::{RECORDED_AT, RELEASES, tar};
+use crate::released::{RECORDED_AT, RELEASES, tar};
 
 fn run(command: &mut Command) {
     let output = command.output().unwrap();

@@ -6,7 +6,7 @@ use std::time::SystemTime;
 use skep_testkit::database::{self, SERVICE, VOLUME, Writers, copy_in, status};
 use skep_testkit::{Cluster, Host, eventually};
 
-use crate::{SKEP, await_text, docker, set_aside};
+use crate::replication::{SKEP, await_text, docker, set_aside};
 
 const WORKERS: &str = "node.role == worker";
 

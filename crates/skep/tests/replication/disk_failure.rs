@@ -8,7 +8,7 @@ use skep_testkit::database::{self, SERVICE, VOLUME, Writers};
 use skep_testkit::own_disk::{self, FrozenDisk};
 use skep_testkit::{Cluster, Host};
 
-use crate::{SKEP, await_text, docker};
+use crate::replication::{SKEP, await_text, docker};
 
 fn boot(host: &mut Host, flags: &[&str]) -> anyhow::Result<()> {
     own_disk::mount(host)?;

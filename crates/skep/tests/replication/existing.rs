@@ -4,7 +4,7 @@ use std::path::Path;
 
 use skep_testkit::{Cluster, Host, Output, eventually, images};
 
-use crate::{SKEP, await_text, docker};
+use crate::replication::{SKEP, await_text, docker};
 
 const REPLICATED: &str = "{driver: skep, driver_opts: {copies: '2', size: 32m}}";
 

@@ -7,7 +7,7 @@ use rustix::fs::{FallocateFlags, fallocate};
 use skep_testkit::database::{copy_in, status};
 use skep_testkit::{Cluster, Host, eventually, images, own_disk};
 
-use crate::{SKEP, await_text, docker};
+use crate::replication::{SKEP, await_text, docker};
 
 #[test]
 fn a_task_leaves_a_node_on_which_its_volume_fails() {

@@ -4,7 +4,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use skep_testkit::database::{copy_in, status};
 use skep_testkit::{Cluster, Host, eventually, images};
 
-use crate::{SKEP, docker};
+use crate::replication::{SKEP, docker};
 
 fn watchdog(host: &Host) -> Option<Pid> {
     let arguments = format!("volume-guard\0{}/", host.dir.display());

@@ -8,7 +8,7 @@ use std::time::SystemTime;
 use skep_testkit::database::{self, IMAGE, VOLUME, Writers, copy_in, query, status};
 use skep_testkit::{Cluster, Host, eventually};
 
-use crate::{SKEP, docker};
+use crate::replication::{SKEP, docker};
 
 const WAL: &str = "shop_wal";
 const CLIENT: &str = "-h /tmp -U postgres";
@@ -86,7 +86,7 @@ fn the_volumes_of_a_task_fail_over_at_one_point_in_time() {
         let host = &mut cluster.hosts[primary];
         host.start().unwrap();
         let set_aside = eventually("both volumes are set aside", || {
-            let names = crate::set_aside(host);
+            let names = crate::replication::set_aside(host);
             (names.lines().count() == 2)
                 .then(|| names.clone())
                 .ok_or(names)

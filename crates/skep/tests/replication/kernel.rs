@@ -5,7 +5,7 @@ use std::os::unix::fs::PermissionsExt as _;
 
 use skep_testkit::{Cluster, Host, images};
 
-use crate::{SKEP, await_text, docker};
+use crate::replication::{SKEP, await_text, docker};
 
 /// Three of the five daemons see no BTF, as on Raspberry Pi OS.
 fn start(host: &mut Host, flags: &[&str]) -> anyhow::Result<()> {

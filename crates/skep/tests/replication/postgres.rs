@@ -6,7 +6,7 @@ use std::time::SystemTime;
 use skep_testkit::database::{self, IMAGE, SERVICE, VOLUME, Writers};
 use skep_testkit::{Cluster, ClusterBuilder, eventually};
 
-use crate::{SKEP, await_text, docker, set_aside};
+use crate::replication::{SKEP, await_text, docker, set_aside};
 
 const METRICS: &str = "127.0.0.1:9323";
 

@@ -3,7 +3,7 @@
 use skep_testkit::database::{copy_in, status};
 use skep_testkit::{Cluster, Host, eventually, images};
 
-use crate::{SKEP, await_text, docker, set_aside};
+use crate::replication::{SKEP, await_text, docker, set_aside};
 
 fn create(manager: &Host, name: &str, host: &str) {
     let line = format!(

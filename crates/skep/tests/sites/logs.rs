@@ -2,9 +2,6 @@
 
 use super::*;
 
-#[path = "../liveness/follower.rs"]
-mod follower;
-
 pub fn a_follower_gets_each_line_once_across_a_failover(cluster: &mut Cluster) {
     let count = "sh -c n=0;while~:;do~echo~line-$((n+=1))-;sleep~0.1;done";
     create(
@@ -14,7 +11,7 @@ pub fn a_follower_gets_each_line_once_across_a_failover(cluster: &mut Cluster) {
         count,
     );
     let leader = cluster.leader().unwrap();
-    let mut follower = follower::Follower::start(&cluster.hosts[(leader + 1) % 3]);
+    let mut follower = crate::liveness::follower::Follower::start(&cluster.hosts[(leader + 1) % 3]);
     follower.wait_for("line-", 5);
     cluster.hosts[leader].kill();
     follower.seen.extend(follower.lines.try_iter());

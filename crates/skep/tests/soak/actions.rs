@@ -5,10 +5,10 @@ use std::fs;
 use skep_testkit::database::IMAGE;
 use skep_testkit::eventually;
 
-use crate::schedule::{Action, Client};
-use crate::site::{self, MANAGERS, PLUGIN_HOST, Site, get, words};
-use crate::stack::{self, Stack, WEB};
-use crate::{backups, invariants, operations};
+use crate::soak::schedule::{Action, Client};
+use crate::soak::site::{self, MANAGERS, PLUGIN_HOST, Site, get, words};
+use crate::soak::stack::{self, Stack, WEB};
+use crate::soak::{backups, invariants, operations};
 
 pub fn run(site: &mut Site, action: Action, client: Client) {
     let (Client::Docker(manager) | Client::Skep(manager)) = client;

@@ -7,8 +7,8 @@ use std::process::Command;
 use skep_testkit::database::VOLUME;
 use skep_testkit::{Host, eventually, inside};
 
-use crate::peers::{CREDENTIALS, run};
-use crate::site::{Site, words};
+use crate::soak::peers::{CREDENTIALS, run};
+use crate::soak::site::{Site, words};
 
 /// A manual backup, and the text of its one file.
 pub struct Made {

@@ -13,8 +13,8 @@ use skep_testkit::{Host, eventually};
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
 
-use crate::peers::run;
-use crate::site::get;
+use crate::soak::peers::run;
+use crate::soak::site::get;
 
 /// The addresses of a process's vDSO, if it still runs.
 fn vdso(process: &str) -> Option<(u64, u64)> {

@@ -7,9 +7,9 @@ use skep_runtime::image_disk::end_writing;
 use skep_testkit::own_disk::{FrozenDisk, disk_of};
 use skep_testkit::{Host, eventually};
 
-use crate::faults::Heal;
-use crate::peers::run;
-use crate::site::Site;
+use crate::soak::faults::Heal;
+use crate::soak::peers::run;
+use crate::soak::site::Site;
 
 /// Ends everything on these hosts, and discards the writes that they have not synced.
 pub fn lose_power(hosts: &mut [Host]) {

@@ -7,10 +7,10 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use skep_testkit::{Host, eventually};
 
-use crate::peers::run as run_command;
-use crate::schedule::{Fault, Process, Target};
-use crate::site::{HOSTS, Site, start_daemon};
-use crate::{actions, clock, disks, invariants, outages, probes};
+use crate::soak::peers::run as run_command;
+use crate::soak::schedule::{Fault, Process, Target};
+use crate::soak::site::{HOSTS, Site, start_daemon};
+use crate::soak::{actions, clock, disks, invariants, outages, probes};
 
 /// Undoes a fault of one host.
 pub type Heal = Box<dyn FnOnce(&mut Site, usize)>;

@@ -6,9 +6,9 @@ use std::time::Duration;
 use skep_testkit::database::VOLUME;
 use skep_testkit::{Host, eventually};
 
-use crate::peers::run;
-use crate::schedule::Client;
-use crate::site::Site;
+use crate::soak::peers::run;
+use crate::soak::schedule::Client;
+use crate::soak::site::Site;
 
 /// What a daemon may log in one step, and per second of it.
 const LOG_BURST: usize = 200;

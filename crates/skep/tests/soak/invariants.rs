@@ -9,10 +9,10 @@ use skep_testkit::eventually_within;
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
 
-use crate::probes::page_in;
-use crate::schedule::Client;
-use crate::site::{HOSTS, MANAGERS, Site, get};
-use crate::stack::{TRAEFIK_PORT, WEB};
+use crate::soak::probes::page_in;
+use crate::soak::schedule::Client;
+use crate::soak::site::{HOSTS, MANAGERS, Site, get};
+use crate::soak::stack::{TRAEFIK_PORT, WEB};
 
 const CONVERGENCE_DEADLINE: Duration = Duration::from_secs(120);
 /// After this time of failures, the doctor has to know.

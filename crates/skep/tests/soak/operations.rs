@@ -7,9 +7,9 @@ use skep_testkit::database::IMAGE;
 use skep_testkit::{Host, Output, eventually, eventually_within, ssh};
 use time::OffsetDateTime;
 
-use crate::schedule::Client;
-use crate::site::{self, MANAGERS, Site, get};
-use crate::stack::WEB;
+use crate::soak::schedule::Client;
+use crate::soak::site::{self, MANAGERS, Site, get};
+use crate::soak::stack::WEB;
 
 const UPGRADE_DEADLINE: Duration = Duration::from_secs(400);
 
@@ -117,14 +117,14 @@ pub fn add_node(site: &Site, index: usize, manager: usize) {
     );
     let added = node();
     assert_eq!(added["ManagerStatus"].is_object(), is_manager);
-    crate::invariants::await_service(site);
-    crate::invariants::await_quiet_doctor(site);
+    crate::soak::invariants::await_service(site);
+    crate::soak::invariants::await_quiet_doctor(site);
     sh(site, site.host(manager), &add).ok();
     assert_eq!(node()["ID"], added["ID"]);
 }
 
 pub fn upgrade_swarm(site: &mut Site, manager: usize) {
-    let before = crate::invariants::task_ids(site);
+    let before = crate::soak::invariants::task_ids(site);
     let broken = r#"printf '#!/bin/sh\ncase "$*" in *--v*) exec %s "$@" ;; esac\n' $skep >broken; $skep swarm upgrade broken"#;
     let refused = sh(site, site.host(manager), broken).refused();
     assert!(refused.contains("rolled back"), "{refused}");
@@ -144,7 +144,7 @@ pub fn upgrade_swarm(site: &mut Site, manager: usize) {
         .iter_mut()
         .for_each(|it| it.adopt_upgraded_daemon().unwrap());
     assert_eq!(
-        crate::invariants::task_ids(site),
+        crate::soak::invariants::task_ids(site),
         before,
         "the upgrade has replaced tasks"
     );

@@ -7,10 +7,10 @@ use nix::unistd::Pid;
 use skep_testkit::database::IMAGE;
 use skep_testkit::{eventually_within, inside};
 
-use crate::peers::{self, Peers};
-use crate::schedule::{Client, Outage, Peer};
-use crate::site::Site;
-use crate::{actions, faults};
+use crate::soak::peers::{self, Peers};
+use crate::soak::schedule::{Client, Outage, Peer};
+use crate::soak::site::Site;
+use crate::soak::{actions, faults};
 
 const NONSENSE_PORT: u16 = 9999;
 /// An order that has failed is repeated after a minute, and then after two.

@@ -9,7 +9,7 @@ use std::process::{Command, Stdio};
 use serde_json::json;
 use skep_testkit::{ChildGuard, Host, Registry, eventually, inside};
 
-use crate::schedule::Peer;
+use crate::soak::schedule::Peer;
 
 /// For restic, and for the daemons' file of credentials.
 pub const CREDENTIALS: [(&str, &str); 3] = [

@@ -16,9 +16,9 @@ use rustls_pki_types::{CertificateDer, pem::PemObject as _};
 use serde_json::json;
 use skep_testkit::{Host, eventually};
 
-use crate::peers::Peers;
-use crate::site::MANAGERS;
-use crate::stack::{DOMAIN, WEB_PORT};
+use crate::soak::peers::Peers;
+use crate::soak::site::MANAGERS;
+use crate::soak::stack::{DOMAIN, WEB_PORT};
 
 const REQUEST_PAUSE: Duration = Duration::from_millis(150);
 const CHANGE_PAUSE: Duration = Duration::from_millis(500);

@@ -4,7 +4,7 @@ use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;
 use rand::{Rng as _, SeedableRng as _};
 
-use crate::site::{HOSTS, MANAGERS};
+use crate::soak::site::{HOSTS, MANAGERS};
 
 const DAY: i32 = 24 * 60 * 60;
 

@@ -8,12 +8,12 @@ use serde_json::Value;
 use skep_testkit::database::{self, VOLUME, Writers};
 use skep_testkit::{ChildGuard, Cluster, Host, Output, eventually, images};
 
-use crate::hygiene::Usage;
-use crate::peers::{self, Peers, run};
-use crate::probes::Probes;
-use crate::schedule::{Client, Target};
-use crate::stack::{self, Stack};
-use crate::{backups, invariants};
+use crate::soak::hygiene::Usage;
+use crate::soak::peers::{self, Peers, run};
+use crate::soak::probes::Probes;
+use crate::soak::schedule::{Client, Target};
+use crate::soak::stack::{self, Stack};
+use crate::soak::{backups, invariants};
 
 pub const MANAGERS: usize = 3;
 pub const HOSTS: usize = 6;
@@ -62,7 +62,7 @@ fn boot(host: &mut Host, _: &[&str]) -> anyhow::Result<()> {
             host.use_own_program()?;
         }
     }
-    crate::topology::configure(host, crate::seed());
+    crate::soak::topology::configure(host, crate::soak::seed());
     start_daemon(host);
     Ok(())
 }

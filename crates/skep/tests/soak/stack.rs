@@ -5,7 +5,7 @@ use std::fs;
 
 use skep_testkit::{Host, database, images};
 
-use crate::peers::conda_program;
+use crate::soak::peers::conda_program;
 
 pub const WEB: &str = "shop_web";
 pub const DOMAIN: &str = "shop.example.com";

@@ -4,8 +4,8 @@ use std::process::Command;
 
 use skep_testkit::Host;
 
-use crate::peers::run;
-use crate::site::{old_program, words};
+use crate::soak::peers::run;
+use crate::soak::site::{old_program, words};
 
 /// Configures a host's interface before its daemon starts.
 pub fn configure(host: &Host, seed: u64) {

@@ -2,7 +2,7 @@
 
 use skep_testkit::{Cluster, eventually};
 
-use crate::Site;
+use crate::stack::Site;
 
 const VERSION_3: &str = r#"
 version: "3.8"

@@ -2,7 +2,7 @@
 
 use skep_testkit::{Cluster, Host, Registry};
 
-use crate::image_names::{CREATE, build, run, runs, service};
+use crate::stack::image_names::{CREATE, build, run, runs, service};
 
 #[test]
 fn an_update_to_a_name_that_no_node_resolves_stops_no_task() {

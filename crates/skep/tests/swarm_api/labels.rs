@@ -3,7 +3,7 @@
 use serde_json::json;
 use skep_testkit::Host;
 
-use crate::{call, get, service, updated};
+use crate::swarm_api::{call, get, service, updated};
 
 const MISSPELT: &str = "skep.htpp";
 

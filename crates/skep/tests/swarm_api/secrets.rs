@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde_json::json;
 use skep_testkit::{Host, eventually};
 
-use crate::{call, filters, get, listed, made, refused, service, version};
+use crate::swarm_api::{call, filters, get, listed, made, refused, service, version};
 
 pub fn secrets(host: &Host) {
     let secret = json!({"Name": "pass", "Labels": {"a": "b"}, "Data": "aGVsbG8="});

@@ -3,7 +3,7 @@
 use serde_json::json;
 use skep_testkit::{Host, eventually};
 
-use crate::{call, filters, get, listed, made, refused, service, updated, version};
+use crate::swarm_api::{call, filters, get, listed, made, refused, service, updated, version};
 
 pub fn services(host: &Host) {
     let web = made(host, "/services/create", &service("web"));

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 use skep_testkit::{Host, eventually};
 
-use crate::{call, filters, get, made, refused, service};
+use crate::swarm_api::{call, filters, get, made, refused, service};
 
 pub fn tasks(host: &Host) {
     let why = "no suitable node (scheduling constraints not satisfied on 5 nodes)";

@@ -1,6 +1,6 @@
 //! How commands show that services converge.
 
-use crate::Stage;
+use crate::terminal::Stage;
 
 /// A user who leaves a container by the detach keys gets a message, unless it was started in the same breath.
 pub fn detaching(stage: &Stage) {

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use skep_testkit::{Host, Lab, LabSpec, Registry, eventually, get_in};
 
-use crate::words;
+use crate::walk::words;
 
 /// Three hosts with daemons, a client beside them, and a registry on its host.
 pub struct Walk {

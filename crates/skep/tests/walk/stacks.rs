@@ -2,7 +2,7 @@
 
 use skep_testkit::{Host, eventually};
 
-use crate::site::Walk;
+use crate::walk::site::Walk;
 
 const STACK: &str = r#"
 version: "3"

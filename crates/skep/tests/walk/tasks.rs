@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use serde_json::Value;
 use skep_testkit::{Cluster, Host, eventually, images};
 
-use crate::words;
+use crate::walk::words;
 
 /// A swarm of one host with a service of three replicas.
 fn swarm() -> Cluster {

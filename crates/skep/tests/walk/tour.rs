@@ -7,9 +7,9 @@ use std::time::Duration;
 
 use skep_testkit::{Host, eventually, eventually_within, images};
 
-use crate::site::Walk;
-use crate::stacks::stacks;
-use crate::words;
+use crate::walk::site::Walk;
+use crate::walk::stacks::stacks;
+use crate::walk::words;
 
 #[test]
 fn the_tutorial_works_from_init_to_leave() {

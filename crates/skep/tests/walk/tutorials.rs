@@ -6,7 +6,7 @@ use std::process::Stdio;
 
 use skep_testkit::{Host, Lab, LabSpec, eventually, images};
 
-use crate::words;
+use crate::walk::words;
 
 /// Pings, for as long as it is let.
 const PING: &str = "#!/bin/sh\nwhile sleep 1; do echo \"64 bytes from $1\"; done\n";

@@ -1,5 +1,4 @@
 //! Tests of a member whose disk is full, has failed, or has lost writes.
-#![allow(clippy::unwrap_used)] // A failure is a panic here.
 
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};

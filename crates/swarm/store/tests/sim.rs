@@ -14,14 +14,12 @@
 //! each step. `cargo xtask sim N` runs N.
 #![allow(clippy::unwrap_used, clippy::disallowed_methods)] // A failure is a panic here; new seeds come from the clock.
 
-mod support;
-
 use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime};
 
-use support::cluster::{Cluster, Outcome};
-use support::plan::{Faults, Plan};
-use support::situations::Situation;
+use crate::support::cluster::{Cluster, Outcome};
+use crate::support::plan::{Faults, Plan};
+use crate::support::situations::Situation;
 
 /// CPU time for new seeds in a normal run.
 const NEW_SEEDS_CPU: Duration = Duration::from_secs(20);

@@ -128,7 +128,7 @@ fn sctp_is_translated_also_by_a_kernel_that_does_not_speak_it() {
         };
         let mut inside = a.run(raw);
         inside
-            .set_read_timeout(Some(support::ANSWER_TIMEOUT))
+            .set_read_timeout(Some(crate::support::ANSWER_TIMEOUT))
             .unwrap();
         let to: std::net::SocketAddr = "192.0.2.1:0".parse().unwrap();
         let packet = sctp_init(5000, 1234);

@@ -16,7 +16,7 @@ fn site(dir: &Path, mtus: [u32; 2]) -> Swarm {
     for (n, node) in swarm.nodes.iter().enumerate() {
         node.host.run(|| {
             shell(&format!("ip link set eth0 mtu {}", mtus[n]));
-            support::address("eth0", &[&format!("fd99::{}/64", n + 1)]);
+            crate::support::address("eth0", &[&format!("fd99::{}/64", n + 1)]);
         });
         let place = SwarmSpec {
             node_id: node.id.clone(),
@@ -85,7 +85,7 @@ fn large_bodies_pass_whatever_the_mtus_are() {
             let swarm = site(dir, mtus);
             let [task, other] = containers(&swarm);
             let client = swarm.client("192.0.2.50/24");
-            client.run(|| support::address("eth0", &["fd99::50/64"]));
+            client.run(|| crate::support::address("eth0", &["fd99::50/64"]));
             segment_packets(&swarm);
             let listener = task.run(|| TcpListener::bind("[::]:80").unwrap());
             for node in ["192.0.2.1", "192.0.2.2", "[fd99::1]", "[fd99::2]"] {

@@ -7,7 +7,7 @@ use super::*;
 
 /// Makes the client the hosts' router, with these addresses of the ingress subnet.
 fn route_by_client(m: &Mesh, addresses: &[&str]) {
-    m.client.run(|| support::address("lo", addresses));
+    m.client.run(|| crate::support::address("lo", addresses));
     for node in &m.swarm.nodes {
         node.host
             .run(|| shell("ip route add default via 192.0.2.50"));

@@ -98,7 +98,7 @@ fn a_restarted_node_is_reached_before_the_other_s_session_times_out() {
         swarm.nodes[1].net = open_in(&Namespace::new(), dir, "none");
         let host = &swarm.nodes[1].host;
         let is_free = || host.run(|| UdpSocket::bind("0.0.0.0:4790").is_ok());
-        assert!(support::soon(&true, is_free));
+        assert!(crate::support::soon(&true, is_free));
         swarm.restart(1, dir);
         let mut spec = overlay("n1", "10.0.1.0/24", 4097);
         spec.encrypted = true;
@@ -111,7 +111,7 @@ fn a_restarted_node_is_reached_before_the_other_s_session_times_out() {
             client.send_to(b"?", "10.0.1.4:80").unwrap();
             client.recv(&mut [0; 64]).is_ok()
         };
-        assert!(support::soon(&true, is_answered));
+        assert!(crate::support::soon(&true, is_answered));
     });
 }
 

@@ -22,7 +22,7 @@ fn connect(client: &Namespace, port: u16, to: &str, server: &TcpListener) -> [Tc
         .unwrap();
     let to: SocketAddr = to.parse().unwrap();
     socket
-        .connect_timeout(&to.into(), support::ANSWER_TIMEOUT)
+        .connect_timeout(&to.into(), crate::support::ANSWER_TIMEOUT)
         .unwrap();
     [socket.into(), server.accept().unwrap().0]
 }
@@ -31,7 +31,7 @@ fn exchange(ends: &mut [TcpStream; 2]) {
     for (from, to) in [(0, 1), (1, 0)] {
         ends[from].write_all(b"x").unwrap();
         ends[to]
-            .set_read_timeout(Some(support::ANSWER_TIMEOUT))
+            .set_read_timeout(Some(crate::support::ANSWER_TIMEOUT))
             .unwrap();
         ends[to].read_exact(&mut [0]).unwrap();
     }
@@ -130,7 +130,7 @@ fn a_connection_ends_with_its_backend_also_after_a_restart() {
             swarm.remove_task("n1", "b");
             swarm.set_rotation("n1", "a", true);
             swarm.apply();
-            open.set_read_timeout(Some(support::ANSWER_TIMEOUT))
+            open.set_read_timeout(Some(crate::support::ANSWER_TIMEOUT))
                 .unwrap();
             open.write_all(b"x").unwrap();
             let error = open.read(&mut [0]).unwrap_err();

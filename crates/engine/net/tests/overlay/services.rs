@@ -57,7 +57,7 @@ fn an_active_udp_flow_leaves_a_removed_backend_at_once() {
         let _b = Server::udp(&b, "0.0.0.0:80", "b");
         let socket = c.run(|| UdpSocket::bind("0.0.0.0:0").unwrap());
         socket
-            .set_read_timeout(Some(support::ANSWER_TIMEOUT))
+            .set_read_timeout(Some(crate::support::ANSWER_TIMEOUT))
             .unwrap();
         let ask = || {
             let mut buf = [0; 64];
@@ -92,7 +92,7 @@ fn udp_to_a_service_without_tasks_is_refused_and_finds_the_next_one() {
         swarm.apply();
         let socket = c.run(|| UdpSocket::bind("0.0.0.0:0").unwrap());
         socket
-            .set_read_timeout(Some(support::ANSWER_TIMEOUT))
+            .set_read_timeout(Some(crate::support::ANSWER_TIMEOUT))
             .unwrap();
         socket.connect("10.0.1.2:80").unwrap();
         refused_udp(&socket);

@@ -2,8 +2,8 @@
 
 use serde_json::{Value, json};
 
-use crate::Expect::{Refused, Says};
-use crate::{Row, check};
+use crate::conformance::Expect::{Refused, Says};
+use crate::conformance::{Row, check};
 
 #[test]
 fn devices_and_kernel_settings() {

@@ -6,8 +6,8 @@ use std::process::Command;
 
 use serde_json::{Value, json};
 
-use crate::Expect::Refused;
-use crate::Row;
+use crate::conformance::Expect::Refused;
+use crate::conformance::Row;
 use crate::support::runtime::Runtime;
 use crate::support::{Bundle, wait_until};
 

@@ -4,8 +4,8 @@ use std::path::Path;
 
 use serde_json::json;
 
+use crate::support::Bundle;
 use crate::support::runtime::{Runtime, silent};
-use crate::support::{self, Bundle};
 
 #[test]
 fn operations_are_for_the_states_that_they_are_for() {
@@ -47,7 +47,7 @@ fn operations_are_for_the_states_that_they_are_for() {
     assert!(runtime.fails(&["start", id]).contains("running state"));
     assert!(runtime.fails(&["delete", id]).contains("is not stopped"));
     runtime.ok(&["kill", id, "9"]);
-    support::wait_until("it stops", || runtime.status(id)["status"] == "stopped");
+    crate::support::wait_until("it stops", || runtime.status(id)["status"] == "stopped");
     // stopped: no signals, no start; deleted with all that its creation made.
     assert_eq!(runtime.fails(&["kill", id]), "container not running");
     assert!(runtime.fails(&["start", id]).contains("stopped state"));

@@ -2,8 +2,8 @@
 
 use serde_json::{Value, json};
 
-use crate::Expect::{Refused, Says};
-use crate::{Row, check};
+use crate::conformance::Expect::{Refused, Says};
+use crate::conformance::{Row, check};
 
 #[test]
 fn the_process_its_user_and_surroundings() {

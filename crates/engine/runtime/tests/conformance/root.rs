@@ -4,10 +4,10 @@ use std::fs;
 
 use serde_json::{Value, json};
 
-use crate::Expect::{Refused, Says};
+use crate::conformance::Expect::{Refused, Says};
+use crate::conformance::{Row, check};
 use crate::support::Bundle;
 use crate::support::runtime::Runtime;
-use crate::{Row, check};
 
 #[test]
 fn the_root_and_its_mounts() {

@@ -7,8 +7,8 @@ use rustix::event::{PollFd, PollFlags, Timespec};
 use rustix::process::{Resource, Rlimit};
 use skep_runtime::shim::protocol::{Attach, Kind, Request};
 
+use crate::container::{started, stdin_frame};
 use crate::support::{Bundle, wait_until};
-use crate::{started, stdin_frame};
 
 #[test]
 fn a_client_that_reads_nothing_holds_nobody_up_for_long() {

@@ -6,8 +6,8 @@ use serde_json::json;
 use skep_runtime::cgroup::Cgroup;
 use skep_runtime::shim::protocol::{Event, Request};
 
+use crate::container::{kill, started, stdin_frame};
 use crate::support::{Bundle, wait_until};
-use crate::{kill, started, stdin_frame};
 
 #[test]
 fn execs_have_users_terminals_and_input_of_their_own() {

@@ -1,7 +1,5 @@
 //! Where a volume is stored after its task, its nodes and their reports have changed.
 
-#![allow(clippy::unwrap_used)] // a test
-
 use std::collections::BTreeMap;
 
 use skep_lease::messages::{ReplicaReport, Report, Reports};

@@ -1,7 +1,5 @@
 //! Single rules of the leases, where a simulation would have to wait long for the case.
 
-#![allow(clippy::unwrap_used)] // a test
-
 use std::time::Duration;
 
 use skep_lease::lease_state::Offer;

@@ -1,8 +1,8 @@
 //! Sites in the labels of caddy-docker-proxy. Caddy gets the same directives as a Caddyfile.
 
 use super::{BALANCER, Case, Generator, compare, start_peer};
-use crate::requests::{Answer, Request};
-use crate::setup::{self, backend, skep, words};
+use crate::proxy::requests::{Answer, Request};
+use crate::proxy::setup::{self, backend, skep, words};
 
 const CASES: usize = 300;
 const MATCHERS: [&str; 8] = [

@@ -13,8 +13,8 @@ use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;
 use skep_testkit::{Host, eventually};
 
-use crate::requests::{Answer, Request, send_all};
-use crate::setup::{in_task, skep};
+use crate::proxy::requests::{Answer, Request, send_all};
+use crate::proxy::setup::{in_task, skep};
 
 /// A request from here comes through a trusted load balancer.
 const BALANCER: &str = "127.0.0.2";
@@ -110,7 +110,7 @@ fn compare(host: &Host, cases: &[Case], ready: &[Request], normalize: fn(&mut An
         .docker(
             &[
                 &["service", "ps", "--no-trunc", "--format={{.Error}}"],
-                &crate::setup::words(&skep(host, "service ls -q"))[..],
+                &crate::proxy::setup::words(&skep(host, "service ls -q"))[..],
             ]
             .concat(),
         )

@@ -1,8 +1,8 @@
 //! Routers, middlewares and services in Traefik's labels. Its swarm provider reads them at skep's socket.
 
 use super::{BALANCER, Case, Generator, compare, start_peer};
-use crate::requests::{Answer, Request};
-use crate::setup::{self, HTPASSWD, backend, secret, skep};
+use crate::proxy::requests::{Answer, Request};
+use crate::proxy::setup::{self, HTPASSWD, backend, secret, skep};
 
 const CASES: usize = 1_000;
 const CASES_PER_SERVICE: usize = 250;

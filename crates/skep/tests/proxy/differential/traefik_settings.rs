@@ -3,8 +3,8 @@
 use skep_testkit::{Host, eventually};
 
 use super::{Case, await_status, compare, start_peer, traefik};
-use crate::requests::Request;
-use crate::setup::{self, backend, secret, skep, words};
+use crate::proxy::requests::Request;
+use crate::proxy::setup::{self, backend, secret, skep, words};
 
 const DYNAMIC: &str = "
 http: {serversTransports: {any: {insecureSkipVerify: true}}}

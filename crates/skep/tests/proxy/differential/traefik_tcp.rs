@@ -1,8 +1,8 @@
 //! TCP routers that share their port with HTTP routers. The backend's port tells which kind has served a request.
 
 use super::{Case, await_status, compare, start_peer};
-use crate::requests::{Answer, Request};
-use crate::setup::{self, backend, skep};
+use crate::proxy::requests::{Answer, Request};
+use crate::proxy::setup::{self, backend, skep};
 
 /// The protocol, the rule and a TLS option. Each port has another subset of them.
 const ROUTERS: [(&str, &str, &str); 7] = [

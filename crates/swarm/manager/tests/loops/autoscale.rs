@@ -7,7 +7,7 @@ use skep_manager::parts::service as facts;
 use skep_objects::skep_v1::TaskUsage;
 use skep_objects::swarmkit::{Service, Task, node_spec::Availability, service_spec::Mode};
 
-use crate::sim::{Sim, service, set_image};
+use crate::loops::sim::{Sim, service, set_image};
 
 /// A service with autoscaling labels. The target is half a CPU for each task.
 fn scaled(replicas: u64) -> Service {

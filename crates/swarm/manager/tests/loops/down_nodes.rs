@@ -10,7 +10,7 @@ use skep_objects::swarmkit::{
     task_spec::Runtime,
 };
 
-use crate::sim::Sim;
+use crate::loops::sim::Sim;
 
 const SECOND: Duration = Duration::from_secs(1);
 const MINUTE: Duration = Duration::from_secs(60);
@@ -183,7 +183,7 @@ fn a_task_that_exits_restarts_where_its_volume_is() {
         sim.live("web")[0].node_id.to_string(),
     );
     // The scheduler would prefer the other nodes.
-    let mut busy = crate::sim::service("busy", "nginx:1", 3);
+    let mut busy = crate::loops::sim::service("busy", "nginx:1", 3);
     let placement = busy
         .spec
         .as_mut()
@@ -211,12 +211,12 @@ fn an_update_waits_for_the_node_too() {
     let mut sim = Sim::with_web(1, local_volume);
     let before = sim.live_ids("web");
     let node = cut(&mut sim);
-    sim.update_service("web", |spec| crate::sim::set_image(spec, "nginx:2"));
+    sim.update_service("web", |spec| crate::loops::sim::set_image(spec, "nginx:2"));
     sim.advance(MINUTE);
     assert_eq!(sim.live_ids("web"), before);
     sim.set_node_state(&node, Ready);
     sim.advance(MINUTE);
-    assert_eq!(crate::sim::image(&sim.live("web")[0]), "nginx:2");
+    assert_eq!(crate::loops::sim::image(&sim.live("web")[0]), "nginx:2");
 }
 
 #[test]

@@ -6,7 +6,7 @@ use skep_objects::swarmkit::node_spec::Availability;
 use skep_objects::swarmkit::{ServiceSpec, TaskState, UpdateConfig, update_config::UpdateOrder};
 use skep_objects::timestamp::duration_message;
 
-use crate::sim::Sim;
+use crate::loops::sim::Sim;
 
 const SECOND: Duration = Duration::from_secs(1);
 

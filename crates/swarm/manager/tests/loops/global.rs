@@ -8,7 +8,7 @@ use skep_objects::swarmkit::{
 };
 use skep_objects::timestamp::duration_message;
 
-use crate::sim::{Sim, image, node, service, set_image};
+use crate::loops::sim::{Sim, image, node, service, set_image};
 
 fn global(image: &str) -> Service {
     let mut agent = service("agent", image, 0);

@@ -7,7 +7,7 @@ use skep_objects::swarmkit::{
     restart_policy::RestartCondition, service_spec::Mode,
 };
 
-use crate::sim::{Sim, service};
+use crate::loops::sim::{Sim, service};
 
 #[test]
 fn history_follows_the_clusters_limit() {

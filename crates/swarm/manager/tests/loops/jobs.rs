@@ -7,7 +7,7 @@ use skep_objects::swarmkit::{
     node_status, restart_policy::RestartCondition, service_spec::Mode,
 };
 
-use crate::sim::{Sim, node, service};
+use crate::loops::sim::{Sim, node, service};
 
 fn job(image: &str, mode: Mode) -> Service {
     let mut job = service("job", image, 0);
@@ -123,7 +123,9 @@ fn what_failed_in_an_earlier_iteration_is_not_tried_again() {
     let mut sim = Sim::new(2);
     sim.write(|tx| tx.create_service(job("missing", replicated(2, 2))));
     sim.settle();
-    sim.update_service("job", |spec| crate::sim::set_image(spec, "completes:2"));
+    sim.update_service("job", |spec| {
+        crate::loops::sim::set_image(spec, "completes:2")
+    });
     run_again(&sim);
     sim.advance(Duration::from_secs(60));
     assert_eq!(completed(&sim).len(), 2);
@@ -135,7 +137,9 @@ fn failures_and_old_iterations_of_a_job_are_kept_as_long_as_other_history() {
     sim.write(|tx| tx.create_service(job("missing", replicated(1, 1))));
     sim.advance(Duration::from_secs(300));
     assert!(sim.tasks("job").len() <= 6, "{:#?}", sim.summary());
-    sim.update_service("job", |spec| crate::sim::set_image(spec, "completes:2"));
+    sim.update_service("job", |spec| {
+        crate::loops::sim::set_image(spec, "completes:2")
+    });
     for _ in 0..10 {
         run_again(&sim);
         sim.advance(Duration::from_secs(10));
@@ -196,7 +200,7 @@ fn scheduled(image: &str, mode: Mode) -> Service {
 fn a_rejected_run_has_five_attempts_whatever_the_history_limit_and_the_leader() {
     for case in 0..24 {
         let mut sim = Sim::new(1);
-        crate::history::keep(&sim, case % 3 * 3);
+        crate::loops::history::keep(&sim, case % 3 * 3);
         let mode = if case % 2 == 0 {
             replicated(1, 1)
         } else {

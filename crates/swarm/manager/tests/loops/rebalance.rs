@@ -6,7 +6,7 @@ use std::time::Duration;
 use skep_manager::parts::rebalance;
 use skep_objects::swarmkit::{Extension, Resource, node_spec::Availability};
 
-use crate::sim::{Sim, annotations, image, node, service, set_image};
+use crate::loops::sim::{Sim, annotations, image, node, service, set_image};
 
 /// Creates two nodes with three tasks each, and a third without tasks.
 fn swarm(automatic: bool) -> Sim {

@@ -7,7 +7,7 @@ use skep_objects::swarmkit::{
     node_spec::Availability, node_status, restart_policy::RestartCondition, service_spec::Mode,
 };
 
-use crate::sim::{Sim, service, set_image};
+use crate::loops::sim::{Sim, service, set_image};
 
 fn set_replicas(spec: &mut skep_objects::swarmkit::ServiceSpec, replicas: u64) {
     spec.mode = Some(Mode::Replicated(ReplicatedService { replicas }));
@@ -151,7 +151,7 @@ fn a_rolling_update_replaces_every_task_in_turn() {
     assert!(
         sim.live("web")
             .iter()
-            .all(|task| crate::sim::image(task) == "nginx:2")
+            .all(|task| crate::loops::sim::image(task) == "nginx:2")
     );
     assert_eq!(sim.count_running("web"), 6);
     let status = |sim: &Sim| {

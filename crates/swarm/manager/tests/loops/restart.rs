@@ -8,7 +8,7 @@ use skep_objects::swarmkit::{
 };
 use skep_objects::timestamp::duration_message;
 
-use crate::sim::{Sim, image, service, set_image};
+use crate::loops::sim::{Sim, image, service, set_image};
 
 fn swarm(image: &str, change: impl FnOnce(&mut RestartPolicy)) -> Sim {
     let mut sim = Sim::new(2);

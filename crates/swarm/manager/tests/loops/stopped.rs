@@ -5,7 +5,7 @@ use std::time::Duration;
 use skep_objects::swarmkit::restart_policy::RestartCondition;
 use skep_objects::swarmkit::{ReplicatedService, service_spec::Mode};
 
-use crate::sim::Sim;
+use crate::loops::sim::Sim;
 
 fn scale(sim: &mut Sim, replicas: u64) {
     sim.update_service("web", |spec| {

@@ -7,7 +7,7 @@ use skep_objects::swarmkit::{
     update_config::UpdateOrder, update_status::UpdateState,
 };
 
-use crate::sim::{Sim, image, set_image};
+use crate::loops::sim::{Sim, image, set_image};
 
 fn reserve(spec: &mut ServiceSpec, cpus: i64) {
     let resources = spec

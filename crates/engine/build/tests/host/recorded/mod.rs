@@ -1,7 +1,7 @@
 //! Images as dockerd builds them, file by file. `recorded/*.txt` has Dockerfiles, and what dockerd made of them.
 //! Each is written for this test: text of other projects does not belong here.
 //!
-//! `SKEP_RECORD=/usr/bin/docker cargo test -p skep-build --test host recorded` has a dockerd record again what is
+//! `SKEP_RECORD=/usr/bin/docker cargo xtask quick skep-build recorded` has a dockerd record again what is
 //! right, one that keeps its images in containerd's store, as new ones do. `SKEP_CASE=mounts` takes only cases of that
 //! name.
 

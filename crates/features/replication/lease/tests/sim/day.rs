@@ -8,7 +8,7 @@ use rand::rngs::StdRng;
 use rand::{Rng as _, SeedableRng as _};
 use skep_lease::{Lease, LeaseState, Message, Request, Saved};
 
-use crate::node::{Limit, Node};
+use crate::sim::node::{Limit, Node};
 
 pub const NODES: [&str; 3] = ["one", "two", "three"];
 /// How often a node's lease state ticks.

@@ -9,7 +9,7 @@ use rand::{Rng, SeedableRng};
 use skep_objects::swarmkit::{EndpointSpec, NetworkAttachmentConfig, PortConfig};
 
 use super::{addresses, attached, network};
-use crate::sim::{Sim, node, service};
+use crate::loops::sim::{Sim, node, service};
 
 const NETWORKS: [&str; 3] = ["a", "b", "c"];
 

@@ -13,7 +13,7 @@ use skep_objects::swarmkit::{
     NetworkSpec, Service, Task, TaskSpec, TaskState,
 };
 
-use crate::sim::{Sim, annotations, service};
+use crate::loops::sim::{Sim, annotations, service};
 
 fn network(id: &str, subnet: &str) -> Network {
     let config = IpamConfig {

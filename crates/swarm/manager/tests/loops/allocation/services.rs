@@ -6,7 +6,7 @@ use skep_objects::swarmkit::endpoint_spec::ResolutionMode;
 use skep_objects::swarmkit::{EndpointSpec, NetworkAttachmentConfig, PortConfig};
 
 use super::{addresses, attached, network};
-use crate::sim::{Sim, service};
+use crate::loops::sim::{Sim, service};
 
 #[test]
 fn round_robin_services_have_no_address_of_their_own() {

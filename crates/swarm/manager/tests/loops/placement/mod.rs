@@ -13,7 +13,7 @@ use skep_objects::swarmkit::{
     PluginDescription, PortConfig, Service, SpreadOver, TaskState, mount,
 };
 
-use crate::sim::{Sim, service};
+use crate::loops::sim::{Sim, service};
 
 fn placed(replicas: u64, change: impl FnOnce(&mut Placement)) -> Service {
     let mut web = service("web", "nginx", replicas);

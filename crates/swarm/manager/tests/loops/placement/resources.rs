@@ -8,7 +8,7 @@ use skep_objects::swarmkit::{
 };
 
 use super::{create, error, placed, reserving};
-use crate::sim::{Sim, node, service};
+use crate::loops::sim::{Sim, node, service};
 
 fn gpu(name: &str) -> GenericResource {
     GenericResource {

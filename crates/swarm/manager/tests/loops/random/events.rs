@@ -12,7 +12,7 @@ use skep_objects::swarmkit::{Annotations, Resource, Service, UpdateStatus, Versi
 use skep_store::StoreObject;
 
 use super::{Fixture, NODES, equipped};
-use crate::sim::{annotations, set_image};
+use crate::loops::sim::{annotations, set_image};
 
 impl Fixture {
     pub(super) fn disturb(&mut self) {

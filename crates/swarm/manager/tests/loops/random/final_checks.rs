@@ -7,7 +7,7 @@ use skep_objects::swarmkit::{Service, TaskState};
 use skep_store::StoreObject;
 
 use super::Fixture;
-use crate::sim::image;
+use crate::loops::sim::image;
 
 impl Fixture {
     pub fn check_end(&self) {

@@ -27,7 +27,7 @@ use skep_objects::swarmkit::{
     Network, NetworkSpec, Node, PortConfig, Secret, SecretSpec, Service, node_status,
 };
 
-use crate::sim::{Sim, annotations, node, set_image};
+use crate::loops::sim::{Sim, annotations, node, set_image};
 
 const NODES: usize = 4;
 const GPUS: [&str; 2] = ["a", "b"];
@@ -236,7 +236,7 @@ impl Fixture {
         );
         // There are 126 addresses. The gateway, the service and each node use one.
         let replicas = 126 - 2 - u64::try_from(NODES).unwrap();
-        let mut all = crate::sim::service("all", "nginx", replicas);
+        let mut all = crate::loops::sim::service("all", "nginx", replicas);
         let spec = all.spec.as_mut().unwrap();
         spec.task.get_or_insert_default().networks = specs::on_back();
         let ports = (30_000..30_020).map(|published_port| PortConfig {

@@ -17,7 +17,7 @@ use skep_objects::{STRATEGY_LABEL, Strategy};
 
 use super::events::auto;
 use super::{CONFIGS, Fixture, SECRETS};
-use crate::sim::service;
+use crate::loops::sim::service;
 
 /// Attaches a task to the small network.
 pub fn on_back() -> Vec<NetworkAttachmentConfig> {

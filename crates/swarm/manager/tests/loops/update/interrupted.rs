@@ -7,7 +7,7 @@ use skep_objects::swarmkit::update_status::UpdateState;
 use skep_objects::swarmkit::{TaskState, node_status};
 
 use super::{config, new_and_old, seconds, status, swarm};
-use crate::sim::{Sim, image, set_image};
+use crate::loops::sim::{Sim, image, set_image};
 
 #[test]
 fn an_update_survives_a_change_of_leader() {

@@ -11,7 +11,7 @@ use skep_objects::swarmkit::update_status::UpdateState;
 use skep_objects::swarmkit::{ServiceSpec, Task, TaskState, UpdateConfig, UpdateStatus};
 use skep_objects::timestamp::duration_message;
 
-use crate::sim::{Sim, image, service, set_image};
+use crate::loops::sim::{Sim, image, service, set_image};
 
 fn status(sim: &Sim) -> UpdateStatus {
     let service = sim.view().service("web").cloned().unwrap();

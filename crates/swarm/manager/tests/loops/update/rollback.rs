@@ -7,7 +7,7 @@ use skep_objects::swarmkit::update_config::FailureAction;
 use skep_objects::swarmkit::update_status::UpdateState;
 
 use super::{config, new_and_old, status, swarm};
-use crate::sim::{Sim, set_image};
+use crate::loops::sim::{Sim, set_image};
 
 #[test]
 fn failing_updates_roll_back_when_asked() {

@@ -8,7 +8,7 @@ use skep_objects::swarmkit::update_status::UpdateState;
 use skep_objects::swarmkit::{EndpointSpec, PortConfig, TaskState};
 
 use super::{config, new_and_old, status, swarm};
-use crate::sim::{Sim, image, service, set_image};
+use crate::loops::sim::{Sim, image, service, set_image};
 
 #[test]
 fn start_first_stops_the_old_task_when_the_new_one_runs() {

@@ -16,7 +16,7 @@ use skep_objects::swarmkit::{
 };
 
 use self::storage::{Mounts, Storage};
-use crate::sim::{Sim, annotations, node, service};
+use crate::loops::sim::{Sim, annotations, node, service};
 
 struct Swarm {
     sim: Sim,

@@ -1,0 +1,115 @@
+//! Plays bad days of a volume's lease, and looks for two nodes that write. A seed determines the day.
+//!
+//! Messages are lost, late and doubled; links break; clocks run apart by up to a tenth; nodes stand still, are killed and
+//! return with what they had saved; daemons are killed between any two steps while writing goes on; managers are away, or
+//! write down a request long after it was made.
+//! `SKEP_SEED=n` replays one day, `SKEP_SEEDS=n` plays more.
+
+mod day;
+mod node;
+
+use std::cmp::Reverse;
+
+use rand::rngs::StdRng;
+use rand::{Rng as _, SeedableRng as _};
+
+use day::{Day, Event, NODES, Plan};
+
+fn seeds() -> Vec<u64> {
+    let number = |name: &str| {
+        std::env::var(name)
+            .ok()
+            .map(|text| text.parse::<u64>().unwrap())
+    };
+    match number("SKEP_SEED") {
+        Some(seed) => vec![seed],
+        None => (0..number("SKEP_SEEDS").unwrap_or(1000)).collect(),
+    }
+}
+
+#[test]
+fn one_node_writes_at_a_time_whatever_happens() {
+    let mut changes = 0;
+    for seed in seeds() {
+        let mut rng = StdRng::seed_from_u64(seed ^ 0xC0_FFEE);
+        let plan = Plan {
+            loss: rng.random_range(0.0..0.4),
+            late: rng.random_range(0.0..0.2),
+            faults: true,
+        };
+        let mut day = Day::new(seed, plan);
+        let run = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| {
+            day.run(300_000);
+            changes += day.primaries.len() - 1;
+            // Calm: somebody writes again, and goes on.
+            day.plan = Plan {
+                loss: 0.0,
+                late: 0.0,
+                faults: false,
+            };
+            day.queue
+                .retain(|Reverse((_, _, event))| *event != Event::Fault);
+            day.cut.clear();
+            day.run(345_000);
+            let writers = day.writers();
+            assert_eq!(writers.len(), 1, "nobody writes: {:?}", day.current());
+            for _ in 0..100 {
+                day.run(day.now + 100);
+                assert_eq!(day.writers(), writers, "writing stops and goes");
+            }
+        }));
+        if run.is_err() {
+            panic!("replay it with SKEP_SEED={seed}");
+        }
+    }
+    assert!(changes > 0, "the days are too quiet");
+}
+
+const CALM: Plan = Plan {
+    loss: 0.0,
+    late: 0.0,
+    faults: false,
+};
+
+#[test]
+fn managers_that_are_away_stop_no_writer() {
+    for seed in 0..200 {
+        let mut day = Day::new(seed, CALM);
+        day.run(10_000);
+        assert!(day.current().standby.is_some(), "{:?}", day.current());
+        day.managers_away = 130_000;
+        for _ in 0..1200 {
+            day.run(day.now + 100);
+            assert_eq!(day.writers(), [NODES[0]], "at {}", day.now);
+        }
+    }
+}
+
+#[test]
+fn a_standby_that_ends_stops_no_writer() {
+    for seed in 0..200 {
+        let mut day = Day::new(seed, CALM);
+        day.run(10_000);
+        let standby = day.current().standby.clone().unwrap();
+        let standby = NODES.iter().position(|it| *it == standby).unwrap();
+        day.nodes[standby].away = u64::MAX / 2;
+        day.nodes[standby].is_off = true;
+        for _ in 0..300 {
+            day.run(day.now + 100);
+            assert_eq!(day.writers(), [NODES[0]], "at {}", day.now);
+        }
+        assert_ne!(day.current().standby.as_deref(), Some(NODES[standby]));
+    }
+}
+
+#[test]
+fn a_dead_primary_is_replaced_within_eight_seconds() {
+    for seed in 0..200 {
+        let mut day = Day::new(seed, CALM);
+        day.run(10_000 + seed * 13);
+        day.nodes[0].away = u64::MAX / 2;
+        day.nodes[0].is_off = true;
+        day.run(day.now + 8_000);
+        assert_eq!(day.writers().len(), 1, "{:?}", day.current());
+    }
+}

@@ -1,0 +1,49 @@
+//! Tests of the program: daemons on hosts that are network namespaces, and their clients.
+
+#![allow(clippy::unwrap_used)] // helpers of tests panic as tests do
+
+mod addresses;
+mod adopt;
+mod attachable;
+mod backups;
+mod builds;
+mod cli;
+mod cli_host;
+mod clients;
+mod csi;
+mod dashboard;
+mod drain;
+mod drivers;
+mod engine;
+mod engine_clients;
+mod golden;
+mod hardship;
+mod host_files;
+mod identity;
+mod image_exchange;
+mod liveness;
+mod networks;
+mod observe;
+mod operations;
+mod packages;
+mod peer;
+mod placement;
+mod playground;
+mod plugins;
+mod production_stack;
+mod proxy;
+mod quorum;
+mod recovery;
+mod registry;
+mod released;
+mod replication;
+mod restart;
+mod server;
+mod sites;
+mod soak;
+mod stack;
+mod swarm_api;
+mod terminal;
+mod texts;
+mod updates;
+mod walk;

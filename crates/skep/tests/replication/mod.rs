@@ -1,0 +1,40 @@
+//! Replicated volumes on several hosts, with Docker's own command line. `cargo xtask bench volumes` has more failures,
+//! and the times.
+
+mod conversion;
+mod disk_failure;
+mod existing;
+mod failed_replica;
+mod fencing;
+mod group;
+mod kernel;
+mod nodes;
+mod postgres;
+mod swarm_restore;
+
+use skep_testkit::{Host, Output, eventually};
+
+const SKEP: &str = env!("CARGO_BIN_EXE_skep");
+
+/// A command line of Docker; `~` is a blank within a word.
+fn docker(host: &Host, line: &str) -> Output {
+    let words = line.split_ascii_whitespace();
+    let words: Vec<String> = words.map(|word| word.replace('~', " ")).collect();
+    host.docker(&words.iter().map(String::as_str).collect::<Vec<_>>())
+}
+
+/// Waits until a command prints a text. Gives all that it prints.
+fn await_text(host: &Host, line: &str, text: &str) -> String {
+    eventually(&format!("`{line}` prints {text:?}"), || {
+        let printed = docker(host, line).stdout;
+        match printed.contains(text) {
+            true => Ok(printed),
+            false => Err(printed),
+        }
+    })
+}
+
+/// The volumes in which a host keeps what no other one got.
+fn set_aside(host: &Host) -> String {
+    docker(host, "volume ls -q --filter label=skep.set-aside").ok()
+}

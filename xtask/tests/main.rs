@@ -1,0 +1,18 @@
+//! Checks of the sources and the documentation.
+
+#![allow(clippy::unwrap_used)] // helpers of tests panic as tests do
+
+mod api_reference;
+mod dependencies;
+mod doc_comments;
+mod edges;
+mod file_lengths;
+mod links;
+mod log_fields;
+mod module_circles;
+mod named_code;
+mod retired_words;
+mod search_terms;
+mod single_source;
+mod support;
+mod test_clusters;
