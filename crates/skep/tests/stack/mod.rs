@@ -1,6 +1,7 @@
 //! Stacks on a host: one of the Compose Specification by skep's command line, one of version 3 by
 //! Docker's; contents that change; what services have beyond Docker's API.
 
+mod dialects;
 mod exit_codes;
 mod extras;
 mod image_names;

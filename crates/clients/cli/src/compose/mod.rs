@@ -34,6 +34,6 @@ mod words;
 pub(crate) use convert::{IMAGE_LABEL, NAMESPACE_LABEL, PREDEFINED, Stack, convert};
 pub(crate) use depends::Condition;
 pub(crate) use dialect::Dialect;
-pub(crate) use load::{LoadOptions, load, load_and};
+pub(crate) use load::{LoadOptions, Project, StackFile, load};
 pub(crate) use print::print;
 pub(crate) use schema::keys::all as stack_keys;

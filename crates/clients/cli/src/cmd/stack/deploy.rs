@@ -9,11 +9,13 @@ use super::digests::Digests;
 use super::dry_run::DryRun;
 use super::remove::list;
 use super::services::{Deployment, ImageResolution};
-use super::{checked_name, digests, files, load_options, of_stack, prune, volumes};
+use super::{
+    checked_name, digests, files, load_options, of_stack, prune, running_dialect, volumes,
+};
 use crate::cmd::label_warnings;
 use crate::cmd::objects::text;
 use crate::cmd::service::{Rollback, not_updated, wait};
-use crate::compose::{LoadOptions, Stack, convert, load_and};
+use crate::compose::{LoadOptions, Project, Stack, convert};
 use crate::context::Context;
 use crate::error::CliError;
 use crate::grammar::Matches;
@@ -26,7 +28,14 @@ pub(super) async fn run(context: &Context, matches: &Matches) -> Result<(), CliE
         builds: matches.flag("build"),
         ..load_options(matches)?
     };
-    let (loaded, stack) = load_and(&options, |loaded| convert(loaded, name))?;
+    let project = Project::read(&options)?;
+    let (mut loaded, mut stack) = project.load_and(|loaded| convert(loaded, name))?;
+    if let Ok(chosen) = &stack
+        && let Some(kept) =
+            running_dialect::keep(context, &project, name, loaded.dialect, chosen).await?
+    {
+        (loaded, stack) = (kept.0, Ok(kept.1));
+    }
     let quiet = matches.flag("quiet");
     loaded
         .warnings

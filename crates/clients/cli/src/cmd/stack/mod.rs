@@ -10,6 +10,7 @@ mod list;
 mod plan;
 mod prune;
 mod remove;
+mod running_dialect;
 mod services;
 mod stack_text;
 mod volumes;
@@ -121,6 +122,7 @@ fn load_options(matches: &Matches) -> Result<LoadOptions, CliError> {
         files: texts("compose-file"),
         text: None,
         stack: None,
+        ignores_dotenv: false,
         dialect: Dialect::from_flag(matches.text("dialect"))?,
         prefers_docker: !crate::program::is_skep(),
         no_interpolation: matches.flag("skip-interpolation"),

@@ -1,19 +1,21 @@
 //! Loads and merges files into one validated stack file.
 
 mod checks;
+mod project;
 
 use std::path::{Path, PathBuf};
 
 use serde_json::{Map, Value, json};
 
-use self::checks::{check_image_references, check_same_version, check_services};
+use self::checks::{check_same_version, check_services};
+pub(crate) use self::project::Project;
 use super::builds::{self, Build};
 use super::dialect::Dialect;
 use super::dotenv::Variables;
 use super::interpolate::interpolate;
 use super::limits::{Budget, check_name};
 use super::merge::merge;
-use super::source::{Source, parse, read};
+use super::source::Source;
 use super::{
     extends, external_objects, ignored_keys, include, long_forms, schema, tags, typed_values,
 };
@@ -23,7 +25,7 @@ use crate::error::CliError;
 /// The sections with named entries.
 pub(super) const SECTIONS: [&str; 5] = ["services", "volumes", "networks", "secrets", "configs"];
 
-#[derive(Debug, Default)]
+#[derive(Debug, Default, Clone)]
 pub(crate) struct LoadOptions {
     /// `-` is standard input.
     pub files: Vec<String>,
@@ -40,6 +42,7 @@ pub(crate) struct LoadOptions {
     pub profiles: Vec<String>,
     /// Replace `.env`.
     pub env_files: Vec<String>,
+    pub ignores_dotenv: bool,
     /// Variables that come with `text`, as lines of a `.env` file. They also replace `.env`.
     pub variables: String,
     /// Whether the file is only printed: then ignored keys stay, and images may be missing.
@@ -62,56 +65,9 @@ pub(crate) struct StackFile {
 }
 
 pub(crate) fn load(options: &LoadOptions) -> Result<StackFile, CliError> {
-    load_and(options, |_| Ok(())).map(|(loaded, _)| loaded)
-}
-
-/// Loads and converts. A dialect accepts a file only if `convert` does too. Its result is returned separately,
-/// so that warnings can be printed before its error.
-pub(crate) fn load_and<T>(
-    options: &LoadOptions,
-    convert: impl Fn(&StackFile) -> Result<T, CliError>,
-) -> Result<(StackFile, Result<T, CliError>), CliError> {
-    let dir = directory(options)?;
-    let budget = Budget::default();
-    let mut sources = Vec::new();
-    if let Some(text) = &options.text {
-        let source = parse(text.as_bytes())?;
-        budget.spend_on(&source.file)?;
-        sources.push(source);
-    }
-    for name in &options.files {
-        sources.push(read(name, &budget)?);
-    }
-    let attempt = |dialect: Dialect, sources: Vec<Source>| {
-        load_as(dialect, sources, options, dir.clone(), budget.fork()).map(|loaded| {
-            let converted = convert(&loaded);
-            (loaded, converted)
-        })
-    };
-    let dialect = options.dialect.unwrap_or_else(|| dialect_of(&sources));
-    let has_compose_flags = !options.profiles.is_empty() || !options.env_files.is_empty();
-    if !options.prefers_docker || options.dialect.is_some() || has_compose_flags {
-        return attempt(dialect, sources);
-    }
-    let docker = Dialect::Docker { exact: true };
-    if dialect != Dialect::Compose {
-        return attempt(docker, sources);
-    }
-    let refusal = match attempt(docker, sources.clone()) {
-        Ok((loaded, Ok(converted))) => match check_image_references(&loaded.file) {
-            Err(error) if !options.is_shown => error,
-            Ok(()) | Err(_) => return Ok((loaded, Ok(converted))),
-        },
-        Ok((_, Err(error))) | Err(error) => error,
-    };
-    let (mut loaded, converted) = attempt(Dialect::Compose, sources)?;
-    // A hint in parentheses would advise what has just been done.
-    let reason = refusal.message.split("\n(").next().unwrap_or_default();
-    loaded.warnings.push(format!(
-        "WARNING: using the Compose Specification, which reads .env and env_file differently, because \
-         Docker's format rejects the file: {reason}"
-    ));
-    Ok((loaded, converted))
+    Project::read(options)?
+        .load_and(|_| Ok(()))
+        .map(|(loaded, _)| loaded)
 }
 
 fn load_as(
@@ -223,7 +179,7 @@ fn variables(
     for file in &options.env_files {
         variables = variables.with_file(&std::path::absolute(file)?, true)?;
     }
-    if options.env_files.is_empty() {
+    if options.env_files.is_empty() && !options.ignores_dotenv {
         variables = variables.with_file(&dir.join(".env"), false)?;
     }
     Ok(variables)

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::{Dialect, LoadOptions, load, load_and};
+use super::{Dialect, LoadOptions, Project, load};
 use crate::compose::convert;
 
 /// A directory with files, of which `compose.yml` is loaded for a stack `shop`.
@@ -20,8 +20,9 @@ fn loaded(
         stack: Some("shop".to_owned()),
         ..options
     };
-    let (loaded, stack) =
-        load_and(&options, |it| convert(it, "shop")).map_err(|error| error.message)?;
+    let (loaded, stack) = Project::read(&options)
+        .and_then(|project| project.load_and(|it| convert(it, "shop")))
+        .map_err(|error| error.message)?;
     let stack = stack.map_err(|error| error.message)?;
     let all = stack.services.into_iter().chain(stack.networks);
     Ok((all.collect(), loaded.warnings))

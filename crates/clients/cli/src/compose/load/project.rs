@@ -1,0 +1,132 @@
+//! Chooses the dialect of the files. They are read once, because one may be standard input.
+
+use std::path::PathBuf;
+
+use serde_json::Value;
+
+use super::checks::check_image_references;
+use super::{LoadOptions, StackFile, dialect_of, directory, load_as};
+use crate::compose::dialect::Dialect;
+use crate::compose::limits::Budget;
+use crate::compose::source::{Source, parse, read};
+use crate::error::CliError;
+
+const DOCKER: Dialect = Dialect::Docker { exact: true };
+
+pub(crate) struct Project<'a> {
+    options: &'a LoadOptions,
+    sources: Vec<Source>,
+    dir: PathBuf,
+    budget: Budget,
+}
+
+impl<'a> Project<'a> {
+    pub(crate) fn read(options: &'a LoadOptions) -> Result<Self, CliError> {
+        let dir = directory(options)?;
+        let budget = Budget::default();
+        let mut sources = Vec::new();
+        if let Some(text) = &options.text {
+            let source = parse(text.as_bytes())?;
+            budget.spend_on(&source.file)?;
+            sources.push(source);
+        }
+        for name in &options.files {
+            sources.push(read(name, &budget)?);
+        }
+        Ok(Self {
+            options,
+            sources,
+            dir,
+            budget,
+        })
+    }
+
+    /// Loads and converts. A dialect accepts a file only if `convert` does too. Its result is returned separately,
+    /// so that warnings can be printed before its error.
+    pub(crate) fn load_and<T>(
+        &self,
+        convert: impl Fn(&StackFile) -> Result<T, CliError>,
+    ) -> Result<(StackFile, Result<T, CliError>), CliError> {
+        let attempt = |dialect| {
+            self.load_as(dialect, self.options).map(|loaded| {
+                let converted = convert(&loaded);
+                (loaded, converted)
+            })
+        };
+        let dialect = self
+            .options
+            .dialect
+            .unwrap_or_else(|| dialect_of(&self.sources));
+        if !self.options.prefers_docker || self.has_dialect_flags() {
+            return attempt(dialect);
+        }
+        if dialect != Dialect::Compose {
+            return attempt(DOCKER);
+        }
+        let refusal = match attempt(DOCKER) {
+            Ok((loaded, Ok(converted))) => match check_image_references(&loaded.file) {
+                Err(error) if !self.options.is_shown => error,
+                Ok(()) | Err(_) => return Ok((loaded, Ok(converted))),
+            },
+            Ok((_, Err(error))) | Err(error) => error,
+        };
+        let (mut loaded, converted) = attempt(Dialect::Compose)?;
+        // A hint in parentheses would advise what has just been done.
+        let reason = refusal.message.split("\n(").next().unwrap_or_default();
+        loaded.warnings.push(format!(
+        "WARNING: using the Compose Specification, which reads .env and env_file differently, because \
+         Docker's format rejects the file: {reason}"
+    ));
+        Ok((loaded, converted))
+    }
+
+    /// How another command would have loaded the files: Docker's CLI, or else `skep stack deploy`. `None` if flags
+    /// select the dialect.
+    pub(crate) fn load_other(&self, chosen: Dialect) -> Option<StackFile> {
+        match chosen {
+            _ if self.has_dialect_flags() => None,
+            DOCKER => self.load_as(dialect_of(&self.sources), self.options).ok(),
+            Dialect::Docker { exact: false } => None,
+            Dialect::Compose => {
+                let docker = self.load_as(DOCKER, self.options).ok();
+                docker.or_else(|| self.load_with_docker_s_variables())
+            }
+        }
+    }
+
+    /// For a file with keys that Docker rejects: without `.env`, and with `env_file` taken literally.
+    fn load_with_docker_s_variables(&self) -> Option<StackFile> {
+        let options = LoadOptions {
+            ignores_dotenv: true,
+            ..self.options.clone()
+        };
+        let mut loaded = self.load_as(Dialect::Compose, &options).ok()?;
+        for service in loaded
+            .file
+            .get_mut("services")?
+            .as_object_mut()?
+            .values_mut()
+        {
+            let files = service.get_mut("env_file").and_then(Value::as_array_mut);
+            for file in files.into_iter().flatten().filter_map(Value::as_object_mut) {
+                file.insert("format".to_owned(), "raw".into());
+            }
+        }
+        Some(loaded)
+    }
+
+    fn has_dialect_flags(&self) -> bool {
+        let options = self.options;
+        options.dialect.is_some() || !options.profiles.is_empty() || !options.env_files.is_empty()
+    }
+
+    fn load_as(&self, dialect: Dialect, options: &LoadOptions) -> Result<StackFile, CliError> {
+        load_as(
+            dialect,
+            self.sources.clone(),
+            options,
+            self.dir.clone(),
+            self.budget.fork(),
+        )
+    }
+}

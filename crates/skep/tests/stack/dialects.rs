@@ -1,0 +1,45 @@
+//! A running stack changes its dialect only with `--dialect`.
+
+use super::Site;
+
+const FILE: &str = "services: {a: {image: 'IMAGE', env_file: a.env, deploy: {replicas: 0}}}\n";
+
+#[test]
+fn a_running_stack_keeps_its_values_whichever_command_deploys_it() {
+    let site = Site::start();
+    site.write("a.env", "PW=pa$word9\n");
+    site.write("s.yml", FILE);
+    site.write("compose.yml", &format!("name: x\n{FILE}"));
+    std::os::unix::fs::symlink(&site.host().program, site.path("docker")).unwrap();
+    let by_link = |file: &str| {
+        let args = ["stack", "deploy", "-d", "-c", &site.path(file), "s"];
+        site.host().run_client(&site.path("docker"), &args)
+    };
+    let variables = || {
+        site.docker("service inspect -f {{.Spec.TaskTemplate.ContainerSpec.Env}} s_a")
+            .ok()
+    };
+
+    site.docker("stack deploy -d -c FILES/s.yml s").ok();
+    by_link("s.yml").ok();
+    for output in [
+        by_link("compose.yml"),
+        site.skep("stack deploy -d -c FILES/s.yml s"),
+        site.skep("stack deploy -d -c FILES/compose.yml s"),
+    ] {
+        let error = output.refused();
+        assert!(
+            error.contains("variable PW of s_a") && !error.contains("word9"),
+            "{error}"
+        );
+    }
+    assert_eq!(variables(), "[PW=pa$word9]");
+
+    site.skep("stack deploy -d --dialect compose -c FILES/s.yml s")
+        .ok();
+    site.skep("stack deploy -d -c FILES/s.yml s").ok();
+    for file in ["s.yml", "compose.yml"] {
+        by_link(file).ok();
+        assert_eq!(variables(), "[PW=pa]", "{file}");
+    }
+}
