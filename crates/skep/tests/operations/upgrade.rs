@@ -10,9 +10,11 @@ fn start(host: &mut Host, flags: &[&str]) -> anyhow::Result<()> {
     host.start_with(&[flags, &[&allowed]].concat())
 }
 
-#[test]
-fn nodes_are_upgraded_in_order_and_a_broken_program_is_rolled_back() {
-    let mut cluster = Cluster::standard()
+const TASKS: &str = "skep service ps --format '{{.ID}} {{.DesiredState}}' web";
+
+/// Also returns the output of [`TASKS`].
+fn cluster_with_tasks() -> (Cluster, String) {
+    let cluster = Cluster::standard()
         .started_by(start)
         .start(PROGRAM)
         .unwrap();
@@ -23,21 +25,36 @@ fn nodes_are_upgraded_in_order_and_a_broken_program_is_rolled_back() {
         "skep $create -q --name web --replicas 5 box:1 sleep 999",
     )
     .ok();
-    let tasks = "skep service ps --format '{{.ID}} {{.DesiredState}}' web";
-    let before = sh(host, tasks).ok();
+    let tasks = sh(host, TASKS).ok();
+    (cluster, tasks)
+}
+
+/// Upgrades to a script that runs `fault` in place of the daemon.
+fn assert_rollback(host: &Host, fault: &str, seconds: u32, reason: &str) {
+    let script = format!(
+        r#"printf '#!/bin/sh\ncase "$*" in *--v*) exec {PROGRAM} "$@" ;; esac\n{fault}\n' >broken
+        skep swarm upgrade --monitor 1s --timeout {seconds}s broken"#
+    );
+    let error = sh(host, &script).refused();
+    assert_has(&error, &format!("host4: rolled back, because {reason}"));
+    assert_has(&error, "stopped after 0 of 4 nodes");
+}
+
+#[test]
+fn an_upgrade_to_a_program_that_exits_restarts_no_task() {
+    let (mut cluster, before) = cluster_with_tasks();
+    assert_rollback(&cluster.hosts[0], "exit 3", 60, "the new daemon exited");
+    assert_eq!(sh(&cluster.hosts[0], TASKS).ok(), before);
+    cluster.hosts[3].adopt_upgraded_daemon().unwrap();
+}
+
+#[test]
+fn nodes_are_upgraded_in_order_and_a_broken_program_is_rolled_back() {
+    let (mut cluster, before) = cluster_with_tasks();
+    let host = &cluster.hosts[0];
     bad_input_changes_nothing(host);
-    for (fault, reason) in [
-        ("exit 3", "the new daemon exited"),
-        ("exec sleep 999", "the node was not confirmed"),
-    ] {
-        let script = format!(
-            r#"printf '#!/bin/sh\ncase "$*" in *--v*) exec {PROGRAM} "$@" ;; esac\n{fault}\n' >broken
-            skep swarm upgrade --monitor 1s --timeout 7s broken"#
-        );
-        let error = sh(host, &script).refused();
-        assert_has(&error, &format!("host4: rolled back, because {reason}"));
-        assert_has(&error, "stopped after 0 of 4 nodes");
-    }
+    assert_rollback(host, "exit 3", 7, "the new daemon exited");
+    assert_rollback(host, "exec sleep 999", 7, "the node was not confirmed");
     failures_stay_in_the_doctor_and_the_audit_log(host);
 
     let leader = &cluster.hosts[cluster.leader().unwrap()].name;
@@ -75,7 +92,7 @@ fn nodes_are_upgraded_in_order_and_a_broken_program_is_rolled_back() {
         .ok(),
         ""
     );
-    assert_eq!(sh(host, tasks).ok(), before);
+    assert_eq!(sh(host, TASKS).ok(), before);
     success_clears_failures_and_is_audited_once_for_each_node(host);
     assert_has(
         &sh(host, "skep swarm upgrade next").stdout,
