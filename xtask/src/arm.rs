@@ -7,8 +7,9 @@ use std::process::Command;
 
 use anyhow::{Context, Result};
 
+use crate::command::run;
 use crate::debian::{self, Archive};
-use crate::{packages, run};
+use crate::packages;
 
 pub const TARGET: &str = "aarch64-unknown-linux-gnu";
 /// Crates that need no more of a machine than a processor.
@@ -41,7 +42,7 @@ pub fn test_if_at_hand() -> Result<()> {
     if has_library()? {
         return test();
     }
-    eprintln!("xtask: NOT TESTED on ARM64: 'cargo xtask arm' does that");
+    eprintln!("xtask: NOT RUN: the tests for ARM64 (`cargo xtask arm`)");
     Ok(())
 }
 

@@ -4,7 +4,8 @@ use std::process::Command;
 
 use anyhow::{Context as _, Result, bail};
 
-use crate::{compiler, peer, plugins, run as run_command};
+use crate::command::run as run_command;
+use crate::{compiler, tools};
 
 /// Name, package, kind of target, and target. Each prints its own table.
 const BENCHES: &[(&str, &str, &str, &str)] = &[
@@ -28,6 +29,8 @@ const BENCHES: &[(&str, &str, &str, &str)] = &[
 
 /// The others start daemons of the packaged program.
 const WITHOUT_DAEMON: [&str; 5] = ["scheduler", "manager", "store", "net", "runtime"];
+/// These start no other program, and need no root.
+const WITHOUT_TOOLS: [&str; 3] = ["scheduler", "manager", "store"];
 
 /// Runs all benches, or those named.
 pub fn run(names: &[String]) -> Result<()> {
@@ -47,13 +50,12 @@ pub fn run(names: &[String]) -> Result<()> {
         build.args(["--package", package, kind, target]);
     }
     run_command(&mut build)?;
-    let mut dockerd = None;
+    if chosen.iter().any(|it| !WITHOUT_TOOLS.contains(&it.0)) {
+        tools::install_with_newest()?;
+    }
     if chosen.iter().any(|it| !WITHOUT_DAEMON.contains(&it.0)) {
         let program = ["build", "--quiet", "--profile", "dist", "--package", "skep"];
         run_command(Command::new("cargo").args(program))?;
-        // Builds are measured with buildx.
-        plugins::install()?;
-        dockerd = peer::fetch()?;
     }
     let own = compiler::own_path()?;
     let profiles = own.ancestors().nth(2).context("no target directory")?;
@@ -64,8 +66,12 @@ pub fn run(names: &[String]) -> Result<()> {
             "--example" => "release/examples",
             _ => "release",
         };
-        let mut command = Command::new(profiles.join(folder).join(target));
-        command.envs(dockerd.iter().map(|folder| ("SKEP_PEER", folder)));
+        let program = profiles.join(folder).join(target);
+        let mut command = match WITHOUT_TOOLS.contains(&name) {
+            true => Command::new(program),
+            false => tools::command(program)?,
+        };
+        command.env("SKEP_PEER", tools::path("docker-engine"));
         if name == "store" {
             // It writes its log there, on a real disk.
             command.arg(std::env::temp_dir().join("skep-store-bench"));

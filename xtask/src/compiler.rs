@@ -5,10 +5,15 @@ use std::ffi::OsString;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
+use std::sync::OnceLock;
 
 use anyhow::{Context as _, Result};
 
+use crate::command::{cargo, output};
 use crate::fuzz::COUNTERS;
+
+/// The Rust whose formatter and lints the sources follow. Those of another version fail no run.
+pub const LINTED_VERSION: &str = "1.95";
 
 /// What the workspace's crates are compiled for.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -39,8 +44,22 @@ pub fn own_path() -> Result<PathBuf> {
     Ok(own.to_string_lossy().replace(" (deleted)", "").into())
 }
 
+/// Whether this is the Rust of [`LINTED_VERSION`], with clippy and rustfmt.
+pub fn can_lint() -> bool {
+    static CAN_LINT: OnceLock<bool> = OnceLock::new();
+    *CAN_LINT.get_or_init(|| {
+        let version = |tool| output(&mut cargo(&[tool, "--version"]));
+        // Clippy 0.1.95 belongs to Rust 1.95.
+        let wanted = format!("clippy 0.{LINTED_VERSION}");
+        version("clippy").is_ok_and(|it| it.starts_with(&wanted)) && version("fmt").is_ok()
+    })
+}
+
 /// Has `cargo` call this program in the place of rustc.
 pub fn stand_in(cargo: &mut Command, purpose: Purpose) -> Result<()> {
+    if purpose == Purpose::Lint && !can_lint() {
+        return Ok(());
+    }
     let own = own_path()?;
     let link = own.with_file_name(purpose.name());
     match std::os::unix::fs::symlink(own.file_name().unwrap_or_default(), &link) {

@@ -5,7 +5,7 @@ use std::process::Command;
 
 use anyhow::{Context, Result, bail};
 
-use crate::run;
+use crate::command::run;
 
 /// Where packages come from, and for which processors.
 pub struct Archive<'a> {
@@ -99,6 +99,14 @@ pub fn release() -> Result<String> {
         (Some("debian"), Some(name)) => Ok(name.to_owned()),
         _ => bail!("this needs Debian"),
     }
+}
+
+/// This system's package mirror, if it is Debian.
+pub fn mirror() -> Option<String> {
+    release().ok()?;
+    // A `mirror+file:` address names a file that another root file system lacks.
+    let is_usable = |address: &String| address.starts_with("http") && !is_security(address);
+    mirrors().into_iter().find(is_usable)
 }
 
 /// Where this system's own packages come from.

@@ -7,6 +7,7 @@ use std::process::Command;
 
 use anyhow::Result;
 
+use crate::command::run;
 use crate::compiler::{self, Purpose};
 
 /// A byte for each edge. `skep-fuzz` has the function that receives their location.
@@ -23,20 +24,14 @@ pub fn fuzz(args: &[String]) -> Result<()> {
         .args(["--config", "profile.dev.package.skep-fuzz.opt-level=3"])
         // Of the whole workspace, with what tests need: so the crates that skep depends on have the
         // features that they have in a build of the tests, and are taken from there.
-        .args([
-            "build",
-            "--quiet",
-            "--workspace",
-            "--features",
-            crate::FAKES,
-        ])
+        .args(["build", "--quiet", "--workspace"])
         .args(["--example", "fuzz"])
         // Built once for a run, by and large: what would speed up the next build is not worth its room.
         .env("CARGO_INCREMENTAL", "0");
     compiler::stand_in(&mut build, Purpose::Fuzz)?;
-    crate::run(&mut build)?;
+    run(&mut build)?;
     let fuzzer = compiler::own_path()?
         .with_file_name("examples")
         .join("fuzz");
-    crate::run(Command::new(fuzzer).args(args))
+    run(Command::new(fuzzer).args(args))
 }

@@ -6,7 +6,8 @@ use std::process::Command;
 
 use anyhow::{Context, Result, bail};
 
-use crate::{arm, run};
+use crate::arm;
+use crate::command::run;
 
 /// What is built where nothing else is asked for, as `.cargo/config.toml` has it.
 const TARGET: &str = "x86_64-unknown-linux-gnu";

@@ -1,53 +1,21 @@
-//! What the tests need beyond cargo, from Debian.
+//! The few packages that are installed on this machine itself. None has a service.
 
 use std::path::Path;
 use std::process::Command;
 
 use anyhow::{Result, bail};
 
-use crate::run;
+use crate::command::run;
 
-/// A program that tests start, and the package that brings it.
-const NEEDED: [(&str, &str); 32] = [
-    ("ip", "iproute2"),
-    ("nft", "nftables"),
-    ("curl", "curl"),
-    ("busybox", "busybox-static"),
-    ("nginx", "nginx-light"),
-    // A load balancer in front of the reverse proxy.
-    ("haproxy", "haproxy"),
-    ("docker-registry", "docker-registry"),
-    ("skopeo", "skopeo"),
-    ("runc", "runc"),
-    ("nsenter", "util-linux"),
-    ("conntrack", "conntrack"),
-    ("iptables", "iptables"),
-    ("mkfs.ext4", "e2fsprogs"),
-    ("kill", "procps"),
-    // A peer for the tests: it is started by them, in namespaces of their own.
-    ("dockerd", "docker.io"),
-    ("prometheus", "prometheus"),
-    ("python3", "python3-venv"),
-    ("npm", "npm"),
-    ("docker-compose", "docker-compose"),
-    ("restic", "restic"),
-    // It is in no folder of programs.
-    ("../lib/openssh/sftp-server", "openssh-sftp-server"),
-    ("pg_ctlcluster", "postgresql"),
-    ("openssl", "openssl"),
-    // A name server that accepts RFC 2136 updates.
-    ("knotd", "knot"),
-    // For the soak test: an ACME CA, and a volume plugin.
-    ("pebble", "pebble"),
-    ("rclone", "rclone"),
-    ("fusermount", "fuse3"),
-    ("script", "bsdutils"),
-    // The dashboard: a browser that is driven, and the types of its modules.
-    ("chromium", "chromium"),
-    ("chromedriver", "chromium-driver"),
-    ("tsc", "node-typescript"),
-    // The linter of shell scripts.
-    ("shellcheck", "shellcheck"),
+/// What creates the test tools and lists the sources: a file relative to a folder in `PATH`, and its package.
+const FOR_TESTS: [(&str, &str); 4] = [
+    ("mmdebstrap", "mmdebstrap"),
+    (
+        "../share/keyrings/debian-archive-keyring.gpg",
+        "debian-archive-keyring",
+    ),
+    ("gpg", "gpg"),
+    ("git", "git"),
 ];
 
 /// What programs for ARM64 are linked and run with.
@@ -57,9 +25,8 @@ const FOR_ARM: [(&str, &str); 3] = [
     ("qemu-aarch64", "qemu-user"),
 ];
 
-/// Installs the packages that are missing.
-pub fn install() -> Result<()> {
-    install_all(&NEEDED)
+pub fn install_for_tests() -> Result<()> {
+    install_all(&FOR_TESTS)
 }
 
 pub fn install_for_arm() -> Result<()> {
@@ -78,20 +45,20 @@ fn install_all(needed: &[(&str, &'static str)]) -> Result<()> {
     eprintln!("xtask: installing {}", missing.join(" "));
     if !is_installed("apt-get") {
         bail!(
-            "the tests need {}: install what holds them with this system's package manager",
+            "the tests need {}: install them with this system's package manager",
             missing.join(", ")
         );
     }
     run(Command::new("apt-get").args(["update", "-qq"]))?;
-    // Services of these packages (nginx, the registry, dockerd) are not to be started.
     run(Command::new("apt-get")
         .args(["install", "-y", "-qq", "--no-install-recommends"])
         .args(&missing)
         .env("DEBIAN_FRONTEND", "noninteractive")
-        .env("RUNLEVEL", "1"))
+        // Ubuntu's needrestart would restart services.
+        .env("NEEDRESTART_SUSPEND", "1"))
 }
 
-pub fn is_installed(program: &str) -> bool {
+fn is_installed(program: &str) -> bool {
     let path = std::env::var("PATH").unwrap_or_default();
     path.split(':')
         .chain(["/usr/sbin", "/sbin"])

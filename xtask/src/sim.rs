@@ -5,7 +5,7 @@ use std::time::SystemTime;
 
 use anyhow::{Context, Result, bail};
 
-use crate::run as run_command;
+use crate::command::run as run_command;
 
 /// Optimised, since thousands of runs cost more than one build.
 const ARTEFACTS: [&str; 7] = [
@@ -15,7 +15,7 @@ const ARTEFACTS: [&str; 7] = [
     "--features",
     "testing",
     "--test",
-    "sim",
+    "store",
 ];
 
 /// Runs so many new seeds; a failing one is named by the test, with how to run it again.
@@ -48,10 +48,7 @@ pub fn run(args: &[String]) -> Result<()> {
     let ended: Vec<_> = running.iter_mut().map(std::process::Child::wait).collect();
     for status in ended {
         if !status?.success() {
-            bail!(
-                "a seed failed: SKEP_SEED=<seed> cargo test -p skep-store --features testing --test sim \
-                 everything_at_once"
-            );
+            bail!("a seed failed: SKEP_SEED=<seed> cargo xtask full skep-store everything_at_once");
         }
     }
     Ok(())

@@ -1,12 +1,14 @@
 //! `cargo xtask soak`: runs `crates/skep/tests/soak` with one new seed after the other.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::Command;
 use std::time::{Duration, Instant, SystemTime};
 
 use anyhow::{Context, Result};
 
-use crate::{FAKES, run as run_command};
+use crate::command::{cargo, repository, run as run_command};
+use crate::compiler::{self, Purpose};
+use crate::tools;
 
 /// The steps of each seed, unless `SKEP_STEPS` says otherwise.
 const STEPS: &str = "20";
@@ -16,13 +18,11 @@ const OLD_RELEASE: &str = "be4ad317";
 
 /// Builds that release from the history of this repository. Returns the path of its program.
 fn build_old_release() -> Result<PathBuf> {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR"))
-        .join("..")
-        .canonicalize()?;
+    let root = repository();
     let source = root.join("target").join(OLD_RELEASE);
     if !source.exists() {
         let clone = ["clone", "--quiet", "--no-checkout"];
-        run_command(Command::new("git").args(clone).args([&root, &source]))?;
+        run_command(Command::new("git").args(clone).args([root, &source]))?;
     }
     let inside = |program: &str, args: &[&str]| {
         let mut command = Command::new(program);
@@ -46,11 +46,12 @@ pub fn run(args: &[String]) -> Result<()> {
         None => 10,
     };
     let steps = std::env::var("SKEP_STEPS").unwrap_or_else(|_| STEPS.to_owned());
+    tools::install()?;
     let old = (!flags.is_empty()).then(build_old_release).transpose()?;
     let soak = |seed: &str| {
-        let mut command = Command::new("cargo");
-        command.args(["test", "--quiet", "--workspace", "--features", FAKES]);
-        command.args(["--test", "soak", "--", "--nocapture", "under_faults"]);
+        let mut command = cargo(&["test", "--quiet", "--workspace", &tools::runner_argument()?]);
+        compiler::stand_in(&mut command, Purpose::Lint)?;
+        command.args(["--test", "daemons", "--", "--nocapture", "under_faults"]);
         command.envs(old.iter().map(|program| ("SKEP_OLD", program)));
         run_command(command.env("SKEP_SEED", seed).env("SKEP_STEPS", &steps))
     };

@@ -1,5 +1,6 @@
 //! Crates use what their manifests ask for.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::process::Command;
 
@@ -24,6 +25,9 @@ fn no_dependency_is_unused() {
         let mut packages = metadata["packages"].as_array().unwrap().iter();
         let package = packages.find(|package| package["id"] == node["id"]);
         let package = package.unwrap();
+        if package["name"] == "skep-features" {
+            continue;
+        }
         let manifest = Path::new(package["manifest_path"].as_str().unwrap());
         let mut code = String::new();
         read_code(manifest.parent().unwrap(), &mut code);
@@ -35,6 +39,30 @@ fn no_dependency_is_unused() {
         }
     }
     assert!(unused.is_empty(), "dependencies without a use: {unused:#?}");
+}
+
+/// Otherwise `cargo xtask quick` would compile dependencies a second time.
+#[test]
+fn skep_features_enables_the_features_of_the_whole_workspace() {
+    let features = |selection: &[&str]| -> BTreeSet<String> {
+        let mut tree = Command::new(env!("CARGO"));
+        tree.args(["tree", "--locked", "--prefix=none", "--format={p} [{f}]"]);
+        let output = tree.args(selection).output().unwrap();
+        assert!(output.status.success(), "{output:?}");
+        let text = String::from_utf8(output.stdout).unwrap();
+        let lines = text.lines().map(|line| line.trim_end_matches(" (*)"));
+        lines
+            .filter(|it| !it.is_empty() && !it.ends_with("[]"))
+            .map(str::to_owned)
+            .collect()
+    };
+    let all = features(&["--workspace", "--exclude=xtask"]);
+    let enabled = features(&["--package=skep-features"]);
+    let missing: Vec<_> = all.difference(&enabled).collect();
+    assert!(
+        missing.is_empty(),
+        "add to tests/skep-features: {missing:#?}"
+    );
 }
 
 fn read_code(dir: &Path, code: &mut String) {

@@ -18,13 +18,7 @@ struct Site {
 
 /// The Python that has docker-py and Ansible.
 fn python() -> PathBuf {
-    let python = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../target/clients/bin/python");
-    assert!(
-        python.exists(),
-        "{}: `cargo xtask install` sets it up",
-        python.display()
-    );
-    python
+    skep_testkit::tool("clients/bin/python")
 }
 
 fn resource(name: &str) -> PathBuf {

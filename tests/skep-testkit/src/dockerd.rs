@@ -27,9 +27,10 @@ pub fn dockerd() -> Result<PathBuf> {
 
 /// The newest dockerd of this machine, which `cargo xtask install` fetches: it can use containerd's image store.
 pub fn newest_dockerd() -> Result<PathBuf> {
-    let fetched = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../target/docker-engine");
     let named = std::env::var_os("SKEP_PEER").map(PathBuf::from);
-    let program = named.unwrap_or(fetched).join("dockerd");
+    let program = named
+        .unwrap_or_else(|| crate::tool("docker-engine"))
+        .join("dockerd");
     if !program.exists() {
         bail!(
             "{} is missing: run `cargo xtask install`",

@@ -15,6 +15,7 @@ mod seed;
 mod site;
 mod speed;
 pub mod ssh;
+mod tools;
 mod wait;
 
 pub use bucket::Bucket;
@@ -30,4 +31,5 @@ pub use skep_lab::{
     get, get_in, inside, leaks, request, sweep_killed, upload, within,
 };
 pub use speed::speed_goal;
+pub use tools::tool;
 pub use wait::{eventually, eventually_within};

@@ -64,7 +64,7 @@ networks: {front: {ipam: {config: [{subnet: 10.78.0.0/24}]}}}
 
 /// Brings the project up; what `docker compose` said.
 fn compose_up(host: &DockerHost, of_skep: bool) -> String {
-    let plugins = concat!(env!("CARGO_MANIFEST_DIR"), "/../../target/docker-plugins");
+    let plugins = skep_testkit::tool("docker-plugins");
     let folder = host.at("shop");
     std::fs::create_dir_all(&folder).unwrap();
     std::fs::write(folder.join("compose.yml"), PROJECT).unwrap();

@@ -105,10 +105,7 @@ impl DockerHost {
         let run =
             r#"run() { docker run -d --stop-signal KILL --name "$@" "${IMAGE:-box}" sleep 9999; }"#;
         let mut command = self.command("sh", &["-ec", &format!("{run}\n{lines}")]);
-        let compose = concat!(
-            env!("CARGO_MANIFEST_DIR"),
-            "/../../target/conda/bin/docker-compose"
-        );
+        let compose = skep_testkit::tool("conda/bin/docker-compose");
         command
             .current_dir(&self.host().dir)
             .env("ROOT", self.at("docker"))

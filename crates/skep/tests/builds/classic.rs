@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use super::{Site, here};
+use super::Site;
 
 const DOCKERFILE: &str = "FROM busybox:test\nARG WORD=none\nLABEL a=b\nRUN echo $WORD > /word\n";
 
@@ -27,7 +27,7 @@ fn clients_without_buildkit_build_too() {
     assert!(!told.contains("Download"), "{told}");
     assert_eq!(site.output("old", "cat /word"), "x\n");
 
-    let python = here("../../target/clients/bin/python")
+    let python = skep_testkit::tool("clients/bin/python")
         .display()
         .to_string();
     let script = "import docker, sys\n\

@@ -9,7 +9,6 @@ mod remote;
 mod steps;
 
 use std::fs;
-use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use skep_testkit::{Host, Lab, LabSpec, images};
@@ -51,15 +50,10 @@ impl Site {
         let import = ["import", "-c", "CMD [\"sh\"]", "-", BASE];
         host.docker_with_input(&import, &images::busybox().unwrap())
             .ok();
-        let plugins = here(match plugins {
-            Plugins::OfServers => "../../target/docker-plugins/cli-plugins",
-            Plugins::Newest => "../../target/docker-plugins/newest/cli-plugins",
+        let plugins = skep_testkit::tool(match plugins {
+            Plugins::OfServers => "docker-plugins/cli-plugins",
+            Plugins::Newest => "docker-plugins/newest/cli-plugins",
         });
-        assert!(
-            plugins.exists(),
-            "{}: `cargo xtask test` fetches them",
-            plugins.display()
-        );
         let config = host.dir.join("docker");
         fs::create_dir_all(&config).unwrap();
         std::os::unix::fs::symlink(plugins, config.join("cli-plugins")).unwrap();
@@ -123,8 +117,4 @@ fn said(mut command: Command) -> CommandOutput {
         out: String::from_utf8_lossy(&output.stdout).into_owned(),
         error: String::from_utf8_lossy(&output.stderr).into_owned(),
     }
-}
-
-fn here(path: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join(path)
 }

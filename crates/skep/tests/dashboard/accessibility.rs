@@ -1,8 +1,6 @@
 //! Keyboard use, phones, long content and low vision: `axe-core` checks each view in
 //! light and dark by the rules of WCAG 2.2, level AA.
 
-use std::path::Path;
-
 use skep_testkit::Host;
 
 use crate::dashboard::browser::{Browser, WINDOW};
@@ -220,8 +218,7 @@ pub fn all_views_are_accessible(browser: &Browser, manager: &Host) {
 
 /// What `axe-core` finds in the page as it is.
 pub fn violations(browser: &Browser, place: &str) -> Vec<String> {
-    let axe = Path::new(env!("CARGO_MANIFEST_DIR"))
-        .join("../../target/clients/axe/axe_playwright_python/axe.min.js");
+    let axe = skep_testkit::tool("clients/axe/axe_playwright_python/axe.min.js");
     let axe = std::fs::read_to_string(axe).expect("cargo xtask install brings axe-core");
     if browser.run("return typeof axe", &[]) == "undefined" {
         browser.run(&format!("{axe}; window.axe = axe;"), &[]);

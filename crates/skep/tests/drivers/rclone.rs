@@ -12,10 +12,7 @@ fn an_empty_volume_gets_the_images_files_and_docker_cp_reaches_it() {
     for folder in [&remote, &sockets] {
         std::fs::create_dir_all(folder).unwrap();
     }
-    let mut rclone = host.inside(concat!(
-        env!("CARGO_MANIFEST_DIR"),
-        "/../../target/conda/bin/rclone"
-    ));
+    let mut rclone = host.inside(skep_testkit::tool("conda/bin/rclone").to_str().unwrap());
     rclone
         .args(["serve", "docker", "--no-spec", "--socket-addr"])
         .arg(sockets.join("rclone.sock"));

@@ -1,26 +1,6 @@
 //! `docker compose` 2, which is a plugin of Docker's command line.
 
-use std::path::PathBuf;
-
 use super::{IMAGE, Site, docker, here, site};
-
-/// Where Docker's command line has its plugins: its user's first, then the machine's.
-fn plugin() -> Option<PathBuf> {
-    let config = std::env::var_os("DOCKER_CONFIG").map(PathBuf::from);
-    let home = std::env::var_os("HOME").map(|home| PathBuf::from(home).join(".docker"));
-    let own = config.or(home).map(|dir| dir.join("cli-plugins"));
-    let machine = [
-        "/usr/local/lib/docker/cli-plugins",
-        "/usr/local/libexec/docker/cli-plugins",
-        "/usr/lib/docker/cli-plugins",
-        "/usr/libexec/docker/cli-plugins",
-    ];
-    let fetched = here("../../target/docker-plugins/cli-plugins");
-    let dirs = own.into_iter().chain(machine.map(PathBuf::from));
-    let dirs = dirs.chain([fetched]);
-    dirs.map(|dir| dir.join("docker-compose"))
-        .find(|file| file.exists())
-}
 
 /// Runs a line of Docker's command line with the plugin; what it said on standard output.
 fn line(site: &Site, line: &str) -> String {
@@ -38,7 +18,7 @@ fn registered(site: &Site) -> String {
 
 #[test]
 fn docker_compose_2_brings_a_project_up_and_down() {
-    let plugin = plugin().expect("docker compose 2: run `cargo xtask install`");
+    let plugin = skep_testkit::tool("docker-plugins/cli-plugins/docker-compose");
     let site = site();
     let plugins = site.lab.hosts[0].dir.join("docker/cli-plugins");
     std::fs::create_dir_all(&plugins).expect("a directory");

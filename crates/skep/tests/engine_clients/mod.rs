@@ -82,12 +82,7 @@ fn here(path: &str) -> PathBuf {
 
 #[test]
 fn docker_py_drives_the_engine() {
-    let python = here("../../target/clients/bin/python");
-    assert!(
-        python.exists(),
-        "{}: `cargo xtask test` makes it",
-        python.display()
-    );
+    let python = skep_testkit::tool("clients/bin/python");
     let site = site();
     let mut command = site.command(&python.display().to_string());
     command.arg(here("tests/clients/docker_py.py"));
@@ -142,7 +137,7 @@ fn a_root_file_system_is_imported_from_a_web_server() {
     let files = tempfile::tempdir().expect("a directory");
     std::fs::write(files.path().join("root.tar"), images::busybox().unwrap()).unwrap();
     let mut server = site.command(
-        &here("../../target/clients/bin/python")
+        &skep_testkit::tool("clients/bin/python")
             .display()
             .to_string(),
     );

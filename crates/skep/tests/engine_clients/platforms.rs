@@ -4,7 +4,7 @@ use serde_json::json;
 use skep_testkit::{ChildGuard, eventually};
 
 use super::requests::{ask, refused};
-use super::{IMAGE, here, run, site};
+use super::{IMAGE, run, site};
 
 /// dockerode opens a session for credentials, and sends the context as the body.
 const BUILD: &str = "
@@ -39,7 +39,7 @@ fn dockerode_builds_with_buildkit_from_a_private_image() {
     let mut node = site.command("node");
     node.args(["-e", BUILD, user, password])
         .current_dir(context);
-    node.env("NODE_PATH", here("../../target/clients/node_modules"));
+    node.env("NODE_PATH", skep_testkit::tool("clients/node_modules"));
     run(node);
     let page = host.docker(&["run", "--rm", "built", "cat", "/page"]);
     assert_eq!(page.ok(), "from the body");
@@ -113,7 +113,7 @@ fn testcontainers_builds_starts_and_removes_a_container() {
     .expect("a file");
     let mut node = site.command("node");
     node.args(["-e", TESTCONTAINERS]).current_dir(&context);
-    node.env("NODE_PATH", here("../../target/clients/node_modules"));
+    node.env("NODE_PATH", skep_testkit::tool("clients/node_modules"));
     // Its reaper is an image from Docker Hub.
     node.env("TESTCONTAINERS_RYUK_DISABLED", "true")
         .env("TESTCONTAINERS_HOST_OVERRIDE", "127.0.0.1");
@@ -139,7 +139,7 @@ fn compose_watch_restarts_after_a_file_is_deleted() {
     std::fs::create_dir_all(project.join("src")).expect("a folder");
     std::fs::write(project.join("compose.yml"), WATCHED).expect("a file");
     let log = std::fs::File::create(project.join("log")).expect("a file");
-    let mut watch = site.command(&here("../../target/conda/bin/docker-compose").to_string_lossy());
+    let mut watch = site.command(&skep_testkit::tool("conda/bin/docker-compose").to_string_lossy());
     watch
         .arg("watch")
         .current_dir(&project)

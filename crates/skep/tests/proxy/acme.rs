@@ -15,7 +15,7 @@ use crate::proxy::{import_nginx, task_error};
 const ACCOUNT_KEY: &[u8] = b"YSBrZXkgdGhhdCB0aGUgYXV0aG9yaXR5IGtub3dzIHVzIGJ5\n";
 
 pub fn python() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("../../target/clients/bin/python")
+    skep_testkit::tool("clients/bin/python")
 }
 
 pub fn script(name: &str) -> PathBuf {

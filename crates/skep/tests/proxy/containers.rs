@@ -1,6 +1,5 @@
 //! Containers of `docker compose` have routes on their own node.
 
-use std::path::Path;
 use std::process::Command;
 
 use skep_testkit::eventually;
@@ -28,9 +27,7 @@ fn compose_containers_are_routed_on_their_own_node() {
     crate::proxy::import_nginx(worker, "web", "EXPOSE 80");
     std::fs::write(&file, PROJECT).unwrap();
     let compose = |line: &str| {
-        let mut compose = Command::new(
-            Path::new(env!("CARGO_MANIFEST_DIR")).join("../../target/conda/bin/docker-compose"),
-        );
+        let mut compose = Command::new(skep_testkit::tool("conda/bin/docker-compose"));
         let output = compose
             .env("DOCKER_HOST", format!("unix://{}", socket.display()))
             .arg("-f")

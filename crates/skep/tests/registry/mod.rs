@@ -3,7 +3,6 @@
 
 mod deletes;
 
-use std::path::Path;
 use std::process::{Command, Stdio};
 
 use skep_testkit::{Cluster, Host, eventually, images};
@@ -68,9 +67,7 @@ fn skopeo(host: &Host, args: &[&str]) -> Command {
 
 /// What CI systems do: compose and buildx build, and push in the same breath.
 fn builders_push(host: &Host, registry: &str) {
-    let here = Path::new(env!("CARGO_MANIFEST_DIR"));
-    let plugins = here.join("../../target/docker-plugins/newest/cli-plugins");
-    assert!(plugins.exists(), "`cargo xtask test` fetches {plugins:?}");
+    let plugins = skep_testkit::tool("docker-plugins/newest/cli-plugins");
     std::os::unix::fs::symlink(plugins, host.dir.join("docker/cli-plugins")).unwrap();
     let context = tempfile::tempdir().unwrap();
     let write = |name: &str, text: &str| std::fs::write(context.path().join(name), text).unwrap();

@@ -203,12 +203,7 @@ fn order_certificate(cluster: &Cluster) -> String {
     let script = script.replace("cert_validity_days: 30", "cert_validity_days: 25000");
     fs::create_dir(&folder).unwrap();
     let address = manager.address.to_string();
-    let mut python = manager.inside(
-        tests
-            .join("../../target/clients/bin/python")
-            .to_str()
-            .unwrap(),
-    );
+    let mut python = manager.inside(skep_testkit::tool("clients/bin/python").to_str().unwrap());
     python
         .args(["-c", &script])
         .arg(&folder)

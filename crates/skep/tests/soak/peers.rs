@@ -30,9 +30,7 @@ pub struct Peers {
 }
 
 pub fn conda_program(name: &str) -> PathBuf {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR"))
-        .join("../../target/conda/bin")
-        .join(name);
+    let path = skep_testkit::tool("conda/bin").join(name);
     path.canonicalize()
         .expect("`cargo xtask install` fetches it")
 }

@@ -34,7 +34,14 @@ impl ComparedSwarm {
             .replace("{{json.", "{{json .")
             .replace("{{range.", "{{range .");
         let args = split(&line);
-        let real = self.manager().docker(&args);
+        // Images have their number of containers since API 1.51, which skep's CLI does not ask for.
+        let real = match args[0] {
+            "images" => self.manager().run_client(
+                "env",
+                &[&["DOCKER_API_VERSION=1.50", "docker"], &args[..]].concat(),
+            ),
+            _ => self.manager().docker(&args),
+        };
         let mut command = self.manager().inside(&self.docker.to_string_lossy());
         command
             .args(&args)

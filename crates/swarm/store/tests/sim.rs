@@ -42,7 +42,7 @@ fn seeds(count: u64, plan: impl Fn(u64) -> Plan + std::panic::RefUnwindSafe) {
         run(seed, plan);
         return;
     }
-    for seed in 1..=count {
+    for seed in 1..=count * number("SKEP_SEED_PERCENT").unwrap_or(100) / 100 {
         run(seed, &plan);
     }
 }

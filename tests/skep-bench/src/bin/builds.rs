@@ -2,10 +2,10 @@
 //! same client (`docker buildx`), the same folders. `SKEP_BENCH_QUICK=1` only shows that it runs.
 
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::Instant;
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Context as _, Result};
 use skep_bench::{Figures, Unit, daemons, pss_mb};
 use skep_testkit::{DockerdHost as _, Host, Lab, LabSpec, images};
 
@@ -77,9 +77,7 @@ impl Bench {
         let mut figures = Figures::of(side);
         let config = host.dir.join("docker");
         fs::create_dir_all(&config)?;
-        let plugins =
-            Path::new(env!("CARGO_MANIFEST_DIR")).join("../../target/docker-plugins/cli-plugins");
-        ensure!(plugins.exists(), "no docker buildx: cargo xtask install");
+        let plugins = skep_testkit::tool("docker-plugins/cli-plugins");
         std::os::unix::fs::symlink(plugins, config.join("cli-plugins"))?;
         host.docker_with_input(&["import", "-", BASE], &images::busybox()?)
             .ok();

@@ -94,7 +94,11 @@ struct Stage {
 
 impl Stage {
     fn new(here: &Path, program: &Path) -> Self {
-        let dir = tempfile::Builder::new().prefix("cli").tempdir().unwrap();
+        // The length of this path sets the width of recorded columns.
+        let dir = tempfile::Builder::new()
+            .prefix("cli")
+            .tempdir_in("/tmp")
+            .unwrap();
         for name in ["bin", "home", "work"] {
             std::fs::create_dir(dir.path().join(name)).unwrap();
         }

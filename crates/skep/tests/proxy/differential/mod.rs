@@ -6,8 +6,6 @@ mod traefik;
 mod traefik_settings;
 mod traefik_tcp;
 
-use std::path::Path;
-
 use rand::SeedableRng as _;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;
@@ -61,9 +59,7 @@ impl Generator {
 
 /// Runs a program of conda-forge as the service `peer` on this host.
 fn start_peer(host: &Host, program: &str, options: &str, arguments: &str) {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR"))
-        .join("../../target/conda/bin")
-        .join(program);
+    let path = skep_testkit::tool("conda/bin").join(program);
     let mount = format!(
         "type=bind,ro,src={},dst=/{program}",
         path.canonicalize().unwrap().display()

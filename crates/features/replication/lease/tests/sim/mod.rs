@@ -21,9 +21,10 @@ fn seeds() -> Vec<u64> {
             .ok()
             .map(|text| text.parse::<u64>().unwrap())
     };
+    let count = 1000 * number("SKEP_SEED_PERCENT").unwrap_or(100) / 100;
     match number("SKEP_SEED") {
         Some(seed) => vec![seed],
-        None => (0..number("SKEP_SEEDS").unwrap_or(1000)).collect(),
+        None => (0..number("SKEP_SEEDS").unwrap_or(count)).collect(),
     }
 }
 

@@ -41,9 +41,10 @@ fn seeds() -> Vec<u64> {
             .ok()
             .and_then(|value| value.parse().ok())
     };
+    let count = 12 * number("SKEP_SEED_PERCENT").unwrap_or(100) / 100;
     match number("SKEP_SEED") {
         Some(seed) => vec![seed],
-        None => (0..number("SKEP_SEEDS").unwrap_or(12)).collect(),
+        None => (0..number("SKEP_SEEDS").unwrap_or(count)).collect(),
     }
 }
 

@@ -1,11 +1,10 @@
-//! The newest dockerd that runs on this machine, which benches measure skep beside. It is taken out of Debian's
-//! packages into a folder of its own: nothing is installed.
+//! Unpacks the newest dockerd that runs on Debian 12, for benchmarks and the tests of `skep adopt`.
 
 use std::os::unix::fs::PermissionsExt;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::{Command, Stdio};
 
-use anyhow::Result;
+use anyhow::{Result, bail};
 
 use crate::debian::Archive;
 
@@ -21,12 +20,8 @@ const PROGRAMS: [(&str, &str); 5] = [
     ("usr/sbin/docker-proxy", "docker-proxy"),
 ];
 
-/// The folder with the engine's programs; none where no newer one than the installed runs here.
-pub fn fetch() -> Result<Option<PathBuf>> {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../target/docker-engine");
-    if runs(&folder.join("dockerd")) {
-        return Ok(Some(folder));
-    }
+pub fn install() -> Result<()> {
+    let folder = super::path("docker-engine");
     for release in RELEASES {
         eprintln!("xtask: fetching the dockerd of Debian {release}");
         let archive = Archive {
@@ -46,10 +41,10 @@ pub fn fetch() -> Result<Option<PathBuf>> {
         }
         std::fs::remove_dir_all(&unpacked)?;
         if runs(&folder.join("dockerd")) && runs(&folder.join("containerd")) {
-            return Ok(Some(folder));
+            return Ok(());
         }
     }
-    Ok(None)
+    bail!("no dockerd of Debian {} runs here", RELEASES.join(" or "))
 }
 
 /// Whether the program finds its libraries here.

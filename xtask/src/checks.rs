@@ -1,0 +1,77 @@
+//! Checks of the sources and the documentation, which need no build of the product.
+
+use std::process::Command;
+
+use anyhow::{Context as _, Result};
+
+use crate::command::{cargo, repository, run};
+use crate::compiler::{self, Purpose};
+use crate::tools;
+
+const DASHBOARD: &str = "crates/clients/dashboard/assets";
+/// The shell scripts that the program runs on servers.
+const SCRIPTS: [&str; 2] = [
+    "crates/clients/cli/src/cmd/servers/setup.sh",
+    "crates/features/upgrade/node/src/upgrade.sh",
+];
+
+/// `cargo xtask check`: also runs clippy by itself, and rustdoc.
+pub fn all() -> Result<()> {
+    tools::install()?;
+    sources()?;
+    run(cargo(&["clippy", "--quiet", "--workspace", "--all-targets"]).args(["--", "-Dwarnings"]))?;
+    run(cargo(&["doc", "--workspace", "--no-deps", "--quiet"]).env("RUSTDOCFLAGS", "-D warnings"))
+}
+
+/// The checks that this user and this Rust can run.
+pub fn sources() -> Result<()> {
+    if compiler::can_lint() {
+        run(&mut cargo(&["fmt", "--all", "--check"])).context("`cargo xtask fmt` fixes this")?;
+    }
+    let mut rules = cargo(&["test", "--quiet", "--package", "xtask"]);
+    compiler::stand_in(&mut rules, Purpose::Lint)?;
+    run(&mut rules)?;
+    if !tools::are_usable() {
+        return Ok(());
+    }
+    run(&mut in_dashboard("clients/node_modules/.bin/tsc")?)
+        .context("check the dashboard's types")?;
+    run(in_dashboard("clients/bin/oxfmt")?.arg("--check"))
+        .context("`cargo xtask fmt` fixes this")?;
+    let mut shellcheck = tools::command("shellcheck")?;
+    run(shellcheck
+        .current_dir(repository())
+        .arg("--shell=sh")
+        .args(SCRIPTS))?;
+    // Some crates name their licence only in a file.
+    run(cargo_deny().args(["--allow", "no-license-field", "bans", "licenses", "sources"]))
+}
+
+/// The advisory database is on GitHub, which not every machine can reach, so only this command fetches it.
+pub fn advisories() -> Result<()> {
+    tools::install()?;
+    run(cargo_deny().arg("advisories"))
+}
+
+pub fn format() -> Result<()> {
+    run(&mut cargo(&["fmt", "--all"]))?;
+    if !tools::are_usable() {
+        eprintln!("xtask: NOT RUN without root: the formatter of the dashboard's JavaScript");
+        return Ok(());
+    }
+    tools::install()?;
+    run(&mut in_dashboard("clients/bin/oxfmt")?)
+}
+
+/// The settings of these tools are in the dashboard's folder.
+fn in_dashboard(tool: &str) -> Result<Command> {
+    let mut command = tools::command(tools::path(tool))?;
+    command.current_dir(repository().join(DASHBOARD));
+    Ok(command)
+}
+
+fn cargo_deny() -> Command {
+    let mut command = Command::new(tools::outer_path("clients/bin/cargo-deny"));
+    command.current_dir(repository()).arg("check");
+    command
+}

@@ -1,0 +1,89 @@
+//! `cargo xtask quick`, `test` and `full`. `docs/internals/testing.md` describes the tiers.
+
+mod failures;
+mod nextest;
+mod selection;
+mod sources;
+mod tiers;
+
+use std::time::Instant;
+
+use anyhow::Result;
+
+use self::nextest::{Nextest, Tier};
+use self::selection::Selection;
+use crate::command::{cargo, run};
+use crate::compiler::{self, LINTED_VERSION, Purpose};
+use crate::{arm, checks, tools};
+
+pub fn quick(args: &[String]) -> Result<()> {
+    run_part(Tier::Test, args)
+}
+
+pub fn test() -> Result<()> {
+    run_whole(Tier::Test)
+}
+
+pub fn full(args: &[String]) -> Result<()> {
+    if !args.is_empty() {
+        return run_part(Tier::Full, args);
+    }
+    run_whole(Tier::Full)?;
+    // nextest does not run the examples in documentation comments.
+    let mut examples = cargo(&["test", "--quiet", "--doc"]);
+    compiler::stand_in(&mut examples, Purpose::Lint)?;
+    run(examples.args(Selection::all().arguments()))?;
+    arm::test_if_at_hand()
+}
+
+/// `cargo xtask bench latency`.
+pub fn latency() -> Result<()> {
+    Nextest::install(Tier::Latency)?.run(&Selection::all())
+}
+
+fn run_part(tier: Tier, args: &[String]) -> Result<()> {
+    let selection = Selection::parse(args, &sources::packages()?)?;
+    let result = Nextest::install(tier)?.run(&selection);
+    print_omissions();
+    result
+}
+
+/// The phases never overlap: a build beside running daemons would cause timeouts.
+fn run_whole(tier: Tier) -> Result<()> {
+    let mut times = Vec::new();
+    let nextest = timed(&mut times, "tools", || Nextest::install(tier))?;
+    timed(&mut times, "checks", checks::sources)?;
+    timed(&mut times, "build", || {
+        tiers::check(&nextest.build_and_list()?, &sources::packages()?)
+    })?;
+    let result = timed(&mut times, "tests", || nextest.run(&Selection::all()));
+    eprintln!("xtask: {}", times.join(", "));
+    if tier == Tier::Test {
+        eprintln!("xtask: `cargo xtask full` also runs the long and the random tests");
+    } else if !nextest::has_sys_resource() {
+        eprintln!("xtask: NOT RUN: the tests that need the capability SYS_RESOURCE");
+    }
+    print_omissions();
+    result
+}
+
+fn timed<T>(times: &mut Vec<String>, phase: &str, work: impl FnOnce() -> T) -> T {
+    let start = Instant::now();
+    let result = work();
+    times.push(format!("{phase} {} s", start.elapsed().as_secs()));
+    result
+}
+
+fn print_omissions() {
+    if !compiler::can_lint() {
+        eprintln!(
+            "xtask: NOT RUN: rustfmt and clippy, which must be those of Rust {LINTED_VERSION}"
+        );
+    }
+    if !tools::are_usable() {
+        eprintln!(
+            "xtask: NOT RUN without root: the checks of JavaScript, shell scripts and licences, and the tests that \
+             need daemons, namespaces, mounts or other programs (profile `unprivileged` in .config/nextest.toml)"
+        );
+    }
+}
