@@ -10,7 +10,7 @@ use skep::settings::{file, flags};
 use skep_testkit::{Host, Lab, LabSpec, get_in};
 
 /// The commit of each release, and its list.
-const OFFERED: [(&str, &str); 3] = [
+const OFFERED: [(&str, &str); 4] = [
     (
         "0e389ec",
         include_str!("../../../../tests/released/0e389ec/offers.txt"),
@@ -22,6 +22,10 @@ const OFFERED: [(&str, &str); 3] = [
     (
         "be4ad317",
         include_str!("../../../../tests/released/be4ad317/offers.txt"),
+    ),
+    (
+        "0f2f22c3",
+        include_str!("../../../../tests/released/0f2f22c3/offers.txt"),
     ),
 ];
 
@@ -83,7 +87,7 @@ fn answer(host: &Host, method: &str, path: &str) -> String {
 /// The routes of all lists that the API has.
 fn routes(host: &Host) -> Vec<String> {
     let offered = OFFERED.iter().flat_map(|(_, list)| lines(list));
-    let offered = offered.filter(|line| line.starts_with("route "));
+    let offered: BTreeSet<&str> = offered.filter(|line| line.starts_with("route ")).collect();
     let is_there = |line: &&str| {
         let (method, path) = line["route ".len()..].split_once(' ').unwrap();
         let parts = path.split('/');
@@ -92,7 +96,11 @@ fn routes(host: &Host) -> Vec<String> {
             .collect();
         answer(host, method, &path.join("/")) != answer(host, method, "/no/such/route")
     };
-    offered.filter(is_there).map(str::to_owned).collect()
+    offered
+        .into_iter()
+        .filter(is_there)
+        .map(str::to_owned)
+        .collect()
 }
 
 /// `SKEP_RECORD=1` writes the list of the last release again, when it is made. New routes are added to it by hand.
