@@ -1,7 +1,7 @@
-//! The records of be4ad317's newer features, in the data of a manager and a worker: a certificate and its ACME account,
+//! The records of a release's features, in the data of a manager and a worker: a certificate and its ACME account,
 //! a replicated volume, a CSI volume, a plugin, a registry tag, a dashboard user and backups.
 //!
-//! `SKEP_RECORD_WITH=PROGRAM` records the archive again with a build of that commit.
+//! `SKEP_RECORD_WITH=PROGRAM` records the newest release's archive again with a build of that commit.
 
 use std::fs;
 use std::path::Path;
@@ -24,12 +24,16 @@ pub const ANSWERS: [(&str, &str); 6] = [
     ("/nodes", "nodes"),
 ];
 
-pub fn archive() -> String {
-    format!("{RELEASES}/be4ad317/features.tar.gz")
+pub fn archive(release: &str) -> String {
+    format!("{RELEASES}/{release}/features.tar.gz")
 }
 
 pub fn docker(host: &Host, line: &str) -> String {
     host.docker(&line.split(' ').collect::<Vec<_>>()).ok()
+}
+
+pub fn skep(host: &Host, line: &str) -> String {
+    host.skep(&line.split(' ').collect::<Vec<_>>()).ok()
 }
 
 /// The flags of both daemons.
@@ -82,12 +86,21 @@ pub fn replace_path(folder: &Path, from: &str, to: &str) {
 
 #[test]
 fn the_features_of_be4ad317_open_whole() {
+    open_whole("be4ad317");
+}
+
+#[test]
+fn the_features_of_0f2f22c3_open_whole() {
     if let Some(program) = std::env::var_os("SKEP_RECORD_WITH") {
-        crate::released::record::record(Path::new(&program));
+        crate::released::record::record(Path::new(&program), &archive("0f2f22c3"));
     }
+    open_whole("0f2f22c3");
+}
+
+fn open_whole(release: &str) {
     let mut lab = Lab::new(&LabSpec::new(env!("CARGO_BIN_EXE_skep"), 2)).unwrap();
     let dir = lab.dir().to_owned();
-    tar(&["-xzf", &archive()], &dir);
+    tar(&["-xzf", &archive(release)], &dir);
     replace_path(&dir, RECORDED_AT, dir.to_str().unwrap());
     lab.hosts
         .iter_mut()
@@ -96,14 +109,7 @@ fn the_features_of_be4ad317_open_whole() {
     let manager = &lab.hosts[0];
     for (path, name) in ANSWERS {
         let old: Value = serde_json::from_str(&recorded(&format!("{name}.json"))).unwrap();
-        eventually(&format!("{path} is as it was"), || {
-            let today = manager.api("GET", path, None).unwrap().json();
-            let differences = same::differences(&old, &today, |_| true);
-            differences
-                .is_empty()
-                .then_some(())
-                .ok_or(differences.join("\n"))
-        });
+        await_answer(manager, path, &old);
     }
     for host in &lab.hosts {
         eventually("the certificate is served", || {
@@ -129,6 +135,22 @@ fn the_features_of_be4ad317_open_whole() {
         .ok();
     let pulled = docker(&lab.hosts[1], &format!("pull {registry}/say:pushed"));
     assert!(pulled.contains(&recorded("pushed")), "{pulled}");
+    all_records_are_readable(manager);
+}
+
+/// Waits until an answer contains all of the recorded one.
+pub fn await_answer(manager: &Host, path: &str, old: &Value) {
+    eventually(&format!("{path} is as it was"), || {
+        let today = manager.api("GET", path, None).unwrap().json();
+        let differences = same::differences(old, &today, |_| true);
+        differences
+            .is_empty()
+            .then_some(())
+            .ok_or(differences.join("\n"))
+    });
+}
+
+pub fn all_records_are_readable(manager: &Host) {
     let findings = manager.api("GET", "/swarm/doctor", None).unwrap().text();
     assert!(
         findings.contains("\"quorum\"") && !findings.contains("\"store\""),
@@ -161,4 +183,26 @@ fn the_replicated_volume_has_its_data_and_backup(lab: &Lab, backup: &str) {
     primary.skep(&restore).ok();
     let printed = docker(primary, "run --rm -v restored:/r say /r/file =0");
     assert_eq!(printed, "written before");
+}
+
+/// Waits until the store has records of each of these kinds, or of none.
+pub fn await_kinds(manager: &Host, kinds: &[&str], are_stored: bool) {
+    let (key, file) = (skep_rpc::Kek::generate(), manager.dir.join("kinds.bak"));
+    let key_file = manager.dir.join("kinds.key");
+    fs::write(&key_file, key.to_string()).unwrap();
+    eventually(&format!("these kinds are stored: {are_stored}"), || {
+        skep(
+            manager,
+            &format!(
+                "swarm backup -q --key-file {} {}",
+                key_file.display(),
+                file.display()
+            ),
+        );
+        let (_, store) = skep_manager::backup::open(&fs::read(&file).unwrap(), &key).unwrap();
+        fs::remove_file(&file).unwrap();
+        let mut wrong = kinds.to_vec();
+        wrong.retain(|kind| store.resources.iter().any(|it| it.kind == *kind) != are_stored);
+        wrong.is_empty().then_some(()).ok_or(wrong.join(" "))
+    });
 }

@@ -4,7 +4,9 @@
 mod features;
 mod offers;
 mod record;
+mod record_store;
 mod same;
+mod store;
 
 use std::fs;
 use std::path::Path;
@@ -33,6 +35,11 @@ fn what_10b1e0c7_stored_is_there_whole() {
 #[test]
 fn what_be4ad317_stored_is_there_whole() {
     is_there_whole("be4ad317", the_dashboard_user_is_there);
+}
+
+#[test]
+fn what_0f2f22c3_stored_is_there_whole() {
+    is_there_whole("0f2f22c3", the_dashboard_user_is_there);
 }
 
 fn the_dashboard_user_is_there(host: &Host) {

@@ -8,20 +8,25 @@ use std::process::{Command, Stdio};
 
 use serde_json::json;
 use skep_testkit::csi::{DRIVER, Storage};
-use skep_testkit::{ChildGuard, Cluster, Host, eventually};
+use skep_testkit::{ChildGuard, Cluster, Host, Lab, eventually};
 
 use crate::released::features::{
-    ANSWERS, DOMAIN, PASSWORD, archive, await_primary, certificate, docker, flags, metrics,
+    ANSWERS, DOMAIN, PASSWORD, await_kinds, await_primary, certificate, docker, flags, metrics,
     replace_path, start,
 };
 use crate::released::{RECORDED_AT, RELEASES, tar};
+
+/// Its registry refuses connections, so the name resolves to the local image at once.
+pub const IMAGE: &str = "127.0.0.1:1/say:1";
+/// The kinds of records that the archive of [`crate::released::store`] lacks. The replicated volume has `skep.copies`.
+const KINDS: [&str; 3] = ["skep.acme-account", "skep.acme-budget", "skep.registry-tag"];
 
 fn run(command: &mut Command) {
     let output = command.output().unwrap();
     assert!(output.status.success(), "{command:?}: {output:?}");
 }
 
-pub fn record(program: &Path) {
+pub fn record(program: &Path, archive: &str) {
     // Not the standard cluster: a replicated volume needs two hosts, and each one makes the archive larger.
     let mut cluster = Cluster::managers(1).workers(1).start(program).unwrap();
     let dir = cluster.dir().to_owned();
@@ -33,21 +38,10 @@ pub fn record(program: &Path) {
     )
     .unwrap();
     fs::set_permissions(dir.join("backup.env"), fs::Permissions::from_mode(0o600)).unwrap();
-    certify_for_a_century(&mut cluster);
+    certify_for_a_century(&mut cluster, &flags(&dir));
     let manager = &cluster.hosts[0];
     images_and_plugin(&cluster);
-    let add = [
-        "dashboard",
-        "user",
-        "add",
-        "ann",
-        "--role=operates",
-        "--password-stdin",
-    ];
-    let mut add_user = manager.inside(program.to_str().unwrap());
-    fs::write(dir.join("password"), PASSWORD).unwrap();
-    add_user.stdin(fs::File::open(dir.join("password")).unwrap());
-    run(add_user.env("DOCKER_HOST", manager.docker_host()).args(add));
+    add_user(manager, program);
     keep("pushed", &push(manager));
     keep("backup", &replicated_volume(&cluster));
     let secret = ["secret", "create", "storage", "-"];
@@ -74,35 +68,57 @@ pub fn record(program: &Path) {
     for host in &cluster.hosts {
         keep(&format!("metrics-{}", host.name), &metrics(host).join("\n"));
     }
+    await_kinds(manager, &KINDS, true);
+    pack(&mut cluster, archive, &["backups", "backup.env"]);
+}
+
+/// Stops both hosts, and archives their data, the answers and the `further` paths.
+pub fn pack(cluster: &mut Lab, archive: &str, further: &[&str]) {
+    let dir = cluster.dir().to_owned();
     cluster.hosts.iter_mut().rev().for_each(Host::stop);
     cluster.hosts.iter_mut().for_each(Host::lose_power);
     replace_path(&dir, dir.to_str().unwrap(), RECORDED_AT);
     // The name server of the machine that this ran on is nobody's concern.
-    let forget =
-        "sed -i 's/^nameserver .*/nameserver 192.0.2.53/' host*/data/containers/*/resolv.conf";
+    let forget = "find host*/data/containers -maxdepth 2 -name resolv.conf \
+        -exec sed -i 's/^nameserver .*/nameserver 192.0.2.53/' {} +";
     run(Command::new("sh").args(["-c", forget]).current_dir(&dir));
-    let parts = [
+    let args = [
+        "--sparse",
+        "-czf",
+        archive,
         "answers",
-        "backups",
-        "backup.env",
         "host1/data",
         "host2/data",
     ];
-    tar(
-        &[&["--sparse", "-czf", &archive()], &parts[..]].concat(),
-        &dir,
-    );
+    tar(&[&args, further].concat(), &dir);
+}
+
+pub fn add_user(manager: &Host, program: &Path) {
+    let dir = &manager.dir;
+    let add = [
+        "dashboard",
+        "user",
+        "add",
+        "ann",
+        "--role=operates",
+        "--password-stdin",
+    ];
+    let mut add_user = manager.inside(program.to_str().unwrap());
+    fs::write(dir.join("password"), PASSWORD).unwrap();
+    add_user.stdin(fs::File::open(dir.join("password")).unwrap());
+    run(add_user.env("DOCKER_HOST", manager.docker_host()).args(add));
+}
+
+pub fn certify(dir: &Path, args: &[&str]) {
+    run(Command::new(format!("{RELEASES}/certify"))
+        .args(args)
+        .current_dir(dir));
 }
 
 /// Restarts the daemons with node certificates that are valid on any day that the test runs.
-fn certify_for_a_century(cluster: &mut Cluster) {
+pub fn certify_for_a_century(cluster: &mut Lab, flags: &[String]) {
     let dir = cluster.dir().to_owned();
-    let certify = |args: &[&str]| {
-        run(Command::new(format!("{RELEASES}/certify"))
-            .args(args)
-            .current_dir(&dir));
-    };
-    certify(&["root"]);
+    certify(&dir, &["root"]);
     let files = format!(
         "--ca-cert {0}/ca/root.crt --ca-key {0}/ca/root.key",
         dir.display()
@@ -124,12 +140,13 @@ fn certify_for_a_century(cluster: &mut Cluster) {
     }
     cluster.hosts.iter_mut().rev().for_each(Host::stop);
     for host in &mut cluster.hosts {
-        certify(&["node", host.data_root().to_str().unwrap()]);
-        start(host, &flags(&dir));
+        certify(&dir, &["node", host.data_root().to_str().unwrap()]);
+        start(host, flags);
     }
 }
 
-fn images_and_plugin(cluster: &Cluster) {
+/// Imports `say` on all hosts, also as [`IMAGE`].
+pub fn images(cluster: &Lab) {
     let plugin = cluster.dir().join("plugin");
     fs::create_dir_all(plugin.join("rootfs")).unwrap();
     let mut gcc = Command::new("gcc");
@@ -142,7 +159,13 @@ fn images_and_plugin(cluster: &Cluster) {
     for host in &cluster.hosts {
         let import = ["import", "-c", "ENTRYPOINT [\"/say\"]", "-", "say"];
         host.docker_with_input(&import, &image).ok();
+        docker(host, &format!("tag say {IMAGE}"));
     }
+}
+
+fn images_and_plugin(cluster: &Cluster) {
+    images(cluster);
+    let plugin = cluster.dir().join("plugin");
     let config = json!({
         "description": "never enabled",
         "entrypoint": ["/say"],
@@ -158,7 +181,7 @@ fn images_and_plugin(cluster: &Cluster) {
 }
 
 /// Pushes an image to the manager's registry. Returns its digest.
-fn push(manager: &Host) -> String {
+pub fn push(manager: &Host) -> String {
     let registry = format!("{}:5000", manager.address);
     eventually("the registry answers", || {
         let login = ["login", "-u", "ann", "--password-stdin", &registry];
@@ -184,7 +207,7 @@ fn replicated_volume(cluster: &Cluster) -> String {
     );
     docker(
         manager,
-        "service create -q --name db --mount source=notes,target=/n say /n/file",
+        &format!("service create -q --name db --mount source=notes,target=/n {IMAGE} /n/file"),
     );
     let primary = await_primary(cluster);
     let file = cluster.dir().join("file");
@@ -228,7 +251,7 @@ fn order_certificate(cluster: &Cluster) -> String {
         .ok();
     docker(
         manager,
-        &format!("service create -q --name web --label skep.http={DOMAIN}:80 say"),
+        &format!("service create -q --name web --label skep.http={DOMAIN}:80 {IMAGE}"),
     );
     eventually("the certificate is served", || {
         let shown = certificate(manager);
