@@ -39,6 +39,8 @@ mod resource;
 mod retry;
 mod scheduler;
 mod service;
+#[cfg(feature = "testing")]
+pub mod testing;
 mod transitions;
 mod unlock;
 mod upgrade;
