@@ -1,0 +1,9 @@
+//! Tests of feature logic on simulated time, without root or sockets. [`swarm`] describes the fixture.
+
+#![allow(clippy::unwrap_used)] // helpers of tests panic as tests do
+
+mod backups;
+mod hooks;
+mod schedules;
+mod swarm;
+mod volumes;

@@ -1,0 +1,149 @@
+//! Replicated volumes: placement and failover. The fixture checks after each step that no volume has two primaries.
+
+use skep_lease::{DRIVER, ReplicaSet, VolumeRecord as _};
+use skep_objects::swarmkit::{Driver, Mount, mount};
+
+use crate::swarm::{Swarm, container_of, service, simulate, with_elections};
+
+fn replica_sets(swarm: &Swarm) -> Vec<ReplicaSet> {
+    let view = swarm.view();
+    view.volumes()
+        .map(|it| ReplicaSet::of(it).unwrap().unwrap())
+        .collect()
+}
+
+/// Creates a service whose volumes are each stored on two nodes. Returns the primary and the standby.
+fn deploy(swarm: &mut Swarm, volumes: &[&str]) -> (String, String) {
+    let mut spec = service("db", &[]);
+    for name in volumes {
+        let mut mount = Mount {
+            r#type: mount::Type::Volume.into(),
+            source: name.to_string(),
+            target: format!("/{name}"),
+            ..Mount::default()
+        };
+        mount.volume_options.get_or_insert_default().driver_config = Some(Driver {
+            name: DRIVER.to_owned(),
+            options: [("copies".into(), "2".into())].into(),
+        });
+        container_of(&mut spec).mounts.push(mount);
+    }
+    swarm.create(&spec);
+    await_standby(swarm)
+}
+
+/// Waits until all volumes are on the same two nodes, and returns the primary and the standby.
+#[track_caller]
+fn await_standby(swarm: &mut Swarm) -> (String, String) {
+    swarm.until(|swarm| {
+        let sets = replica_sets(swarm);
+        sets[0].standby().is_some()
+            && sets
+                .iter()
+                .all(|it| it.members.len() == 2 && it.standby() == sets[0].standby())
+    });
+    let lease = replica_sets(swarm).remove(0).lease.unwrap();
+    (lease.primary, lease.standby.unwrap())
+}
+
+/// Checks that containers ran on these nodes, one after the other, and that the last one still runs.
+#[track_caller]
+fn check_nodes(swarm: &Swarm, nodes: &[&str]) {
+    let all = swarm.containers();
+    assert_eq!(all.iter().map(|it| it.node).collect::<Vec<_>>(), nodes);
+    assert!(all.is_sorted_by(|a, b| a.ended_before(b)));
+    assert_eq!(swarm.running().len(), 1);
+}
+
+#[test]
+fn the_volumes_of_a_task_are_placed_on_its_node_and_one_other() {
+    with_elections(|swarm| {
+        swarm.begin_elections();
+        let (primary, _) = deploy(swarm, &["data", "wal"]);
+        check_nodes(swarm, &[&primary]);
+    });
+}
+
+#[test]
+fn the_volumes_of_a_lost_primary_fail_over_in_one_write() {
+    with_elections(|swarm| {
+        let (primary, standby) = deploy(swarm, &["data", "wal"]);
+        swarm.begin_elections();
+        swarm.set_reachable(&primary, false, false);
+        swarm.until(|swarm| {
+            let sets = replica_sets(swarm);
+            assert_eq!(sets[0].primary(), sets[1].primary());
+            swarm.containers().len() == 2
+        });
+        check_nodes(swarm, &[&primary, &standby]);
+    });
+}
+
+#[test]
+fn a_primary_that_returns_after_a_failover_becomes_the_standby() {
+    with_elections(|swarm| {
+        let (old, new) = deploy(swarm, &["data"]);
+        swarm.set_reachable(&old, false, false);
+        swarm.until(|it| it.containers().len() == 2);
+        swarm.begin_elections();
+        swarm.set_reachable(&old, true, true);
+        assert_eq!(await_standby(swarm), (new.clone(), old.clone()));
+        check_nodes(swarm, &[&old, &new]);
+    });
+}
+
+#[test]
+fn a_primary_that_is_down_but_reaches_its_standby_stays_the_only_writer() {
+    with_elections(|swarm| {
+        let (primary, _) = deploy(swarm, &["data"]);
+        swarm.begin_elections();
+        swarm.set_reachable(&primary, false, true);
+        swarm.run_for(20);
+        check_nodes(swarm, &[&primary]);
+    });
+}
+
+#[test]
+fn a_new_leader_does_not_fail_over_from_a_primary_that_is_reconnecting() {
+    simulate(None, |swarm| {
+        let (primary, _) = deploy(swarm, &["data"]);
+        swarm.run_for(1);
+        swarm.stop_leader();
+        swarm.set_reachable(&primary, false, false);
+        swarm.run_for(7);
+        swarm.elect();
+        swarm.run_for(2);
+        swarm.set_reachable(&primary, true, true);
+        swarm.until(|it| it.containers().len() == 2);
+        assert_eq!(replica_sets(swarm)[0].failover, None);
+        check_nodes(swarm, &[&primary, &primary]);
+    });
+}
+
+#[test]
+fn a_drained_primary_hands_the_volume_over_without_a_failover() {
+    with_elections(|swarm| {
+        let (primary, standby) = deploy(swarm, &["data"]);
+        swarm.begin_elections();
+        swarm.drain(&primary);
+        swarm.until(|it| it.containers().len() == 2);
+        assert_eq!(replica_sets(swarm)[0].failover, None);
+        check_nodes(swarm, &[&primary, &standby]);
+    });
+}
+
+#[test]
+fn a_lost_replica_is_replaced_after_five_minutes() {
+    simulate(None, |swarm| {
+        let (primary, lost) = deploy(swarm, &["data"]);
+        swarm.set_reachable(&lost, false, false);
+        swarm.run_for(5);
+        swarm.elect();
+        swarm.run_for(290);
+        assert_eq!(replica_sets(swarm)[0].members.len(), 2);
+        swarm.run_for(20);
+        let set = replica_sets(swarm).remove(0);
+        assert!(set.standby().is_some() && !set.has(&lost), "{set:?}");
+        check_nodes(swarm, &[&primary]);
+    });
+}
