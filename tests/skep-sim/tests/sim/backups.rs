@@ -43,7 +43,7 @@ impl Host {
         let (start, mut backups) = (self.now, Vec::new());
         for minute in 0..=minutes {
             self.now = start + Duration::minutes(minute);
-            if self.attempts.next(&self.schedule, NAME).unwrap() <= self.now {
+            if self.attempts.next(&self.schedule, NAME, self.now).unwrap() <= self.now {
                 self.attempts.last = self.now;
                 self.attempts.failures = if self.is_failing {
                     self.attempts.failures + 1
@@ -90,4 +90,13 @@ fn a_small_step_back_of_the_clock_repeats_no_backup() {
     let mut host = Host::new();
     host.now -= Duration::minutes(30);
     assert_eq!(host.run_for(100), [90]);
+}
+
+#[test]
+fn backups_resume_after_the_clock_was_a_year_ahead() {
+    let mut host = Host::new();
+    host.restart_after(Duration::days(365));
+    assert_eq!(host.run_for(30).len(), 1);
+    host.now -= Duration::days(365);
+    assert_eq!(host.run_for(100), [0, 30, 90]);
 }

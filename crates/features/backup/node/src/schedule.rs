@@ -191,7 +191,7 @@ impl Backups {
             failures: record.failures,
             daemon_started: started,
         };
-        Ok(attempts.next(schedule, &name))
+        Ok(attempts.next(schedule, &name, OffsetDateTime::now_utc()))
     }
 
     /// Makes a backup that is due, and returns the volume's name.
