@@ -47,6 +47,8 @@ const MIN_STEP: Duration = Duration::from_millis(1);
 const MAX_STEP: Duration = Duration::from_millis(500);
 /// In simulated time.
 const WAIT_TIMEOUT: Duration = Duration::from_secs(400);
+/// Simulated time barely passes in a livelock, so the timeout would not end it.
+const MAX_WRITES: usize = 150;
 
 pub struct Swarm<'a> {
     runtime: &'a Runtime,
@@ -207,6 +209,7 @@ impl Swarm<'_> {
     fn count_write(&mut self) -> Option<Outcome> {
         let count = self.writes.as_mut()?;
         *count += 1;
+        assert!(*count <= MAX_WRITES, "the leaders never stop writing");
         let (period, outcome) = self.elections?;
         let is_due = match (period, outcome) {
             // Some writes have to succeed, and their clients have to know it.
