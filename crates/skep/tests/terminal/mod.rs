@@ -4,7 +4,7 @@
 
 mod progress;
 
-use std::io::Write as _;
+use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::path::PathBuf;
 use std::process::Stdio;
 
@@ -58,24 +58,47 @@ impl Stage {
         columns: u16,
         typed: &str,
     ) -> (Vec<String>, Option<i32>) {
-        let mut command = self.manager().inside("script");
-        command
-            .args([
-                "-qec",
-                &format!("stty cols {columns} rows 40; exec {program} {line}"),
-            ])
-            .arg("/dev/null")
-            .env("DOCKER_HOST", self.manager().docker_host())
-            .env("DOCKER_CONFIG", self.cluster.dir().join("config"))
-            .stdin(Stdio::piped())
-            .stdout(Stdio::piped());
-        let mut child = command.spawn().unwrap();
+        let mut child = self.spawn(program, line, &format!("cols {columns}"));
         let mut input = child.stdin.take().unwrap();
         input.write_all(typed.as_bytes()).unwrap();
         let output = child.wait_with_output().unwrap();
         drop(input);
         let text = String::from_utf8_lossy(&output.stdout).into_owned();
         (rendered(&text), output.status.code())
+    }
+
+    /// The screen of a program that gets Ctrl-C as soon as it has printed `text`.
+    fn interrupted_screen(&self, program: &str, line: &str, text: &str) -> Vec<String> {
+        let mut child = self.spawn(program, line, "cols 120 -echo noflsh");
+        let mut output = BufReader::new(child.stdout.take().unwrap());
+        let mut printed = Vec::new();
+        while !String::from_utf8_lossy(&printed).contains(text) {
+            assert_ne!(
+                output.read_until(b'\r', &mut printed).unwrap(),
+                0,
+                "it has ended"
+            );
+        }
+        child.stdin.as_mut().unwrap().write_all(b"\x03").unwrap();
+        output.read_to_end(&mut printed).unwrap();
+        child.wait().unwrap();
+        rendered(&String::from_utf8_lossy(&printed))
+    }
+
+    /// Starts a program on a terminal with these settings of `stty`.
+    fn spawn(&self, program: &str, line: &str, settings: &str) -> std::process::Child {
+        let mut command = self.manager().inside("script");
+        command
+            .args([
+                "-qec",
+                &format!("stty {settings} rows 40; exec {program} {line}"),
+            ])
+            .arg("/dev/null")
+            .env("DOCKER_HOST", self.manager().docker_host())
+            .env("DOCKER_CONFIG", self.cluster.dir().join("config"))
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped());
+        command.spawn().unwrap()
     }
 
     /// The same line by both, with a name of its own for each in the place of NAME.

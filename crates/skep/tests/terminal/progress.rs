@@ -155,8 +155,8 @@ pub fn updates(stage: &Stage) {
 pub fn interrupted(stage: &Stage) {
     let line = "service create --no-resolve-image --name NAME --constraint node.role==none web:1";
     let screen = |program: &str, name: &str| {
-        let program = format!("timeout --foreground -s INT 1 {program}");
-        let shown = stage.screen(&program, &line.replace("NAME", name), 120, "");
+        let shown =
+            stage.interrupted_screen(program, &line.replace("NAME", name), "no suitable node");
         let shown = shown.iter().map(|line| without_ids(line));
         shown.collect::<Vec<_>>()
     };
