@@ -2,7 +2,8 @@
 
 use super::Site;
 
-const FILE: &str = "services: {a: {image: 'IMAGE', env_file: a.env, deploy: {replicas: 0}}}\n";
+const FILE: &str =
+    "services: {a: {image: 'IMAGE', env_file: a.env, volumes: ['/a:/a'], deploy: {replicas: 0}}}\n";
 
 #[test]
 fn a_running_stack_keeps_its_values_whichever_command_deploys_it() {
@@ -33,6 +34,11 @@ fn a_running_stack_keeps_its_values_whichever_command_deploys_it() {
             "{error}"
         );
     }
+    assert!(
+        by_link("compose.yml")
+            .refused()
+            .contains("create_host_path of mount /a")
+    );
     assert_eq!(variables(), "[PW=pa$word9]");
 
     site.skep("stack deploy -d --dialect compose -c FILES/s.yml s")
@@ -42,4 +48,19 @@ fn a_running_stack_keeps_its_values_whichever_command_deploys_it() {
         by_link(file).ok();
         assert_eq!(variables(), "[PW=pa]", "{file}");
     }
+    site.write("version.yml", &format!("version: '3.8'\n{FILE}"));
+    assert!(
+        site.skep("stack deploy -d -c FILES/version.yml s")
+            .refused()
+            .contains("variable PW")
+    );
+    site.write("a.env", "PW='second'\n");
+    by_link("s.yml").ok();
+    assert_eq!(variables(), "[PW=second]");
+    // Without the mount, nothing shows how the next value is meant.
+    site.write("s.yml", &FILE.replace("'/a:/a'", ""));
+    site.write("a.env", "PW='third'\n");
+    assert!(by_link("s.yml").refused().contains("variable PW"));
+    site.skep("stack deploy -d -c FILES/s.yml s").ok();
+    assert_eq!(variables(), "[PW=third]");
 }

@@ -2,9 +2,9 @@
 //!
 //! Docker's CLI and earlier releases record no dialect. So it is recognised by the settings in which the two differ.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::of_stack;
 use super::remove::list;
@@ -54,8 +54,8 @@ pub(super) async fn keep(
             Ok(Some((loaded, other_stack)))
         }
         Decision::Refuse(changed) => Err(CliError::new(format!(
-            "stack {name} seems to have been deployed with another dialect, and this one would change: {}\n\
-             Docker's format ignores .env and takes env_file literally; the Compose Specification does not. \
+            "stack {name} may have been deployed with another dialect, and this one would change: {}\n\
+             Docker's format ignores .env, takes env_file literally and creates no host paths, unlike the Compose Specification. \
              Choose with --dialect docker or --dialect compose, and add --dry-run to see the result.",
             changed.join(", ")
         ))),
@@ -63,33 +63,30 @@ pub(super) async fn keep(
 }
 
 fn decide(dialect: Dialect, chosen: &Settings, other: &Settings, running: &Settings) -> Decision {
-    let names = chosen.keys().chain(other.keys());
-    let differing: BTreeSet<_> = names
-        .filter(|it| chosen.get(*it) != other.get(*it))
-        .collect();
-    let running_as = |reading: &Settings| -> Vec<String> {
-        let names = differing
-            .iter()
-            .copied()
-            .filter(|it| running.contains_key(*it));
-        names
-            .filter(|it| running.get(*it) == reading.get(*it))
-            .cloned()
-            .collect()
-    };
-    let changed = running_as(other);
-    let is_compose = dialect == Dialect::Compose;
-    if changed.is_empty() || is_compose && !running_as(chosen).is_empty() {
-        return Decision::Chosen;
-    }
-    // A Compose stack with a new `.env` file looks like one of Docker's, and that file must not be ignored.
-    match is_compose
-        || differing
-            .iter()
-            .any(|it| running.get(*it) == chosen.get(*it))
+    // The running settings on which the dialects disagree, by the reading that they match.
+    let (mut as_chosen, mut as_other, mut edited) = (Vec::new(), Vec::new(), Vec::new());
+    for (name, value) in running
+        .iter()
+        .filter(|it| chosen.get(it.0) != other.get(it.0))
     {
-        true => Decision::Refuse(changed),
-        false => Decision::Other,
+        match Some(value) {
+            value if value == chosen.get(name) => as_chosen.push(name.clone()),
+            value if value == other.get(name) => as_other.push(name.clone()),
+            _ => edited.push(name.clone()),
+        }
+    }
+    // Under the name `docker`, earlier releases chose the other dialect, so the same command may have deployed either.
+    let is_named_docker = dialect == Dialect::Docker { exact: true };
+    let other_adds = other
+        .keys()
+        .any(|it| !chosen.contains_key(it) && !running.contains_key(it));
+    match (!as_chosen.is_empty(), !as_other.is_empty()) {
+        (false, false) if is_named_docker && !edited.is_empty() => Decision::Refuse(edited),
+        (_, false) => Decision::Chosen,
+        (true, true) if !is_named_docker => Decision::Chosen,
+        (false, true) if is_named_docker && !other_adds => Decision::Other,
+        // A Compose stack whose `.env` newly overrides a default looks like one of Docker's, so the user has to choose.
+        (_, true) => Decision::Refuse(as_other),
     }
 }
 
@@ -120,9 +117,11 @@ fn settings<'a>(specs: impl IntoIterator<Item = &'a Value>) -> Settings {
         }
         for mount in container["Mounts"].as_array().into_iter().flatten() {
             let creates = mount["BindOptions"]["CreateMountpoint"] == true;
+            let target = text(mount, "/Target");
+            add(&format!("source of mount {target}"), &mount["Source"]);
             add(
-                &format!("mount {}", text(mount, "/Target")),
-                &json!([text(mount, "/Source"), creates]),
+                &format!("create_host_path of mount {target}"),
+                &creates.into(),
             );
         }
     }
@@ -131,6 +130,8 @@ fn settings<'a>(specs: impl IntoIterator<Item = &'a Value>) -> Settings {
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::Decision::{Chosen, Other, Refuse};
     use super::*;
 
@@ -144,7 +145,9 @@ mod tests {
         let refuse = || Refuse(vec!["variable A of s".to_owned()]);
         for (running, by_docker, by_skep) in [
             ("", Chosen, Chosen),
-            ("A=old B=old C=", Chosen, Chosen),
+            ("C=", Chosen, Chosen),
+            ("A=old", refuse(), Chosen),
+            ("A=c", refuse(), Chosen),
             ("A=d B=old", Chosen, refuse()),
             ("A=c B=old C=c", Other, Chosen),
             ("A=c B=d", refuse(), Chosen),

@@ -80,22 +80,21 @@ impl<'a> Project<'a> {
         Ok((loaded, converted))
     }
 
-    /// How another command would have loaded the files: Docker's CLI, or else `skep stack deploy`. `None` if flags
-    /// select the dialect.
+    /// The files in the dialect that an earlier deployment may have had. `None` if flags select the dialect.
     pub(crate) fn load_other(&self, chosen: Dialect) -> Option<StackFile> {
         match chosen {
             _ if self.has_dialect_flags() => None,
             DOCKER => self.load_as(dialect_of(&self.sources), self.options).ok(),
-            Dialect::Docker { exact: false } => None,
+            Dialect::Docker { exact: false } => self.load_as(Dialect::Compose, self.options).ok(),
             Dialect::Compose => {
                 let docker = self.load_as(DOCKER, self.options).ok();
-                docker.or_else(|| self.load_with_docker_s_variables())
+                docker.or_else(|| self.load_with_docker_s_values())
             }
         }
     }
 
-    /// For a file with keys that Docker rejects: without `.env`, and with `env_file` taken literally.
-    fn load_with_docker_s_variables(&self) -> Option<StackFile> {
+    /// For a file with keys that Docker rejects: without `.env`, with `env_file` taken literally, and creating no host paths.
+    fn load_with_docker_s_values(&self) -> Option<StackFile> {
         let options = LoadOptions {
             ignores_dotenv: true,
             ..self.options.clone()
@@ -110,6 +109,14 @@ impl<'a> Project<'a> {
             let files = service.get_mut("env_file").and_then(Value::as_array_mut);
             for file in files.into_iter().flatten().filter_map(Value::as_object_mut) {
                 file.insert("format".to_owned(), "raw".into());
+            }
+            let mounts = service.get_mut("volumes").and_then(Value::as_array_mut);
+            for creates in mounts
+                .into_iter()
+                .flatten()
+                .filter_map(|it| it.pointer_mut("/bind/create_host_path"))
+            {
+                *creates = false.into();
             }
         }
         Some(loaded)
