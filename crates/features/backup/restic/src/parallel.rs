@@ -9,6 +9,12 @@ use crate::error::Result;
 /// Threads that read, pack and send at a time: while some wait, the others keep the processors busy.
 pub(crate) const THREADS: usize = 6;
 
+/// Lets other processes go before the calling thread. A job's main thread keeps its priority: on a busy host it would
+/// take ten times as long to open the repository, while a hook may have locked a database.
+pub(crate) fn lower_priority() {
+    let _ = rustix::process::nice(10);
+}
+
 /// Runs `work` on each item, and returns the results in any order. Stops at the first error.
 pub(crate) fn map<T: Send, R: Send>(
     items: Vec<T>,
@@ -18,6 +24,7 @@ pub(crate) fn map<T: Send, R: Send>(
     let items = Mutex::new(items.into_iter());
     let (done, failed) = (Mutex::new(Vec::new()), AtomicBool::new(false));
     let run = || -> Result<()> {
+        lower_priority();
         while !failed.load(Ordering::Relaxed) {
             let Some(item) = items.lock().next() else {
                 break;

@@ -18,8 +18,6 @@ const END_TIMEOUT: Duration = Duration::from_secs(5);
 /// Does the job on the standard input.
 #[must_use]
 pub fn main() -> ExitCode {
-    // Other processes on this host take priority.
-    let _ = rustix::process::nice(10);
     let mut line = String::new();
     let read = io::stdin().lock().read_line(&mut line);
     let job = read.map(|_| serde_json::from_str::<Job>(&line));

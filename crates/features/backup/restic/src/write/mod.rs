@@ -146,7 +146,10 @@ impl Storing<'_> {
         let queue = Mutex::new(queue);
         std::thread::scope(|scope| {
             for _ in 0..THREADS {
-                scope.spawn(|| self.store_files(&queue));
+                scope.spawn(|| {
+                    crate::parallel::lower_priority();
+                    self.store_files(&queue);
+                });
             }
             let walk = Walk::new(self.packer, reader, self.ids, self.progress, jobs);
             // Dropping it stops the threads.
