@@ -19,7 +19,7 @@
 //! - [`problems`]: what is wrong with a swarm.
 //! - [`TaskRow`]: a task in a few words.
 //! - [`volume_notes`]: what managers write down beside a cluster volume.
-//! - [`extras`], [`autoscale`], [`jobs`], [`secret_variables`], [`Strategy`]: what services have beyond that API, by labels.
+//! - [`extras`], [`autoscale`], [`jobs`], [`local_data`], [`secret_variables`], [`Strategy`]: what services have beyond that API, by labels.
 
 pub mod api;
 pub mod autoscale;
@@ -36,6 +36,7 @@ pub mod ids;
 pub mod jobs;
 pub mod kernel;
 pub mod labels;
+pub mod local_data;
 pub mod platform;
 pub mod problems;
 pub mod records;

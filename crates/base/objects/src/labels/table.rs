@@ -53,8 +53,10 @@ table! {
             "`spread`, `binpack` or `random`. The swarm's is the default for all services";
         REBALANCE_LABEL = "skep.rebalance", [Service, Swarm], rebalance, "", "",
             "`auto` rebalances replicated services whenever a node joins, returns or changes";
-        LOST_AFTER_LABEL = "skep.lost-after", [Service, Swarm], duration, "lost-after", "",
-            "How long a node that is down keeps its tasks, such as `10m`. The swarm's, which the flag sets, is the default for all services";
+        LOST_AFTER_LABEL = "skep.lost-after", [Service, Swarm], duration_or_never, "lost-after", "",
+            "How long a node that is down keeps its tasks, such as `10m` or `never`. The swarm's, which the flag sets, is the default for all services";
+        DATA_LABEL = "skep.data", [Service], data_sources, "", "",
+            "Volumes and host paths that exist on one node only, with commas or as a JSON array. All tasks run on that node";
     }
     "Autoscaling", "services.md" {
         AUTOSCALE_MIN_LABEL = "skep.autoscale.min", [Service], count, "", "",
@@ -192,7 +194,9 @@ table! {
         DASHBOARD_STOPPED_LABEL = "skep.dashboard.stopped", [Service], any, "", "",
             "What the dashboard restores when a stopped stack is started";
         SET_ASIDE_LABEL = "skep.set-aside", [Volume], any, "", "",
-            "The volume has former content of the replicated volume with this id";
+            "The volume has former content of the replicated volume, or was replaced by the move, with this id";
+        INCOMING_LABEL = "skep.incoming", [Volume], any, "", "",
+            "The volume is an incomplete copy for the move with this id, and is removed if that fails";
         ADOPT_DRAINED_LABEL = "skep.adopt.drained", [Node], any, "", "",
             "`skep adopt` has drained the node, and will activate it again";
         ONE_OFF_LABEL = "skep.one-off", [Service], any, "", "", "The job is a one-off task or a pre-deploy hook of the service with this id";
@@ -201,6 +205,7 @@ table! {
         UPGRADE_PROGRESS_LABEL = "skep.upgrade.progress", [Config], any, "", "", "How far `swarm upgrade` is";
         UPGRADE_FAILURE_LABEL = "skep.upgrade.failure", [Node], any, "", "", "Why its upgrade over SSH has failed, for the doctor";
         OPERATIONS_LABEL = "skep.operations", [Engine], any, "", "", "`true` if the node supports secret variables, one-off tasks, hooks and schedules";
+        LOCAL_DATA_LABEL = "skep.local-data", [Engine], any, "", "", "`true` if the node reports its local volumes, and can move them";
         OBSTACLE_LABEL = "skep.copies.obstacle", [Engine], any, "", "",
             "Why the node cannot store replicated volumes";
         DATA_PATH_LABEL = "skep.data-path-addr", [Engine], any, "", "",
