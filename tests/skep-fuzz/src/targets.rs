@@ -108,6 +108,7 @@ pub const TARGETS: &[Target] = &[
         skep_blocks::fuzz::pieces,
         skep_blocks::fuzz::seeds,
     ),
+    target("tree_stream", tree_stream, skep_tree_sync::fuzz::seeds),
     target("sites", skep_routes::fuzz::sites, skep_routes::fuzz::seeds),
     target(
         "proxy_credentials",
@@ -267,6 +268,10 @@ fn file_packets(mut bytes: &[u8]) {
     }
     let beside = std::fs::read_dir(dir.path()).map_or(0, Iterator::count);
     assert_eq!(beside, 1, "something was written beside the root");
+}
+
+fn tree_stream(bytes: &[u8]) {
+    skep_tree_sync::fuzz::stream(scratch().path(), bytes);
 }
 
 fn dockerignore(bytes: &[u8]) {

@@ -76,6 +76,7 @@ targets! {
     gossip_stream
     front
     copy_stream
+    tree_stream
     sites
     proxy_credentials
     backup
