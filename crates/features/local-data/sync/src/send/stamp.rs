@@ -103,3 +103,22 @@ impl Stamps {
         Ok((stat, stamp))
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_file_that_just_changed_gets_no_stamp() {
+        let file = tempfile::tempfile().unwrap();
+        let (_, stamp) = Stamps::new(Duration::from_secs(3600)).issue(&file).unwrap();
+        assert!(stamp.is_none());
+    }
+
+    #[test]
+    fn a_file_on_tmpfs_gets_no_stamp() {
+        let file = tempfile::tempfile_in("/dev/shm").unwrap();
+        let (_, stamp) = Stamps::new(Duration::ZERO).issue(&file).unwrap();
+        assert!(stamp.is_none());
+    }
+}
