@@ -89,6 +89,7 @@ fn a_copy_that_fails_leaves_the_task_running(manager: &Host, worker: &Host) {
     let update = "service inspect -f {{json~.UpdateStatus}} s_db";
     let status = await_text(manager, update, "paused");
     assert!(status.contains("No space left on device"), "{status}");
+    assert!(status.contains("raise its option `size`"), "{status}");
     deploy(manager, "{}").ok();
     std::fs::remove_file(file).unwrap();
     let staged = worker.data_root().join("volumes/s_data/_converting");

@@ -104,7 +104,20 @@ impl Staging {
     /// The files do not fit, a disk fails, or `stop` is cancelled.
     pub fn copy(&mut self, source: &Path, stop: &CancellationToken) -> Result<()> {
         let copied = self.mirror.pass((source, &self.data()), true, stop);
-        copied.map_err(EngineError::io("copy the files of", source))
+        copied.map_err(|error| self.copy_failed(source, error))
+    }
+
+    fn copy_failed(&self, source: &Path, mut error: io::Error) -> EngineError {
+        if error.kind() == io::ErrorKind::StorageFull
+            && let Ok(image) = self.dir.join("image").metadata()
+        {
+            let (name, mebibytes) = (&self.volume.name, image.len() >> 20);
+            let text = format!(
+                "{error}: volume {name} is limited to {mebibytes} MiB: raise its option `size`"
+            );
+            error = io::Error::new(error.kind(), text);
+        }
+        EngineError::io("copy the files of", source)(error)
     }
 
     /// Copies the last changes of the volume `source`, and swaps the content. Returns false while the source is in
@@ -132,7 +145,7 @@ impl Staging {
             let (from, to) = (volumes.data_dir(source), staging.data());
             let copied = staging.mirror.pass((&from, &to), false, stop);
             let unmounted = swap::unmount(&volumes.dir(source));
-            copied.map_err(EngineError::io("copy the files of", &from))?;
+            copied.map_err(|error| staging.copy_failed(&from, error))?;
             unmounted.and_then(|()| swap::unmount(&staging.dir))
         })
     }
