@@ -40,8 +40,8 @@ impl Volumes {
         Ok((options.and_then(of), entry.mounted.clone()))
     }
 
-    /// Makes a volume's content available in the directory that is returned, until `user` releases it. Blocks.
-    pub(crate) fn mount(&self, name: &str, user: &str) -> Result<PathBuf> {
+    /// [`Volumes::mount`] without the check for an unfinished restore. Blocks.
+    pub(super) fn mount_storage(&self, name: &str, user: &str) -> Result<PathBuf> {
         if let Some(mounts) = self.plugin_mounts(name)? {
             return self.mount_by_plugin(&mounts, name, user);
         }

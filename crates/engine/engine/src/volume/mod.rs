@@ -9,6 +9,7 @@
 //!                 (see `replicated`)
 //!   _filling/     what is copied out of an image; `_filled/` when that is whole (see `fill`)
 //!   _converting/  content that is to replace the present one (see `staging`, `swap`)
+//!   _restore/     files from a backup, and the journal of their swap (see `restore`)
 //! .removed-*/     what a removal has still to delete
 //! ```
 //!
@@ -27,6 +28,7 @@ mod plugin_view;
 mod record;
 mod remove;
 mod replicated;
+mod restore;
 mod set_aside;
 mod staging;
 mod swap;
@@ -51,6 +53,7 @@ use crate::events::Events;
 pub(crate) use measure::bytes_below;
 pub(crate) use record::VolumeRecord;
 pub use replicated::{Gate, ReplicatedVolume, SET_ASIDE_LABEL};
+pub use restore::{RESTORE_DIRECTORIES, Restore};
 pub use skep_lease::DRIVER;
 pub use staging::Staging;
 
@@ -80,6 +83,7 @@ struct Entry {
     users: BTreeSet<String>,
     /// Held while it is filled from an image.
     filling: Arc<Mutex<()>>,
+    restoring: restore::RestoreLock,
     mounted: device::VolumeUsers,
     /// Nothing for a volume of the local driver.
     by_plugin: Option<Arc<PluginMounts>>,
@@ -92,6 +96,7 @@ impl Entry {
             by_plugin: None,
             users: BTreeSet::new(),
             filling: Arc::default(),
+            restoring: Arc::default(),
             mounted: device::VolumeUsers::default(),
         }
     }
@@ -122,6 +127,7 @@ impl Volumes {
             match VolumeRecord::load(&dir) {
                 Ok(record) if record.is_image() => {
                     image::settle(&dir);
+                    restore::settle(&record, &dir);
                     known.insert(record.name.clone(), Entry::of(record));
                 }
                 Ok(record) if !record.driver.is_empty() => {
@@ -133,6 +139,7 @@ impl Volumes {
                 Ok(record) => {
                     // A removal that was cut short: the volume is there, and empty.
                     let _ = std::fs::create_dir_all(dir.join("_data"));
+                    restore::settle(&record, &dir);
                     if let Err(error) = fill::settle(&dir) {
                         tracing::error!(volume.name = %record.name, %error, "populating a volume from its image did not complete");
                     }

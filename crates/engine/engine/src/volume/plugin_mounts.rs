@@ -26,7 +26,7 @@ const UNMOUNT_TIMEOUT: Duration = Duration::from_secs(5);
 pub(super) struct PluginMounts {
     pub driver: String,
     /// Containers that run with the volume, or are about to.
-    users: Mutex<BTreeSet<String>>,
+    pub users: Mutex<BTreeSet<String>>,
     /// The paths that the plugin gave, by container. Locked while the plugin mounts or unmounts.
     paths: tokio::sync::Mutex<BTreeMap<String, PathBuf>>,
     file: PathBuf,

@@ -27,7 +27,7 @@ pub type Gate = std::result::Result<(), String>;
 pub(super) struct Replication {
     /// By the swarm's id, for the volumes that the agent keeps.
     gates: watch::Sender<BTreeMap<String, Gate>>,
-    status: Mutex<BTreeMap<String, Value>>,
+    status: watch::Sender<BTreeMap<String, Value>>,
     /// The names of all of the swarm's replicated volumes.
     names: Mutex<BTreeSet<String>>,
     user_left: watch::Sender<()>,
@@ -70,6 +70,12 @@ impl Volumes {
     #[must_use]
     pub fn gates(&self) -> watch::Receiver<BTreeMap<String, Gate>> {
         self.0.replication.gates.subscribe()
+    }
+
+    /// The `Status` of all replicated volumes on this node, by the swarm's ids.
+    #[must_use]
+    pub fn replication_statuses(&self) -> watch::Receiver<BTreeMap<String, Value>> {
+        self.0.replication.status.subscribe()
     }
 
     /// Changes whenever a container or backup releases a replicated volume.
@@ -146,7 +152,7 @@ impl Volumes {
     }
 
     pub(super) fn replication_status(&self, id: &str) -> Option<Value> {
-        self.0.replication.status.lock().get(id).cloned()
+        self.0.replication.status.borrow().get(id).cloned()
     }
 
     pub(super) fn pass_gate(&self, name: &str, id: &str) -> Result<()> {
@@ -320,8 +326,8 @@ impl ReplicatedVolume {
 
     /// What `docker volume inspect` shows on this node.
     pub fn set_status(&self, status: Value) {
-        let mut all = self.volumes.0.replication.status.lock();
-        all.insert(self.id.clone(), status);
+        let all = &self.volumes.0.replication.status;
+        all.send_modify(|all| drop(all.insert(self.id.clone(), status)));
     }
 
     /// The users that have the volume mounted now.
@@ -336,7 +342,9 @@ impl ReplicatedVolume {
         replication
             .gates
             .send_modify(|gates| drop(gates.remove(&self.id)));
-        replication.status.lock().remove(&self.id);
+        replication
+            .status
+            .send_modify(|all| drop(all.remove(&self.id)));
         self.volumes.forget_leftover(&self.name);
     }
 }

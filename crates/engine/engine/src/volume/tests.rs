@@ -4,7 +4,7 @@ use skep_plugin::PluginsConfig;
 use super::*;
 use crate::filters::Filters;
 
-fn open(dir: &Path) -> Volumes {
+pub(super) fn open(dir: &Path) -> Volumes {
     let nowhere = PluginsConfig {
         directories: Vec::new(),
         ..PluginsConfig::default()
@@ -12,7 +12,7 @@ fn open(dir: &Path) -> Volumes {
     Volumes::open(dir.to_owned(), Events::new(), Plugins::new(nowhere)).unwrap()
 }
 
-fn named(name: &str) -> VolumeCreate {
+pub(super) fn named(name: &str) -> VolumeCreate {
     VolumeCreate {
         name: name.to_owned(),
         ..VolumeCreate::default()
