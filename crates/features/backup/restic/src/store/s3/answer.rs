@@ -84,6 +84,8 @@ pub(super) struct Refusal {
     text: String,
     /// A server error; a retry may succeed.
     pub may_pass: bool,
+    /// The server wants the bucket in the host name.
+    pub needs_virtual_host: bool,
 }
 
 impl Refusal {
@@ -109,6 +111,13 @@ impl Refusal {
                 false => io::ErrorKind::Other,
             },
             text,
+            // Huawei OBS, Alibaba OSS and Tencent COS.
+            needs_virtual_host: matches!(
+                code.as_str(),
+                "VirtualHostDomainRequired"
+                    | "SecondLevelDomainForbidden"
+                    | "PathStyleDomainForbidden"
+            ),
             may_pass: is_transient
                 || status.is_server_error() && status != StatusCode::NOT_IMPLEMENTED
                 || matches!(
@@ -123,6 +132,7 @@ impl Refusal {
             kind: io::ErrorKind::ConnectionRefused,
             text: why,
             may_pass: true,
+            needs_virtual_host: false,
         }
     }
 }

@@ -1,6 +1,8 @@
 //! Stores a repository in a bucket of S3 or of an S3-compatible server.
 
 mod answer;
+mod endpoint;
+mod retry;
 mod sign;
 
 use std::collections::HashSet;
@@ -8,7 +10,8 @@ use std::fmt;
 use std::io;
 use std::ops::Range;
 use std::sync::Arc;
-use std::time::Duration;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -16,10 +19,11 @@ use http::{Method, StatusCode};
 use md5::{Digest as _, Md5};
 use parking_lot::Mutex;
 use reqwest::{Client, Url};
-use rusty_s3::UrlStyle;
 use skep_backoff::Backoff;
 
 use self::answer::{Listing, Refusal, bad_listing};
+use self::endpoint::{endpoint_in, locate};
+use self::retry::{Activity, Contact, SHORT_RETRY_TIMEOUT, STALL_TIMEOUT};
 use self::sign::Keys;
 use super::{FileKind, Store};
 use crate::destination::{Bucket, Credentials};
@@ -28,8 +32,6 @@ use crate::error::{BackupError, Result};
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(15);
 /// Long enough to transfer a pack over a slow connection.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(15 * 60);
-/// The number of retries for transient errors, which take a minute or two.
-const TRIES: u32 = 8;
 const MAX_PAUSE: Duration = Duration::from_secs(30);
 
 pub(crate) struct S3 {
@@ -41,6 +43,11 @@ pub(crate) struct S3 {
     keys: Keys,
     /// Replaced when the server says that the bucket is in another region.
     bucket: Mutex<rusty_s3::Bucket>,
+    /// Set when the server has refused a path-style request.
+    is_virtual_host: AtomicBool,
+    contact: Mutex<Contact>,
+    stall_timeout: Duration,
+    max_pause: Duration,
 }
 
 impl fmt::Debug for S3 {
@@ -73,13 +80,13 @@ impl S3 {
         let server = bucket.endpoint.as_deref();
         let server = server.or_else(|| given(&["AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL"]));
         let server = match server {
-            Some(server) => server.trim_end_matches('/').to_owned(),
+            Some(server) => server.to_owned(),
             None => format!("https://s3.{region}.amazonaws.com"),
         };
         let refuse =
             |why: &dyn ToString| BackupError::Destination(destination.to_owned(), why.to_string());
-        let endpoint = Url::parse(&format!("{server}/")).map_err(|error| refuse(&error))?;
-        let located = locate(&endpoint, &bucket.name, region).map_err(|why| refuse(&why))?;
+        let endpoint = endpoint::parse(&server, &bucket.name).map_err(|error| refuse(&error))?;
+        let located = locate(&endpoint, &bucket.name, region, false).map_err(|why| refuse(&why))?;
         let runtime = tokio::runtime::Builder::new_multi_thread()
             .worker_threads(1)
             .enable_all()
@@ -94,30 +101,77 @@ impl S3 {
             },
             keys: Keys::of(credentials)?,
             bucket: Mutex::new(located),
+            is_virtual_host: AtomicBool::new(false),
+            contact: Mutex::new(Contact::None),
+            stall_timeout: STALL_TIMEOUT,
+            max_pause: MAX_PAUSE,
         })
     }
 
     /// Sends a request, and retries until the response is final.
     fn send(&self, request: &Request<'_>) -> io::Result<Vec<u8>> {
-        let mut backoff = Backoff::doubling(Duration::from_millis(200), MAX_PAUSE);
+        let mut backoff = Backoff::doubling(Duration::from_millis(200), self.max_pause);
+        let mut first_failure = None;
         loop {
-            let answer = self.runtime.block_on(self.send_once(request));
-            let failed = match answer {
-                Ok((status, content)) if status.is_success() => return Ok(content),
-                Ok((status, content)) => Refusal::read(status, &content),
-                Err(why) => Refusal::unreachable(why),
+            // A slow connection may need longer to empty its buffers, which looks like a stall.
+            let stall_timeout = self.stall_timeout * (backoff.attempts() + 1).min(5);
+            let failed = match self.attempt(request, stall_timeout) {
+                Err(failed) if failed.may_pass => failed,
+                done => return Ok(done?),
             };
-            if !failed.may_pass || backoff.attempts() + 1 >= TRIES {
+            let failing_for = first_failure.get_or_insert_with(Instant::now).elapsed();
+            // Some servers always fail a conditional write, and the caller then writes without the condition.
+            if request.is_create && failing_for > SHORT_RETRY_TIMEOUT {
+                return Err(failed.into());
+            }
+            if failing_for > self.contact.lock().retry_timeout() {
+                self.advance(Contact::GivenUp);
                 return Err(failed.into());
             }
             std::thread::sleep(backoff.next_delay());
         }
     }
 
+    fn advance(&self, to: Contact) {
+        let mut contact = self.contact.lock();
+        *contact = to.max(*contact);
+    }
+
+    fn attempt(
+        &self,
+        request: &Request<'_>,
+        stall_timeout: Duration,
+    ) -> std::result::Result<Vec<u8>, Refusal> {
+        let was_path_style = !self.is_virtual_host.load(Ordering::Relaxed);
+        let activity = Activity::default();
+        let answer = activity.watch(stall_timeout, self.send_once(request, &activity));
+        let (status, content) = self
+            .runtime
+            .block_on(answer)
+            .map_err(Refusal::unreachable)?;
+        if status.is_success() {
+            self.advance(Contact::Answered);
+            return Ok(content);
+        }
+        let mut refusal = Refusal::read(status, &content);
+        if refusal.needs_virtual_host && was_path_style {
+            let mut bucket = self.bucket.lock();
+            if let Ok(moved) = locate(&self.endpoint, bucket.name(), bucket.region(), true) {
+                *bucket = moved;
+                self.is_virtual_host.store(true, Ordering::Relaxed);
+                refusal.may_pass = true;
+            }
+        } else {
+            self.advance(Contact::Answered);
+        }
+        Err(refusal)
+    }
+
     /// An error says why the request got no final response.
     async fn send_once(
         &self,
         request: &Request<'_>,
+        activity: &Activity,
     ) -> std::result::Result<(StatusCode, Vec<u8>), String> {
         let mut headers = Vec::new();
         // The signature does not cover the body, but it covers this digest, which the server checks.
@@ -145,10 +199,11 @@ impl S3 {
             builder = builder.header("range", format!("bytes={}-{last}", part.start));
         }
         if request.method == Method::PUT {
-            builder = builder.body(request.content.to_vec());
+            builder = builder.header("content-length", request.content.len());
+            builder = builder.body(activity.body(request.content));
         }
         let unreachable = |error: reqwest::Error| innermost(&error.without_url());
-        let answer = builder.send().await.map_err(unreachable)?;
+        let mut answer = builder.send().await.map_err(unreachable)?;
         let status = answer.status();
         let is_elsewhere = answer.headers().get("x-amz-bucket-region");
         if let Some(elsewhere) = is_elsewhere.and_then(|region| region.to_str().ok())
@@ -156,46 +211,21 @@ impl S3 {
             && elsewhere != bucket.region()
         {
             let endpoint = endpoint_in(&self.endpoint, elsewhere)?;
-            *self.bucket.lock() = locate(&endpoint, bucket.name(), elsewhere)?;
+            let is_virtual_host = self.is_virtual_host.load(Ordering::Relaxed);
+            *self.bucket.lock() = locate(&endpoint, bucket.name(), elsewhere, is_virtual_host)?;
             return Err(format!("the bucket is in the region {elsewhere}"));
         }
-        let content = answer.bytes().await.map_err(unreachable)?;
-        Ok((status, content.into()))
+        let mut content = Vec::new();
+        while let Some(chunk) = answer.chunk().await.map_err(unreachable)? {
+            activity.record();
+            content.extend_from_slice(&chunk);
+        }
+        Ok((status, content))
     }
 
     fn path(&self, kind: FileKind, name: &str) -> String {
         format!("{}{}", self.prefix, kind.path(name))
     }
-}
-
-/// Amazon has a host for each region, and answers path-style requests at another one with 301. Other servers stay.
-fn endpoint_in(endpoint: &Url, region: &str) -> std::result::Result<Url, String> {
-    let is_label = |text: &str| {
-        text.chars()
-            .all(|it| it.is_ascii_alphanumeric() || it == '-')
-    };
-    let labels: Vec<&str> = endpoint.host_str().unwrap_or_default().split('.').collect();
-    let service = match labels[..] {
-        ["s3", "dualstack", _, "amazonaws", "com"] => "s3.dualstack",
-        ["s3", "amazonaws", "com"] | ["s3", _, "amazonaws", "com"] => "s3",
-        _ => return Ok(endpoint.clone()),
-    };
-    let mut moved = endpoint.clone();
-    let host = format!("{service}.{region}.amazonaws.com");
-    match is_label(region) && moved.set_host(Some(&host)).is_ok() {
-        true => Ok(moved),
-        false => Err(format!("the server names an invalid region: {region:?}")),
-    }
-}
-
-fn locate(
-    endpoint: &Url,
-    name: &str,
-    region: &str,
-) -> std::result::Result<rusty_s3::Bucket, String> {
-    let (name, region) = (name.to_owned(), region.to_owned());
-    let bucket = rusty_s3::Bucket::new(endpoint.clone(), UrlStyle::Path, name, region);
-    bucket.map_err(|error| format!("invalid endpoint: {error}"))
 }
 
 /// Uses the system's trusted CAs, and the proxies from the environment.
@@ -216,6 +246,16 @@ fn client() -> std::result::Result<Client, String> {
         .redirect(reqwest::redirect::Policy::none())
         .build();
     client.map_err(|error| innermost(&error))
+}
+
+/// A server that finds the bucket's name twice in a URL takes the second for an object.
+fn explain_missing_listing(error: io::Error) -> io::Error {
+    if error.kind() != io::ErrorKind::NotFound {
+        return error;
+    }
+    io::Error::other(format!(
+        "{error}: check that the endpoint names only the server, without a bucket or path"
+    ))
 }
 
 /// The root cause, which is the most informative.
@@ -249,8 +289,8 @@ impl Store for S3 {
                 part: None,
                 content: &[],
                 is_create: false,
-            })?;
-            let page = Listing::read(&page)?;
+            });
+            let page = Listing::read(&page.map_err(explain_missing_listing)?)?;
             for (key, size) in page.files {
                 if !key.starts_with(&prefix) {
                     return Err(bad_listing("it has keys of another prefix"));
@@ -323,25 +363,4 @@ pub(super) fn read_listing(bytes: &[u8]) {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_amazon_s_host_changes_with_the_region() {
-        let host = |host: &str, region| {
-            let moved = endpoint_in(&format!("https://{host}/").parse().unwrap(), region);
-            moved.map(|url| url.host_str().unwrap().to_owned()).ok()
-        };
-        for amazon in ["s3.amazonaws.com", "s3.us-east-1.amazonaws.com"] {
-            assert_eq!(
-                host(amazon, "eu-west-1").unwrap(),
-                "s3.eu-west-1.amazonaws.com"
-            );
-            assert_eq!(host(amazon, "example.com/"), None);
-        }
-        assert_eq!(
-            host("s3.example.com", "eu-west-1").unwrap(),
-            "s3.example.com"
-        );
-    }
-}
+mod tests;
