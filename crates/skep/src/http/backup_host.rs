@@ -21,6 +21,7 @@ impl skep_backup::BackupHost for BackupHost {
             engine: config.engine.clone(),
             backup_to: config.backup_to.clone(),
             backup_credentials: config.backup_credentials.clone(),
+            keep_manual_hours: config.backup_keep_manual_hours,
         }
     }
 

@@ -124,7 +124,7 @@ pub async fn restore(call: Call, volume: &str) -> Result<Response> {
             volume: source.unwrap_or(volume).to_owned(),
             host: query.get("host").to_owned(),
             moment: query.get("moment").to_owned(),
-            replicas: None,
+            ..Choice::default()
         },
         part: query.get("path").into(),
         force: query.flag("force"),

@@ -85,6 +85,7 @@ impl Facts {
         next.authorization_plugins
             .clone_from(&config.authorization_plugins);
         next.features.clone_from(&config.features);
+        next.backup_keep_manual_hours = config.backup_keep_manual_hours;
         next.backup_to.clone_from(&config.backup_to);
         next.backup_credentials
             .clone_from(&config.backup_credentials);

@@ -35,7 +35,12 @@ impl Site {
         site
     }
 
+    /// Manual backups count like scheduled ones, so that tests of the retention need no schedule.
     fn start(&mut self, number: usize) {
+        self.start_with(number, &["--backup-keep-manual=0"]);
+    }
+
+    fn start_with(&mut self, number: usize, more: &[&str]) {
         let credentials = self.lab.dir().join("backup.env").display().to_string();
         let flags = [
             "--backup-to",
@@ -43,7 +48,9 @@ impl Site {
             "--backup-credentials",
             &credentials,
         ];
-        self.lab.hosts[number].start_with(&flags).unwrap();
+        self.lab.hosts[number]
+            .start_with(&[&flags[..], more].concat())
+            .unwrap();
     }
 
     fn host(&self, number: usize) -> &Host {

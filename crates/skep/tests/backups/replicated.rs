@@ -19,6 +19,7 @@ fn restore_and_retention_follow_a_replicated_volume_between_nodes() {
     let cluster = Cluster::standard()
         .daemon_flag(&format!("--backup-to={}", place.display()))
         .daemon_flag(&format!("--backup-credentials={}", credentials.display()))
+        .daemon_flag("--backup-keep-manual=0")
         .start(env!("CARGO_BIN_EXE_skep"))
         .unwrap();
     cluster.hosts.iter().for_each(busybox);
@@ -78,7 +79,12 @@ fn restore_and_retention_follow_a_replicated_volume_between_nodes() {
     await_task(first);
     let file = content(first, "data").join("file");
     fs::write(&file, "damaged").unwrap();
-    skep(first, "volume restore --force data").ok();
+    let restore = skep(first, "volume restore --force data");
+    let printed = format!("{}{}", restore.stderr.clone(), restore.ok());
+    assert!(
+        printed.contains("Waiting for the replicas") && !printed.contains("would undo"),
+        "{printed}"
+    );
     assert_eq!(fs::read_to_string(file).unwrap(), "four");
 
     // Snapshots of earlier releases lack the volume's id: those of all nodes with a replica count.

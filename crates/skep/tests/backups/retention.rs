@@ -164,3 +164,14 @@ fn the_retention_of_a_mount_outlives_its_container_but_not_its_volume() {
     restart(&mut site);
     await_keep(&site, "");
 }
+
+#[test]
+fn by_default_a_manual_backup_removes_no_recent_one() {
+    let mut site = Site::new(1);
+    site.lab.hosts[0].stop();
+    site.start_with(0, &[]);
+    let host = site.host(0);
+    create_with_keep(host, "data", "1");
+    let made = ["first", "good", "accident"].map(|it| back_up(host, "data", it));
+    assert_eq!(backups(host, "data", ""), made);
+}

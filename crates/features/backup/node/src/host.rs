@@ -13,6 +13,8 @@ pub struct BackupConfig {
     pub backup_to: Option<String>,
     /// The file with the default credentials.
     pub backup_credentials: Option<PathBuf>,
+    /// For how long manual backups are kept in addition to the retention.
+    pub keep_manual_hours: u32,
 }
 
 /// The last backup of one volume.

@@ -12,6 +12,7 @@ mod policy;
 mod policy_labels;
 mod process;
 mod records;
+mod replicated_restore;
 mod restore;
 mod retention;
 mod schedule;
@@ -192,7 +193,6 @@ impl Backups {
     pub fn new(engine: Engine, host: Arc<dyn BackupHost>, status: StatusHandle) -> Self {
         let data_root = host.config().engine.data_root;
         snapshot::remove_leftovers(&data_root);
-        restore::remove_leftovers(&data_root);
         swarm_state::remove_leftovers(&host.config().engine.exec_root);
         let records = Records::load(&data_root);
         Self(Arc::new(Inner {

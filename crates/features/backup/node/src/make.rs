@@ -173,6 +173,7 @@ impl Backups {
                 replicas: attempt.replicas.clone(),
                 created: Timestamp::parse(&record.volume_created),
                 is_known_repository: record.repository == made.repository,
+                manual_hours: self.0.host.config().keep_manual_hours,
             };
             record.repository.clone_from(&made.repository);
             if is_complete && Destination::is_same(&target.destination, &policy.destination) {
@@ -263,6 +264,7 @@ impl Backups {
                 repository: known.filter(|it| by == By::Schedule && !it.is_empty()),
                 snapshot: source.snapshot(),
                 image_size: image.map(|it| size(it).unwrap_or_default()),
+                is_manual: by == By::User,
             };
             let was_used = self.container_of(volume).await?.is_some();
             let tell = |files, bytes| report_progress(progress, "Backing up", volume, files, bytes);

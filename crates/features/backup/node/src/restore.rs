@@ -1,20 +1,18 @@
-//! Restores a volume from a backup. The data is first written beside the volume, so a failed restore changes nothing.
+//! Restores a volume from a backup. The worker stages the files, and the engine swaps them in atomically.
 
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use skep_engine::volume::DRIVER;
-use skep_engine::{Filters, ListOptions};
+use skep_engine::{EngineError, Filters, ListOptions};
 use skep_image::Progress;
 use skep_objects::ErrorKind;
 use skep_objects::api::volume::VolumeCreate;
-use skep_restic::{Backup, Choice, Outcome, Task, parents_beside, put_in_place};
+use skep_restic::{Backup, Choice, Outcome, Task};
 use tokio_util::sync::CancellationToken;
 
+use super::replicated_restore::await_replicas;
 use super::{BackupFailure, Backups, Result, Target, close, process, report_progress};
-
-/// Beside the content of a volume, or in it where that is on another file system.
-const BESIDE: &str = "_restoring";
-const INSIDE: &str = ".skep-restoring";
 
 #[derive(Debug, Clone, Default)]
 pub struct RestoreRequest {
@@ -79,7 +77,14 @@ impl Backups {
     }
 
     async fn choice(&self, request: &RestoreRequest) -> Result<Choice> {
+        let found = self
+            .0
+            .engine
+            .volumes()
+            .inspect(&request.choice.volume)
+            .await;
         Ok(Choice {
+            is_absent: found.is_err_and(|it| it.kind() == ErrorKind::NotFound),
             replicas: self.replicas(&request.choice.volume).await?,
             ..request.choice.clone()
         })
@@ -97,38 +102,25 @@ impl Backups {
             self.check_unused(volume).await?;
         }
         let shown = self.0.engine.volumes().inspect(volume).await?;
-        let content = self.open(volume).await?;
-        let has_own_folder = shown.driver == "local"
-            && shown.options.is_none_or(|options| options.is_empty())
-            && content.path().ends_with("_data");
-        let staged = match content.path().parent().filter(|_| has_own_folder) {
-            Some(parent) => parent.join(BESIDE),
-            None => content.path().join(INSIDE),
+        let (volumes, replicas) = (self.0.engine.volumes(), self.replicas(volume).await?);
+        let (own, name) = (volumes.clone(), volume.clone());
+        let restore = Arc::new(blocking(move || own.begin_restore(&name)).await?);
+        let done = async {
+            let (path, stop) = (restore.path(), cancelled.clone());
+            let (backup, local_id) = self.stage(request, target, &path, progress, stop).await?;
+            let (restore, part, force) = (restore.clone(), request.part.clone(), request.force);
+            blocking(move || restore.commit(&part, force)).await?;
+            self.continue_history(request, &shown.created_at, local_id);
+            Ok(backup)
         };
-        let done = self
-            .stage(request, target, &staged, progress, cancelled)
-            .await;
-        let placed = match done {
-            Ok((backup, local_id)) => {
-                let placed = match request.force {
-                    true => Ok(()),
-                    // Hours may have passed.
-                    false => self.check_unused(volume).await,
-                };
-                let (part, path) = (request.part.clone(), content.path().to_owned());
-                match placed {
-                    Ok(()) => move_into_volume(staged.clone(), path, part)
-                        .await
-                        .inspect(|()| self.continue_history(request, &shown.created_at, local_id))
-                        .map(|()| backup),
-                    Err(error) => Err(error),
-                }
-            }
-            Err(error) => Err(error),
-        };
-        let removed = remove(staged).await;
-        close(content).await;
-        placed.and_then(|backup| removed.map(|()| backup))
+        let done: Result<Backup> = done.await;
+        close(restore).await;
+        if let Some(replicas) = replicas.filter(|_| done.is_ok()) {
+            let replicated = await_replicas(volumes, &replicas.id, progress);
+            cancelled.run_until_cancelled(replicated).await;
+        }
+        let size = shown.options.as_ref().and_then(|it| it.get("size"));
+        done.map_err(|error| name_size(error, size))
     }
 
     /// A new volume that has all of the last backup of its name is the same volume, for later restores and retention.
@@ -153,8 +145,6 @@ impl Backups {
         progress: &Progress,
         cancelled: CancellationToken,
     ) -> Result<(Backup, Option<String>)> {
-        // What a killed daemon left.
-        remove(staged.to_owned()).await?;
         let task = Task::Restore {
             choice: self.choice(request).await?,
             part: request.part.clone(),
@@ -206,40 +196,45 @@ impl Backups {
     }
 }
 
-async fn move_into_volume(staged: PathBuf, volume: PathBuf, part: PathBuf) -> Result<()> {
-    let work = move || put_in_place(&staged, &volume, &part);
-    let placed = tokio::task::spawn_blocking(work).await;
-    placed
-        .map_err(|_| BackupFailure::Broken)?
-        .map_err(|error| BackupFailure::Job {
-            kind: error.kind(),
-            message: error.to_string(),
-        })
+async fn blocking<T: Send + 'static>(
+    work: impl FnOnce() -> std::result::Result<T, EngineError> + Send + 'static,
+) -> Result<T> {
+    let done = tokio::task::spawn_blocking(work).await;
+    Ok(done.map_err(|_| BackupFailure::Broken)??)
 }
 
-/// Removes what a killed daemon's restores have left beside local volumes. Blocks.
-pub(super) fn remove_leftovers(data_root: &Path) {
-    let volumes = std::fs::read_dir(data_root.join("volumes"));
-    for volume in volumes.into_iter().flatten().flatten() {
-        // The next restore of that volume tries again, and reports the error.
-        let _ = remove_now(&volume.path().join(BESIDE));
+/// Says what to change if a volume with a size limit is full.
+fn name_size(mut error: BackupFailure, size: Option<&String>) -> BackupFailure {
+    if let (BackupFailure::Job { message, .. }, Some(size)) = (&mut error, size)
+        && message.ends_with(&rustix::io::Errno::NOSPC.to_string())
+    {
+        *message = format!(
+            "{message}: the volume needs space for its files and the restored ones: raise its option `size`, which is {size}"
+        );
     }
+    error
 }
 
-fn remove_now(staged: &Path) -> std::io::Result<()> {
-    let remove = |path: &Path| match std::fs::symlink_metadata(path) {
-        Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(()),
-        Ok(meta) if meta.is_dir() => skep_image::tree::remove_all(path),
-        _ => std::fs::remove_file(path),
-    };
-    remove(staged).and_then(|()| remove(&parents_beside(staged)))
-}
+#[cfg(test)]
+mod tests {
+    use super::*;
 
-/// Removes what a restore has staged, if anything.
-async fn remove(path: PathBuf) -> Result<()> {
-    let removed = tokio::task::spawn_blocking(move || remove_now(&path)).await;
-    let what = "remove what is left of";
-    removed
-        .map_err(|_| BackupFailure::Broken)?
-        .map_err(|source| BackupFailure::Files { what, source })
+    #[test]
+    fn backups_leave_out_the_staging_directories_of_the_engine() {
+        assert_eq!(
+            skep_restic::RESERVED_NAMES,
+            skep_engine::volume::RESTORE_DIRECTORIES
+        );
+    }
+
+    #[test]
+    fn a_full_volume_names_its_size() {
+        let full = skep_files::FileError::on("write", "file")(rustix::io::Errno::NOSPC);
+        let (kind, message) = (skep_restic::FailureKind::Internal, full.to_string());
+        let error = name_size(BackupFailure::Job { kind, message }, Some(&"1g".to_owned()));
+        assert!(
+            error.to_string().ends_with("`size`, which is 1g"),
+            "{error}"
+        );
+    }
 }

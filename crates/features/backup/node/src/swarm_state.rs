@@ -57,6 +57,7 @@ impl Backups {
             repository: None,
             snapshot: None,
             image_size: None,
+            is_manual: true,
         };
         match self.run_quietly(target, task).await? {
             Outcome::Made {

@@ -26,6 +26,7 @@ enum ConditionalWrite {
 #[derive(Debug, Default)]
 struct Faults {
     conditional_write: ConditionalWrite,
+    denies_removal: bool,
     config_writes: AtomicUsize,
     /// Each store's first key is written together with those of the others.
     collision: Option<Barrier>,
@@ -85,6 +86,9 @@ impl Store for Faulty {
     }
 
     fn remove(&self, kind: FileKind, name: &str) -> io::Result<()> {
+        if self.faults.denies_removal {
+            return Err(io::ErrorKind::PermissionDenied.into());
+        }
         self.folder.remove(kind, name)
     }
 }
@@ -117,6 +121,7 @@ fn back_up(repository: &Arc<Repository>, dir: &Path, name: &str, texts: &[&str])
         ids: &IdMap::default(),
         snapshot: None,
         image_size: None,
+        is_manual: false,
     };
     let made = write::backup(repository, &source, &Progress::default());
     made.unwrap().snapshot
@@ -244,4 +249,36 @@ fn a_lock_or_folder_entry_that_cannot_be_read_is_an_error() {
     let snapshot = dir.path().join("repository/snapshots/loop");
     std::os::unix::fs::symlink("loop", snapshot).unwrap();
     repository.list(FileKind::Snapshot).unwrap_err();
+}
+
+fn leave_lock(repository: &Repository, time: crate::Timestamp, exclusive: bool) {
+    let lock = serde_json::json!({
+        "time": time, "exclusive": exclusive, "hostname": "dead host", "username": "", "pid": 1,
+    });
+    repository.write_json(FileKind::Lock, &lock).unwrap();
+}
+
+#[test]
+fn a_key_that_cannot_delete_makes_backups_and_leaves_no_exclusive_lock() {
+    let dir = tempfile::tempdir().unwrap();
+    let faults = Faults {
+        denies_removal: true,
+        ..Faults::default()
+    };
+    let (repository, _) = create(dir.path(), &Arc::new(faults));
+    leave_lock(&repository, crate::Timestamp::of(1, 0), false);
+    Lock::take(&repository, LockKind::Alone, &Progress::default()).unwrap_err();
+    assert_eq!(names(&repository, FileKind::Lock).len(), 1);
+    let made = back_up(&repository, dir.path(), "data", &["text"]);
+    assert_eq!(restored(&repository, &made), "text");
+}
+
+#[test]
+fn the_lock_of_a_host_that_died_while_pruning_prevents_no_restore() {
+    let dir = tempfile::tempdir().unwrap();
+    let (repository, _) = create(dir.path(), &Arc::default());
+    leave_lock(&repository, crate::Timestamp::now(), true);
+    let taken = Lock::take_to_restore(&repository, std::time::Duration::ZERO, &Progress::default());
+    assert!(taken.unwrap().is_none());
+    assert_eq!(names(&repository, FileKind::Lock).len(), 1);
 }

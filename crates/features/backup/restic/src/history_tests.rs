@@ -72,6 +72,30 @@ fn a_restore_takes_the_newest_backup_of_the_volume_or_refuses_to_guess() {
     check("a:old a:local b:local c:X", None, Some(1));
     check("a:old b:X", None, None);
     check("b:local c:local", None, None);
+    // It was converted to a local volume on b.
+    check("a:X b:local", None, None);
+    check("a:X b:X b:local", None, None);
+    check("a:X b:local", own(), None);
+    check("b:local a:X", None, Some(1));
+}
+
+#[test]
+fn a_host_without_the_volume_never_takes_an_outdated_backup() {
+    let choice = Choice {
+        volume: "db".to_owned(),
+        is_absent: true,
+        ..Choice::default()
+    };
+    let kinds = ["a:X", "b:X", "b:Y", "a:local", "b:local", "a:old", "b:old"];
+    for number in 0..343 {
+        let words = [number / 49, number / 7 % 7, number % 7]
+            .map(|it: usize| kinds[it])
+            .join(" ");
+        if let Ok(found) = choice.find(&snapshots(&words), "a") {
+            assert_eq!(found.id.bytes()[0], 2, "{words}");
+        }
+    }
+    choice.find(&snapshots("b:local a:local"), "a").unwrap();
 }
 
 /// The numbers of the snapshots that are removed after the last one.
@@ -110,6 +134,7 @@ fn no_foreign_or_incomplete_snapshot_changes_which_complete_ones_are_kept() {
     let retention = Retention {
         replicas: Some(replicas("X", "ab")),
         created: None,
+        manual_hours: 48,
         is_known_repository: true,
     };
     let kinds = ["a:X", "b:X", "a:X!", "a:Y", "a:restic", "b:local", "c:old"];
@@ -126,5 +151,29 @@ fn no_foreign_or_incomplete_snapshot_changes_which_complete_ones_are_kept() {
         let mut removed = expired(&all, keep, &retention);
         removed.retain(|number| !all[usize::from(*number)].is_incomplete());
         assert_eq!(removed, expired(&complete, keep, &retention), "seed {seed}");
+    }
+}
+
+#[test]
+fn a_manual_backup_displaces_none_of_the_last_48_hours() {
+    let retention = Retention {
+        is_known_repository: true,
+        manual_hours: 48,
+        ..Retention::default()
+    };
+    // Those from number 12 on are younger than 48 hours.
+    let scheduled = snapshots(&["a:local"; 60].join(" "));
+    for keep in ["1", "3", "2d", "7d,4w,12m"] {
+        for manual in 0..60_u8 {
+            let (mut with, mut without) = (scheduled.clone(), scheduled.clone());
+            with[usize::from(manual)].tags.push(Snapshot::manual_tag());
+            without.remove(manual.into());
+            let removed = expired(&with, keep, &retention);
+            match manual {
+                0..12 => assert_eq!(removed, expired(&scheduled, keep, &retention)),
+                12..59 => assert_eq!(removed, expired(&without, keep, &retention)),
+                _ => assert_eq!(removed.last(), Some(&11)),
+            }
+        }
     }
 }

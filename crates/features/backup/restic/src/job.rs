@@ -40,6 +40,8 @@ pub enum Task {
         snapshot: Option<VolumeSnapshot>,
         /// What [`Backup::image_size`] is to say.
         image_size: Option<String>,
+        /// No schedule has started it.
+        is_manual: bool,
     },
     /// Lists the one backup that a restore would take.
     Find(Choice),
@@ -176,6 +178,7 @@ impl Job {
                 repository,
                 snapshot,
                 image_size,
+                is_manual,
             } => {
                 let source = Source {
                     folder,
@@ -186,6 +189,7 @@ impl Job {
                     ids,
                     snapshot: snapshot.as_ref(),
                     image_size: image_size.as_deref(),
+                    is_manual: *is_manual,
                 };
                 self.back_up(&destination, &source, repository.as_deref(), progress)
             }
@@ -200,17 +204,7 @@ impl Job {
                 let found = choice.find(&all.files, &host_name())?;
                 Ok(Outcome::List(vec![Backup::of(found)]))
             }
-            Task::List => {
-                let repository = Repository::open(&destination, &self.credentials)?;
-                let all = Snapshot::readable(&repository)?;
-                let damaged = all.damaged.into_iter().map(|(id, _)| Backup {
-                    id,
-                    damaged: true,
-                    ..Backup::default()
-                });
-                let readable = all.files.iter().map(Backup::of);
-                Ok(Outcome::List(damaged.chain(readable).collect()))
-            }
+            Task::List => self.list(&destination),
             Task::Check(data) => {
                 let repository = Arc::new(Repository::open(&destination, &self.credentials)?);
                 Ok(Outcome::Checked(check(&repository, *data, progress)?))
@@ -228,6 +222,17 @@ impl Job {
                 Ok(Outcome::Forgot { backups, is_pruned })
             }
         }
+    }
+
+    fn list(&self, destination: &Destination) -> Result<Outcome> {
+        let all = Snapshot::readable(&Repository::open(destination, &self.credentials)?)?;
+        let damaged = all.damaged.into_iter().map(|(id, _)| Backup {
+            id,
+            damaged: true,
+            ..Backup::default()
+        });
+        let readable = all.files.iter().map(Backup::of);
+        Ok(Outcome::List(damaged.chain(readable).collect()))
     }
 
     fn back_up(

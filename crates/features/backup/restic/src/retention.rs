@@ -18,6 +18,8 @@ pub struct Retention {
     /// This host has backed the volume up to this repository before. If not, the backups there with its host name may be
     /// all that is left of a host that was reinstalled.
     pub is_known_repository: bool,
+    /// For so long a manual backup is kept and not counted. It also removes no backup that is younger.
+    pub manual_hours: u32,
 }
 
 impl Retention {
@@ -40,8 +42,15 @@ impl Retention {
 
         // Also if others are newer, by a clock that was wrong.
         let mut kept = HashSet::from([made.id]);
+        let window = i64::from(self.manual_hours) * 3600;
+        let is_recent = |it: &Snapshot| (made.time.seconds() - it.time.seconds()).max(0) < window;
+        let protected = own
+            .iter()
+            .filter(|it| is_recent(it) && (it.is_manual() || made.is_manual()));
+        kept.extend(protected.map(|it| it.id));
         // An incomplete backup never takes the place of a complete one.
-        for snapshots in [&own, &complete] {
+        for mut snapshots in [own.clone(), complete.clone()] {
+            snapshots.retain(|it| !(it.is_manual() && is_recent(it)));
             let times: Vec<_> = snapshots.iter().map(|it| it.time.time()).collect();
             let verdicts = snapshots.iter().zip(keep.of(&times));
             kept.extend(verdicts.filter_map(|(it, is_kept)| is_kept.then_some(it.id)));

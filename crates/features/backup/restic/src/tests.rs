@@ -45,6 +45,7 @@ impl Fixture {
         let task = Task::Backup {
             snapshot,
             image_size: None,
+            is_manual: false,
             volume: volume.to_owned(),
             local_id: "1".to_owned(),
             replicas: None,
@@ -281,6 +282,7 @@ fn a_missing_password_or_repository_is_reported() {
         repository: Some("some".to_owned()),
         snapshot: None,
         image_size: None,
+        is_manual: false,
     });
     assert!(
         again
@@ -364,4 +366,22 @@ fn walk_files(folder: &Path) -> (usize, u64) {
         };
         (count + more, bytes + size)
     })
+}
+
+#[test]
+fn what_an_interrupted_restore_left_is_neither_backed_up_nor_restored() {
+    let fixture = Fixture::new();
+    for folder in ["data/.skep-restoring", "data/own/.skep-restoring"] {
+        fs::create_dir_all(fixture.path(folder)).unwrap();
+        fs::write(fixture.path(folder).join("file"), "text").unwrap();
+    }
+    assert_eq!(fixture.back_up().files, 1);
+    // Like an earlier release, restic stores it.
+    fixture.restic(&["backup", &fixture.path("data").display().to_string()]);
+    let Ok(Outcome::List(all)) = fixture.run(Task::List) else {
+        panic!("no list")
+    };
+    fixture.restore(&all[1].id, "", "back").unwrap();
+    assert!(!fixture.path("back/.skep-restoring").exists());
+    assert!(fixture.path("back/own/.skep-restoring/file").exists());
 }

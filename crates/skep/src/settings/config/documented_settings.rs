@@ -14,6 +14,7 @@ const PAGE: &str = include_str!("../../../../../docs/manual/daemon.md");
 /// Flags that dockerd has not, or not in its file.
 const NOT_IN_FILE: &[&str] = &[
     "backup-credentials",
+    "backup-keep-manual",
     "backup-to",
     "config-file",
     "dashboard",

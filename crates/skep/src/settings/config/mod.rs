@@ -69,6 +69,8 @@ pub struct Config {
     pub backup_to: Option<String>,
     /// The file with the destination's credentials.
     pub backup_credentials: Option<PathBuf>,
+    /// For how long manual backups are kept in addition to the retention.
+    pub backup_keep_manual_hours: u32,
     /// The dashboard, where one is asked for.
     pub dashboard: Option<DashboardConfig>,
     /// This node's own registry, where one is asked for.
@@ -197,6 +199,7 @@ impl Config {
             metrics_addr: given.value("metrics-addr"),
             authorization_plugins: given.list("authorization-plugin"),
             backup_to: backup_to(given)?,
+            backup_keep_manual_hours: value::number(given, "backup-keep-manual")?.unwrap_or(48),
             backup_credentials: given.value("backup-credentials").map(PathBuf::from),
             dashboard: dashboard::dashboard(given)?,
             registry: registry::own_registry(given)?,

@@ -154,7 +154,9 @@ pub(super) fn merge_text(
         // As Go's zero values: nothing was said.
         let says_nothing = match flag.kind {
             // Zero is a valid duration here.
-            Kind::Value if flag.name == "default-stop-timeout" => value.is_null(),
+            Kind::Value if matches!(flag.name, "default-stop-timeout" | "backup-keep-manual") => {
+                value.is_null()
+            }
             Kind::Value => is_empty(value),
             Kind::Bool | Kind::List => value.as_str() == Some("") || value.is_null(),
         };

@@ -21,6 +21,11 @@ pub const FLAGS: &[Flag] = &[
         Value,
         "File with the password and credentials for volume backups",
     ),
+    applied(
+        "backup-keep-manual",
+        Value,
+        "Hours to keep manual volume backups in addition to the retention (default 48)",
+    ),
     applied("backup-to", Value, "Default destination for volume backups"),
     applied("bip", Value, "Address and subnet of the default bridge"),
     applied("bridge", Value, "Name of the default bridge").short('b'),

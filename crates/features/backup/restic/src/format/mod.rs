@@ -2,5 +2,6 @@
 
 pub(crate) mod id;
 pub(crate) mod name;
+pub(crate) mod reserved;
 pub(crate) mod timestamp;
 pub(crate) mod tree;

@@ -2,13 +2,12 @@
 
 mod attributes;
 mod contents;
-mod placing;
 mod plan;
 
 use std::path::{Component, Path};
 use std::sync::Arc;
+use std::time::Duration;
 
-pub use self::placing::{parents_beside, put_in_place};
 use self::plan::Plan;
 use crate::error::{BackupError, Result};
 use crate::format::name;
@@ -17,7 +16,11 @@ use crate::ids::IdMap;
 use crate::repository::{BlobReader, Choice, Index, Lock, Repository, Snapshot};
 use crate::write::Progress;
 
+/// How long a restore waits for a prune, whose host may have died.
+const LOCK_TIMEOUT: Duration = Duration::from_secs(30);
+
 /// Writes a volume as it was, or one file or folder of it, to `into`, which must not exist. Its parent has to.
+/// The folders above a part go to that path with the extension `parents`, empty and numbered.
 /// Returns the backup that it took, and the number of damaged ones, which may be newer.
 pub(crate) fn restore(
     repository: &Arc<Repository>,
@@ -28,19 +31,24 @@ pub(crate) fn restore(
     progress: &Progress,
 ) -> Result<(Snapshot, usize)> {
     // First the lock: the blobs of a backup that is removed after the choice stay while it is held.
-    let _lock = Lock::take_to_read(repository, progress)?;
+    let _lock = Lock::take_to_restore(repository, LOCK_TIMEOUT, progress)?;
     let all = Snapshot::readable(repository)?;
     let snapshot = choice.find(&all.files, &crate::host_name())?;
     let index = Index::load(repository)?;
     let reader = BlobReader::new(repository, &index);
     let (node, parents) = find(&reader, snapshot, part)?;
+    let is_root = parents.is_empty();
     for (number, parent) in parents.into_iter().skip(1).enumerate() {
-        let (folder, subtree) = (parents_beside(into), None);
+        let (folder, subtree) = (into.with_extension("parents"), None);
         std::fs::create_dir_all(&folder).map_err(skep_files::FileError::on("create", &folder))?;
         let (empty, path) = (Node { subtree, ..parent }, folder.join(number.to_string()));
-        attributes::apply(&Plan::make(&reader, empty, &path, progress)?, ids, progress)?;
+        attributes::apply(
+            &Plan::make(&reader, empty, &path, false, progress)?,
+            ids,
+            progress,
+        )?;
     }
-    let plan = Plan::make(&reader, node, into, progress)?;
+    let plan = Plan::make(&reader, node, into, is_root, progress)?;
     contents::write(&reader, &plan, progress)?;
     plan.link()?;
     attributes::apply(&plan, ids, progress)?;

@@ -11,6 +11,7 @@ use skep_files::FileError;
 use crate::error::Result;
 use crate::format::id::Id;
 use crate::format::name;
+use crate::format::reserved::is_reserved;
 use crate::format::tree::{Node, NodeKind};
 use crate::repository::{BlobKind, BlobLocation, BlobReader};
 use crate::write::Progress;
@@ -48,6 +49,7 @@ impl Plan {
         reader: &BlobReader<'_>,
         node: Node,
         into: &Path,
+        is_root: bool,
         progress: &Progress,
     ) -> Result<Self> {
         let mut planning = Planning {
@@ -61,7 +63,7 @@ impl Plan {
             blobs: HashMap::new(),
             linked: HashMap::new(),
         };
-        planning.add(node, into.to_owned())?;
+        planning.add(node, into.to_owned(), is_root)?;
         Ok(planning.plan)
     }
 
@@ -75,7 +77,7 @@ impl Plan {
 }
 
 impl Planning<'_> {
-    fn add(&mut self, mut node: Node, path: PathBuf) -> Result<()> {
+    fn add(&mut self, mut node: Node, path: PathBuf, is_root: bool) -> Result<()> {
         self.progress.check()?;
         if node.links > 1 && node.kind != NodeKind::Dir {
             let inode = (node.device_id, node.inode);
@@ -101,8 +103,9 @@ impl Planning<'_> {
                     .damaged(&node.name, "invalid file name")
             };
             let name = name::unquote(&node.name).ok_or_else(none)?;
-            let path = folder.join(name);
-            self.add(node, path)?;
+            if !(is_root && is_reserved(&name)) {
+                self.add(node, folder.join(name), false)?;
+            }
         }
         Ok(())
     }

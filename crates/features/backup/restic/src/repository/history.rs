@@ -14,6 +14,7 @@ const LOCAL_TAG: &str = "skep.local=";
 const REPLICATED_TAG: &str = "skep.replicated=";
 /// Followed by the size limit, if any, of a volume of the driver `skep`.
 const IMAGE_TAG: &str = "skep.image=";
+const MANUAL_TAG: &str = "skep.manual";
 const INCOMPLETE_TAG: &str = "skep.incomplete";
 /// Followed by the name of another volume whose backup has the same time.
 const COMPANION_TAG: &str = "skep.with=";
@@ -70,6 +71,14 @@ impl Snapshot {
         let mut tags = vec![origin.unwrap_or_else(|| format!("{LOCAL_TAG}{local_id}"))];
         tags.extend(is_incomplete.then(|| INCOMPLETE_TAG.to_owned()));
         tags
+    }
+
+    pub(crate) fn manual_tag() -> String {
+        MANUAL_TAG.to_owned()
+    }
+
+    pub(crate) fn is_manual(&self) -> bool {
+        self.tags.iter().any(|tag| tag == MANUAL_TAG)
     }
 
     pub(crate) fn image_tag(size: &str) -> String {

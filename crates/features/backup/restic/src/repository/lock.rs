@@ -26,8 +26,8 @@ const REFRESH_INTERVAL: Duration = Duration::from_secs(5 * 60);
 const STALE_SECONDS: i64 = 30 * 60;
 /// The holder gives up a lock that was not renewed for so long: before others take it for stale, with a margin for clocks.
 const EXPIRY_SECONDS: i64 = 22 * 60;
-/// How long to wait for an exclusive lock to be released.
-const WAIT_TIMEOUT: Duration = Duration::from_secs(10 * 60);
+/// How long to wait for an exclusive lock to be released: until that of a dead host is stale.
+const WAIT_TIMEOUT: Duration = Duration::from_secs(STALE_SECONDS.unsigned_abs() + 2 * 60);
 /// A store does not notify anyone when a file is removed.
 const RETRY_DELAY: Duration = Duration::from_secs(2);
 /// How long two locks that are written at the same time may be invisible to each other.
@@ -141,6 +141,15 @@ impl Lock {
         kind: LockKind,
         progress: &Progress,
     ) -> Result<Self> {
+        Self::take_within(repository, kind, WAIT_TIMEOUT, progress)
+    }
+
+    fn take_within(
+        repository: &Arc<Repository>,
+        kind: LockKind,
+        timeout: Duration,
+        progress: &Progress,
+    ) -> Result<Self> {
         let start = Instant::now();
         let (name, time) = loop {
             let refused = match others(repository, kind, "")? {
@@ -161,7 +170,7 @@ impl Lock {
                     }
                 }
             };
-            if kind == LockKind::Alone || start.elapsed() > WAIT_TIMEOUT {
+            if kind == LockKind::Alone || start.elapsed() >= timeout {
                 return Err(BackupError::Locked {
                     destination: repository.destination().to_string(),
                     by: refused,
@@ -211,6 +220,25 @@ impl Lock {
         }
     }
 
+    /// Like [`Self::take_to_read`], but no other lock prevents a restore. A check would report a prune's work as damage.
+    pub(crate) fn take_to_restore(
+        repository: &Arc<Repository>,
+        timeout: Duration,
+        progress: &Progress,
+    ) -> Result<Option<Self>> {
+        match Self::take_within(repository, LockKind::Shared, timeout, progress) {
+            Err(
+                BackupError::Locked { .. }
+                | BackupError::UnreadableLock(_)
+                | BackupError::Store {
+                    action: "write" | "remove",
+                    ..
+                },
+            ) => Ok(None),
+            taken => taken.map(Some),
+        }
+    }
+
     /// Fails if the lock has expired, or is known to be gone. Sends no request.
     pub(crate) fn check(&self) -> Result<()> {
         self.held.check(Timestamp::now())
@@ -253,9 +281,14 @@ fn others(repository: &Repository, kind: LockKind, own: &str) -> Result<Option<S
                 Err(BackupError::Damaged { .. }) if size == 0 => continue,
                 read => read.map_err(|error| BackupError::UnreadableLock(Box::new(error)))?,
             };
+            let conflicts = lock.exclusive || kind == LockKind::Alone;
             if lock.is_left_over() {
-                repository.remove(FileKind::Lock, &name)?;
-            } else if lock.exclusive || kind == LockKind::Alone {
+                // The key may lack the permission to delete. But only the removal stops a holder that is still alive.
+                let removed = repository.remove(FileKind::Lock, &name);
+                if conflicts {
+                    removed?;
+                }
+            } else if conflicts {
                 let LockFile {
                     hostname,
                     pid,

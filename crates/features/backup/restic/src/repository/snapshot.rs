@@ -140,6 +140,8 @@ pub struct Choice {
     pub host: String,
     /// Set if this host has a replicated volume of the name.
     pub replicas: Option<Replicas>,
+    /// This host has no volume of the name, so its own backups may be from before the volume moved away.
+    pub is_absent: bool,
     /// The first digits of its id, or a time: then the last one that was made until then. Empty: the last one.
     pub moment: String,
 }
@@ -272,7 +274,16 @@ impl Choice {
         let own = own.map_or(Origin::Local, |it| Origin::Replicated(&it.id));
         let is_replicated = |origin| matches!(origin, Origin::Replicated(_));
         let may_be_same = match other.origin() {
-            Origin::Local => false,
+            _ if self.is_absent => true,
+            // The volume may have been converted to a local one, also without this host's knowledge.
+            Origin::Local => {
+                is_replicated(found.origin())
+                    && (found.origin() != own
+                        || self
+                            .replicas
+                            .iter()
+                            .any(|it| it.hosts.contains(&other.hostname)))
+            }
             Origin::Replicated(_) => found.origin() != own,
             Origin::Untagged => is_replicated(own) || is_replicated(found.origin()),
         };
@@ -352,7 +363,7 @@ mod tests {
                 volume: volume.to_owned(),
                 host: host.to_owned(),
                 moment: moment.to_owned(),
-                replicas: None,
+                ..Choice::default()
             };
             let found = choice.find(&all, own);
             found

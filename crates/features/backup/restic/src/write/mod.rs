@@ -46,6 +46,7 @@ pub(crate) struct Source<'a> {
     /// Set if the folder is a snapshot.
     pub snapshot: Option<&'a VolumeSnapshot>,
     pub image_size: Option<&'a str>,
+    pub is_manual: bool,
 }
 
 /// A backup that was made, and what it lacks.
@@ -93,6 +94,7 @@ pub(crate) fn backup(
     let mut tags = Snapshot::tags_of(source.replicas, source.local_id, missing.is_some());
     tags.extend(source.snapshot.iter().flat_map(|it| it.tags(source.name)));
     tags.extend(source.image_size.map(Snapshot::image_tag));
+    tags.extend(source.is_manual.then(Snapshot::manual_tag));
     let mut snapshot = Snapshot {
         time,
         parent: before.map(|it| it.id),

@@ -18,6 +18,7 @@ use super::packer::Packer;
 use crate::error::{BackupError, Result};
 use crate::format::id::Id;
 use crate::format::name;
+use crate::format::reserved::is_reserved;
 use crate::format::tree::{Node, Tree};
 use crate::ids::IdMap;
 use crate::progress::Progress;
@@ -111,6 +112,9 @@ impl<'a> Walk<'a> {
         let mut entries = Vec::new();
         for name in names(&folder).map_err(|error| read_failed(path, error))? {
             self.progress.check()?;
+            if path == "/" && is_reserved(&name) {
+                continue;
+            }
             let before = before.remove(&name::quote(&name));
             let job = (&folder, &shown);
             match self.entry(job, &name, before) {

@@ -1,0 +1,14 @@
+//! Names in the root of a volume that are neither backed up nor restored.
+
+use std::ffi::OsStr;
+
+/// Where restores stage their files. Backups of earlier releases may contain them.
+pub const RESERVED_NAMES: [&str; 3] = [
+    ".skep-restore",
+    ".skep-restoring",
+    ".skep-restoring.parents",
+];
+
+pub(crate) fn is_reserved(name: &OsStr) -> bool {
+    RESERVED_NAMES.iter().any(|it| name == *it)
+}
